@@ -17,6 +17,7 @@ mod entries;
 mod events;
 mod obstacles;
 mod proof;
+mod state;
 mod suspects;
 
 use std::cmp::Reverse;
@@ -60,6 +61,8 @@ pub(super) struct Chain<'a> {
     distance: u32,
     /// Whether a fault is on the chain only because of where and when it struck.
     pub has_suspects: bool,
+    /// Whether the root cause is one of several mistakes, each of which may have done the harm.
+    has_guessed: bool,
 }
 
 impl<'a> Chain<'a> {
@@ -78,6 +81,7 @@ impl<'a> Chain<'a> {
             asked: Vec::new(),
             distance: 0,
             has_suspects: false,
+            has_guessed: false,
         };
         // Of two drafts for one event, the graver one stays.
         drafts.sort_by_key(|draft| (draft.step.events[0], draft.step.severity));
@@ -100,6 +104,10 @@ impl<'a> Chain<'a> {
         let root_cause = chain.gravest().or_else(|| chain.blamed_by_checker(violation));
         if let Some(position) = root_cause {
             chain.steps[position].severity = StepSeverity::RootCause;
+            if chain.has_guessed {
+                chain.steps[position].contradicted_by +=
+                    " (the likeliest of several such mistakes)";
+            }
         }
         chain.mark_lost_write(violation);
         chain.add_first_broken(violation, root_cause.is_some());

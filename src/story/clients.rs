@@ -141,9 +141,13 @@ fn retry<'a>(inquiry: &'a Inquiry<'a>, first: &'a Event, second: &'a Event) -> O
         step.grounds.extend(lost.into_iter().chain([first]).map(|event| event.number));
         let reason = if lost.is_some() { ", whose answer was lost," } else { "" };
         let words = inquiry.words;
-        let to = if asked == node { "it".into() } else { words.node(node) };
+        let to = if asked == node {
+            "it again".into()
+        } else {
+            format!("again, now {}", words.node(node))
+        };
         step.subject = words.endpoint(*client);
-        step.text = format!("had asked {}{reason} and asks {to} again", words.node(asked));
+        step.text = format!("had asked {}{reason} and asks {to}", words.node(asked));
     });
     draft.step.events.push(second.cause);
     Some(draft)

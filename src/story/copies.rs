@@ -236,7 +236,7 @@ impl<'a> Inquiry<'a> {
     }
 
     /// Whether the replica of a claim leads, or its group has no leaders.
-    fn leads(&self, event: &Event) -> bool {
+    pub fn leads(&self, event: &Event) -> bool {
         let mut leaders =
             self.run.overview.leaders.iter().filter(|it| it.group == event.group).peekable();
         leaders.peek().is_none()

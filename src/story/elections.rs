@@ -290,6 +290,14 @@ impl<'a> Elections<'a> {
         self.votes.range(all).map(|((.., candidate), votes)| (*candidate, &votes[..]))
     }
 
+    /// The votes that the other candidates of a generation have given themselves.
+    fn rivals(&self, (node, group): ReplicaId, generation: Generation) -> Vec<&'a Event> {
+        let others = self.candidates(group, generation).filter(|(rival, _)| *rival != node);
+        others
+            .filter_map(|(rival, votes)| votes.iter().copied().find(|it| it.node == Some(rival)))
+            .collect()
+    }
+
     /// Adds a step for the elections that a node has started without success. `is_open` if it is still a candidate at the end.
     fn add_failed_elections(
         &mut self,
@@ -305,12 +313,16 @@ impl<'a> Elections<'a> {
         {
             return; // it wins after the end of the story
         }
-        let rivals =
-            self.candidates(replica.1, generation).filter(|(rival, _)| *rival != replica.0);
-        let own_vote = |(rival, votes): (NodeId, &[&'a Event])| {
-            votes.iter().copied().find(|it| it.node == Some(rival))
-        };
-        let rivals: Vec<&Event> = rivals.filter_map(own_vote).collect();
+        let rivals = self.rivals(replica, generation);
+        // The last election may be the one that a rival has won at last.
+        let generations = elections.iter().filter_map(|it| match it.fact {
+            Fact::Claimed(Claim::Role { generation, .. }) => Some(generation),
+            _ => None,
+        });
+        let split = generations
+            .rev()
+            .max_by_key(|it| self.rivals(replica, *it).len())
+            .unwrap_or(generation);
         let (count, first, last) = (elections.len(), elections[0], elections[elections.len() - 1]);
         // The node's last election made the leader step down.
         let losses = if is_disruptive && rivals.is_empty() {
@@ -326,6 +338,7 @@ impl<'a> Elections<'a> {
             _ => StepSeverity::None,
         };
         let shown = if losses.is_empty() { first } else { last };
+        let rivals = self.rivals(replica, split);
         let draft = Draft::new(shown, move |step| {
             describe_election(inquiry, shown, old_leader, step);
             step.grounds.extend(elections.iter().chain(&rivals).map(|event| event.number));
@@ -341,7 +354,7 @@ impl<'a> Elections<'a> {
                     format!("{rivals}{} and does not win", if rivals.is_empty() { "" } else { "," })
                 }
                 _ if losses.is_empty() => {
-                    format!(", and loses {count} elections, the last in {generation}{rivals}")
+                    format!(", and loses {count} elections, such as that of {split}{rivals}")
                 }
                 _ => format!(", its election number {count}"),
             };

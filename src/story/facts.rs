@@ -26,6 +26,8 @@ pub(super) fn proof<'a>(
         let claim = event.and_then(Event::claim).map(|(_, claim)| claim);
         violation.severity() <= Severity::WrongAnswer
             && matches!(claim, Some(Claim::Apply { .. } | Claim::Versioning(_)))
+            // After a late answer, the nodes are only idle in the end.
+            || matches!(fact.observation, Observation::Waits(_)) && inquiry.named.first().is_some_and(|it| it.succeeded().is_some())
             // A reading within its limit proves nothing.
             || matches!(claim, Some(Claim::Gauge { value, cap, .. }) if value <= cap)
     };

@@ -48,11 +48,9 @@ pub(super) fn steps<'a>(inquiry: &'a Inquiry<'a>) -> Vec<Draft<'a>> {
         let numbers: Vec<u64> = losses.iter().map(|loss| loss.number).collect();
         let results = results.remove(&event.number).unwrap_or_default();
         let repeats = repeated.remove(&event.number).unwrap_or_default();
-        // The span includes the repeats, so its duration is not that of the first outage.
-        let end = if repeats.is_empty() { inquiry.end } else { span.from };
         drafts.extend(repeats.into_iter().filter_map(|loss| repeated_failure(inquiry, loss)));
         let mut draft = Draft::new(event, move |step| {
-            step.text = describe(overview, span, end);
+            step.text = describe(overview, span, inquiry.end);
             describe_losses(inquiry, &losses, step);
             if losses.is_empty() {
                 describe_interruptions(inquiry, event, step);
@@ -189,13 +187,13 @@ fn worst_losses(inquiry: &Inquiry<'_>, losses: &[&Event]) -> String {
 
 /// Adds the notes of nodes that a fault interrupted during a disk update.
 fn describe_interruptions(inquiry: &Inquiry<'_>, fault: &Event, step: &mut StoryStep) {
-    let notes = inquiry.index.notes();
-    let later = notes[notes.partition_point(|note| note.number < fault.number)..].iter();
-    let later = later.filter(|it| matches!(&it.fact, Fact::Note(note) if note.state.is_none()));
-    // The nodes of one fault may stop one after the other, but each only once.
-    for note in later.take(2 * inquiry.run.overview.cluster.size()) {
-        let stopped = inquiry.index.event(note.cause);
-        if stopped.is_some_and(|it| matches!(it.fact, Fact::Stopped(_)) && it.cause == fault.number)
+    let is_stop = |it: &&&Event| matches!(it.fact, Fact::Stopped(_)) && it.cause == fault.number;
+    // A fault may strike a node again during its recovery, long after this step.
+    let mut struck = SortedSet::new();
+    for stop in inquiry.lifecycle.iter().filter(is_stop).filter(|it| struck.insert(it.node)) {
+        if let Some(note) = inquiry.index.event(stop.number + 1)
+            && note.cause == stop.number
+            && matches!(&note.fact, Fact::Note(it) if it.state.is_none())
         {
             step.text += &format!("; {}", inquiry.words.sentence(note));
             step.grounds.push(note.number);
@@ -221,7 +219,8 @@ fn unsynced_vote(inquiry: &Inquiry<'_>, loss: &Event) -> Option<(u64, NodeId, Ge
 /// Describes a fault as a clause, with its duration if it ended before `end`.
 #[must_use]
 pub fn describe(overview: &Overview, span: &FaultSpan, end: Instant) -> String {
-    let duration = if span.to < end { span.to.since(span.from) } else { Duration::ZERO };
+    let has_ended = span.to < end && is_one_outage(overview, span);
+    let duration = if has_ended { span.to.since(span.from) } else { Duration::ZERO };
     let describe_fault =
         |duration| words::describe_fault(&span.fault, &span.nodes, &overview.cluster, duration);
     let last_downtime = |node| {
@@ -234,6 +233,18 @@ pub fn describe(overview: &Overview, span: &FaultSpan, end: Instant) -> String {
         Some(reason) => format!("{} (without effect: {reason})", describe_fault(Duration::ZERO)),
         None => describe_fault(duration),
     }
+}
+
+/// Whether the span of a fault is the time for which its nodes are down, if it takes any down. It may
+/// also include repeated failures, or end because another fault keeps them down.
+fn is_one_outage(overview: &Overview, span: &FaultSpan) -> bool {
+    let stops = span.stops_nodes() || matches!(span.fault, Fault::Stop { .. } | Fault::Damage(_));
+    let is_down_once = |node: &NodeId| {
+        let own = overview.downtimes.iter().filter(|it| it.node == *node);
+        let mut own = own.filter(|it| it.from < span.to && span.from < it.to);
+        own.next().is_none_or(|it| it.to <= span.to) && own.next().is_none()
+    };
+    !stops || span.nodes.iter().all(is_down_once)
 }
 
 /// The reason why a fault had no effect: a node that is down cannot crash or be paused, a machine without power cannot lose it,

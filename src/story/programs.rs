@@ -17,6 +17,7 @@ use elara_run::report::{Actor, Endpoint, Event, Fact, NoteKind, Severity, Violat
 use crate::StoryStep;
 use crate::inquiry::{Draft, Inquiry, elapsed};
 use crate::servers::has_data;
+use crate::staleness::Sightings;
 
 const STEPS_MAX: usize = 4;
 
@@ -189,7 +190,8 @@ impl<'a> Logs<'a> {
             (server.started_at, self.end)
         } else {
             let first = self.inquiry.named.iter().map(|it| it.begin.at).min();
-            (first.unwrap_or(Instant::ZERO), self.inquiry.end)
+            let miss = Sightings::of(self.inquiry).first_miss.and_then(|it| it.ended());
+            (first.unwrap_or(Instant::ZERO), miss.map_or(self.inquiry.end, |it| it.at))
         };
         // Replicas complain about each fault, which says little about a wrong answer.
         let is_replica = !self.is_worker(server)

@@ -19,7 +19,7 @@ use crate::headline::{stale_read, unexplained_answer};
 use crate::inquiry::Inquiry;
 use crate::proof::reduction::Reduction;
 use crate::proof::transactions::steps;
-use crate::staleness::{StaleRead, replaced};
+use crate::staleness::{StaleRead, ends_before, replaced};
 
 /// A longer proof is cut to its latest answers.
 const OPERATIONS_MAX: usize = 10;
@@ -130,9 +130,7 @@ fn by_reduction<'a>(
 
 /// Whether an operation is an update that was acknowledged before another one began.
 fn is_update_before(update: &TracedOperation<'_>, other: &TracedOperation<'_>) -> bool {
-    update.end.is_some_and(|(end, _)| end.number < other.begin.number)
-        && update.succeeded().is_some()
-        && !update.invoked.operation.is_read()
+    ends_before(update, other) && !update.invoked.operation.is_read()
 }
 
 /// These operations, and the last update that has stored each single value which they found.

@@ -144,7 +144,14 @@ impl Lost<'_> {
                 format!(" from offset {} on", with_thousands_separators(*from))
             }
             LostPart::Bytes(bytes) => {
-                format!(", in {},", bytes_at(&(bytes.start..bytes.end.min(file.len))))
+                // The first dirty sector may begin with bytes that are durable.
+                let end = bytes.end.min(file.len);
+                let start = if file.first_written < end {
+                    bytes.start.max(file.first_written)
+                } else {
+                    bytes.start
+                };
+                format!(", in {},", bytes_at(&(start..end)))
             }
             _ => String::new(),
         };
@@ -228,7 +235,8 @@ impl Lost<'_> {
         let sector = start / SECTOR * SECTOR;
         let is_end_of_write = start == file.durable_len || file.lengths.contains(&start);
         let new = start.max(file.durable_len)..end;
-        Some(if start > sector && !is_end_of_write && end == file.len.min(sector + SECTOR) {
+        let is_torn = start > sector.max(file.first_written) && !is_end_of_write;
+        Some(if is_torn && end == file.len.min(sector + SECTOR) {
             let offset = with_thousands_separators(sector);
             let effect = format!(
                 "the sector of {name} at offset {offset} is torn after {}",
@@ -254,16 +262,19 @@ impl Lost<'_> {
 }
 
 /// The rank of a kind of loss: 0 for the most harmful.
-fn harm_rank(loss: &Loss) -> u8 {
+const fn harm_rank(loss: &Loss) -> u8 {
     match loss.part {
         LostPart::Change(ChangeKind::MakeDirectory) => 0,
         LostPart::Change(ChangeKind::Rename | ChangeKind::Exchange) => 1,
         LostPart::Change(ChangeKind::Create | ChangeKind::Link) => 2,
-        LostPart::Tail(_) if loss.back == 0 => 3,
-        LostPart::Bytes(ref bytes) if loss.back == 0 => 4 + u8::from(bytes.start % SECTOR != 0),
-        LostPart::Change(ChangeKind::Resize) => 6,
-        LostPart::Change(ChangeKind::Remove) => 7,
-        LostPart::Tail(_) | LostPart::Bytes(_) => 8,
+        LostPart::Tail(0) if loss.back == 0 => 3,
+        // A reader of a log stops at the first hole.
+        LostPart::Bytes(ref bytes) if loss.back == 0 && bytes.start % SECTOR == 0 => 4,
+        LostPart::Tail(_) if loss.back == 0 => 5,
+        LostPart::Bytes(_) if loss.back == 0 => 6,
+        LostPart::Change(ChangeKind::Resize) => 7,
+        LostPart::Change(ChangeKind::Remove) => 8,
+        LostPart::Tail(_) | LostPart::Bytes(_) => 9,
     }
 }
 

@@ -62,7 +62,7 @@ impl MutualExclusion {
         let Some(last) = self.last_writes.insert(resource, write) else { return Ok(()) };
         let message = if write.token < last.token {
             format!(
-                "resource {resource} accepts token {} after token {}: holder {} should be fenced off",
+                "resource {resource} accepts token {} after token {}: this write of holder {} should be fenced off",
                 write.token, last.token, write.holder
             )
         } else if write.token == last.token && write.holder != last.holder {
@@ -88,8 +88,9 @@ impl MutualExclusion {
         if holder == node {
             return Ok(());
         }
-        let message =
-            format!("{holder} and {node} both hold the lease on {resource} under token {token}");
+        let message = format!(
+            "{holder} and {node} have both held the lease on {resource} under token {token}"
+        );
         let holds = |at, node| Evidence::claimed(at, node, Claim::LeaseHeld { resource, token });
         Err(Violation::new(at, message).because_both(holds(since, holder), holds(at, node)))
     }
@@ -161,7 +162,7 @@ mod tests {
     #[test]
     fn a_token_that_is_issued_twice_is_a_violation() {
         let verdict = Script::new().holds(1, 3).holds(2, 3).check(NAME);
-        assert_violation(&verdict, "node#1 and node#2 both hold the lease on 5 under token 3");
+        assert_violation(&verdict, "node#1 and node#2 have both held the lease on 5 under token 3");
         assert_violation(&verdict, "node#1 holds the lease on 5 with token 3");
     }
 

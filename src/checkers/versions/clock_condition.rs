@@ -56,7 +56,8 @@ impl ClockCondition {
         self.has_checked = true;
         let previous = self.last_stamps.insert(node, (stamp, event.clone()));
         if let Some((last, stamped)) = previous.filter(|(last, _)| *last >= stamp) {
-            let message = format!("the clock of {node} gives out {stamp} after {last}");
+            let order = if last == stamp { "twice".into() } else { format!("after {last}") };
+            let message = format!("the clock of {node} gives out {stamp} {order}");
             let violation = Violation::new(event.at, message);
             return Err(violation.because_both(&stamped, event).blaming(event.moment()));
         }

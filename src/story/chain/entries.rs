@@ -100,11 +100,8 @@ impl<'a> Chain<'a> {
             // One of them was made by a follower, or both by one leader.
             _ => return,
         }
-        // A deposed leader has made it.
-        self.explain(
-            (older == rival && later.is_some_and(|it| it.number < rival.event.number))
-                .then_some(rival.event),
-        );
+        // The entry of the earlier leader has prevailed.
+        self.explain((older == rival && later.is_some()).then_some(rival.event));
         if let Some(node) = newer.event.node {
             self.ask(Question::Lacks(node, older, newer.event));
         }
@@ -171,7 +168,7 @@ impl<'a> Chain<'a> {
             format!("its voter {}", words.node(copy.node))
         };
         let fact = format!(
-            "{log}, and lacks {}, which {voter} had at {}",
+            "{log}, and lacks {} at {}, where {voter} had it",
             words.content(entry.digest),
             entry.index
         );

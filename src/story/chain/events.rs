@@ -11,7 +11,7 @@ use elara_simulation::world::fault::{Fault, MachineFault};
 
 use crate::answers::LoggedEntry;
 use crate::chain::Chain;
-use crate::inquiry::{SILENCE_MIN, loses_synced, loses_unsynced};
+use crate::inquiry::{SILENCE_MIN, elapsed, loses_synced, loses_unsynced};
 use crate::{StepSeverity, clients, elections, notes};
 
 /// A fault counts as this much nearer to the proof than it is.
@@ -19,6 +19,9 @@ const FAULT_LEAD: u32 = 2;
 
 /// The inputs before an event that are followed: two round trips.
 const INPUTS_MAX: usize = 8;
+
+/// A message that takes this long without a fault is a step of its own.
+const STRAGGLER_MIN: Duration = Duration::from_millis(250);
 
 /// A message that was lost longer ago than this is not the reason for a suspicion.
 const PROBE_TIME_MAX: Duration = Duration::from_secs(1);
@@ -116,7 +119,17 @@ impl<'a> Chain<'a> {
         for input in inquiry.inputs(event).take(INPUTS_MAX) {
             let route = inquiry.words.endpoint_of(input).zip(inquiry.words.endpoint_of(effect));
             if let Some(route) = route.filter(|_| effect.at.since(input.at) >= SILENCE_MIN) {
-                self.follow_delay(route, input, effect);
+                let is_explained = self.follow_delay(route, input, effect);
+                if !is_explained
+                    && matches!(input.fact, Fact::Sent { .. })
+                    && effect.at.since(input.at) >= STRAGGLER_MIN
+                {
+                    let mut step = inquiry.draft(input).into_step();
+                    step.text +=
+                        &format!(", which is handled only after {}", elapsed(input.at, effect.at));
+                    step.grounds.push(effect.number);
+                    self.add(step.into());
+                }
             }
             match (&input.fact, input.node) {
                 (Fact::Started { .. }, Some(node)) => self.follow_outage(node, input),
@@ -142,8 +155,10 @@ impl<'a> Chain<'a> {
     pub(super) fn follow_ignorance(&mut self, fact: &'a Event, now: &'a Event) {
         let Some((source, node)) = fact.node.zip(now.node) else { return };
         if source == node {
-            if self.follow_losses(node, fact, now).is_none() {
-                self.explain(self.stops(node, fact, now).pop());
+            // Without a restart it still has its memory, whatever happens to its disk.
+            let stop = self.stops(node, fact, now).pop();
+            if stop.is_some() && self.follow_losses(node, fact, now).is_none() {
+                self.explain(stop);
             }
         } else if self.follow_silence(source, now).is_none() {
             self.follow_news((source, node), fact, now);
@@ -241,6 +256,18 @@ impl<'a> Chain<'a> {
             Fact::Claimed(Claim::Truncate { .. }) => {
                 for note in notes::of_handler(self.inquiry, event) {
                     self.examine(note);
+                }
+            }
+            // The holder has got its token late, or has not noticed the end of its lease.
+            &Fact::Claimed(Claim::TokenAccepted { resource, token, .. }) => {
+                let held = Fact::Claimed(Claim::LeaseHeld { resource, token });
+                let held = *self.inquiry.logs.iter().find(|it| it.fact == held)?;
+                if self.step(event).severity >= StepSeverity::Minor {
+                    self.follow_inputs(held);
+                    let outages = self.outages(held.node?).into_iter().map(|it| it.0);
+                    self.explain(
+                        outages.filter(|it| (held.number..event.number).contains(&it.number)),
+                    );
                 }
             }
             Fact::Claimed(Claim::Stamped { .. }) => self.follow_clock(event),

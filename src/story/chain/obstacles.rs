@@ -123,8 +123,9 @@ impl<'a> Chain<'a> {
     }
 
     /// Explains why nothing that was sent on a route since `since` had arrived before `until`: by the
-    /// few faults that cover most of this time, or else by the first lost message.
-    pub(super) fn follow_delay(&mut self, route: Route, since: &Event, until: &Event) {
+    /// few faults that cover most of this time, or else by the first lost message. Returns
+    /// whether there is such a fault.
+    pub(super) fn follow_delay(&mut self, route: Route, since: &Event, until: &Event) -> bool {
         let inquiry = self.inquiry;
         let mut events = inquiry.between(since.number, until.number).iter();
         let is_sent =
@@ -165,7 +166,8 @@ impl<'a> Chain<'a> {
                 gaps.extend([(from, event.at), (end, to)]);
             }
         }
-        if found.is_empty() {
+        let has_fault = !found.is_empty();
+        if !has_fault {
             let is_lost = |it: &&Event| {
                 matches!(it.fact, Fact::Lost { .. })
                     && inquiry.index.event(it.cause).is_some_and(is_sent)
@@ -173,6 +175,7 @@ impl<'a> Chain<'a> {
             found.extend(events.find(is_lost));
         }
         self.explain(found);
+        has_fault
     }
 
     /// Explains why the node of `now` has had no recent news from `sender`, if it has had none.
@@ -180,8 +183,9 @@ impl<'a> Chain<'a> {
         let (index, node) = (self.inquiry.index, now.node.filter(|it| *it != sender)?);
         let (heard, _) = index.last_heard(now, node, sender);
         let since = heard.map_or(index.events().first(), |heard| index.event(heard.cause))?;
-        (now.at.since(since.at) >= SILENCE_MIN)
-            .then(|| self.follow_delay((sender.into(), node.into()), since, now))
+        (now.at.since(since.at) >= SILENCE_MIN).then(|| {
+            self.follow_delay((sender.into(), node.into()), since, now);
+        })
     }
 
     /// Explains why the first news of a sender after `fact` reached the receiver late, or not before

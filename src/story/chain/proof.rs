@@ -1,9 +1,7 @@
 //! The first questions: those about the operations and the evidence that prove a violation.
 
-use elara_base::claim::membership::Membership;
 use elara_base::claim::{Claim, Role};
-use elara_base::history::Value;
-use elara_base::primitives::ids::{NodeId, RequestId};
+use elara_base::primitives::ids::RequestId;
 use elara_base::trace::Interest;
 use elara_base::trace::index::TracedOperation;
 use elara_run::report::{Event, Fact, LeaderSpan, Severity, ViolationReport};
@@ -46,7 +44,7 @@ impl<'a> Chain<'a> {
     }
 
     /// The mistakes that are not about replicas, each with the request that it was made for.
-    fn mistakes_about_requests(&self) -> Vec<(&'a Event, Option<RequestId>)> {
+    pub(super) fn mistakes_about_requests(&self) -> Vec<(&'a Event, Option<RequestId>)> {
         let events = self.drafts.keys().filter_map(|number| self.inquiry.index.event(*number));
         let of_replicas = Interest::ELECTIONS.and(Interest::ENTRIES).and(Interest::FAULTS);
         let mistakes = events.filter(|it| {
@@ -58,7 +56,7 @@ impl<'a> Chain<'a> {
     }
 
     /// Explains a mistake in the handling of a request. A second execution depends on a retry.
-    fn follow_request(&mut self, mistake: &'a Event) {
+    pub(super) fn follow_request(&mut self, mistake: &'a Event) {
         let request = self.inquiry.request_of(mistake).filter(|_| self.inquiry.has_wrong_answer());
         let operation = request.and_then(|it| self.inquiry.index.operation(it));
         self.explain([mistake].into_iter().chain(operation.map(|it| it.begin)));
@@ -286,81 +284,6 @@ impl<'a> Chain<'a> {
             }
         }
         Some(())
-    }
-
-    /// The key that the note of a mistake is about.
-    fn key_of(&self, mistake: &Event) -> Option<&'a Value> {
-        let note = self.drafts.get(&mistake.number)?.step.events.last()?;
-        let Fact::Note(note) = &self.inquiry.index.event(*note)?.fact else { return None };
-        note.key.as_ref()
-    }
-
-    /// An answer depends on the earlier updates of its keys. Follows the last mistake in one of them.
-    pub(super) fn follow_keys(&mut self) {
-        let inquiry = self.inquiry;
-        let is_about_keys = |(event, request): &(&Event, Option<RequestId>)| {
-            let operation = request.and_then(|it| inquiry.index.operation(it));
-            let keys = match self.key_of(event) {
-                Some(key) => vec![key.clone()],
-                None => {
-                    operation.map(|it| clients::keys(&it.invoked.operation)).unwrap_or_default()
-                }
-            };
-            keys.iter().any(|key| inquiry.keys.contains(key))
-        };
-        let ends = inquiry.named.iter().map(|it| it.end.map_or(u64::MAX, |(end, _)| end.number));
-        let since = inquiry.missed_update().map_or(0, |(_, write)| write.begin.number);
-        let window = since..ends.max().unwrap_or(0);
-        let mut mistakes =
-            self.mistakes_about_requests().into_iter().filter(|it| window.contains(&it.0.number));
-        if let Some((mistake, _)) = mistakes.rfind(is_about_keys) {
-            self.follow_request(mistake);
-        }
-    }
-
-    /// A node acts on its state. Follows the last mistake of a node on the chain that has spoilt its
-    /// log, its clock, or something else that is not a single key.
-    pub(super) fn follow_states(&mut self) {
-        let inquiry = self.inquiry;
-        let end = inquiry.index.event(inquiry.last);
-        let shown = self.steps.iter().filter_map(|it| inquiry.index.event(*it.events.first()?));
-        let answers = inquiry.named.iter().filter_map(|it| inquiry.answer(it));
-        let mut acts: Vec<(Option<NodeId>, &Event)> =
-            shown.chain(answers).map(|it| (it.node, it)).collect();
-        let states = self.steps.iter().filter(|step| step.events.is_empty());
-        acts.extend(states.filter_map(|step| Some((step.node, end?))));
-        let suspected = acts.iter().filter_map(|(_, it)| match it.fact {
-            Fact::Claimed(Claim::Membership(Membership::Thinks { of, .. })) => {
-                Some((Some(of), end?))
-            }
-            _ => None,
-        });
-        // The suspecting node has no note about its suspect, so its other notes are about others.
-        let suspected: Vec<_> = suspected.collect();
-        let mut acts = if suspected.is_empty() { acts } else { suspected };
-        // A state that lacks something, such as an owner, is that of all nodes.
-        if acts.is_empty() {
-            acts.extend(
-                inquiry.run.overview.cluster.nodes().filter_map(|it| Some((Some(it), end?))),
-            );
-        }
-        let since = inquiry.named.iter().map(|it| it.begin.number).min().unwrap_or(0);
-        let spoils_state = |event: &&Event| match &event.fact {
-            Fact::Note(note) => note.key.is_none(),
-            Fact::Claimed(Claim::Stamped { .. }) => event.number > since,
-            fact => fact.class() == Interest::ENTRIES,
-        };
-        let is_behind = |event: &&Event| {
-            // Timestamps travel with all messages.
-            matches!(event.fact, Fact::Claimed(Claim::Stamped { .. }))
-                || acts.iter().any(|(node, it)| *node == event.node && event.at <= it.at)
-        };
-        let events = self.drafts.keys().filter_map(|number| inquiry.index.event(*number));
-        let mut mistakes = events.filter(|it| self.is_mistake(it)).filter(is_behind);
-        let Some(last) = mistakes.clone().rfind(spoils_state) else { return };
-        // A node that is stuck repeats its note.
-        let first = mistakes.find(|it| it.fact == last.fact).filter(|_| inquiry.is_of("progress"));
-        self.explain(first.or(Some(last)));
     }
 
     /// Says of a write that it is lost, unless its step says why.

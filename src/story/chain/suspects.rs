@@ -10,7 +10,7 @@ use elara_run::report::{Event, Fact, FaultSpan, Stop, ViolationReport};
 use elara_simulation::world::fault::{DiskFault, Fault, MachineFault};
 
 use crate::chain::Chain;
-use crate::inquiry::contains;
+use crate::staleness::Sightings;
 use crate::{StepSeverity, clients, notes};
 
 /// The faults of that time that become steps.
@@ -50,10 +50,15 @@ impl<'a> Chain<'a> {
         if inquiry.run.overview.has_servers || !has_lead && !has_fault {
             self.suspect_clock();
         }
-        if let Some(read) = self.catching_up() {
-            let mut step = clients::step(inquiry, read);
-            step.text += ": now it has the update that it had missed";
-            self.add(step.into());
+        let sightings = Sightings::of(inquiry);
+        let remarks =
+            [(sightings.first_miss, ": it already lacks"), (sightings.comeback, ": now it has")];
+        for (read, remark) in remarks.into_iter().filter(|_| inquiry.run.overview.has_servers) {
+            if let Some((read, update)) = read.zip(sightings.update) {
+                let mut step = clients::step(inquiry, read);
+                step.text += &format!("{remark} {}", update.invoked.operation.value);
+                self.add(step.into());
+            }
         }
         let is_loss = inquiry.has_wrong_answer() && !inquiry.may_be_stuck();
         // Even a wrong design stalls only after a fault. And a restart may explain a loss better than
@@ -114,31 +119,6 @@ impl<'a> Chain<'a> {
         Some(())
     }
 
-    /// The first read at which a real server returns the update that it had missed. So it only lagged.
-    fn catching_up(&self) -> Option<&'a TracedOperation<'a>> {
-        let inquiry = self.inquiry;
-        let (read, write) = inquiry.missed_update().filter(|_| inquiry.run.overview.has_servers)?;
-        let mut later =
-            inquiry.index.operations().iter().filter(|it| it.begin.number > read.begin.number);
-        // The value identifies the update only if no other one has it.
-        let (key, value) = (&write.invoked.operation.key, &write.invoked.operation.value);
-        let all = inquiry.index.operations().iter().map(|it| &it.invoked.operation);
-        let is_unique = all.filter(|it| it.key == *key && contains(&it.value, value)).count() == 1;
-        later.find(|it| is_unique && self.shows_missed_update(it))
-    }
-
-    /// Whether an operation reads the missed update from the node that has missed it.
-    fn shows_missed_update(&self, operation: &TracedOperation<'_>) -> bool {
-        let Some((read, write)) = self.inquiry.missed_update() else { return false };
-        let (asked, written) = (&operation.invoked.operation, &write.invoked.operation);
-        let node = |it| self.inquiry.answer(it).map(|it| it.node);
-        operation.begin.number > write.begin.number
-            && asked.is_read()
-            && asked.key == written.key
-            && operation.succeeded().is_some_and(|it| contains(&it.operation.value, &written.value))
-            && node(operation) == node(read)
-    }
-
     fn suspect(&mut self, mut faults: Vec<&'a Event>) {
         faults.retain(|event| self.drafts.contains_key(&event.number));
         self.has_suspects |= !faults.is_empty();
@@ -195,9 +175,9 @@ impl<'a> Chain<'a> {
             let mut earlier = index.operations().iter().filter(|it| end_of(it).number < now.number);
             earlier.rfind(|it| it.succeeded().is_some() && is_it(it)).map(|it| it.begin)
         };
-        if let Some((read, write)) = inquiry.missed_update().filter(|_| is_loss) {
-            let seen = last_success(read.begin, &|it| self.shows_missed_update(it));
-            return Some((seen.unwrap_or(write.begin), end_of(read)));
+        let Sightings { last_seen, first_miss, .. } = Sightings::of(inquiry);
+        if let Some(seen) = last_seen.or(inquiry.proof.missed).filter(|_| is_loss) {
+            return Some((seen.begin, end_of(first_miss.unwrap_or(inquiry.named[0]))));
         }
         if let Some(first) = inquiry.named.iter().min_by_key(|it| it.begin.number) {
             let own = first.invoked;

@@ -122,7 +122,7 @@ impl Store {
     fn serves(&self, steps: &[TransactionStep], machine: &mut Machine<'_>) -> bool {
         let find = |step: &TransactionStep| self.ownership.owned.find(step.key.0);
         let serves = steps.iter().all(|step| (self.parts.serves)(find(step), step.epoch));
-        if let Some(step) = steps.iter().find(|step| serves && find(step).is_none()) {
+        for step in steps.iter().filter(|step| serves && find(step).is_none()) {
             let (group, key) = (machine.group(), &step.key.1);
             note(machine, key, || {
                 let text = format!("serves key {key} in {group}");

@@ -315,6 +315,10 @@ impl Judge<'_> {
                 is_span(lasts.trim_start_matches("up to "), span.from, span.to),
                 "it has another duration",
             )?;
+            let mut later = self.run.recording.events_from(event.number).iter();
+            let is_back = |it: &Event| it.at == span.to && matches!(it.fact, Fact::Started { .. });
+            let is_outage = fault.contains("crash") || fault.contains("power fails");
+            require(!is_outage || later.any(is_back), "no node is back by then")?;
         }
         for clause in losses.split("; ").filter(|clause| clause.contains(" lose")) {
             let (subject, _) = clause.split_once(" lose").expect("it is there");

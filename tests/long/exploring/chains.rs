@@ -81,7 +81,7 @@ fn a_view_change_is_blamed_with_the_votes_that_had_arrived() {
     let run = elara_run::run_on(&system, &scenario, &traced(&[])).expect("it runs");
     let (story, text) = judged(&scenario, &run);
     let expected = "n1 becomes leader of generation 3 with the votes of n1 and n2 (2 of 3), though its log \
-        ends at index 2 of generation 0, and lacks #000b, which its voter n2 had at index 1";
+        ends at index 2 of generation 0, and lacks #000b at index 1, where its voter n2 had it";
     assert_eq!(root_cause(&story), expected, "{text}");
     assert!(!text.contains("sync"), "{text}");
 }
@@ -143,12 +143,15 @@ fn the_example_of_a_cause_does_not_tell_another_bug_of_its_run() {
     assert!(root_cause(&example).contains("becomes leader"), "{:#?}", example.lines());
 }
 
-/// Each of these runs once had a story without its cause.
+/// Each of these runs once had a story without its cause, or with a false sentence.
 #[test]
 fn a_story_reaches_the_decision_that_matters() {
     for (system, pattern, seed, cause) in [
         ("raft-kv", "read-index", 75_584, "index 734 only, and the state of c0's read"),
         ("raft-kv", "idempotent-receiver", 30_828, "1002 by 1), though it had executed"),
+        ("txn-kv", "range-epoch", 31_805, "root cause: n2 serves key 1 "),
+        ("raft-kv", "current-term-commit", 10_362, "5.925 s: power fails at n2."),
+        ("paxos-kv", "read-index", 37_164, "3.113 s: power fails at n1 and n2."),
         ("txn-kv", "two-phase-commit", 58_729, "without a vote"),
         ("consistent-core", "lease", 18_967, "data-3 is asked to stop"),
         ("partition-log", "request-waiting-list", 76_484, "power fails within 8 ms at n2"),

@@ -30,7 +30,7 @@ const MISTAKES: &[(&str, &[&str])] = &[
     ("consistent-core", &["its partition"]),
     ("current-term-commit", &["a later leader may still replace"]),
     ("durable-vote", &["its disk has not synced that yet"]),
-    ("election-restriction", &[", which its voter "]),
+    ("election-restriction", &[", where its voter "]),
     ("emergent-leader", &["is up, and it has not removed it"]),
     ("fencing-token", &["it has accepted token"]),
     ("fixed-partitions", &["this key was in partition"]),
@@ -236,7 +236,8 @@ fn the_root_cause_is_the_election_that_loses_the_write() {
     let lost =
         run.violations.iter().find(|it| it.checker == "durability").expect("a write is lost");
     let lost = run.words().request(lost.found.requests[0]);
-    assert!(cause.contains(&format!(", and lacks {lost}, which its voter ")), "{cause}");
+    assert!(cause.contains(&format!(", and lacks {lost} at index ")), "{cause}");
+    assert!(cause.contains(", where its voter "), "{cause}");
 }
 
 #[test]
