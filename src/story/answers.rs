@@ -61,6 +61,23 @@ impl<'a> LoggedEntry<'a> {
         claims
     }
 
+    /// Whether a node has appended it at an index at which its author has not.
+    pub fn is_misplaced(self, index: &TraceIndex<'a>) -> bool {
+        let made = self.first(index).event;
+        let place = |event: &Event| match event.fact {
+            Fact::Claimed(Claim::Append { generation, index, .. }) => {
+                Some(((event.group, generation), index))
+            }
+            _ => None,
+        };
+        let (own, others): (Vec<&Event>, Vec<_>) =
+            index.claims_about(self.digest).into_iter().partition(|it| it.node == made.node);
+        others.into_iter().filter_map(place).any(|other| {
+            place(made).is_some_and(|it| it.0 == other.0)
+                && own.iter().all(|it| place(it) != Some(other))
+        })
+    }
+
     /// The same entry, with the claim of the node that has made it.
     pub fn first(self, index: &TraceIndex<'a>) -> Self {
         // Only the claim of an append says in which generation it was made.

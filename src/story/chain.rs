@@ -52,6 +52,8 @@ pub(super) struct Chain<'a> {
     inquiry: &'a Inquiry<'a>,
     /// The possible steps that have words of their own, by the event of their decision.
     drafts: SortedMap<u64, Draft<'a>>,
+    /// The events of the drafts in which a node appends a wrong entry.
+    wrong_appends: SortedSet<u64>,
     steps: Vec<StoryStep>,
     /// The events that the search has reached, including those that are too ordinary for a step.
     reached: SortedSet<u64>,
@@ -75,6 +77,7 @@ impl<'a> Chain<'a> {
         let mut chain = Self {
             inquiry,
             drafts: SortedMap::new(),
+            wrong_appends: SortedSet::new(),
             steps: Vec::new(),
             reached: SortedSet::new(),
             open: VecDeque::new(),
@@ -88,6 +91,10 @@ impl<'a> Chain<'a> {
         for draft in drafts {
             chain.drafts.insert(draft.step.events[0], draft);
         }
+        let events = chain.drafts.keys().filter_map(|it| inquiry.index.event(*it));
+        let appends = events.filter(|it| matches!(it.fact, Fact::Claimed(Claim::Append { .. })));
+        chain.wrong_appends =
+            appends.filter(|it| chain.is_mistake(it)).map(|it| it.number).collect();
         chain.follow_operations();
         chain.follow_evidence(violation);
         for draft in crate::programs::evidence(inquiry) {

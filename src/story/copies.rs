@@ -30,7 +30,7 @@ impl EntryCopy<'_> {
 
 impl<'a> Inquiry<'a> {
     /// The claims about logs between two events, of one replica.
-    fn log_claims(
+    pub fn log_claims(
         &self,
         (node, group): (NodeId, GroupId),
         from: u64,

@@ -70,10 +70,11 @@ fn problem(inquiry: &Inquiry<'_>, violation: &ViolationReport) -> Option<String>
                 1 => format!("{client}'s acknowledged {noun}"),
                 _ => format!("{} acknowledged writes", with_thousands_separators(count)),
             };
+            let or_else = if inquiry.has_misplaced_write() { " or at a wrong index" } else { "" };
             match (is_still_read(inquiry.run, violation), count) {
                 (true, _) => format!("the last leader lacks {lost}"),
-                (false, 1) => format!("{lost} is lost"),
-                (false, _) => format!("{lost} are lost"),
+                (false, 1) => format!("{lost} is lost{or_else}"),
+                (false, _) => format!("{lost} are lost{or_else}"),
             }
         }
         "progress" => match first.ended().map(|ended| (ended.phase, ended.reason)) {

@@ -15,6 +15,7 @@ use elara_run::report::{
 };
 use elara_scenario::Scenario;
 
+use crate::answers::log_entry_of;
 use crate::proof::{self, ProofSummary};
 use crate::{StepSeverity, StoryStep, clients, servers};
 
@@ -243,6 +244,19 @@ impl<'a> Inquiry<'a> {
             Some(contains(&read.succeeded()?.operation.value, &last.invoked.operation.value))
         };
         self.violation.is_some_and(|it| it.found.assumes_expiry) && is_overtaken() != Some(true)
+    }
+
+    /// Whether a node has put the first operation of the proof at a wrong index.
+    pub fn has_misplaced_write(&self) -> bool {
+        let entry = self.named.first().and_then(|it| log_entry_of(self.index, it.invoked.request));
+        entry.is_some_and(|it| it.is_misplaced(self.index))
+    }
+
+    /// The enqueue of the job that is lost, if that is the violation.
+    pub fn lost_job(&self) -> Option<&'a TracedOperation<'a>> {
+        self.proof.missed.filter(|_| {
+            self.violation.is_some_and(|it| it.found.assumes_expiry) && !self.may_be_stuck()
+        })
     }
 
     /// Whether a mistake in this event may be the cause of the violation.

@@ -5,6 +5,7 @@
 use elara_base::primitives::ids::NodeId;
 use elara_base::trace::Interest;
 use elara_base::trace::index::TracedOperation;
+use elara_base::words::log_lines::{Gravity, gravity};
 use elara_base::words::losses::{lost_amount, lost_parts, lost_parts_if, shown_path};
 use elara_base::words::{count_of, join_list};
 use elara_run::report::{DiskAction, DiskFile, Event, Fact, Stop};
@@ -18,6 +19,9 @@ const FILES_MAX: usize = 2;
 
 /// The step of a power failure names no more than this many losses.
 const LOSSES_MAX: usize = 3;
+
+/// The lines of a log after a power failure that are searched for the names of files.
+const COMPLAINTS_MAX: usize = 20;
 
 /// The successful writes among these events, each with its node.
 fn writes<'a>(events: impl Iterator<Item = &'a Event>) -> Vec<(NodeId, &'a DiskFile)> {
@@ -92,14 +96,33 @@ fn not_even(mut files: Vec<String>) -> String {
     format!(", not even its {noun} to {}", join_list(files))
 }
 
-/// Describes the losses of one power failure by the files of the missed update. `None` if it has lost none of them.
+/// The clauses about the lost data of the files that their server complains about afterwards.
+fn complained_about(inquiry: &Inquiry<'_>, loss: &Event) -> Vec<String> {
+    let later =
+        inquiry.index.notes().iter().filter(|it| it.node == loss.node && it.number > loss.number);
+    let complaints = later.filter_map(|it| match &it.fact {
+        Fact::Note(note) if gravity(&note.text) > Gravity::Plain => Some(&note.text),
+        _ => None,
+    });
+    let complaints: Vec<_> = complaints.take(COMPLAINTS_MAX).collect();
+    lost_parts_if(&loss.fact, &|unsynced, it| {
+        let path = unsynced.file_of(it).map(|file| shown_path(&file.path));
+        path.is_some_and(|path| complaints.iter().any(|line| line.contains(&path)))
+    })
+}
+
+/// Describes the losses of one power failure by the files of the missed update, or else by those in
+/// the complaints of the servers. `None` if it has lost none of them.
 pub(super) fn describe(inquiry: &Inquiry<'_>, losses: &[&Event]) -> Option<String> {
-    let (_, update) = missed_update(inquiry).filter(|_| inquiry.run.overview.has_servers)?;
-    let written = writes(during(inquiry.words, update).iter());
+    inquiry.run.overview.has_servers.then_some(())?;
+    let update = missed_update(inquiry).map(|(_, update)| update);
+    let written = update.map(|it| writes(during(inquiry.words, it).iter()));
     let mut named: Vec<(String, Vec<NodeId>)> = Vec::new();
     let mut has_more = false;
-    for loss in losses.iter().filter(|loss| loss.number > update.begin.number) {
-        let clauses = losses_of(loss, &written);
+    for loss in losses.iter().filter(|loss| update.is_none_or(|it| loss.number > it.begin.number)) {
+        let clauses = written
+            .as_ref()
+            .map_or_else(|| complained_about(inquiry, loss), |it| losses_of(loss, it));
         has_more |= clauses.len() < lost_parts(&loss.fact).len();
         for clause in clauses {
             if let Some((_, nodes)) = named.iter_mut().find(|(known, _)| *known == clause) {

@@ -51,6 +51,13 @@ pub(super) fn evidence<'a>(inquiry: &'a Inquiry<'a>) -> Vec<Draft<'a>> {
     suspects.sort_by_key(|(_, is_stalled, line)| Reverse((*is_stalled, line.map(|it| it.gravity))));
 
     let mut steps = Vec::from_iter(command_step(inquiry));
+    if let Some(event) = last_line_of_job(inquiry) {
+        let mut lines =
+            logs.servers.iter().flat_map(|server| server.lines.iter().map(move |it| (server, it)));
+        let line = lines.find(|(_, it)| it.event.number == event.number);
+        // Complaints at other times are about other jobs.
+        return Vec::from_iter(line.map(|(server, it)| logs.line_step(server, it, false).into()));
+    }
     let (mut quoted, mut has_silence) = (SortedSet::new(), false);
     for (server, is_stalled, gravest) in suspects {
         let last = server.lines.last().filter(|it| is_stalled && logs.shows_stall(server, it));
@@ -66,6 +73,18 @@ pub(super) fn evidence<'a>(inquiry: &'a Inquiry<'a>) -> Vec<Draft<'a>> {
         }
     }
     steps.into_iter().take(STEPS_MAX).map(Draft::from).collect()
+}
+
+/// The last line of a log that names the lost job as the argument of a call, as in `work(14)`.
+pub(super) fn last_line_of_job<'a>(inquiry: &Inquiry<'a>) -> Option<&'a Event> {
+    let job = inquiry.lost_job()?;
+    let argument = format!("({})", job.invoked.operation.value);
+    inquiry.index.notes().iter().copied().rfind(|event| {
+        let Fact::Note(note) = &event.fact else { return false };
+        (job.begin.number..inquiry.last).contains(&event.number)
+            && note.kind == NoteKind::Log
+            && note.text.contains(&argument)
+    })
 }
 
 /// The end of the command whose failure is the violation. It is a step of its own, because the

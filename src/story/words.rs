@@ -31,7 +31,8 @@ pub(super) fn describe_fault(
     };
     // If the time is random, it differs from node to node.
     let is_random = restart.is_some_and(|it| !matches!(it, Distribution::Constant(_)));
-    let up_to = if is_random && nodes.len() > 1 { "up to " } else { "" };
+    let is_delayed = matches!(fault, Fault::PowerFailure(it) if !it.within.is_zero());
+    let up_to = if is_random && nodes.len() > 1 || is_delayed { "up to " } else { "" };
     let lasts = &if duration.is_zero() {
         String::new()
     } else {

@@ -16,16 +16,20 @@ pub(super) fn symptoms(run: &RunReport, is_verbose: bool, page: &mut Page) {
         run.verdict != RunVerdict::Ok || is_verbose || !it.symptoms.standard_error.is_empty()
     });
     // A node that has ended may be the reason why the others are silent.
-    let has_ended = |node: &str| {
+    let last_exit = |node: &str| {
         let mut exits = run.overview.downtimes.iter().filter(|it| !it.exit_reason.is_empty());
-        exits.any(|downtime| run.overview.name(downtime.node) == node)
+        exits.rfind(|downtime| run.overview.name(downtime.node) == node)
     };
-    nodes.sort_by_key(|it| (!has_ended(&it.node), it.symptoms.standard_error.is_empty()));
+    nodes.sort_by_key(|it| (last_exit(&it.node).is_none(), it.symptoms.standard_error.is_empty()));
     let (shown, others) = nodes.split_at(if is_verbose { nodes.len() } else { nodes.len().min(1) });
     for NodeSymptoms { node, symptoms } in shown {
         let Symptoms { state, standard_error, hint, threads, .. } = symptoms;
+        let is_back = last_exit(node).is_some_and(|it| it.to.as_nanos() < run.virtual_ns);
         let lines = match standard_error[..] {
             [] if run.overview.has_servers => "",
+            _ if run.overview.has_servers && is_back => {
+                "It was restarted after its last exit. From its log:"
+            }
             _ if run.overview.has_servers => "From the end of its log:",
             [] => "It wrote nothing to standard error.",
             _ => "From the end of its standard error:",

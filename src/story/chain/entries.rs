@@ -167,11 +167,21 @@ impl<'a> Chain<'a> {
         } else {
             format!("its voter {}", words.node(copy.node))
         };
-        let fact = format!(
-            "{log}, and lacks {} at {}, where {voter} had it",
-            words.content(entry.digest),
-            entry.index
-        );
+        // Two leaders may have put the same request there.
+        let has_twin =
+            inquiry.index.claims_about(entry.digest).into_iter().filter_map(LoggedEntry::of).any(
+                |it| {
+                    (it.event.node, it.index) == (election.node, entry.index)
+                        && !it.is_same_as(LoggedEntry { event: copy.added, ..entry })
+                },
+            );
+        let lacked = match copy.added.fact {
+            Fact::Claimed(Claim::Append { generation, .. }) if has_twin => {
+                format!("the entry of {generation}")
+            }
+            _ => words.content(entry.digest),
+        };
+        let fact = format!("{log}, and lacks {lacked} at {}, where {voter} had it", entry.index);
         self.blame(
             election,
             fact,
@@ -260,6 +270,8 @@ impl<'a> Chain<'a> {
         let it = if is_batch { entry.index.to_string() } else { "it".into() };
         let fact = if copies.is_empty() {
             return None; // the nodes do not claim their logs
+        } else if entry.is_misplaced(inquiry.index) {
+            return None; // the others have confirmed it, and waiting would not have helped
         } else if logged.is_empty() {
             format!("nobody had {it} in the log by then")
         } else if is_minority(&in_time) || voters.is_none() && in_time.len() == 1 && rival.is_some()
@@ -285,6 +297,19 @@ impl<'a> Chain<'a> {
 
         self.blame(step, fact, grounds);
         Some(())
+    }
+
+    /// A wrong entry may only continue a shift of the log. Returns the one with which that began.
+    pub(super) fn start_of_shift(&self, append: &'a Event) -> Option<&'a Event> {
+        let is_wrong = |it: &&Event| self.wrong_appends.contains(&it.number);
+        let mut first = LoggedEntry::of(append).filter(|it| is_wrong(&it.event))?;
+        let earlier = self.inquiry.log_claims((append.node?, append.group), 0, append.number);
+        for entry in earlier.rev().filter(is_wrong).filter_map(LoggedEntry::of) {
+            if entry.index.next() == first.index {
+                first = entry;
+            }
+        }
+        (first.event != append).then_some(first.event)
     }
 
     /// Blames an acceptor that has put a value into another instance than its proposer.

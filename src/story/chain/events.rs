@@ -32,6 +32,13 @@ impl<'a> Chain<'a> {
     pub(super) fn why(&mut self, event: &'a Event) {
         let inquiry = self.inquiry;
         let event = notes::original(inquiry, event);
+        if let Some(first) = self.start_of_shift(event) {
+            if self.position(first.number).is_none() {
+                self.why(first);
+                self.step(first).contradicted_by += "; its next entries are wrong too";
+            }
+            return;
+        }
         let has_draft = self.drafts.contains_key(&event.number);
         match event.fact {
             Fact::FaultBegan { .. } | Fact::DiskLost { .. } if has_draft => {

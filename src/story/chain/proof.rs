@@ -291,6 +291,7 @@ impl<'a> Chain<'a> {
         let inquiry = self.inquiry;
         if let Some(write) = inquiry.named.first().filter(|_| inquiry.is_of("durability"))
             && !is_still_read(inquiry.run, violation)
+            && !inquiry.has_misplaced_write()
             && let step = self.step(write.begin)
             && step.contradicted_by.is_empty()
         {

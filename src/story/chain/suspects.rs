@@ -6,12 +6,13 @@
 use std::cmp::Reverse;
 
 use elara_base::trace::index::TracedOperation;
-use elara_run::report::{Event, Fact, FaultSpan, Stop, ViolationReport};
+use elara_run::report::{Event, Fact, FaultSpan, LossReason, Stop, ViolationReport};
 use elara_simulation::world::fault::{DiskFault, Fault, MachineFault};
 
 use crate::chain::Chain;
+use crate::servers::has_data;
 use crate::staleness::Sightings;
-use crate::{StepSeverity, clients, notes};
+use crate::{StepSeverity, clients, notes, programs};
 
 /// The faults of that time that become steps.
 const SUSPECTS_MAX: usize = 3;
@@ -47,26 +48,25 @@ impl<'a> Chain<'a> {
         let mut blamed: Vec<_> = inquiry.run.overview.cluster.nodes().collect();
         blamed.retain(|&node| shown().any(|it| notes::is_mistake_about(it, node)));
         self.distance = 1;
-        if inquiry.run.overview.has_servers || !has_lead && !has_fault {
-            self.suspect_clock();
-        }
-        let sightings = Sightings::of(inquiry);
-        let remarks =
-            [(sightings.first_miss, ": it already lacks"), (sightings.comeback, ": now it has")];
-        for (read, remark) in remarks.into_iter().filter(|_| inquiry.run.overview.has_servers) {
-            if let Some((read, update)) = read.zip(sightings.update) {
-                let mut step = clients::step(inquiry, read);
-                step.text += &format!("{remark} {}", update.invoked.operation.value);
-                self.add(step.into());
+        let is_loss = inquiry.has_wrong_answer() && !inquiry.may_be_stuck();
+        let (from, to) = self.critical_time(violation, is_loss)?;
+        if inquiry.run.overview.has_servers {
+            self.add_sightings();
+            if let Some(lost) = self.lost_handover() {
+                self.has_suspects = true;
+                self.show_loss(lost);
+                self.explain([lost]);
+                return None;
             }
         }
-        let is_loss = inquiry.has_wrong_answer() && !inquiry.may_be_stuck();
+        if inquiry.run.overview.has_servers || !has_lead && !has_fault {
+            self.suspect_clock(to);
+        }
         // Even a wrong design stalls only after a fault. And a restart may explain a loss better than
         // the fault that the chain has.
         if has_lead && !inquiry.is_of("progress") || has_fault && !is_loss {
             return None;
         }
-        let (from, to) = self.critical_time(violation, is_loss)?;
         let is_within = |event: &Event| (from.number..=to.number).contains(&event.number);
         let is_suspect = |(event, span): &(&Event, &FaultSpan)| {
             let is_in_force = event.number < from.number && from.at <= span.to;
@@ -78,8 +78,10 @@ impl<'a> Chain<'a> {
                 && (!has_fault || destroys_state(span))
         };
         let mut suspects: Vec<_> = inquiry.faults.iter().copied().filter(is_suspect).collect();
-        let first_stop =
-            suspects.iter().find(|it| is_within(it.0) && destroys_state(it.1)).map(|it| it.0);
+        let first_stop = suspects
+            .iter()
+            .find(|it| (is_within(it.0) || inquiry.lost_job().is_some()) && destroys_state(it.1))
+            .map(|it| it.0);
         // Among equals, the first are the likely ones: the state was sound right before them.
         suspects.sort_by_key(|(event, span)| {
             let harm = is_loss.then(|| (destroys_state(span), self.hits_files(event)));
@@ -119,17 +121,56 @@ impl<'a> Chain<'a> {
         Some(())
     }
 
+    /// Adds a missed update, and the other reads that tell its fate.
+    fn add_sightings(&mut self) {
+        let inquiry = self.inquiry;
+        let Sightings { update, first_miss, comeback, .. } = Sightings::of(inquiry);
+        self.explain(update.map(|it| it.begin));
+        for (read, remark) in [(first_miss, "it already lacks"), (comeback, "now it has")] {
+            if let Some((read, update)) = read.zip(update) {
+                let mut step = clients::step(inquiry, read);
+                step.text += &format!(": {remark} {}", update.invoked.operation.value);
+                self.add(step.into());
+            }
+        }
+    }
+
+    /// A broker hands a job to a waiting worker as it acknowledges it. Returns the loss of that message.
+    fn lost_handover(&self) -> Option<&'a Event> {
+        let inquiry = self.inquiry;
+        let sent = inquiry.answer(inquiry.lost_job()?)?;
+        let is_handed = |it: &Event| {
+            (it.node, it.at) == (sent.node, sent.at)
+                && matches!(it.fact, Fact::Sent { kind, .. } if has_data(kind))
+        };
+        let mut losses =
+            inquiry.index.losses(&[LossReason::ReceiverDown], inquiry.last).into_iter();
+        losses.find(|it| inquiry.index.event(it.cause).is_some_and(is_handed))
+    }
+
     fn suspect(&mut self, mut faults: Vec<&'a Event>) {
         faults.retain(|event| self.drafts.contains_key(&event.number));
         self.has_suspects |= !faults.is_empty();
-        self.explain(faults);
+        // A power failure may lose data only when it strikes again, during the recovery.
+        let inquiry = self.inquiry;
+        let mut repeats = inquiry.disk_failures.clone();
+        repeats.retain(|it| {
+            self.drafts.contains_key(&it.number)
+                && inquiry.inputs(it).take(2).any(|it| faults.contains(&it))
+        });
+        self.explain(faults.into_iter().chain(repeats.into_iter().take(SUSPECTS_MAX)));
     }
 
     /// A clock that has jumped stays wrong, and the trace does not show who reads it.
-    fn suspect_clock(&mut self) {
+    fn suspect_clock(&mut self, until: &'a Event) {
         let inquiry = self.inquiry;
-        let written = inquiry.missed_update().and_then(|(_, write)| write.end).map(|it| it.0);
-        let mut moments = written.into_iter().chain(inquiry.index.event(inquiry.last));
+        let written = inquiry
+            .proof
+            .missed
+            .or(Sightings::of(inquiry).update)
+            .and_then(|it| it.end)
+            .map(|it| it.0);
+        let mut moments = written.into_iter().chain([until]);
         self.suspect(Vec::from_iter(
             moments.find_map(|it| self.last_fault(it, FaultSpan::moves_clocks)),
         ));
@@ -175,8 +216,13 @@ impl<'a> Chain<'a> {
             let mut earlier = index.operations().iter().filter(|it| end_of(it).number < now.number);
             earlier.rfind(|it| it.succeeded().is_some() && is_it(it)).map(|it| it.begin)
         };
-        let Sightings { last_seen, first_miss, .. } = Sightings::of(inquiry);
-        if let Some(seen) = last_seen.or(inquiry.proof.missed).filter(|_| is_loss) {
+        if let Some(line) = programs::last_line_of_job(inquiry) {
+            let next =
+                inquiry.faults.iter().find(|it| it.0.number > line.number && destroys_state(it.1));
+            return Some((line, next.map_or(last, |it| it.0)));
+        }
+        let Sightings { update, last_seen, first_miss, .. } = Sightings::of(inquiry);
+        if let Some(seen) = last_seen.or(inquiry.proof.missed).or(update).filter(|_| is_loss) {
             return Some((seen.begin, end_of(first_miss.unwrap_or(inquiry.named[0]))));
         }
         if let Some(first) = inquiry.named.iter().min_by_key(|it| it.begin.number) {
@@ -204,13 +250,17 @@ impl<'a> Chain<'a> {
         }
         // A node may fail on what it finds after a restart, long after the last operation.
         let evidence = violation.found.evidence.iter().filter_map(|it| index.event(it.event?));
-        let node = evidence.max_by_key(|it| it.number).and_then(|it| it.node);
+        let failure = evidence.max_by_key(|it| it.number);
+        let node = failure.and_then(|it| it.node);
         let served = last_success(last, &|it| {
             node.is_none() || inquiry.answer(it).is_some_and(|it| it.node == node)
         });
-        Some((
-            served.or_else(|| last_success(last, &|_| true)).unwrap_or(index.events().first()?),
-            last,
-        ))
+        let from =
+            served.or_else(|| last_success(last, &|_| true)).unwrap_or(index.events().first()?);
+        // It may have failed in the same way at each start since.
+        let mut later = inquiry.lifecycle.iter().copied().filter(|it| it.number > from.number);
+        let first =
+            later.find(|it| failure.is_some_and(|end| (it.node, &it.fact) == (node, &end.fact)));
+        Some((from, first.unwrap_or(last)))
     }
 }

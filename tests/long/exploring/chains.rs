@@ -152,6 +152,7 @@ fn a_story_reaches_the_decision_that_matters() {
         ("txn-kv", "range-epoch", 31_805, "root cause: n2 serves key 1 "),
         ("raft-kv", "current-term-commit", 10_362, "5.925 s: power fails at n2."),
         ("paxos-kv", "read-index", 37_164, "3.113 s: power fails at n1 and n2."),
+        ("raft-kv", "replicated-log", 32_119, "is lost or at a wrong index"),
         ("txn-kv", "two-phase-commit", 58_729, "without a vote"),
         ("consistent-core", "lease", 18_967, "data-3 is asked to stop"),
         ("partition-log", "request-waiting-list", 76_484, "power fails within 8 ms at n2"),

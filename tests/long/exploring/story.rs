@@ -177,7 +177,7 @@ const CAUSES: [(&str, &[&str]); 46] = [
     ),
     (
         "replicated-log",
-        &["appends index 3 of generation 1", "though n2, which sent it, has it at index 2"],
+        &["appends index 2 of generation 1", "though n2, which sent it, has it at index 1"],
     ),
     ("request-batch", &["meanwhile it synced its disk 50 times"]),
     ("request-waiting-list", &["n1 acknowledges it after 2 ms, though only n1 had it in the log"]),
