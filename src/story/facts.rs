@@ -20,6 +20,7 @@ pub(super) fn proof<'a>(
     inquiry: &'a Inquiry<'a>,
     violation: &'a ViolationReport,
 ) -> Vec<Draft<'a>> {
+    let is_answered = inquiry.named.first().is_some_and(|it| it.succeeded().is_some());
     // The application of a write and the versions that a read returned are described with the client's operation.
     let is_answer = |fact: &Evidence| {
         let event = fact.event.and_then(|event| inquiry.index.event(event));
@@ -27,7 +28,7 @@ pub(super) fn proof<'a>(
         violation.severity() <= Severity::WrongAnswer
             && matches!(claim, Some(Claim::Apply { .. } | Claim::Versioning(_)))
             // After a late answer, the nodes are only idle in the end.
-            || matches!(fact.observation, Observation::Waits(_)) && inquiry.named.first().is_some_and(|it| it.succeeded().is_some())
+            || matches!(fact.observation, Observation::Waits(_)) && is_answered
             // A reading within its limit proves nothing.
             || matches!(claim, Some(Claim::Gauge { value, cap, .. }) if value <= cap)
     };

@@ -89,7 +89,8 @@ pub(super) fn describe_fault(
         Fault::Swizzle { .. } => format!("half of {names} fail one after the other{lasts}"),
         Fault::Machine { effect, .. } => machine_effect(effect, &names, &each, lasts),
         Fault::Reconfigure { .. } => {
-            format!("the administrator asks to change the members to {names}")
+            // The system decides whether these are members, or stand for groups.
+            format!("the administrator requests a reconfiguration, and names {names}")
         }
         Fault::Heal { .. } => format!("all faults on {names} end"),
     }

@@ -116,7 +116,7 @@ impl Lost<'_> {
     ) -> Vec<String> {
         let mut losses: Vec<&Loss> = self.losses.iter().filter(|it| is_wanted(it)).collect();
         losses.sort_by_key(|loss| harm_rank(loss));
-        // A sentence names only the first few, so many of one kind must not hide the other kinds.
+        // A sentence names only the first few, so one frequent kind must not hide the other kinds.
         let kinds = losses.chunk_by(|one, other| harm_rank(one) == harm_rank(other));
         let losses = kinds.clone().map(|it| &it[0]).chain(kinds.flat_map(|it| &it[1..]));
         let mut said = SortedSet::new();

@@ -266,6 +266,13 @@ impl<'a> Chain<'a> {
         }
         let entry = entry.first(inquiry.index);
         self.ask(Question::Fate(entry));
+        // A commit may count a copy that has been removed since its confirmation.
+        if event == last
+            && matches!(claim, Claim::Commit { .. })
+            && let Some(copy) = inquiry.copies(entry, last).iter().find(|it| it.removal.is_some())
+        {
+            self.ask(Question::Lacks(copy.node, entry, last));
+        }
         if matches!(last.fact, Fact::Claimed(Claim::Role { role: Role::Leader, .. })) {
             self.follow_leader(last, entry);
         } else if let Some(successor) = inquiry.successor_without(entry, last) {
