@@ -222,6 +222,10 @@ pub trait DiskDriver {
     fn rename(&mut self, now: Instant, from: &str, to: &str) -> TimedResult<()>;
     /// Removes a file or an empty directory.
     fn remove(&mut self, now: Instant, path: &str) -> TimedResult<()>;
+    /// Whether a sync of this file would certainly have nothing to write.
+    fn is_clean(&self, _: FileId) -> bool {
+        false
+    }
     /// How often power has failed, or the disk was wiped.
     fn power_failures(&self) -> u64 {
         0

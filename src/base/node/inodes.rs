@@ -199,6 +199,13 @@ impl Machine<'_> {
         self.disk.power_failures()
     }
 
+    /// Whether a sync of this file would certainly have nothing to write.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn is_file_clean(&self, file: FileId) -> bool {
+        self.disk.is_clean(file)
+    }
+
     /// How often this node's disk was wiped, restored or damaged while the machine was off. Nothing that the operating system
     /// had to write before may be written afterwards.
     #[must_use]

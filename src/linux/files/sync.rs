@@ -115,7 +115,7 @@ pub(crate) fn sync_directory(call: &mut Call<'_>, inode: &Rc<Inode>) -> Result {
     disk::perform(call, |disk| disk.sync_directory(&path))
 }
 
-/// Syncs every file and every directory of the disk, also after one has failed.
+/// Syncs every dirty file and every directory of the disk, also after one has failed.
 pub(crate) fn sync_all(call: &mut Call<'_>) -> Result {
     call.end_step_first()?;
     call.kernel.files.write_stores(&mut call.machine);
@@ -136,6 +136,10 @@ pub(crate) fn sync_all(call: &mut Call<'_>) -> Result {
         } else if let Some(file) = inode.disk_file(call).transpose() {
             let synced = file.and_then(|file| {
                 inode.write_back(call)?;
+                // Each sync takes the time of a flush, and a database has thousands of clean files.
+                if call.machine.is_file_clean(file) {
+                    return Ok(());
+                }
                 disk::perform(call, |disk| disk.sync(file))
             });
             inode.failed_syncs.update(|count| count + u64::from(synced.is_err()));

@@ -160,3 +160,15 @@ fn a_sweep_counts_known_failures_goes_on_and_says_what_it_has_been_through() {
     assert!(output.status.success() && text.contains("known failure in 2 runs: issue 7"), "{text}");
     assert!(text.contains("power-failure 2"), "{text}");
 }
+
+#[test]
+fn a_sync_of_the_whole_disk_takes_no_time_for_clean_files() {
+    let command = "for i in $(seq 50); do echo > $i; done; sync; began=$(date +%s); sync; \
+        test $(($(date +%s) - began)) -lt 2";
+    let keys = json!({
+        "servers": { "db": { "run": format!("{command} && {IDLE}") } },
+        "disk": { "sync": "100ms" }, "duration": "15s", "nemesis": [],
+    });
+    let run = run(&swarm(keys), 1);
+    assert_eq!(run.verdict, RunVerdict::Ok, "{run}");
+}

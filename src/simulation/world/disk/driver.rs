@@ -176,6 +176,10 @@ impl DiskDriver for SimulatedDisk {
         self.change_names(now, |tree| tree.plan_remove(path).map(Some))
     }
 
+    fn is_clean(&self, file: FileId) -> bool {
+        self.open.get(&file).is_some_and(|&inode| !self.tree.file(inode).needs_sync())
+    }
+
     fn power_failures(&self) -> u64 {
         self.power_failures
     }

@@ -265,6 +265,11 @@ impl FileContent {
         dirty.map(|entry| entry.sector).filter(|sector| sector.start() < self.bytes.len())
     }
 
+    /// Whether a sync would write anything.
+    pub fn needs_sync(&self) -> bool {
+        !self.unsynced.history.is_empty() || self.dirty().next().is_some()
+    }
+
     /// The number of bytes on the platter that are not in a hole of the cache.
     pub fn durable_data_len(&self) -> usize {
         let len = self.unsynced.platter_len;

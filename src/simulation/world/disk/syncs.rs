@@ -24,9 +24,7 @@ impl SimulatedDisk {
 
     /// Does what `sync(2)` does, in the way of [`sync_at_once`](Self::sync_at_once).
     pub fn sync_all_at_once(&mut self) {
-        let dirty = self.tree.files().filter(|(_, file)| {
-            !file.unsynced().history.is_empty() || file.dirty().next().is_some()
-        });
+        let dirty = self.tree.files().filter(|(_, file)| file.needs_sync());
         let files = dirty.map(|(file, _)| SyncTarget::File(file.number()));
         let names = self.tree.pending().iter().flat_map(|change| &change.names);
         let directories: SortedSet<InodeId> = names.map(|name| name.directory).collect();
