@@ -196,11 +196,11 @@ pub mod sorted {
 pub mod explore {
     pub use elara_explore::causes::CauseReport;
     pub use elara_explore::failure::{Failure, failure_scenario};
-    pub use elara_explore::pool::Pool;
     pub use elara_explore::seeds::Seeds;
     pub use elara_explore::shrink::{ShrinkError, ShrinkOptions, Shrunk, Size, shrink};
     pub use elara_explore::summary::SweepReport;
     pub use elara_explore::sweep::{SweepOptions, sweep};
+    pub use elara_run::pool::Pool;
 }
 
 /// Scenarios as `#[test]` functions. A failure prints the shrunk counterexample, its explanation,
@@ -214,11 +214,10 @@ pub mod testing {
 /// Crash-consistency tests: power fails at every step of a closure that uses real files.
 #[cfg(feature = "programs")]
 pub mod crash_test {
-    pub use elara_explore::crash_test::report::CrashReport;
-    pub use elara_explore::crash_test::{
-        ClosureResult, CrashTest, FileSystem, KeyValueStore, StoreEntries, StoreResult,
-        StoreWorkload,
-    };
+    pub use elara_base::node::unsynced::FileSystem;
+    pub use elara_crash::closures::{ClosureResult, CrashTest};
+    pub use elara_crash::report::CrashReport;
+    pub use elara_crash::store::{KeyValueStore, StoreEntries, StoreResult, StoreWorkload};
 }
 
 /// The systems and the scenarios that come with elara.

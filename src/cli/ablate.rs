@@ -8,8 +8,8 @@ use std::time::Instant as WallClock;
 
 use elara_base::primitives::time::nanos;
 use elara_explore::ablate::{AblateOptions, AblationReport, AblationRow, ablate as run_pairs};
-use elara_explore::pool::Pool;
 use elara_report::Exit;
+use elara_run::pool::Pool;
 use elara_run::systems::System;
 use elara_scenario::book::PATTERNS;
 use elara_scenario::expectations::PairedRun;

@@ -10,11 +10,11 @@ use std::time::Instant as WallClock;
 use elara_base::command_line::quoted;
 use elara_base::node::unsynced::FileSystem;
 use elara_crash::Commands;
-use elara_explore::crash_test::report::{CrashCase, CrashReport};
-use elara_explore::crash_test::{self as engine, CrashOptions};
-use elara_explore::pool::Pool;
+use elara_crash::report::{CrashCase, CrashReport};
+use elara_crash::search::{self as engine, CrashOptions};
 use elara_report::crash_test::{self as report, CrashAdvice};
 use elara_report::{Exit, json, junit};
+use elara_run::pool::Pool;
 use elara_run::report::RunVerdict;
 
 use crate::arguments::Format;

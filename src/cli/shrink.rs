@@ -10,7 +10,6 @@ use std::sync::Mutex;
 use std::time::{Duration, Instant as WallClock};
 
 use elara_base::primitives::time::nanos;
-use elara_explore::pool::Pool;
 use elara_explore::shrink::{
     OtherProgram, ShrinkError, ShrinkOptions, Shrunk, shrink as shrink_failure,
 };
@@ -19,6 +18,7 @@ use elara_report::page::RunPage;
 use elara_report::scene::Scene;
 use elara_report::shrink::{SavedRecord, json, text};
 use elara_report::text::Detail;
+use elara_run::pool::Pool;
 use elara_run::report::RunReport;
 use elara_run::systems::System;
 use elara_scenario::Scenario;

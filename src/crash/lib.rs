@@ -15,6 +15,7 @@
 //!
 //! **This crate is internal to elara.** Any release may change it; depend on `elara` instead.
 
+pub mod closures;
 pub mod diagnosis;
 mod execution;
 pub mod export;
@@ -35,9 +36,12 @@ mod kernel;
 ))]
 mod recorder;
 pub mod recording;
+pub mod report;
+pub mod search;
 mod sentences;
 pub mod states;
 pub mod step;
+pub mod store;
 pub mod subject;
 
 pub use crate::recording::Commands;

@@ -13,6 +13,7 @@ use std::ops::ControlFlow::{Break, Continue};
 
 use elara_base::primitives::sorted::SortedSet;
 use elara_run::options::RunOptions;
+use elara_run::pool::Pool;
 use elara_run::report::{RunReport, ViolationReport};
 use elara_run::systems::System;
 use elara_run::{RunError, run_until};
@@ -22,7 +23,6 @@ use elara_story::Story;
 use serde::Serialize;
 
 use crate::account::traced;
-use crate::pool::Pool;
 use crate::seeds::Seeds;
 use crate::summary::{Stopped, SweepReport};
 use crate::sweep::{SweepObserver, SweepOptions, sweep_with_observer};

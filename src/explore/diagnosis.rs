@@ -7,9 +7,10 @@
 //! No loss of the reduced list can be left out. So if several nodes must lose something, the sync of any one of them is missing.
 //! The story is about the one that has answered a client.
 
-pub(crate) mod reruns;
-pub(crate) mod steps;
-pub(crate) mod subject;
+pub mod crash_points;
+mod reruns;
+mod steps;
+mod subject;
 mod unwritten;
 
 use std::time::Duration;

@@ -16,12 +16,10 @@
 pub mod ablate;
 pub mod account;
 pub mod causes;
-pub mod crash_test;
 pub mod diagnosis;
 pub mod failure;
 mod losses;
 pub mod merge;
-pub mod pool;
 mod queue;
 pub mod remembered;
 pub mod seeds;

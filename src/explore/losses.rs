@@ -3,11 +3,10 @@
 use elara_base::node::unsynced::{Loss, LostPart};
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::sorted::SortedSet;
+use elara_run::minimize::minimize;
 use elara_run::report::{NodePowerLoss, RunReport};
 use elara_scenario::Scenario;
 use elara_simulation::world::fault::{Fault, PowerFailure};
-
-use crate::shrink::minimize::minimize;
 
 /// Real servers are too slow to try more losses than these one by one, if they are on several disks.
 const SERVER_LOSSES_MAX: usize = 3;

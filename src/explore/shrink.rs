@@ -31,7 +31,6 @@ mod error;
 pub(crate) mod explicit;
 mod guesses;
 mod lists;
-pub(crate) mod minimize;
 mod node_removal;
 mod operations;
 mod passes;
@@ -48,7 +47,9 @@ use elara_base::primitives::time::Instant;
 use elara_checkers::registry;
 use elara_crash::finding::CrashFinding;
 use elara_run::inputs::record_inputs;
+use elara_run::minimize;
 use elara_run::options::RunOptions;
+use elara_run::pool::Pool;
 use elara_run::repeat::{Repeater, Repetition};
 use elara_run::report::{RunReport, StopCause, ViolationReport};
 use elara_run::systems::System;
@@ -61,7 +62,6 @@ pub use size::Size;
 
 use crate::diagnosis::{DiagnosisEffort, add_diagnosis};
 use crate::failure::{file_name, violations_by_harm};
-use crate::pool::Pool;
 use crate::shrink::explained::{ExplainedRun, explain_run};
 use crate::shrink::runner::{CandidateRunner, FailingRun, violation_by};
 

@@ -5,7 +5,7 @@ pub mod page;
 
 use elara_base::primitives::printable::printable_line;
 use elara_crash::finding::Mistake;
-use elara_explore::crash_test::report::{CrashReport, FailureGroup};
+use elara_crash::report::{CrashReport, FailureGroup};
 use elara_run::report::RunVerdict;
 
 use crate::text::{Detail, Page, Style, TextColor, count_of, one_line};

@@ -6,8 +6,8 @@ use std::panic::catch_unwind;
 use std::process::Command;
 use std::{env, thread};
 
+use elara::crash_test::{CrashTest, FileSystem};
 use elara_crash::finding::Mistake;
-use elara_explore::crash_test::{CrashTest, FileSystem};
 use elara_run::report::RunVerdict;
 use temp_dir::TempDir;
 

@@ -5,9 +5,7 @@ use std::fs::{self, File};
 use std::io::Write;
 use std::path::Path;
 
-use elara_explore::crash_test::{
-    CrashTest, KeyValueStore, StoreEntries, StoreResult, StoreWorkload,
-};
+use elara::crash_test::{CrashTest, KeyValueStore, StoreEntries, StoreResult, StoreWorkload};
 use elara_run::report::RunVerdict;
 
 const RIGHT: u8 = 0;

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use elara::prelude::*;
 use elara_base::history::{HistoryEvent, Phase, Value};
-use elara_explore::pool::Pool;
 use elara_explore::shrink::{ShrinkOptions, shrink};
 use elara_run::options::RunOptions;
+use elara_run::pool::Pool;
 use elara_run::report::{RunReport, RunVerdict};
 use elara_run::run_on;
 use elara_scenario::systems::SystemChoice;

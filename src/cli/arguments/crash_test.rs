@@ -8,7 +8,7 @@ use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{ArgGroup, Args};
 use elara_base::command_line::quoted;
 use elara_base::node::unsynced::{FileSystem, Loss};
-use elara_explore::crash_test::report::{ChosenCrash, CrashCase, InjectedError};
+use elara_crash::report::{ChosenCrash, CrashCase, InjectedError};
 
 use crate::arguments::parse_seed;
 use crate::arguments::sweep::{SweepOutput, parse_jobs, parse_time};

@@ -3,9 +3,9 @@
 use std::path::Path;
 
 use elara_base::command_line::quoted;
-use elara_explore::crash_test::CrashOptions;
-use elara_explore::crash_test::report::CrashReport;
-use elara_explore::crash_test::scenario::{ScenarioCrashReport, crash_test_scenario};
+use elara_crash::report::CrashReport;
+use elara_crash::search::CrashOptions;
+use elara_explore::diagnosis::crash_points::{ScenarioCrashReport, crash_test_scenario};
 use elara_report::crash_test::CrashAdvice;
 
 use crate::arguments::crash_test::{CrashScenarioArguments, CrashTestArguments};

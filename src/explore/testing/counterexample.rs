@@ -10,6 +10,7 @@ use std::{env, fs, io, process, thread};
 use elara_base::words::count_of;
 use elara_run::report::{NodeSymptoms, RunReport};
 use elara_run::systems::System;
+use elara_run::this_test::{command_of_this_test, test_name};
 use elara_scenario::Scenario;
 use elara_scenario::fault::format_fault;
 use elara_scenario::systems::is_built_in;
@@ -17,7 +18,7 @@ use elara_scenario::systems::is_built_in;
 use crate::account::{Account, also_violated};
 use crate::failure::{failure_scenario, file_name};
 use crate::shrink::{RUNS_MAX_DEFAULT, ShrinkError, ShrinkOptions, Shrunk, Size, shrink};
-use crate::testing::{FOLDER, SEED_VARIABLE, command_of_this_test, test_name};
+use crate::testing::{FOLDER, SEED_VARIABLE};
 
 /// The lines of the explanation of a shrunk run.
 const EXPLANATION_LINES_MAX: usize = 19;

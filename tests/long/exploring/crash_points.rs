@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use elara_explore::crash_test::scenario::{ScenarioCrashReport, crash_test_scenario};
-use elara_explore::crash_test::{CrashOptions, FileSystem};
+use elara::crash_test::FileSystem;
+use elara_crash::search::CrashOptions;
+use elara_explore::diagnosis::crash_points::{ScenarioCrashReport, crash_test_scenario};
 use elara_run::report::RunVerdict;
 use elara_run::systems::shipped;
 

@@ -6,30 +6,23 @@
 //!
 //! So the report does not depend on the number of threads, and a test that is stopped early has seen every kind of step.
 
-mod closures;
 mod commands;
-mod groups;
-mod phase;
-pub mod report;
-pub mod scenario;
-mod store;
+pub mod groups;
 
 use std::ops::ControlFlow;
 
-pub use elara_base::node::unsynced::FileSystem;
+use elara_base::node::unsynced::FileSystem;
 use elara_base::node::unsynced::Loss;
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::words::count_of;
-use elara_crash::states::states;
-use elara_crash::step::DiskStep;
-use elara_crash::subject::{Complaint, CrashPoint, StateVerdict, Subject, Tested};
+use elara_run::pool::Pool;
+use elara_run::shard::Shard;
 
-pub use crate::crash_test::closures::{ClosureResult, CrashTest};
-pub use crate::crash_test::commands::{crash_test, list_steps, printed_path, replay_case};
-use crate::crash_test::report::{ChosenCrash, Covered, CrashCase, CrashReport};
-pub use crate::crash_test::store::{KeyValueStore, StoreEntries, StoreResult, StoreWorkload};
-use crate::pool::Pool;
-use crate::seeds::Shard;
+use crate::report::{ChosenCrash, Covered, CrashCase, CrashReport};
+pub use crate::search::commands::{crash_test, list_steps, printed_path, replay_case};
+use crate::states::states;
+use crate::step::DiskStep;
+use crate::subject::{Complaint, CrashPoint, StateVerdict, Subject, Tested};
 
 /// The number of crash points of each kind that are visited before all others.
 const FIRST_OF_KIND: usize = 3;
@@ -72,7 +65,7 @@ impl Default for CrashOptions<'_> {
 }
 
 impl CrashOptions<'_> {
-    const fn point(&self, steps: usize) -> CrashPoint {
+    pub const fn point(&self, steps: usize) -> CrashPoint {
         CrashPoint { steps, file_system: self.file_system, added_sync: None }
     }
 
@@ -136,9 +129,9 @@ struct FailedState {
 }
 
 /// The results so far.
-struct Tally<'a> {
+pub struct Tally<'a> {
     options: &'a CrashOptions<'a>,
-    report: CrashReport,
+    pub report: CrashReport,
     progress: CrashProgress,
     /// The states that were checked, each with the index of its group once it is explained.
     seen: SortedMap<u64, Option<usize>>,
@@ -152,7 +145,7 @@ struct Tally<'a> {
 }
 
 impl<'a> Tally<'a> {
-    fn new(subject: String, options: &'a CrashOptions<'a>) -> Self {
+    pub fn new(subject: String, options: &'a CrashOptions<'a>) -> Self {
         let CrashOptions { file_system, shard, .. } = *options;
         Self {
             options,
@@ -167,7 +160,7 @@ impl<'a> Tally<'a> {
         }
     }
 
-    fn visit_points(&mut self, subject: &dyn Subject) {
+    pub fn visit_points(&mut self, subject: &dyn Subject) {
         let (options, all) = (self.options, order_of_points(subject.steps()));
         let of = all.len() as u64;
         let tested = self.work(&options.share(all), |&steps| {
@@ -218,7 +211,7 @@ impl<'a> Tally<'a> {
         }
     }
 
-    fn finish(mut self, add_places: &(dyn Fn(&mut groups::Explained) + Sync)) -> CrashReport {
+    pub fn finish(mut self, add_places: &(dyn Fn(&mut groups::Explained) + Sync)) -> CrashReport {
         assert!(self.unexplained.is_empty(), "each phase explains its failures");
         let groups = self.finish_groups(add_places);
         let mut report = self.report;

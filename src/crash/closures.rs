@@ -3,6 +3,8 @@
 //! A closure cannot be sent to another process. So the test program is started again on elara's kernel, comes to the same crash
 //! test, and there executes one of the closures: see `phase.rs`.
 
+mod phase;
+
 use std::cell::RefCell;
 use std::env;
 use std::fmt::Display;
@@ -11,14 +13,14 @@ use std::path::{Path, PathBuf};
 
 use elara_base::command_line::quoted;
 use elara_base::node::unsynced::FileSystem;
-use elara_crash::Commands;
+use elara_run::pool::Pool;
 use elara_run::report::RunVerdict;
+use elara_run::this_test::{command_of_this_test, test_name};
 
-use super::phase::{self, Closures, Outcome};
-use super::report::{CrashCase, CrashReport};
-use super::{CrashOptions, crash_test, printed_path, replay_case};
-use crate::pool::Pool;
-use crate::testing::{command_of_this_test, test_name};
+use crate::Commands;
+use crate::closures::phase::{Closures, Outcome};
+use crate::report::{CrashCase, CrashReport};
+use crate::search::{CrashOptions, crash_test, printed_path, replay_case};
 
 /// Selects one state of one crash test. Its value is the number of the crash test, a colon, and a [`CrashCase`] as JSON.
 const REPLAY: &str = "ELARA_REPLAY";

@@ -12,12 +12,12 @@ use std::ops::ControlFlow;
 
 use elara_base::node::unsynced::{Loss, LostPart};
 use elara_base::primitives::sorted::SortedMap;
-use elara_crash::diagnosis::{CrashDiagnosis, diagnose};
-use elara_crash::step::masked;
-use elara_crash::subject::Subject;
 
-use crate::crash_test::report::{ChosenCrash, CrashCase, FailureGroup};
-use crate::crash_test::{CrashOptions, FailedState, Tally};
+use crate::diagnosis::{CrashDiagnosis, diagnose};
+use crate::report::{ChosenCrash, CrashCase, FailureGroup};
+use crate::search::{CrashOptions, FailedState, Tally};
+use crate::step::masked;
+use crate::subject::Subject;
 
 /// The number of classes that are still diagnosed when the user wants to stop.
 const CLASSES_AFTER_STOP: usize = 2;
@@ -27,7 +27,7 @@ const PLACED_GROUPS_MAX: usize = 10;
 
 /// A diagnosed failure, and the number of states that count for it.
 #[derive(Clone)]
-pub(super) struct Explained {
+pub struct Explained {
     pub diagnosis: CrashDiagnosis,
     pub case: CrashCase,
     pub states: u64,
@@ -100,7 +100,7 @@ fn classes(failed: &[FailedState]) -> Vec<Vec<&FailedState>> {
 
 impl Tally<'_> {
     /// Assigns the states that have failed since the last call to groups.
-    pub(super) fn explain(&mut self, explain: &(dyn Fn(&CrashCase) -> Option<Explained> + Sync)) {
+    pub fn explain(&mut self, explain: &(dyn Fn(&CrashCase) -> Option<Explained> + Sync)) {
         let mut failed = std::mem::take(&mut self.unexplained);
         failed.sort_by_key(|it| (it.case.position(), it.case.last_crash().loses.len()));
         let classes = classes(&failed);

@@ -13,10 +13,10 @@ use std::io::{self, Write};
 use std::panic::{self, AssertUnwindSafe, Location};
 use std::{env, process};
 
-use elara_crash::Commands;
+use elara_run::this_test::{command_of_this_test, test_name};
 
-use super::report::CrashReport;
-use crate::testing::{command_of_this_test, test_name};
+use crate::Commands;
+use crate::report::CrashReport;
 
 /// The variable that tells a process its closure, the number of its crash test, and the line of that test.
 const PHASE: &str = "ELARA_PHASE";

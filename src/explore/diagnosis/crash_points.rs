@@ -11,6 +11,9 @@ use elara_base::primitives::time::Instant;
 use elara_base::words::{format_duration, with_thousands_separators};
 use elara_crash::diagnosis::CrashDiagnosis;
 use elara_crash::finding::{CrashFinding, Mistake};
+use elara_crash::report::{CrashCase, CrashReport};
+use elara_crash::search::groups::Explained;
+use elara_crash::search::{CrashOptions, Tally};
 use elara_crash::step::DiskStep;
 use elara_crash::subject::Complaint;
 use elara_run::options::RunOptions;
@@ -22,9 +25,6 @@ use elara_simulation::world::fault::{Fault, PowerFailure, ScheduledFault, Target
 use elara_simulation::world::nemesis::HealScope;
 use elara_story::Story;
 
-use crate::crash_test::groups::Explained;
-use crate::crash_test::report::{CrashCase, CrashReport};
-use crate::crash_test::{CrashOptions, Tally};
 use crate::diagnosis::reruns::{Reruns, complaint};
 use crate::diagnosis::steps::{self, ARMING_UNIT, StepMoment};
 use crate::diagnosis::subject::{OUTAGE, ScenarioSubject, SubjectMode};

@@ -6,15 +6,15 @@ use elara_base::node::unsynced::{LostPart, PendingChange, Unsynced};
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::words::losses::{loss_clause, loss_clauses};
 use elara_base::words::{count_of, join_list};
-use elara_crash::Commands;
-use elara_crash::finding::Mistake;
-use elara_crash::recording::RecordedCommand;
-use elara_crash::step::{DiskStep, InjectedError};
-use elara_crash::subject::{StateVerdict, Subject};
 
-use crate::crash_test::groups::{self, Explained};
-use crate::crash_test::report::{ChosenCrash, Covered, CrashCase, CrashReport};
-use crate::crash_test::{CrashOptions, Tally, Trial, test_point, visit};
+use crate::Commands;
+use crate::finding::Mistake;
+use crate::recording::RecordedCommand;
+use crate::report::{ChosenCrash, Covered, CrashCase, CrashReport};
+use crate::search::groups::{self, Explained};
+use crate::search::{CrashOptions, Tally, Trial, test_point, visit};
+use crate::step::{DiskStep, InjectedError};
+use crate::subject::{StateVerdict, Subject};
 
 /// The number of acknowledgements after an injected error at which power fails, besides the end.
 const ACKNOWLEDGEMENTS_AFTER_ERROR: usize = 2;

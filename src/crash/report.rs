@@ -3,12 +3,12 @@
 use elara_base::node::unsynced::{FileSystem, Loss};
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::words::{count_of, with_thousands_separators};
-use elara_crash::finding::CrashFinding;
-pub use elara_crash::step::InjectedError;
 use elara_run::report::RunVerdict;
+use elara_run::shard::Shard;
 use serde::{Deserialize, Serialize};
 
-use crate::seeds::Shard;
+use crate::finding::CrashFinding;
+pub use crate::step::InjectedError;
 
 /// The result of a crash test, or of one shard of it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

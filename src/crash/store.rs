@@ -13,7 +13,7 @@ use std::error::Error;
 use std::fs;
 use std::path::Path;
 
-use super::CrashTest;
+use crate::closures::CrashTest;
 use model::Model;
 
 /// The folder of the store, in the working directory.

@@ -14,12 +14,12 @@
 
 /// Called with `count` and `candidate`. Tries the lists `candidate(0)` to `candidate(count - 1)` in order, and returns the
 /// index of the first one that still fails.
-pub(crate) type FindFirst<'a> =
+pub type FindFirst<'a> =
     &'a mut dyn FnMut(usize, &(dyn Fn(usize) -> Vec<usize> + Sync)) -> Option<usize>;
 
 /// Returns the indices, below `len`, of the items that must stay. If `find_first` stops early because the budget is spent, that
 /// is the best result so far.
-pub(crate) fn minimize(len: usize, find_first: FindFirst<'_>) -> Vec<usize> {
+pub fn minimize(len: usize, find_first: FindFirst<'_>) -> Vec<usize> {
     let mut kept: Vec<usize> = (0..len).collect();
     let mut size = len;
     while size > 0 && !kept.is_empty() {
