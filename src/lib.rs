@@ -215,6 +215,7 @@ pub mod testing {
 #[cfg(feature = "programs")]
 pub mod crash_test {
     pub use elara_base::node::unsynced::FileSystem;
+    pub use elara_crash::CrashFaults;
     pub use elara_crash::closures::{ClosureResult, CrashTest};
     pub use elara_crash::report::CrashReport;
     pub use elara_crash::store::{KeyValueStore, StoreEntries, StoreResult, StoreWorkload};

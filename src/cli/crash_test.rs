@@ -9,9 +9,9 @@ use std::time::Instant as WallClock;
 
 use elara_base::command_line::quoted;
 use elara_base::node::unsynced::FileSystem;
-use elara_crash::Commands;
 use elara_crash::report::{CrashCase, CrashReport};
 use elara_crash::search::{self as engine, CrashOptions};
+use elara_crash::{Commands, CrashFaults};
 use elara_report::crash_test::{self as report, CrashAdvice};
 use elara_report::{Exit, json, junit};
 use elara_run::pool::Pool;
@@ -44,10 +44,14 @@ pub fn crash_test(arguments: &CrashTestArguments, program: &Program<'_>) -> Resu
         tears_sectors: arguments.torn_sectors,
         crashes_recovery: arguments.crash_recovery,
         injects_errors: arguments.errors,
+        has_second_life: arguments.second_life,
+        goes_on: arguments.time.is_some(),
+        known: &arguments.known,
         shard: arguments.shard.map(ShardChoice::shard).transpose()?,
         pool: arguments.jobs.map_or_else(Pool::default, Pool::new),
         stop: &stop,
         watch: &|progress| bar.show(progress),
+        ..CrashOptions::default()
     };
     if let Some(name) = &arguments.of_scenario.scenario {
         let tested = scenario::test(name, arguments, &options, program);
@@ -65,7 +69,7 @@ pub fn crash_test(arguments: &CrashTestArguments, program: &Program<'_>) -> Resu
     let tested = test_commands(&commands, &options, arguments, program);
     bar.clear();
     let (mut report, native) = tested?;
-    for group in &mut report.groups {
+    for group in report.groups.iter_mut().chain(&mut report.known) {
         group.replay = replay_command(&group.case, arguments, program);
     }
     let next = next_command(&report, arguments, program);
@@ -83,6 +87,7 @@ fn commands(arguments: &CrashTestArguments) -> Result<Commands, Failure> {
         folder,
         environment: arguments.environment.clone(),
         seed: arguments.seed.unwrap_or(DEFAULT_SEED),
+        faults: arguments.faults(),
     })
 }
 
@@ -106,7 +111,7 @@ fn test_commands(
     let mut report = engine::crash_test(commands, options).map_err(Failure::Other)?;
     let Some(folder) = &export else { return Ok((report, None)) };
     // The result of a long test is worth more than its export, so a problem here is only a notice.
-    let options = CrashOptions { stop: &|| false, shard: None, ..*options };
+    let options = CrashOptions { stop: &|| false, shard: None, known: &[], ..*options };
     let first = report.groups.first().ok_or_else(|| "no state has failed".to_owned());
     match first.and_then(|it| engine::replay_case(commands, &options, &it.case, Some(folder))) {
         Ok(exported) => {
@@ -185,10 +190,15 @@ fn next_command(
     }
     let file_system = match (arguments.crash_recovery && arguments.errors, report.file_system) {
         (false, _) => arguments.file_system,
-        (true, FileSystem::Ext4) => Some(FileSystem::Posix),
-        (true, FileSystem::Posix) => return None,
+        (true, FileSystem::Ext4) if arguments.faults() != CrashFaults::Kill => {
+            Some(FileSystem::Posix)
+        }
+        (true, _) => return None,
     };
-    Some(base_command(arguments, file_system, program) + " --crash-recovery --errors")
+    let mut words = vec![base_command(arguments, file_system, program)];
+    words.extend(arguments.known.iter().map(|it| format!("--known {}", quoted(it.pattern()))));
+    words.extend(arguments.second_life.then(|| "--second-life".to_owned()));
+    Some(words.join(" ") + " --crash-recovery --errors")
 }
 
 /// Writes the page, writes and prints the report, and returns the exit code.

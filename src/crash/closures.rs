@@ -17,10 +17,10 @@ use elara_run::pool::Pool;
 use elara_run::report::RunVerdict;
 use elara_run::this_test::{command_of_this_test, test_name};
 
-use crate::Commands;
 use crate::closures::phase::{Closures, Outcome};
 use crate::report::{CrashCase, CrashReport};
-use crate::search::{CrashOptions, crash_test, printed_path, replay_case};
+use crate::search::{CrashOptions, KnownMistake, crash_test, printed_path, replay_case};
+use crate::{Commands, CrashFaults};
 
 /// Selects one state of one crash test. Its value is the number of the crash test, a colon, and a [`CrashCase`] as JSON.
 const REPLAY: &str = "ELARA_REPLAY";
@@ -60,6 +60,10 @@ impl<E: Display> ClosureResult for Result<(), E> {
 pub struct CrashTest<'a> {
     closures: Closures<'a>,
     options: CrashOptions<'a>,
+    faults: CrashFaults,
+    known: Vec<String>,
+    /// Whether `run` can go on from any state that it has left.
+    pub(crate) can_run_twice: bool,
     seed: u64,
     place: &'static Location<'static>,
 }
@@ -77,7 +81,15 @@ impl<'a> CrashTest<'a> {
             run: Box::new(|| run().error()),
             check: Box::new(|acknowledged| check(acknowledged).error()),
         };
-        Self { closures, options: CrashOptions::default(), seed: 1, place: Location::caller() }
+        Self {
+            closures,
+            options: CrashOptions::default(),
+            faults: CrashFaults::All,
+            known: Vec::new(),
+            can_run_twice: true,
+            seed: 1,
+            place: Location::caller(),
+        }
     }
 
     /// Makes the first state. All that `setup` writes is durable.
@@ -110,6 +122,32 @@ impl<'a> CrashTest<'a> {
         self
     }
 
+    /// Also executes `run` again on what a crash has left, and crashes it again. `check` then gets
+    /// the lines of both lives.
+    ///
+    /// # Panics
+    /// For [`of_store`](Self::of_store), whose check continues the store by itself.
+    pub const fn second_life(mut self) -> Self {
+        assert!(
+            self.can_run_twice,
+            "the check of a store is its second life; use `crash_recovery`"
+        );
+        self.options.has_second_life = true;
+        self
+    }
+
+    /// The ways in which `run` is stopped; power failures and kills by default.
+    pub const fn faults(mut self, faults: CrashFaults) -> Self {
+        self.faults = faults;
+        self
+    }
+
+    /// Counts the mistakes in whose text this regular expression matches, without failing for them.
+    pub fn known(mut self, pattern: &str) -> Self {
+        self.known.push(pattern.to_owned());
+        self
+    }
+
     /// The seed of the order of threads and of the random bytes that the closures get; 1 by default.
     pub const fn seed(mut self, seed: u64) -> Self {
         self.seed = seed;
@@ -137,7 +175,7 @@ impl<'a> CrashTest<'a> {
     /// Makes the test, and returns its report, whatever the verdict.
     ///
     /// # Panics
-    /// If there can be no test: `setup` or `run` fails without a fault, or this machine cannot run programs.
+    /// If there can be no test: `setup` or `run` fails without a fault, a pattern is invalid, or this machine cannot run programs.
     #[must_use]
     #[track_caller]
     pub fn report(self) -> CrashReport {
@@ -155,8 +193,10 @@ impl<'a> CrashTest<'a> {
     }
 
     fn execute(&self, number: usize) -> Outcome {
-        let commands =
-            OUTCOMES.with_borrow(|earlier| phase::commands(earlier, self.place, self.seed))?;
+        let commands = OUTCOMES
+            .with_borrow(|earlier| phase::commands(earlier, self.place, self.seed, self.faults))?;
+        let parse = |it: &String| it.parse().map_err(|error| format!("`known({it:?})`: {error}"));
+        let known: Vec<KnownMistake> = self.known.iter().map(parse).collect::<Result<_, _>>()?;
         let export = env::var_os(EXPORT).map(PathBuf::from);
         let mut report = match replayed_case()? {
             Some((replayed, case)) if replayed == number => {
@@ -167,10 +207,10 @@ impl<'a> CrashTest<'a> {
             None if export.is_some() => {
                 return Err(format!("{EXPORT} needs the {REPLAY} that a failure has printed"));
             }
-            _ => crash_test(&commands, &self.options)?,
+            _ => crash_test(&commands, &CrashOptions { known: &known, ..self.options })?,
         };
         report.subject = format!("the crash test at {}", self.place);
-        for group in &mut report.groups {
+        for group in report.groups.iter_mut().chain(&mut report.known) {
             group.replay = replay_command(number, &group.case);
             group.finding.complaint.output.retain(|line| line != "running 1 test");
         }

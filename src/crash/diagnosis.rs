@@ -14,18 +14,17 @@
 use elara_base::node::unsynced::{
     AddedSync, ChangeKind, FileSystem, Loss, LostPart, SECTOR, SyncTarget, Unsynced,
 };
+use elara_base::primitives::ids::NodeId;
 
 use crate::finding::{CrashFinding, Mistake};
-use crate::sentences::{Evidence, ProvedSync};
-use crate::states::states;
+use crate::reduction::{ListedLoss, reduce};
+use crate::sentences::{Evidence, ProvedSync, acknowledged_write};
+use crate::states::StateSequence;
 use crate::step::{DiskStep, DiskStepKind};
 use crate::subject::{Complaint, CrashPoint, StateVerdict, Subject};
 
 /// The number of steps by which the power failure is moved back one at a time, before the distance doubles.
 const SINGLE_STEPS: usize = 8;
-
-/// The number of the latest losses that are tried alone, before the list is halved.
-const SINGLE_LOSSES: usize = 8;
 
 /// The cause of a failure.
 #[derive(Clone, Debug)]
@@ -44,10 +43,12 @@ impl CrashDiagnosis {
     /// Adds the places in the source at which the subject takes the steps of the story.
     #[must_use]
     pub fn with_places(mut self, subject: &dyn Subject) -> Self {
+        let mut stacks = Vec::new();
         let sentence = |&index: &usize| {
             let step = &subject.steps()[index];
             let is_call = !step.is_acknowledgement();
             let place = is_call.then(|| subject.place(index))??;
+            stacks.push(place.clone());
             let is_twin =
                 |other: &usize| subject.steps()[*other].description() == step.description();
             let which =
@@ -59,6 +60,7 @@ impl CrashDiagnosis {
             Some(format!("The {which}{} is in {place}.", step.description()))
         };
         self.finding.places = self.steps.iter().filter_map(sentence).collect();
+        self.finding.likeness.stacks = stacks;
         self
     }
 }
@@ -159,37 +161,13 @@ impl Failing<'_> {
     }
 
     fn reduce_losses(&mut self) {
-        if self.losses.is_empty() || self.try_losses(Vec::new()) {
-            return;
-        }
-        // On ext4 a change takes the later ones with it, so the latest one that suffices is the one that matters.
         let all = self.subject.unsynced(&self.point).effective(&self.losses);
-        if !all.iter().rev().take(SINGLE_LOSSES).any(|loss| self.try_losses(vec![loss.clone()])) {
-            self.losses = all;
-            self.remove_losses();
-        }
-        // "It is empty" is simpler than a range of bytes.
-        if let [loss @ Loss { part: LostPart::Tail(1..) | LostPart::Bytes(_), .. }] =
-            &self.losses[..]
-        {
-            self.try_losses(vec![Loss { part: LostPart::Tail(0), ..loss.clone() }]);
-        }
-    }
-
-    /// Removes ever smaller runs of losses, the oldest first.
-    fn remove_losses(&mut self) {
-        let mut size = self.losses.len();
-        while size > 1 {
-            size = size.div_ceil(2);
-            let mut start = 0;
-            while start < self.losses.len() {
-                let mut fewer = self.losses.clone();
-                fewer.drain(start..fewer.len().min(start + size));
-                if !self.try_losses(fewer) {
-                    start += size;
-                }
-            }
-        }
+        let listed = all.into_iter().map(|loss| ListedLoss { fault: 0, node: NodeId(0), loss });
+        reduce(listed.collect(), false, &mut |lists| {
+            lists
+                .iter()
+                .position(|it| self.try_losses(it.iter().map(|it| it.loss.clone()).collect()))
+        });
     }
 
     /// Moves the power failure back to a point with the same failure, directly after one without it. Returns whether it moved.
@@ -247,24 +225,8 @@ impl Failing<'_> {
         let steps = &self.subject.steps()[..self.point.steps];
         let view = self.subject.unsynced(&self.point);
         let missing = self.prove_missing_sync(&view);
-        let lost_file = self.losses.first().and_then(|loss| view.file_of(loss));
-        let is_lost_write = |step: &DiskStep| {
-            step.kind == DiskStepKind::Write && step.inode == lost_file.map(|file| file.inode)
-        };
-        // A sync that has failed is not missing. After a failed write, one may be.
-        let is_to_blame = |step: &DiskStep| {
-            step.error.is_some() && (missing.is_none() || step.kind != DiskStepKind::Write)
-        };
-        let mistake = match steps.last().map(|step| (step, &step.kind)) {
-            _ if steps.iter().any(is_to_blame) => Mistake::IgnoredError,
-            _ if missing.is_some() => Mistake::MissingSync,
-            Some((_, DiskStepKind::Acknowledge(_))) if self.losses.is_empty() => {
-                Mistake::EarlyAcknowledgement
-            }
-            _ if self.losses.is_empty() => Mistake::NotAtomic,
-            Some((step, _)) if is_lost_write(step) => Mistake::TornWrite,
-            _ => Mistake::Unexplained,
-        };
+        let passes_again = self.losses.is_empty().then(|| self.passes_again()).flatten();
+        let mistake = self.mistake(&view, missing.is_some(), passes_again);
         let evidence = Evidence {
             name: self.subject.name(),
             mistake,
@@ -272,11 +234,13 @@ impl Failing<'_> {
             view: &view,
             losses: &self.losses,
             missing,
-            passes_again: (mistake == Mistake::NotAtomic).then(|| self.passes_again()).flatten(),
+            passes_again,
+            is_kill: self.subject.is_only_killed(),
         };
         let finding = CrashFinding {
             mistake,
             signature: evidence.signature(),
+            likeness: evidence.likeness(&self.complaint),
             story: evidence.story(),
             complaint: self.complaint.clone(),
             conclusion: evidence.conclusion(),
@@ -285,11 +249,48 @@ impl Failing<'_> {
             is_forbidden_on_ext4: self.is_forbidden_on_ext4(&view),
             file_systems: FileSystem::ALL
                 .into_iter()
-                .filter(|it| self.fails_on(*it, &view))
+                .filter(|it| !evidence.is_kill && self.fails_on(*it, &view))
                 .collect(),
         };
         let steps = evidence.named_steps();
         CrashDiagnosis { finding, point: self.point, losses: self.losses, steps }
+    }
+
+    /// The kind of the mistake. A kind that blames the subject for more than the failure needs a
+    /// proof, and has a neutral counterpart.
+    fn mistake(&self, view: &Unsynced, lacks_sync: bool, cure: Option<&DiskStep>) -> Mistake {
+        let steps = &self.subject.steps()[..self.point.steps];
+        // A sync that has failed is not missing. After a failed write, one may be.
+        let is_to_blame = |step: &DiskStep| {
+            step.error.is_some() && (!lacks_sync || step.kind != DiskStepKind::Write)
+        };
+        match (steps.last(), steps.iter().position(is_to_blame)) {
+            // The harmful step follows the error, and is taken without the error too.
+            (Some(last), Some(failed)) => {
+                let mut usual = self.subject.steps_without_error().iter().skip(failed);
+                let is_usual = usual.any(|it| (&it.kind, &it.path) == (&last.kind, &last.path));
+                if is_usual && last.error.is_none() {
+                    Mistake::IgnoredError
+                } else {
+                    Mistake::AfterError
+                }
+            }
+            _ if lacks_sync => Mistake::MissingSync,
+            // A later step does the work. If another file was written before, that may have been it.
+            (Some(last), _) if last.is_acknowledgement() && self.losses.is_empty() => {
+                let write = acknowledged_write(steps).map(|index| &steps[index]);
+                if cure.is_some_and(|cure| write.is_none_or(|write| write.path == cure.path)) {
+                    Mistake::EarlyAcknowledgement
+                } else {
+                    Mistake::NotRecovered
+                }
+            }
+            _ if self.losses.is_empty() => Mistake::NotAtomic,
+            (Some(last), _) if self.losses.iter().any(|it| last.is_hit_by(it, view)) => {
+                Mistake::TornWrite
+            }
+            _ => Mistake::Unexplained,
+        }
     }
 
     /// The sync with which the subject passes. A file that was renamed needs it before that: with a later one, the same code
@@ -380,13 +381,16 @@ impl Failing<'_> {
             return false;
         }
         let mut candidates = vec![losses.clone()];
-        if !losses.iter().all(|loss| is_aligned(loss, &other)) && file_system == FileSystem::Ext4 {
-            let files: Vec<_> = losses.iter().filter_map(|loss| other.file_of(loss)).collect();
+        let (aligned, unaligned): (Vec<_>, Vec<_>) =
+            losses.into_iter().partition(|loss| is_aligned(loss, &other));
+        if !unaligned.is_empty() && file_system == FileSystem::Ext4 {
+            let files: Vec<_> = unaligned.iter().filter_map(|loss| other.file_of(loss)).collect();
             let is_same_file = |loss| other.file_of(loss).is_some_and(|it| files.contains(&it));
-            let all = states(&other, self.subject.steps()[..point.steps].last(), false);
+            let all =
+                StateSequence::new(&other, &self.subject.steps()[..point.steps], false).first();
             let same =
                 all.iter().filter(|state| matches!(&state[..], [loss] if is_same_file(loss)));
-            candidates = same.cloned().collect();
+            candidates = same.map(|shape| [&aligned[..], shape].concat()).collect();
         }
         candidates.iter().any(|losses| complaint(self.subject, &point, losses).is_some())
     }

@@ -15,14 +15,50 @@ pub enum Mistake {
     TornWrite,
     /// Nothing was lost, but something was acknowledged before it was done.
     EarlyAcknowledgement,
+    /// Nothing was lost, but the recovery does not find what was acknowledged. Either may be wrong.
+    NotRecovered,
     /// Nothing was lost, but the recovery cannot handle the state between two steps.
     NotAtomic,
     /// A write or a sync has failed, and the subject has gone on as if it had not.
     IgnoredError,
+    /// A call has failed. That, or the subject's reaction to it, has left a bad state.
+    AfterError,
     /// Nothing was lost, and several nodes have taken part, so the disk of none of them explains it. Only scenarios have it.
     NoLoss,
     /// Something was lost, but no single sync makes the failure go.
     Unexplained,
+}
+
+impl Mistake {
+    /// Its name in a report, such as "a missing sync".
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::MissingSync => "a missing sync",
+            Self::TornWrite => "a torn write",
+            Self::EarlyAcknowledgement => "an early acknowledgement",
+            Self::NotRecovered => "acknowledged work that is not recovered",
+            Self::NotAtomic => "an unrecoverable step",
+            Self::IgnoredError => "an ignored error",
+            Self::AfterError => "a bad state after an error",
+            Self::NoLoss => "a failure that needs no loss",
+            Self::Unexplained => "a loss that no single sync prevents",
+        }
+    }
+}
+
+/// The evidence for whether failures in different files are one mistake.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+pub struct Likeness {
+    /// The file that the failure is about, if it is about one.
+    pub file: Option<String>,
+    /// The kinds of the steps of the story.
+    pub shape: String,
+    /// The complaint, without numbers and without the names of the story's files.
+    pub symptom: String,
+    /// The call stacks of those steps, if they are known.
+    pub stacks: Vec<String>,
 }
 
 /// An explained failure.
@@ -33,6 +69,9 @@ pub struct CrashFinding {
     pub mistake: Mistake,
     /// Equal for failures with the same mistake at the same kind of step.
     pub signature: String,
+    /// Its likeness to failures in other files.
+    #[serde(default)]
+    pub likeness: Likeness,
     /// The steps that matter, and what the power failure has left: one sentence each.
     pub story: Vec<String>,
     /// The objection to that state.
@@ -65,6 +104,20 @@ pub struct ShownStep {
 }
 
 impl CrashFinding {
+    /// Whether the same code has made both mistakes. Without call stacks, the same kinds of steps
+    /// with the same complaint count as that.
+    #[must_use]
+    pub fn is_same_mistake(&self, other: &Self) -> bool {
+        let (own, its) = (&self.likeness, &other.likeness);
+        let is_same_code = if own.stacks.is_empty() || its.stacks.is_empty() {
+            own.file.is_some() && own.symptom == its.symptom
+        } else {
+            own.stacks == its.stacks
+        };
+        self.signature == other.signature
+            || (self.mistake, &own.shape) == (other.mistake, &its.shape) && is_same_code
+    }
+
     /// All of it as sentences, with or without the complaint.
     #[must_use]
     pub fn lines(&self, has_complaint: bool) -> Vec<String> {

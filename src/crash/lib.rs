@@ -36,12 +36,13 @@ mod kernel;
 ))]
 mod recorder;
 pub mod recording;
+pub mod reduction;
 pub mod report;
 pub mod search;
 mod sentences;
-pub mod states;
+mod states;
 pub mod step;
 pub mod store;
 pub mod subject;
 
-pub use crate::recording::Commands;
+pub use crate::recording::{Commands, CrashFaults};

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   setup --> a durable disk --> run, recorded --> the log up to a step --> losses --> check
-//!                                                                                  `--> check, recorded: a subject again
+//!                                                                                  `--> check or run, recorded: a subject again
 //! ```
 
 use std::collections::BTreeMap;
@@ -24,6 +24,7 @@ use elara_simulation::world::options::DiskOptions;
 use crate::execution::{CommandRun, End, Execution, FailingCall, LoggedCall};
 use crate::export::{Exported, export};
 use crate::kernel;
+use crate::report::{ChosenCrash, SecondStart};
 use crate::step::{DiskStep, InjectedError};
 use crate::subject::{Complaint, CrashPoint, StateVerdict, Subject, Tested};
 
@@ -59,6 +60,20 @@ pub struct Commands {
     pub environment: Vec<String>,
     /// It decides their random numbers, and the order of their threads.
     pub seed: u64,
+    /// The ways in which they are stopped.
+    pub faults: CrashFaults,
+}
+
+/// The ways in which a crash test stops a program.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum CrashFaults {
+    /// Power failures and kills.
+    #[default]
+    All,
+    /// Only `kill -9`: the page cache survives, so nothing that was written is lost.
+    Kill,
+    /// Only power failures. One may lose nothing, so this differs from `All` only in a second life.
+    PowerFailure,
 }
 
 /// The verdicts about all states so far. Most are met many times, and a second thread waits for the first.
@@ -71,10 +86,14 @@ struct Origin {
     verdicts: Arc<Verdicts>,
     /// The first error of the real machine in any command of the test.
     host_error: Arc<OnceLock<String>>,
+    /// The steps of the run without any fault.
+    usual_steps: Arc<[DiskStep]>,
     file_system: FileSystem,
     start: Instant,
     /// For a recovery: the output of the run before it, which it reads, as its own checks do.
     input: Option<Vec<u8>>,
+    /// For a second life: the output of the first, which its checks read before its own.
+    earlier_output: Vec<u8>,
     failing: Option<FailingCall>,
 }
 
@@ -139,9 +158,12 @@ impl<'a> RecordedCommand<'a> {
             file_system,
             start,
             input: None,
+            earlier_output: Vec::new(),
+            usual_steps: Arc::default(),
             failing: None,
         };
         let execution = origin.execute(disk.clone(), stop).demand_success("run")?;
+        let origin = Origin { usual_steps: execution.steps.as_slice().into(), ..origin };
         Ok(Self::new(origin, disk, execution, stop))
     }
 
@@ -165,15 +187,29 @@ impl<'a> RecordedCommand<'a> {
         Ok(self.record(Origin { failing, ..self.origin.clone() }, self.checkpoints[0].clone()))
     }
 
-    /// The recording of the check after this power failure.
+    /// The recording of the check, or of a second run, after a crash. It may end in any way.
     ///
     /// # Panics
-    /// If there is no check.
+    /// If it is to be the check, and there is none.
     #[must_use]
-    pub fn of_recovery(&self, point: &CrashPoint, losses: &[Loss]) -> Self {
-        let (input, start) = (Some(self.printed(point).to_vec()), self.execution.ended + PAUSE);
-        let origin = Origin { input, start, failing: None, ..self.origin.clone() };
-        self.record(origin, self.crashed_disk(point, losses))
+    pub fn after(&self, crash: &ChosenCrash, second: SecondStart) -> Self {
+        let point = self.point(crash.at);
+        let (disk, start) = if second == SecondStart::RunAfterKill {
+            // After a pause, the file system would have made everything durable by itself.
+            let (mut disk, now) = self.disk_at(&point);
+            disk.crash(now);
+            (disk, now + SYNC_TIME)
+        } else {
+            (self.crashed_disk(&point, &crash.loses), self.execution.ended + PAUSE)
+        };
+        let mut origin = Origin { start, failing: None, ..self.origin.clone() };
+        match second {
+            SecondStart::Check => origin.input = Some(self.printed(&point)),
+            SecondStart::Run | SecondStart::RunAfterKill => {
+                origin.earlier_output = self.printed(&point)
+            }
+        }
+        self.record(origin, disk)
     }
 
     /// It is never stopped, because a diagnosis must be able to repeat it.
@@ -211,9 +247,19 @@ impl<'a> RecordedCommand<'a> {
 
     /// The input of the check after a power failure at this point.
     #[must_use]
-    pub fn printed(&self, point: &CrashPoint) -> &[u8] {
+    pub fn printed(&self, point: &CrashPoint) -> Vec<u8> {
         let mark = self.execution.marks[..point.steps].last().copied().unwrap_or_default();
-        self.origin.input.as_deref().unwrap_or(&self.execution.printed[..mark.printed])
+        let own = self.origin.input.as_deref().unwrap_or(&self.execution.printed[..mark.printed]);
+        [&self.origin.earlier_output, own].concat()
+    }
+
+    /// The reason why the command has not succeeded, as a clause.
+    #[must_use]
+    pub fn failure(&self) -> Option<&str> {
+        match &self.execution.end {
+            End::Succeeded => None,
+            End::Failed(reason) | End::Aborted(reason) | End::HostError(reason) => Some(reason),
+        }
     }
 
     /// A file that the command has changed in memory, such as one in `/tmp`: a power failure always loses it.
@@ -253,6 +299,10 @@ impl<'a> RecordedCommand<'a> {
 
     fn crashed_disk(&self, point: &CrashPoint, losses: &[Loss]) -> SimulatedDisk {
         let (mut disk, now) = self.disk_at(point);
+        if self.is_only_killed() {
+            disk.crash(now);
+            return disk;
+        }
         disk.power_failure_with(now, losses);
         disk.set_file_system(self.origin.file_system);
         disk
@@ -274,13 +324,24 @@ impl Subject for RecordedCommand<'_> {
         &self.execution.steps
     }
 
+    fn steps_without_error(&self) -> &[DiskStep] {
+        &self.origin.usual_steps
+    }
+
+    fn is_only_killed(&self) -> bool {
+        self.origin.commands.faults == CrashFaults::Kill
+    }
+
     fn unsynced(&self, point: &CrashPoint) -> Unsynced {
+        if self.is_only_killed() {
+            return Unsynced { file_system: point.file_system, ..Unsynced::default() };
+        }
         let (mut disk, now) = self.disk_at(point);
         disk.unsynced(now)
     }
 
     fn test(&self, point: &CrashPoint, losses: &[Loss]) -> Tested {
-        let (disk, input) = (self.crashed_disk(point, losses), self.printed(point));
+        let (disk, input) = (self.crashed_disk(point, losses), &self.printed(point));
         let start = self.execution.ended + PAUSE;
         let state = Digest::of(&(disk.digest(), input, start));
         let known = Arc::clone(

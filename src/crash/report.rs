@@ -2,13 +2,16 @@
 
 use elara_base::node::unsynced::{FileSystem, Loss};
 use elara_base::primitives::sorted::SortedMap;
-use elara_base::words::{count_of, with_thousands_separators};
+use elara_base::words::{count_of, join_list, with_thousands_separators};
 use elara_run::report::RunVerdict;
 use elara_run::shard::Shard;
 use serde::{Deserialize, Serialize};
 
 use crate::finding::CrashFinding;
 pub use crate::step::InjectedError;
+
+/// The number of files that the sentence about a mistake names.
+const NAMED_FILES_MAX: usize = 8;
 
 /// The result of a crash test, or of one shard of it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -27,26 +30,47 @@ pub struct CrashReport {
     /// Those of the recoveries, if they were crashed too.
     #[doc(hidden)]
     pub recovery_points: Option<Covered>,
+    /// Those of the second lives, if there were any.
+    #[doc(hidden)]
+    pub second_points: Option<Covered>,
     /// The errors that could be injected, if that was asked for: up to two for each write and sync.
     #[doc(hidden)]
     pub errors: Option<Covered>,
     /// The number of different states that were checked.
     pub states: u64,
-    /// The number of those that failed.
+    /// The number of those that need an injected error or a second crash.
+    pub further_states: u64,
+    /// At most this many states of the run were not checked: 0 if all were, and `u64::MAX` if the
+    /// bound is larger. `None` if they were not counted, as in a test that was stopped.
+    pub untried_states: Option<u64>,
+    /// The number of checked states that failed.
     pub failed_states: u64,
     /// The failures, grouped by their mistakes, in the order in which the program makes them.
     #[doc(hidden)]
     pub groups: Vec<FailureGroup>,
+    /// The same for the mistakes that were accepted as known. They do not change the verdict.
+    #[doc(hidden)]
+    pub known: Vec<FailureGroup>,
     /// Without a check: all that a power failure at the end could lose, one sentence each.
     pub at_risk: Option<Vec<String>>,
     /// The reasons why the test proves less than it should, one sentence each.
     pub doubts: Vec<String>,
     /// Further things that the user should know, one sentence each. They do not change the verdict.
     pub remarks: Vec<String>,
-    /// For a shard: the digest of each state, and the index of its group if it has failed. Shards meet the same states.
+    /// For a shard: each state, by its digest. Shards meet the same states.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[doc(hidden)]
-    pub shard_states: Vec<(u64, Option<usize>)>,
+    pub shard_states: Vec<(u64, SeenState)>,
+}
+
+/// A state that was checked.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+pub struct SeenState {
+    /// If it has failed, the index of its group; the known ones follow the others.
+    pub group: Option<usize>,
+    /// Whether it needs an injected error or a second crash.
+    pub is_further: bool,
 }
 
 /// How many of some things were tested.
@@ -69,6 +93,11 @@ pub struct FailureGroup {
     pub case: CrashCase,
     /// The number of different states that fail for this reason.
     pub states: u64,
+    /// The files in which the mistake was seen.
+    pub files: Vec<String>,
+    /// The pattern or the name by which it was accepted as known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub known: Option<String>,
     /// The command line that replays the case; the caller fills it in.
     pub replay: String,
 }
@@ -82,9 +111,21 @@ pub struct CrashCase {
     pub error: Option<InjectedError>,
     /// The power failure of the run.
     pub crash: ChosenCrash,
-    /// The power failure of the recovery, if there is one.
+    /// The command that follows it, and its crash, if there is a second one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub recovery_crash: Option<ChosenCrash>,
+    pub second_crash: Option<(SecondStart, ChosenCrash)>,
+}
+
+/// The command that starts after a first crash.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum SecondStart {
+    /// The check, which has the recovery.
+    Check,
+    /// The program, after a power failure.
+    Run,
+    /// The program, after a kill: it finds all that was unsynced in the page cache.
+    RunAfterKill,
 }
 
 /// A power failure with a chosen outcome.
@@ -108,20 +149,44 @@ impl CrashReport {
         }
     }
 
-    /// How much was tested, such as "412 of 412 crash points, 1,930 different states".
+    /// How much was tested, such as "412 of 412 crash points, all 1,930 states".
     #[must_use]
     pub fn coverage(&self) -> String {
         let part = |Covered { tested, of }, noun| {
             format!("{} of {}", with_thousands_separators(tested), count_of(of, noun))
         };
-        let mut parts = vec![part(self.points, "crash point")];
+        let mut parts = vec![part(self.points, "crash point"), self.states_of_run()];
         parts.extend(
             self.recovery_points
                 .map(|it| format!("{} in recoveries", count_of(it.tested, "crash point"))),
         );
         parts.extend(self.errors.map(|errors| part(errors, "error")));
-        parts.push(count_of(self.states, "different state"));
+        parts.extend(self.second_points.map(|it| part(it, "crash point") + " in second lives"));
+        parts.extend(
+            (self.further_states > 0).then(|| count_of(self.further_states, "further state")),
+        );
         parts.join(", ")
+    }
+
+    /// The states that one crash leaves: "all 48 states", or "130 of at most 65,540 states".
+    #[must_use]
+    #[doc(hidden)]
+    pub fn states_of_run(&self) -> String {
+        let tested = self.states.saturating_sub(self.further_states);
+        let states = count_of(tested, "state");
+        match self.untried_states.map(|untried| untried.saturating_add(tested)) {
+            None => count_of(tested, "different state"),
+            Some(all) if all == tested && self.shard.is_some() => format!("all their {states}"),
+            Some(all) if all == tested => format!("all {states}"),
+            Some(u64::MAX) => format!("{states} of over 10^19 combinations of losses"),
+            Some(all) => {
+                format!(
+                    "{} of at most {}",
+                    with_thousands_separators(tested),
+                    count_of(all, "state")
+                )
+            }
+        }
     }
 
     /// The report as plain text.
@@ -132,10 +197,12 @@ impl CrashReport {
             self.coverage(),
             with_thousands_separators(self.failed_states)
         )];
-        for FailureGroup { finding, states, replay, .. } in &self.groups {
+        lines.extend(self.known.iter().map(|group| format!("Known: {}", group.summary())));
+        for group @ FailureGroup { finding, states, replay, .. } in &self.groups {
             lines.push(String::new());
             lines.extend(finding.lines(true));
             lines.extend(finding.complaint.output.iter().map(|line| format!("  | {line}")));
+            lines.extend(group.spread());
             lines.push(format!("It fails {}.", count_of(*states, "state")));
             lines.extend((!replay.is_empty()).then(|| format!("replay: {replay}")));
         }
@@ -159,7 +226,7 @@ impl CrashReport {
                 it.file_system,
                 it.points.of,
                 it.errors.map(|it| it.of),
-                it.recovery_points.is_some(),
+                [it.recovery_points, it.second_points].map(|it| it.is_some()),
             )
         };
         if shards.iter().any(|report| identity(report) != identity(first)) {
@@ -180,44 +247,75 @@ impl CrashReport {
         }
         let (subject, file_system, at_risk) =
             (first.subject.clone(), first.file_system, first.at_risk.clone());
-        let mut whole = Self { subject, file_system, at_risk, ..Self::default() };
-        let mut states = SortedMap::new();
-        for shard in shards {
-            whole.add_shard(shard, &mut states);
+        let mut whole =
+            Self { subject, file_system, at_risk, untried_states: Some(0), ..Self::default() };
+        let (mut groups, mut states) = (Vec::new(), SortedMap::new());
+        for mut shard in shards {
+            for (digest, SeenState { group, is_further }) in shard.shard_states.drain(..) {
+                let state = states.entry(digest).or_insert(SeenState { group: None, is_further });
+                state.group = state.group.or(group.map(|it| it.saturating_add(groups.len())));
+                state.is_further &= is_further;
+            }
+            groups.extend(shard.groups.drain(..).chain(shard.known.drain(..)));
+            whole.add_shard(shard);
         }
-        whole.states = states.len() as u64;
-        whole.failed_states = states.values().flatten().count() as u64;
-        for (index, group) in whole.groups.iter_mut().enumerate() {
-            group.states = states.values().filter(|it| **it == Some(index)).count() as u64;
-        }
-        whole.groups.sort_by_key(|group| group.case.position());
+        whole.set_results(groups, states);
         Ok(whole)
     }
 
-    /// Adds a shard. `states` has the index of the group of each state so far.
-    fn add_shard(&mut self, shard: Self, states: &mut SortedMap<u64, Option<usize>>) {
-        let sum = |whole: Option<Covered>, part: Covered| Covered {
+    /// Counts the states, and joins the groups that are one mistake. `states` has their indices.
+    pub(crate) fn set_results(
+        &mut self,
+        groups: Vec<FailureGroup>,
+        mut states: SortedMap<u64, SeenState>,
+    ) {
+        let mut ordered: Vec<_> = groups.into_iter().enumerate().collect();
+        ordered.sort_by_key(|(_, group)| (group.known.is_some(), group.case.position()));
+        let (mut joined, mut indices) = (Vec::<FailureGroup>::new(), vec![0; ordered.len()]);
+        for (index, mut group) in ordered {
+            let same = joined.iter().position(|it| {
+                it.known == group.known && it.finding.is_same_mistake(&group.finding)
+            });
+            indices[index] = same.unwrap_or(joined.len());
+            if let Some(same) = same {
+                group.files.retain(|file| !joined[same].files.contains(file));
+                joined[same].files.append(&mut group.files);
+            } else {
+                joined.push(FailureGroup { states: 0, ..group });
+            }
+        }
+        for state in states.values_mut() {
+            state.group = state.group.and_then(|index| indices.get(index).copied());
+            self.states += 1;
+            self.further_states += u64::from(state.is_further);
+            if let Some(index) = state.group {
+                joined[index].states += 1;
+                self.failed_states += 1;
+            }
+        }
+        (self.groups, self.known) = joined.into_iter().partition(|group| group.known.is_none());
+        if self.shard.is_some() {
+            self.shard_states = states.into_iter().collect();
+        }
+    }
+
+    /// Adds the coverage, the doubts and the remarks of a shard.
+    fn add_shard(&mut self, shard: Self) {
+        // Each shard knows all crash points and errors of the run, but only its own second crashes.
+        let shared = |whole: Option<Covered>, part: Covered| Covered {
             tested: whole.map_or(0, |it| it.tested) + part.tested,
             ..part
         };
-        self.points = sum(Some(self.points), shard.points);
-        self.errors = shard.errors.map(|part| sum(self.errors, part));
-        let recoveries = shard.recovery_points.map(|part| sum(self.recovery_points, part).tested);
-        self.recovery_points = recoveries.map(|tested| Covered { tested, of: tested });
-        let mut indices = Vec::new();
-        for group in shard.groups {
-            let known =
-                self.groups.iter().position(|it| it.finding.signature == group.finding.signature);
-            indices.push(known.unwrap_or(self.groups.len()));
-            match known.map(|index| &mut self.groups[index]) {
-                None => self.groups.push(group),
-                Some(known) if group.case.position() < known.case.position() => *known = group,
-                Some(_) => {}
-            }
-        }
-        for (state, group) in shard.shard_states {
-            states.entry(state).or_insert_with(|| indices.get(group?).copied());
-        }
+        let own = |whole: Option<Covered>, part: Covered| Covered {
+            of: whole.map_or(0, |it| it.of) + part.of,
+            ..shared(whole, part)
+        };
+        self.points = shared(Some(self.points), shard.points);
+        self.errors = shard.errors.map(|part| shared(self.errors, part));
+        self.recovery_points = shard.recovery_points.map(|part| own(self.recovery_points, part));
+        self.second_points = shard.second_points.map(|part| own(self.second_points, part));
+        let untried = self.untried_states.zip(shard.untried_states);
+        self.untried_states = untried.map(|(whole, part)| whole.saturating_add(part));
         for (known, new) in [(&mut self.doubts, shard.doubts), (&mut self.remarks, shard.remarks)] {
             let new: Vec<_> =
                 new.into_iter().filter(|sentence| !known.contains(sentence)).collect();
@@ -226,21 +324,41 @@ impl CrashReport {
     }
 }
 
+impl FailureGroup {
+    /// The sentence about its files, if there are several.
+    #[must_use]
+    pub fn spread(&self) -> Option<String> {
+        let mut names: Vec<String> = self.files.iter().take(NAMED_FILES_MAX).cloned().collect();
+        let count = self.files.len();
+        names
+            .extend((count > NAMED_FILES_MAX).then(|| format!("{} more", count - NAMED_FILES_MAX)));
+        (count > 1).then(|| format!("It was seen in {count} files: {}.", join_list(names)))
+    }
+
+    /// The kind of its mistake and the number of its states; for a known one, also its pattern.
+    #[must_use]
+    pub fn summary(&self) -> String {
+        let known = self.known.as_ref().map(|it| format!(", accepted as `{it}`"));
+        let (name, states) = (self.finding.mistake.name(), count_of(self.states, "state"));
+        format!("{name}, in {states}{}", known.unwrap_or_default())
+    }
+}
+
 impl CrashCase {
     /// The power failure after which the check runs.
     #[must_use]
     pub fn last_crash(&self) -> &ChosenCrash {
-        self.recovery_crash.as_ref().unwrap_or(&self.crash)
+        self.second_crash.as_ref().map_or(&self.crash, |(_, crash)| crash)
     }
 
     /// The order in which a test meets the cases.
     pub(super) fn position(&self) -> impl Ord + use<> {
-        let recovery = self.recovery_crash.as_ref().map(|crash| crash.at);
+        let second = self.second_crash.as_ref().map(|(start, crash)| (*start, crash.at));
         (
             self.error.map(|error| (error.step, error.is_full)),
-            recovery.is_some(),
+            second.map(|it| it.0),
             self.crash.at,
-            recovery,
+            second,
         )
     }
 }

@@ -7,28 +7,30 @@
 //! So the report does not depend on the number of threads, and a test that is stopped early has seen every kind of step.
 
 mod commands;
-pub mod groups;
+mod groups;
+mod points;
+mod second_crash;
 
 use std::ops::ControlFlow;
 
 use elara_base::node::unsynced::FileSystem;
-use elara_base::node::unsynced::Loss;
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::words::count_of;
 use elara_run::pool::Pool;
 use elara_run::shard::Shard;
 
-use crate::report::{ChosenCrash, Covered, CrashCase, CrashReport};
+use crate::report::{ChosenCrash, CrashCase, CrashReport, SeenState};
 pub use crate::search::commands::{crash_test, list_steps, printed_path, replay_case};
-use crate::states::states;
+pub use crate::search::groups::{Explained, KnownMistake};
 use crate::step::DiskStep;
 use crate::subject::{Complaint, CrashPoint, StateVerdict, Subject, Tested};
 
-/// The number of crash points of each kind that are visited before all others.
-const FIRST_OF_KIND: usize = 3;
+/// The default of [`CrashOptions::budget`].
+const BUDGET: usize = 4096;
 
 /// The options of a crash test.
 #[derive(Clone, Copy)]
+#[allow(clippy::struct_excessive_bools, reason = "each is an option of the command line")]
 pub struct CrashOptions<'a> {
     /// The rules of the disk.
     pub file_system: FileSystem,
@@ -38,6 +40,14 @@ pub struct CrashOptions<'a> {
     pub crashes_recovery: bool,
     /// Whether each write and each sync is made to fail, in turn. For commands only.
     pub injects_errors: bool,
+    /// Whether the program runs again after a crash, and crashes again. For commands only.
+    pub has_second_life: bool,
+    /// The number of states that all crash points share, beyond the first ones that each gets.
+    pub budget: usize,
+    /// Whether a test without a failure then goes on, until it is stopped or no state is left.
+    pub goes_on: bool,
+    /// The mistakes that do not fail the test.
+    pub known: &'a [KnownMistake],
     /// The part of the crash points to visit; `None`: all.
     pub shard: Option<Shard>,
     /// The threads. The result does not depend on their number.
@@ -56,6 +66,10 @@ impl Default for CrashOptions<'_> {
             tears_sectors: false,
             crashes_recovery: false,
             injects_errors: false,
+            has_second_life: false,
+            budget: BUDGET,
+            goes_on: false,
+            known: &[],
             shard: None,
             pool: Pool::default(),
             stop: &|| false,
@@ -65,6 +79,15 @@ impl Default for CrashOptions<'_> {
 }
 
 impl CrashOptions<'_> {
+    /// The report of a test that has found nothing yet.
+    #[must_use]
+    pub fn empty_report(&self, subject: String) -> CrashReport {
+        let Self { file_system, shard, .. } = *self;
+        CrashReport { subject, file_system, shard, ..CrashReport::default() }
+    }
+
+    /// The crash point after this number of steps.
+    #[must_use]
     pub const fn point(&self, steps: usize) -> CrashPoint {
         CrashPoint { steps, file_system: self.file_system, added_sync: None }
     }
@@ -83,7 +106,7 @@ impl CrashOptions<'_> {
 /// The progress of a crash test.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct CrashProgress {
-    /// The number of crash points, recoveries and errors that are done.
+    /// The number of crash points, further states, recoveries and errors that are done.
     pub done: u64,
     /// The number of those that are known so far.
     pub total: u64,
@@ -93,13 +116,21 @@ pub struct CrashProgress {
     pub failed_states: u64,
 }
 
+/// Explains a failed state. `None` if it does not fail again.
+pub type Explain<'a> = &'a (dyn Fn(&CrashCase) -> Option<Explained> + Sync);
+
 /// Visits every crash point of a subject.
 #[must_use]
-pub fn visit(subject: &dyn Subject, options: &CrashOptions<'_>) -> CrashReport {
+pub fn visit(
+    subject: &dyn Subject,
+    options: &CrashOptions<'_>,
+    explain: Explain<'_>,
+) -> CrashReport {
     let mut tally = Tally::new(subject.name(), options);
     tally.visit_points(subject);
-    tally.explain(&|case| groups::explain(subject, case, &case.crash, options));
-    tally.finish(&|group| groups::add_places(subject, group))
+    tally.explain(explain);
+    tally.go_on(subject, explain);
+    tally.finish(&|_| {})
 }
 
 /// A tested state, and the way to it.
@@ -129,45 +160,37 @@ struct FailedState {
 }
 
 /// The results so far.
-pub struct Tally<'a> {
+struct Tally<'a> {
     options: &'a CrashOptions<'a>,
-    pub report: CrashReport,
+    report: CrashReport,
     progress: CrashProgress,
     /// The states that were checked, each with the index of its group once it is explained.
-    seen: SortedMap<u64, Option<usize>>,
-    /// The first way to each state that has passed, if its recovery is to be crashed.
+    seen: SortedMap<u64, SeenState>,
+    /// The crash points of the run that have untried states.
+    open: Vec<points::OpenPoint>,
+    /// The first way to each of the first states that has passed. Second crashes start from these.
     passed: Vec<CrashCase>,
     unexplained: Vec<FailedState>,
-    groups: Vec<groups::Explained>,
+    groups: Vec<Explained>,
     /// The number of states without a verdict, and the reason for the first one.
     unknown: Option<(u64, String)>,
     was_stopped: bool,
 }
 
 impl<'a> Tally<'a> {
-    pub fn new(subject: String, options: &'a CrashOptions<'a>) -> Self {
-        let CrashOptions { file_system, shard, .. } = *options;
+    fn new(subject: String, options: &'a CrashOptions<'a>) -> Self {
         Self {
             options,
-            report: CrashReport { subject, file_system, shard, ..CrashReport::default() },
+            report: options.empty_report(subject),
             progress: CrashProgress::default(),
             seen: SortedMap::new(),
+            open: Vec::new(),
             passed: Vec::new(),
             unexplained: Vec::new(),
             groups: Vec::new(),
             unknown: None,
             was_stopped: false,
         }
-    }
-
-    pub fn visit_points(&mut self, subject: &dyn Subject) {
-        let (options, all) = (self.options, order_of_points(subject.steps()));
-        let of = all.len() as u64;
-        let tested = self.work(&options.share(all), |&steps| {
-            let case = |crash| CrashCase { crash, ..CrashCase::default() };
-            Some((1, test_point(subject, steps, options, &case)?))
-        });
-        self.report.points = Covered { tested, of };
     }
 
     /// Tests the items in parallel. `test` returns how much an item covers, or `None` if it was stopped. Returns the sum.
@@ -195,13 +218,15 @@ impl<'a> Tally<'a> {
     }
 
     fn add(&mut self, Trial { case, step, tested: Tested { state, verdict } }: Trial) {
-        if self.seen.contains_key(&state) {
+        let is_further = case.error.is_some() || case.second_crash.is_some();
+        if let Some(seen) = self.seen.get_mut(&state) {
+            seen.is_further &= is_further;
             return;
         }
-        self.seen.insert(state, None);
+        self.seen.insert(state, SeenState { group: None, is_further });
         self.progress.states += 1;
         match verdict {
-            StateVerdict::Passed if self.options.crashes_recovery => self.passed.push(case),
+            StateVerdict::Passed if self.report.points.of == 0 => self.passed.push(case),
             StateVerdict::Passed => {}
             StateVerdict::Failed(complaint) => {
                 self.progress.failed_states += 1;
@@ -211,15 +236,13 @@ impl<'a> Tally<'a> {
         }
     }
 
-    pub fn finish(mut self, add_places: &(dyn Fn(&mut groups::Explained) + Sync)) -> CrashReport {
+    fn finish(mut self, add_places: &(dyn Fn(&mut Explained) + Sync)) -> CrashReport {
         assert!(self.unexplained.is_empty(), "each phase explains its failures");
         let groups = self.finish_groups(add_places);
         let mut report = self.report;
-        (report.states, report.failed_states) = (self.progress.states, self.progress.failed_states);
-        report.groups = groups;
-        if report.shard.is_some() {
-            report.shard_states = self.seen.into_iter().collect();
-        }
+        report.set_results(groups, self.seen);
+        // After a stop, some failed states have no group.
+        report.failed_states = self.progress.failed_states;
         if let Some((count, reason)) = self.unknown {
             report.doubts.push(format!(
                 "{} could not be checked; for the first one, {reason}.",
@@ -231,35 +254,4 @@ impl<'a> Tally<'a> {
         }
         report
     }
-}
-
-/// Tests the states after this number of steps. `None` if it is stopped.
-fn test_point(
-    subject: &dyn Subject,
-    steps: usize,
-    options: &CrashOptions<'_>,
-    case: &dyn Fn(ChosenCrash) -> CrashCase,
-) -> Option<Vec<Trial>> {
-    let point = options.point(steps);
-    let last = subject.steps()[..steps].last();
-    let test = |loses: Vec<Loss>| {
-        (!(options.stop)())
-            .then(|| Trial::of(subject, case(ChosenCrash { at: steps, loses }), options))
-    };
-    states(&subject.unsynced(&point), last, options.tears_sectors).into_iter().map(test).collect()
-}
-
-/// The crash points after each step: first a few of each kind, then the others. The last two steps decide the kind.
-fn order_of_points(steps: &[DiskStep]) -> Vec<usize> {
-    let mut counts: SortedMap<(&str, &str), usize> = SortedMap::new();
-    let signatures: Vec<String> = steps.iter().map(DiskStep::signature).collect();
-    let mut ranked = Vec::new();
-    for (index, signature) in signatures.iter().enumerate() {
-        let previous = signatures[..index].last().map_or("", String::as_str);
-        let count = counts.entry((previous, signature)).or_default();
-        ranked.push(((*count).min(FIRST_OF_KIND), index + 1));
-        *count += 1;
-    }
-    ranked.sort_unstable();
-    ranked.into_iter().map(|(_, point)| point).collect()
 }

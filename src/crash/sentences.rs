@@ -4,8 +4,9 @@ use elara_base::node::unsynced::{Loss, LostPart, SyncTarget, Unsynced};
 use elara_base::words::losses::{loss_clause, loss_clauses, shown_path};
 use elara_base::words::{count_of, join_list};
 
-use crate::finding::{Mistake, ShownStep};
+use crate::finding::{Likeness, Mistake, ShownStep};
 use crate::step::{DiskStep, DiskStepKind, directory_name, masked};
+use crate::subject::Complaint;
 
 /// The number of losses that a story names.
 const LOSSES_MAX: usize = 3;
@@ -16,8 +17,9 @@ const SHOWN_STEPS_MAX: usize = 24;
 
 const TORN_WRITE: &str = "Broken rule: a write is not atomic, and no sync makes it so. The recovery must accept a part of \
                           it, or it must go to a place that is not in use yet.";
-const EARLY_ACKNOWLEDGEMENT: &str = "Broken rule: acknowledge only what is done. The check does not find it even in the cache, \
-                                     so no sync helps.";
+const EARLY_ACKNOWLEDGEMENT: &str = "Broken rule: acknowledge only what is done.";
+const AFTER_ERROR: &str =
+    "Broken rule: the state after an error, and after its handling, must be recoverable.";
 const NOT_ATOMIC: &str = "Broken rule: the state after every step must be recoverable.";
 const FAILED_SYNC: &str = "Broken rule: a failed sync drops the unsynced data, and a later sync does not bring them back. \
                            Stop, or write them again.";
@@ -46,6 +48,15 @@ pub(crate) struct Evidence<'a> {
     pub missing: Option<ProvedSync>,
     /// The next step after which the recovery passes without losses.
     pub passes_again: Option<&'a DiskStep>,
+    /// Whether the process was killed, while the machine kept its power.
+    pub is_kill: bool,
+}
+
+/// The index of the last write between the final acknowledgements and the one before them.
+pub(crate) fn acknowledged_write(steps: &[DiskStep]) -> Option<usize> {
+    let work = steps.iter().enumerate().rev().skip_while(|(_, it)| it.is_acknowledgement());
+    let mut work = work.take_while(|(_, it)| !it.is_acknowledgement());
+    work.find(|(_, it)| it.kind == DiskStepKind::Write).map(|(index, _)| index)
 }
 
 impl Evidence<'_> {
@@ -65,9 +76,23 @@ impl Evidence<'_> {
                 && step.inode == self.steps[first].inode
         };
         steps.extend((first..self.steps.len()).rfind(is_futile));
+        if self.mistake == Mistake::NotRecovered {
+            let write = acknowledged_write(self.steps);
+            steps.extend(write.into_iter().chain(write.and_then(|it| self.sync_of(it))));
+        }
         steps.sort_unstable();
         steps.dedup();
         steps
+    }
+
+    /// The index of the first sync of the whole file after the write with this index.
+    fn sync_of(&self, write: usize) -> Option<usize> {
+        (write..self.steps.len()).find(|&index| {
+            let step = &self.steps[index];
+            step.kind == DiskStepKind::Sync
+                && step.bytes.is_empty()
+                && step.inode == self.steps[write].inode
+        })
     }
 
     /// The steps of the story, and the latest of those that are lost or directly before the power failure.
@@ -161,7 +186,7 @@ impl Evidence<'_> {
             |step: &DiskStep| !self.losses.iter().any(|it| step.is_hit_by(it, self.view));
         let survivor = survivor.filter(|step| self.missing.is_some() && is_whole(step));
         let outcome = match (self.lost(), survivor) {
-            (None, _) if self.mistake == Mistake::IgnoredError => {
+            (None, _) if matches!(self.mistake, Mistake::IgnoredError | Mistake::AfterError) => {
                 ". That lost nothing; only the error has done harm".to_owned()
             }
             (None, _) => ". Nothing was lost, as if the process had been killed".to_owned(),
@@ -171,7 +196,9 @@ impl Evidence<'_> {
             (Some(lost), Some(step)) => format!(". The {} survived, but {lost}", step.noun()),
             (Some(lost), None) => format!(", and {lost}"),
         };
-        vec![format!("{} {deeds}.", self.name), format!("Power failed{outcome}.")]
+        let end =
+            if self.is_kill { "It was killed.".into() } else { format!("Power failed{outcome}.") };
+        vec![format!("{} {deeds}.", self.name), end]
     }
 
     /// The losses as a clause; `None` if there are none.
@@ -199,6 +226,10 @@ impl Evidence<'_> {
                 };
                 let (is_last, last_noun) = (before + 1 == self.steps.len(), noun);
                 let noun = self.steps[*before].noun();
+                if noun == "write" && self.steps[*before].path != *path {
+                    let write = self.steps[*before].description();
+                    return format!("Missing: a sync of {target} before the {write}.");
+                }
                 let which = match noun {
                     "write" => "the last",
                     _ if !is_last && noun == last_noun => "its",
@@ -207,21 +238,41 @@ impl Evidence<'_> {
                 format!("Missing: a sync of {target} before {which} {noun}.")
             }
             (Mistake::IgnoredError, _) => self.ignored_error(),
+            (Mistake::AfterError, _) => AFTER_ERROR.to_owned(),
+            (Mistake::NotRecovered, _) => self.not_recovered(),
             (Mistake::TornWrite, _) => TORN_WRITE.to_owned(),
-            (Mistake::EarlyAcknowledgement, _) => EARLY_ACKNOWLEDGEMENT.to_owned(),
-            (Mistake::NotAtomic, _) => self.not_atomic(),
+            (Mistake::EarlyAcknowledgement, _) => format!(
+                "{EARLY_ACKNOWLEDGEMENT} The check does not find it{}, so no sync helps.",
+                self.until()
+            ),
+            (Mistake::NotAtomic, _) => {
+                format!("{NOT_ATOMIC} This one is not{}, and no sync helps.", self.until())
+            }
             (Mistake::MissingSync | Mistake::NoLoss | Mistake::Unexplained, _) => format!(
                 "A sync before that {noun} does not make the failure go, so its cause is not known."
             ),
         }
     }
 
-    fn not_atomic(&self) -> String {
+    fn not_recovered(&self) -> String {
+        let done = acknowledged_write(self.steps).map(|write| {
+            let how = if self.sync_of(write).is_some() { "made and synced" } else { "made" };
+            format!(
+                "The {} was {how} before the acknowledgement. ",
+                self.steps[write].description()
+            )
+        });
+        let (done, until) = (done.unwrap_or_default(), self.until());
+        format!("{done}The recovery does not find what was acknowledged{until}, and no sync helps.")
+    }
+
+    /// The step that ends the failure, such as " until the write to log"; empty if none is known.
+    fn until(&self) -> String {
         let until = self.passes_again.map(DiskStep::description).map(|step| {
             let is_alike = self.steps.last().is_some_and(|last| last.description() == step);
             format!(" until {} {step}", if is_alike { "a later" } else { "the" })
         });
-        format!("{NOT_ATOMIC} This one is not{}, and no sync helps.", until.unwrap_or_default())
+        until.unwrap_or_default()
     }
 
     fn ignored_error(&self) -> String {
@@ -232,6 +283,23 @@ impl Evidence<'_> {
             _ => FAILED_WRITE,
         };
         rule.to_owned()
+    }
+
+    pub fn likeness(&self, complaint: &Complaint) -> Likeness {
+        let named: Vec<&DiskStep> = self.named_steps().iter().map(|&it| &self.steps[it]).collect();
+        let paths = named.iter().flat_map(|it| [&it.path].into_iter().chain(&it.new_path));
+        let paths: Vec<String> = paths.map(|path| shown_path(path)).collect();
+        let is_separator = |it: char| !it.is_alphanumeric();
+        let is_name =
+            |word: &str| paths.iter().any(|it| it.split(is_separator).any(|it| it == word));
+        let kind = complaint.kind();
+        let words = kind.split(is_separator).filter(|word| !word.is_empty() && !is_name(word));
+        Likeness {
+            file: paths.first().filter(|path| !path.is_empty()).cloned(),
+            shape: named.iter().map(|step| step.noun()).collect::<Vec<_>>().join(", "),
+            symptom: words.collect::<Vec<_>>().join(" "),
+            stacks: Vec::new(),
+        }
     }
 
     pub fn signature(&self) -> String {
@@ -245,12 +313,13 @@ impl Evidence<'_> {
             (Mistake::MissingSync, _) => {
                 format!("sync of the directory of {} before {last}", lost())
             }
-            (Mistake::IgnoredError, _) => {
+            (Mistake::IgnoredError | Mistake::AfterError, _) => {
                 let failed = self.failed_step().map(|index| self.steps[index].signature());
                 format!("failed {}", failed.unwrap_or_default())
             }
             (Mistake::TornWrite, _) => format!("torn {last}"),
             (Mistake::EarlyAcknowledgement, _) => format!("early {last}"),
+            (Mistake::NotRecovered, _) => format!("unrecovered {last}"),
             (Mistake::NotAtomic, _) => format!("state after {last}"),
             (Mistake::NoLoss | Mistake::Unexplained, _) => {
                 format!("loss of {} after {last}", lost())

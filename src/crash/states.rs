@@ -1,170 +1,181 @@
-//! The states that are tried at one crash point.
+//! The order in which the states of one crash point are tried.
 //!
-//! With n unsynced sectors and changes there are up to 2^n states. But a recovery rarely fails for a combination of losses
-//! unless it fails for one of them, and a loss that is harmless at first becomes harmful through a later step, which has its own
-//! crash point. So this tries each recent loss alone, in each shape, and a few large ones that cover the older losses.
+//! With n unsynced sectors and changes there are up to 2^n states, but most failures need only one
+//! or two losses. So the states form one sequence, and a test takes as much of it as it can afford:
 //!
-//! ```text
-//!   nothing    ##########               # durable, = unsynced and surviving, 0 unsynced and lost
-//!   a prefix   ##########=====
-//!   zeros      ##########=====00000
-//!   a hole     ##########00000=====
-//!   all        ##########==========
-//! ```
+//! 1. no loss, each recent loss alone, and a few large ones. Every crash point gets these;
+//! 2. further single losses, then pairs and triples, those of the likeliest losses first;
+//! 3. random states, and all others if there are not too many.
+//!
+//! `tests/long/exploring/crash_states.rs` compares the result with brute force.
 
-use std::ops::Range;
+mod shapes;
+mod space;
 
-use elara_base::node::unsynced::{
-    BLOCK, Loss, LostPart, PendingChange, PendingFile, SECTOR, Unsynced,
-};
+use std::collections::VecDeque;
+use std::iter;
 
-use crate::step::{DiskStep, DiskStepKind};
+use elara_base::node::unsynced::{Loss, LostPart, PendingChange, SECTOR, Unsynced};
+use elara_base::primitives::random::{Purpose, Stream};
+use elara_base::primitives::sorted::SortedSet;
 
-/// The number of the latest changes, files, and runs of a file's sectors, that are lost one by one.
+use crate::states::space::StateSpace;
+use crate::step::DiskStep;
+
+/// The number of the latest changes, files, writes and runs of sectors that are lost one by one.
 const RECENT: usize = 8;
 
-/// The number of the latest files that get every shape. The others are only empty, or all zeros.
+/// The number of the latest files that always get shapes. The others are empty, or all zeros.
 const SHAPED_FILES: usize = 2;
 
-/// The lists of losses to try after `last_step`, the simplest first. The first one is empty. With `tears_sectors`, a sector may
-/// be written in part.
-#[must_use]
-pub fn states(
-    unsynced: &Unsynced,
-    last_step: Option<&DiskStep>,
-    tears_sectors: bool,
-) -> Vec<Vec<Loss>> {
-    let mut states = vec![Vec::new()];
-    states.extend(unsynced.changes.iter().rev().take(RECENT).map(|change| vec![change.loss()]));
-    for (age, file) in unsynced.files.iter().rev().take(RECENT).enumerate() {
-        let write = last_step.filter(|it| it.kind == DiskStepKind::Write && !it.bytes.is_empty());
-        let write = write.filter(|step| step.inode == Some(file.inode));
-        let mut parts = vec![LostPart::Tail(0)];
-        if age < SHAPED_FILES {
-            let written = write.map_or_else(|| span(file), |step| step.bytes.clone());
-            parts.extend(shapes(unsynced, file, &written));
-            let previous_write = file.lengths.iter().rfind(|len| **len < file.len);
-            parts.extend(previous_write.filter(|_| write.is_none()).copied().map(LostPart::Tail));
-            parts.extend(tears_sectors.then(|| torn(&written)));
-        } else {
-            parts.push(LostPart::Bytes(file.durable_len..file.len));
-        }
-        states.extend(parts.into_iter().map(|part| vec![file.loss(part)]));
-    }
-    let changes: Vec<_> = unsynced.changes.iter().map(PendingChange::loss).collect();
-    let data: Vec<_> = unsynced.files.iter().map(|file| file.loss(LostPart::Tail(0))).collect();
-    let but_the_last = |losses: &[Loss]| losses[..losses.len().saturating_sub(1)].to_vec();
-    states.extend([but_the_last(&changes), but_the_last(&data), changes, data, unsynced.all()]);
+/// The number of the likeliest losses of a file, and of the changes, that triples are made of.
+const IN_TRIPLES: usize = 3;
 
-    let mut effects = Vec::new();
-    states.retain(|losses| {
-        let effective = unsynced.effective(losses);
-        let is_new = !effects.contains(&effective);
-        effects.push(effective);
-        is_new
-    });
-    states
+/// The number of the unlikely losses that pairs are made of, beside all likely ones.
+const IN_PAIRS: usize = 64;
+
+/// Many lists of losses leave the same state. This many are looked at for each state that is wanted.
+const LISTS_PER_STATE: usize = 16;
+
+/// Beyond this number of choices, nobody would wait for all of them.
+const ENUMERATED_MAX: u64 = 1 << 20;
+
+type Lists<'a> = Box<dyn Iterator<Item = Vec<Loss>> + 'a>;
+
+/// The sequence of the states of one crash point, each as a list of losses.
+pub(crate) struct StateSequence<'a> {
+    space: StateSpace<'a>,
+    steps: &'a [DiskStep],
 }
 
-/// The bytes from the first unsynced one to the last.
-fn span(file: &PendingFile) -> Range<u64> {
-    let (first, last) = file.dirty.first().zip(file.dirty.last()).expect("it has unsynced data");
-    first.start..last.end
+/// The states that follow the [first ones](StateSequence::first).
+pub(crate) struct FurtherStates {
+    pub lists: Vec<Vec<Loss>>,
+    /// An upper bound of the number that follow these; it saturates. Only 0 is exact.
+    pub untried: u64,
 }
 
-/// The partial losses that are worth a try after these bytes were written.
-fn shapes(unsynced: &Unsynced, file: &PendingFile, written: &Range<u64>) -> Vec<LostPart> {
-    let cut = |offset: u64| Some(unsynced.boundary(file, offset)).filter(|it| *it > written.start);
-    let first_cut = cut(written.start + SECTOR).or_else(|| cut(written.start + BLOCK));
-    let first_cut = first_cut.filter(|cut| *cut < written.end);
-    let inner_cuts = [cut(written.end - 1), cut(written.start.midpoint(written.end))];
-    let mut parts = Vec::new();
-    for cut in inner_cuts.into_iter().flatten() {
-        parts.extend([LostPart::Tail(cut), LostPart::Bytes(cut..written.end)]);
-    }
-    if written.end > file.durable_len {
-        parts.push(LostPart::Bytes(written.start.max(file.durable_len)..file.len));
-    }
-    // The overwritten bytes survive, but not the growth.
-    if file.first_written < file.durable_len {
-        parts.push(LostPart::Tail(file.durable_len));
-    }
-    // The start of the write is lost, or all that was written before it.
-    let start = unsynced.boundary(file, written.start);
-    parts.extend(first_cut.map(|cut| LostPart::Bytes(start..cut)));
-    parts.push(LostPart::Bytes(0..start));
-    if file.dirty.len() > 1 {
-        let first = file.dirty.first();
-        let runs = file.dirty.iter().rev().take(RECENT).chain(first);
-        parts.extend(runs.cloned().map(LostPart::Bytes));
-    }
-    parts
-}
-
-/// The last sector of a write has only the first half of its new bytes.
-fn torn(written: &Range<u64>) -> LostPart {
-    let start = written.start.max((written.end - 1) / SECTOR * SECTOR);
-    LostPart::Bytes(start.midpoint(written.end)..written.end)
-}
-
-#[cfg(test)]
-mod tests {
-    use elara_base::node::unsynced::{ChangeKind, FileSystem};
-
-    use super::*;
-
-    fn texts(unsynced: &Unsynced) -> Vec<String> {
-        let text = |losses: Vec<Loss>| losses.iter().map(Loss::to_string).collect::<Vec<_>>();
-        states(unsynced, None, false).into_iter().map(|losses| text(losses).join(", ")).collect()
+impl<'a> StateSequence<'a> {
+    /// The states after these steps. With `tears_sectors`, a sector may be written in part.
+    pub fn new(unsynced: &'a Unsynced, steps: &'a [DiskStep], tears_sectors: bool) -> Self {
+        Self { space: StateSpace::new(unsynced, tears_sectors), steps }
     }
 
-    #[test]
-    fn an_append_gets_every_shape_in_the_blocks_of_ext4() {
-        let (path, dirty) = ("a".to_owned(), std::iter::once(0..8192).collect());
-        let lengths = Vec::new();
-        let file = PendingFile {
-            inode: 1,
-            path,
-            back: 0,
-            dirty,
-            durable_len: 0,
-            len: 8192,
-            lengths,
-            growths: vec![(1, 0)],
-            first_written: 0,
-        };
-        let unsynced =
-            Unsynced { file_system: FileSystem::Ext4, changes: Vec::new(), files: vec![file] };
-        let expected = [
-            "",
-            "writes a",
-            "tail:4096 a",
-            "bytes:4096..8192 a",
-            "bytes:0..8192 a",
-            "bytes:0..4096 a",
-        ];
-        assert_eq!(texts(&unsynced), expected);
-    }
-
-    #[test]
-    fn changes_are_lost_in_order_on_ext4_and_also_alone_on_posix() {
-        let change = |call, path: &str| {
-            let (kind, path) = (ChangeKind::Create, path.to_owned());
-            PendingChange {
-                call,
-                kind,
-                path,
-                new_path: None,
-                back: 0,
-                inode: call,
-                is_directory: false,
-                lengths: None,
+    /// The states that every crash point gets, the simplest first. The first one has no loss.
+    pub fn first(&self) -> Vec<Vec<Loss>> {
+        let StateSpace { unsynced, files, tears_sectors, .. } = &self.space;
+        let changes: Vec<_> = unsynced.changes.iter().map(PendingChange::loss).collect();
+        let mut singles: Vec<_> = changes.iter().rev().take(RECENT).cloned().collect();
+        for (age, space) in files.iter().rev().take(RECENT).enumerate() {
+            if age < SHAPED_FILES {
+                singles.extend(space.first_shapes(self.steps, *tears_sectors));
+            } else {
+                singles
+                    .extend([LostPart::Tail(0), space.zeros_from(0)].map(|it| space.file.loss(it)));
             }
-        };
-        let changes = vec![change(1, "a"), change(2, "b")];
-        let mut unsynced = Unsynced { file_system: FileSystem::Ext4, changes, files: Vec::new() };
-        assert_eq!(texts(&unsynced), ["", "create b", "create a"]);
-        unsynced.file_system = FileSystem::Posix;
-        assert_eq!(texts(&unsynced), ["", "create b", "create a", "create a, create b"]);
+        }
+        let mut states = vec![Vec::new()];
+        states.extend(singles.into_iter().map(|loss| vec![loss]));
+        let data: Vec<_> = unsynced.files.iter().map(|file| file.loss(LostPart::Tail(0))).collect();
+        let but_the_last = |losses: &[Loss]| losses[..losses.len().saturating_sub(1)].to_vec();
+        states.extend([but_the_last(&changes), but_the_last(&data), changes, data, unsynced.all()]);
+        let mut seen = SortedSet::new();
+        states.retain(|losses| seen.insert(self.space.key(losses)));
+        states
     }
+
+    /// Up to `wanted` further states. Without `has_random`, those of the third part are only taken
+    /// if no state is left then. A call that asks for more begins with the same states.
+    pub fn further(&self, wanted: usize, has_random: bool) -> FurtherStates {
+        let (space, first) = (&self.space, self.first());
+        let (count, lists_max) = (space.count(), (wanted + 1).saturating_mul(LISTS_PER_STATE));
+        let mut seen: SortedSet<u64> = first.iter().map(|it| space.key(it)).collect();
+        let mut is_new = |losses: &Vec<Loss>| seen.insert(space.key(losses));
+        let mut stream = Stream::new(0, Purpose::Power, self.steps.len() as u64, 0);
+        let combinations = self.combinations(&mut stream);
+        let mut lists: Vec<_> = combinations.filter(&mut is_new).take(wanted + 1).collect();
+        let likely = lists.len();
+        let is_enumerated = count <= ENUMERATED_MAX;
+        let can_finish = is_enumerated && count <= lists_max as u64;
+        if has_random || can_finish {
+            let rest = (0..count).take(lists_max).flat_map(|number| {
+                iter::once(space.draw(&mut stream)).chain(is_enumerated.then(|| space.nth(number)))
+            });
+            lists.extend(rest.filter(is_new).take(wanted + 1 - likely));
+        }
+        if can_finish && lists.len() <= wanted {
+            return FurtherStates { lists, untried: 0 };
+        }
+        lists.truncate(if has_random { wanted } else { wanted.min(likely) });
+        let tried = if count == u64::MAX { 0 } else { first.len() + lists.len() };
+        FurtherStates { lists, untried: count.saturating_sub(tried as u64).max(1) }
+    }
+
+    /// Single losses, pairs and triples. These take turns, because one large file has more single
+    /// losses than a test can afford.
+    fn combinations(&self, stream: &mut Stream) -> impl Iterator<Item = Vec<Loss>> + use<'_, 'a> {
+        let axes = self.likely_losses();
+        let likeliest =
+            |count| take_turns(axes.iter().map(move |it| it.iter().take(count).cloned()));
+        let mut likely: Vec<Loss> = likeliest(usize::MAX).collect();
+        let files = self.space.files.iter();
+        let mut parts: Vec<_> =
+            files.flat_map(|it| it.smallest_parts().map(|part| (it.file, part))).collect();
+        stream.shuffle(&mut parts);
+        let changes = self.space.unsynced.changes.iter().map(PendingChange::loss);
+        let mut unlikely = changes.chain(parts.into_iter().map(|(file, part)| file.loss(part)));
+        likely.extend(unlikely.by_ref().take(IN_PAIRS));
+        let singles = likely.clone().into_iter().chain(unlikely).map(|loss| vec![loss]);
+        let lists =
+            [Box::new(singles), subsets(likely, 2), subsets(likeliest(IN_TRIPLES).collect(), 3)];
+        // A device writes one sector at a time.
+        let unsynced = self.space.unsynced;
+        let is_tear =
+            |loss: &&Loss| matches!(&loss.part, LostPart::Bytes(it) if it.start % SECTOR != 0);
+        let is_effective =
+            |loss: &Loss| unsynced.file_of(loss).is_none_or(|it| it.loses(&loss.part));
+        take_turns(lists.into_iter())
+            .filter(move |it| it.iter().filter(is_tear).count() <= 1 && it.iter().all(is_effective))
+    }
+
+    /// The different losses of each recent file, and the recent changes; the likeliest first.
+    fn likely_losses(&self) -> Vec<Vec<Loss>> {
+        let StateSpace { unsynced, files, tears_sectors, .. } = &self.space;
+        let shapes = files.iter().rev().take(RECENT).map(|file| {
+            let mut losses = file.first_shapes(self.steps, *tears_sectors);
+            losses.extend(file.further_shapes(self.steps, *tears_sectors));
+            let mut seen = SortedSet::new();
+            losses.retain(|loss| seen.insert(self.space.key(std::slice::from_ref(loss))));
+            losses
+        });
+        let changes = unsynced.changes.iter().rev().take(RECENT).map(PendingChange::loss);
+        shapes.chain([changes.collect()]).collect()
+    }
+}
+
+/// The subsets of this size. All those of the first n losses come before any other.
+fn subsets(losses: Vec<Loss>, size: usize) -> Lists<'static> {
+    if size == 0 {
+        return Box::new(iter::once(Vec::new()));
+    }
+    Box::new((0..losses.len()).flat_map(move |last| {
+        let loss = losses[last].clone();
+        subsets(losses[..last].to_vec(), size - 1).map(move |it| [it, vec![loss.clone()]].concat())
+    }))
+}
+
+/// The first item of each iterator, then the second of each, and so on.
+pub(crate) fn take_turns<I: Iterator>(
+    all: impl Iterator<Item = I>,
+) -> impl Iterator<Item = I::Item> {
+    let mut queue: VecDeque<I> = all.collect();
+    iter::from_fn(move || {
+        loop {
+            let mut next = queue.pop_front()?;
+            if let Some(item) = next.next() {
+                queue.push_back(next);
+                return Some(item);
+            }
+        }
+    })
 }

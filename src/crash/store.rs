@@ -101,8 +101,10 @@ impl CrashTest<'_> {
         assert!(!sizes.contains(&0), "each size of a workload must be at least 1: {workload:?}");
         assert!(value_bytes_max >= 8, "values need 8 bytes to be distinct");
         assert!(batch_size <= keys, "`batch_size` must be at most `keys`: {workload:?}");
-        Self::new(move || run::<S>(workload), move |printed| check::<S>(workload, printed))
-            .setup(move || setup::<S>(workload))
+        let mut test =
+            Self::new(move || run::<S>(workload), move |printed| check::<S>(workload, printed));
+        test.can_run_twice = false;
+        test.setup(move || setup::<S>(workload))
     }
 }
 

@@ -63,6 +63,16 @@ pub trait Subject: Sync {
     /// Its steps, in order.
     fn steps(&self) -> &[DiskStep];
 
+    /// The steps that it takes if no error is injected.
+    fn steps_without_error(&self) -> &[DiskStep] {
+        self.steps()
+    }
+
+    /// Whether it is killed at a crash point, while the machine keeps its power.
+    fn is_only_killed(&self) -> bool {
+        false
+    }
+
     /// All that a power failure at this point could lose.
     fn unsynced(&self, point: &CrashPoint) -> Unsynced;
 

@@ -21,6 +21,7 @@ use elara_base::primitives::ids::NodeId;
 use elara_base::words::losses::loss_clauses;
 use elara_crash::diagnosis::{CrashDiagnosis, diagnose};
 use elara_crash::finding::{CrashFinding, Mistake};
+use elara_crash::reduction::{ListedLoss, are_too_many_for_servers, reduce};
 use elara_crash::step::DiskStep;
 use elara_crash::subject::{CrashPoint, StateVerdict, Subject};
 use elara_run::expand;
@@ -34,7 +35,7 @@ use elara_story::Story;
 use crate::diagnosis::reruns::Reruns;
 use crate::diagnosis::steps::StepMoment;
 use crate::diagnosis::subject::{ScenarioSubject, SubjectMode};
-use crate::losses::{self, ListedLoss, listed_outage};
+use crate::losses::{self, listed_outage};
 
 /// The work of a brief diagnosis, in events of nodes in Rust: a fraction of a second.
 const BRIEF_EVENTS: u64 = 600_000;
@@ -100,7 +101,7 @@ pub fn add_diagnosis(
     if has_servers {
         story.diagnosis.extend(unwritten::next_durable_file(&reruns, &scenario, run, story));
     }
-    if !may_explain(story, run, &lost) || (has_servers && losses::are_too_many_for_servers(&lost)) {
+    if !may_explain(story, run, &lost) || (has_servers && are_too_many_for_servers(&lost)) {
         return None;
     }
     // A run without the failure may be far longer than the one that it has ended.
@@ -162,7 +163,7 @@ impl<'a> LossCause<'a> {
         scenario: &Scenario,
         lost: Vec<ListedLoss>,
     ) -> Option<Self> {
-        let losses = losses::reduce(lost, &mut |lists| {
+        let losses = reduce(lost, false, &mut |lists| {
             lists.iter().position(|it| reruns.fails(&losses::with_only(scenario, it)))
         })?;
         let scenario = losses::with_only(scenario, &losses);
@@ -255,8 +256,13 @@ impl<'a> LossCause<'a> {
         let is_proven = match diagnosis.finding.mistake {
             Mistake::MissingSync => true,
             Mistake::TornWrite | Mistake::NotAtomic => is_alone,
-            Mistake::EarlyAcknowledgement => is_alone && self.scenario.cluster.size() == 1,
-            Mistake::IgnoredError | Mistake::NoLoss | Mistake::Unexplained => false,
+            Mistake::EarlyAcknowledgement | Mistake::NotRecovered => {
+                is_alone && self.scenario.cluster.size() == 1
+            }
+            Mistake::IgnoredError
+            | Mistake::AfterError
+            | Mistake::NoLoss
+            | Mistake::Unexplained => false,
         };
         if !is_proven {
             return None;

@@ -4,7 +4,6 @@
 pub mod page;
 
 use elara_base::primitives::printable::printable_line;
-use elara_crash::finding::Mistake;
 use elara_crash::report::{CrashReport, FailureGroup};
 use elara_run::report::RunVerdict;
 
@@ -46,6 +45,7 @@ pub fn render(report: &CrashReport, advice: &CrashAdvice, style: Style) -> Strin
     // The first line has the first doubt, unless a state has failed.
     let doubts = report.doubts.get(usize::from(report.groups.is_empty())..);
     list("Unknown", doubts.unwrap_or_default(), listed, &mut page);
+    list("Known", &known(report), listed, &mut page);
     list("Note", &report.remarks, listed, &mut page);
     for (index, group) in report.groups.iter().take(listed).enumerate() {
         mistake(index + 1, group, &mut page);
@@ -90,13 +90,19 @@ fn finding(report: &CrashReport) -> String {
     let failure =
         if report.points.tested == 0 { "a power failure at the end" } else { "this power failure" };
     match (&report.groups[..], report.doubts.first(), report.at_risk.as_deref()) {
-        ([only], ..) => mistake_name(only.finding.mistake).to_owned(),
+        ([only], ..) => only.finding.mistake.name().to_owned(),
         ([_, _, ..], ..) => count_of(report.groups.len() as u64, "mistake"),
         ([], Some(doubt), _) => safe(&one_line(doubt)),
         ([], None, Some([])) => format!("{failure} would lose nothing"),
         ([], None, Some(_)) => format!("{failure} could lose data"),
+        ([], None, None) if !report.known.is_empty() => {
+            format!("no new mistake, and {}", count_of(report.known.len() as u64, "known one"))
+        }
         ([], None, None) if report.states == 1 => "the state passed the check".to_owned(),
-        ([], None, None) => "every state passed the check".to_owned(),
+        ([], None, None) if (report.untried_states, report.further_states) == (Some(0), 0) => {
+            "every state passed the check".to_owned()
+        }
+        ([], None, None) => "each state that was tried passed the check".to_owned(),
     }
 }
 
@@ -110,26 +116,15 @@ pub(crate) fn conditions(report: &CrashReport) -> String {
     format!("on {}{}", report.file_system.name(), shard.unwrap_or_default())
 }
 
-const fn mistake_name(mistake: Mistake) -> &'static str {
-    match mistake {
-        Mistake::MissingSync => "a missing sync",
-        Mistake::TornWrite => "a torn write",
-        Mistake::EarlyAcknowledgement => "an early acknowledgement",
-        Mistake::NotAtomic => "an unrecoverable step",
-        Mistake::IgnoredError => "an ignored error",
-        Mistake::NoLoss => "a failure that needs no loss",
-        Mistake::Unexplained => "a loss that no single sync prevents",
-    }
-}
-
-/// The kind of a mistake, and how many states show it.
-pub(crate) fn headline(group: &FailureGroup) -> String {
-    format!("{}, in {}", mistake_name(group.finding.mistake), count_of(group.states, "state"))
+/// One sentence for each known mistake.
+pub(crate) fn known(report: &CrashReport) -> Vec<String> {
+    report.known.iter().map(|it| format!("{}. {}", it.summary(), it.finding.conclusion)).collect()
 }
 
 /// The sentences about a mistake: those before the output of the check, and those after it. The latter begin with the conclusion.
 pub(crate) fn sentences(group: &FailureGroup) -> (Vec<String>, Vec<String>) {
     let mut before: Vec<String> = group.finding.lines(true).iter().map(|it| safe(it)).collect();
+    before.extend(group.spread().map(|it| safe(&it)));
     let after = before.split_off(group.finding.story.len() + 1);
     (before, after)
 }
@@ -146,7 +141,7 @@ pub(crate) fn safe(text: &str) -> String {
 
 fn mistake(number: usize, group: &FailureGroup, page: &mut Page) {
     page.text.push('\n');
-    page.field(&format!("Mistake {number}"), &page.colors.paint(TextColor::Red, &headline(group)));
+    page.field(&format!("Mistake {number}"), &page.colors.paint(TextColor::Red, &group.summary()));
     let (before, after) = sentences(group);
     for sentence in &before {
         page.wrapped_line(sentence);

@@ -16,7 +16,7 @@ use elara_explore::summary::SweepReport;
 use elara_run::report::{RunReport, RunVerdict};
 use elara_story::Story;
 
-use crate::crash_test::{check_output, conditions, headline, safe, sentences, subject};
+use crate::crash_test::{check_output, conditions, safe, sentences, subject};
 use crate::xml::escaped;
 
 const HEAD: &str = "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n";
@@ -116,7 +116,7 @@ pub fn render_crash_test(report: &CrashReport) -> String {
     for group in &report.groups {
         xml += &format!("{}>\n", head(&safe(&group.finding.signature)));
         let (before, after) = sentences(group);
-        let lines = [vec![headline(group)], before, check_output(group).collect(), after].concat();
+        let lines = [vec![group.summary()], before, check_output(group).collect(), after].concat();
         let text = format!("{}\nreplay: {}", lines.join("\n"), group.replay);
         problem(("failure", "crash-test"), &safe(&group.finding.conclusion), &text, &mut xml);
     }

@@ -8,7 +8,9 @@ use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{ArgGroup, Args};
 use elara_base::command_line::quoted;
 use elara_base::node::unsynced::{FileSystem, Loss};
-use elara_crash::report::{ChosenCrash, CrashCase, InjectedError};
+use elara_crash::CrashFaults;
+use elara_crash::report::{ChosenCrash, CrashCase, InjectedError, SecondStart};
+use elara_crash::search::KnownMistake;
 
 use crate::arguments::parse_seed;
 use crate::arguments::sweep::{SweepOutput, parse_jobs, parse_time};
@@ -25,6 +27,9 @@ Examples:
 
 The commands see the current folder as it is, but all their writes go to a simulated disk.
 ";
+
+/// The values of `--faults`.
+const FAULTS: [&str; 2] = ["kill", "power-failure"];
 
 /// The heading of the options that choose one state.
 const ONE_STATE: &str = "One state";
@@ -63,10 +68,19 @@ pub struct CrashTestArguments {
     /// Also fail each write and sync in turn, with EIO and with ENOSPC
     #[arg(long, requires = "check")]
     pub errors: bool,
+    /// Also run the program again on what a crash has left, and crash it again
+    #[arg(long, requires = "check")]
+    pub second_life: bool,
+    /// The ways in which the program is stopped; a kill loses nothing that was written. Default: both
+    #[arg(long, value_name = "FAULT,...", value_delimiter = ',', value_parser = FAULTS, requires = "check")]
+    faults: Vec<String>,
+    /// Count a mistake in whose text this regular expression matches, without failing for it (repeatable)
+    #[arg(long, value_name = "PATTERN", requires = "judge")]
+    pub known: Vec<KnownMistake>,
     /// Only list the steps of --run, with their numbers
     #[arg(long, conflicts_with_all = ["at", "export", "format", "out", "report"])]
     pub steps: bool,
-    /// Stop after this time, such as 10m
+    /// Try further states for this time, such as 10m, and then stop
     #[arg(long = "for", value_name = "TIME", value_parser = parse_time)]
     pub time: Option<Duration>,
     /// How many checks in parallel; default: one for each core
@@ -87,8 +101,18 @@ pub struct CrashTestArguments {
 }
 
 /// The options that only commands have.
-const ONLY_COMMANDS: [&str; 8] =
-    ["run", "setup", "environment", "crash_recovery", "errors", "steps", "export", "at"];
+const ONLY_COMMANDS: [&str; 10] = [
+    "run",
+    "setup",
+    "environment",
+    "crash_recovery",
+    "errors",
+    "second_life",
+    "faults",
+    "steps",
+    "export",
+    "at",
+];
 
 #[derive(Args, Debug)]
 #[command(next_help_heading = "A scenario instead of commands")]
@@ -111,7 +135,7 @@ pub struct CrashScenarioArguments {
 #[command(next_help_heading = ONE_STATE)]
 pub struct CaseArguments {
     /// Test only one state: power fails after this step
-    #[arg(long, value_name = "STEP", conflicts_with_all = ["crash_recovery", "errors", "shard"])]
+    #[arg(long, value_name = "STEP", conflicts_with_all = ["crash_recovery", "errors", "second_life", "shard"])]
     at: Option<usize>,
     /// A loss of that power failure (repeatable), such as 'rename count.new' or 'writes log'; all else survives
     #[arg(long, value_name = "LOSS", requires = "at")]
@@ -122,12 +146,30 @@ pub struct CaseArguments {
     /// A loss of the second power failure (repeatable)
     #[arg(long, value_name = "LOSS", requires = "recovery_at")]
     recovery_lose: Vec<Loss>,
+    /// The program runs again, and power fails after this step of its second life
+    #[arg(long, value_name = "STEP", requires = "at", conflicts_with = "recovery_at")]
+    second_at: Option<usize>,
+    /// A loss of that power failure (repeatable)
+    #[arg(long, value_name = "LOSS", requires = "second_at")]
+    second_lose: Vec<Loss>,
+    /// A kill ends the first life, so the second one finds all that is unsynced
+    #[arg(long, requires = "second_at", conflicts_with = "lose")]
+    killed: bool,
     /// The write or sync of this step fails, as in 3:EIO or 3:ENOSPC
     #[arg(long, value_name = "STEP:ERROR", value_parser = parse_error, requires = "at")]
     fail: Option<InjectedError>,
 }
 
 impl CrashTestArguments {
+    /// The faults that they choose.
+    pub fn faults(&self) -> CrashFaults {
+        match FAULTS.map(|name| self.faults.iter().any(|it| it == name)) {
+            [true, false] => CrashFaults::Kill,
+            [false, true] => CrashFaults::PowerFailure,
+            _ => CrashFaults::All,
+        }
+    }
+
     /// The arguments that say what is tested, on which disk, quoted for a shell.
     pub fn subject(&self) -> String {
         let mut words = Vec::new();
@@ -147,6 +189,9 @@ impl CrashTestArguments {
         if let Some(seed) = &self.seed {
             add("seed", &seed.to_string());
         }
+        if !self.faults.is_empty() {
+            add("faults", &self.faults.join(","));
+        }
         words.join(" ")
     }
 }
@@ -155,10 +200,14 @@ impl CaseArguments {
     /// The state that they choose, if any.
     pub fn case(&self) -> Option<CrashCase> {
         let crash = |at, loses: &[Loss]| ChosenCrash { at, loses: loses.to_vec() };
+        let start = if self.killed { SecondStart::RunAfterKill } else { SecondStart::Run };
+        let recovery =
+            self.recovery_at.map(|at| (SecondStart::Check, crash(at, &self.recovery_lose)));
         Some(CrashCase {
             error: self.fail,
             crash: crash(self.at?, &self.lose),
-            recovery_crash: self.recovery_at.map(|at| crash(at, &self.recovery_lose)),
+            second_crash: recovery
+                .or(self.second_at.map(|at| (start, crash(at, &self.second_lose)))),
         })
     }
 
@@ -171,7 +220,11 @@ impl CaseArguments {
         let error = case.error.map(|InjectedError { step, is_full }| {
             format!(" --fail {step}:{}", ERRORS[usize::from(is_full)])
         });
-        let second = case.recovery_crash.as_ref().map(|second| crash("recovery-", second));
+        let second = case.second_crash.as_ref().map(|(start, second)| match start {
+            SecondStart::Check => crash("recovery-", second),
+            SecondStart::Run => crash("second-", second),
+            SecondStart::RunAfterKill => format!(" --killed{}", crash("second-", second)),
+        });
         [error, Some(crash("", &case.crash)), second].into_iter().flatten().collect()
     }
 }

@@ -15,8 +15,8 @@ use std::{env, process};
 
 use elara_run::this_test::{command_of_this_test, test_name};
 
-use crate::Commands;
 use crate::report::CrashReport;
+use crate::{Commands, CrashFaults};
 
 /// The variable that tells a process its closure, the number of its crash test, and the line of that test.
 const PHASE: &str = "ELARA_PHASE";
@@ -45,6 +45,7 @@ pub(super) fn commands(
     earlier: &[Outcome],
     place: &Location,
     seed: u64,
+    faults: CrashFaults,
 ) -> Result<Commands, String> {
     let (program, number, line) = (command_of_this_test(), earlier.len() + 1, place.line());
     let phase = |name: &str| format!("{PHASE}='{name} {number} {line}'");
@@ -63,6 +64,7 @@ pub(super) fn commands(
         folder: env::current_dir().map_err(|error| format!("no working directory: {error}"))?,
         environment: (1..).zip(earlier).flat_map(|(number, it)| variables(number, it)).collect(),
         seed,
+        faults,
     })
 }
 

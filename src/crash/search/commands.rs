@@ -1,4 +1,4 @@
-//! The crash test of a command: its crash points, then those of its recoveries, then its errors.
+//! The crash test of a command: its crash points, then second crashes, then its errors.
 
 use std::path::{Path, PathBuf};
 
@@ -8,11 +8,14 @@ use elara_base::words::losses::{loss_clause, loss_clauses};
 use elara_base::words::{count_of, join_list};
 
 use crate::Commands;
-use crate::finding::Mistake;
+use crate::finding::{CrashFinding, Mistake};
 use crate::recording::RecordedCommand;
-use crate::report::{ChosenCrash, Covered, CrashCase, CrashReport};
+use crate::report::{ChosenCrash, Covered, CrashCase, CrashReport, SecondStart};
 use crate::search::groups::{self, Explained};
-use crate::search::{CrashOptions, Tally, Trial, test_point, visit};
+use crate::search::second_crash::{
+    add_first_crash, crash_recoveries, fails_without_loss, live_again,
+};
+use crate::search::{CrashOptions, Tally, Trial, visit};
 use crate::step::{DiskStep, InjectedError};
 use crate::subject::{StateVerdict, Subject};
 
@@ -26,7 +29,7 @@ const ACKNOWLEDGEMENTS_AFTER_ERROR: usize = 2;
 pub fn crash_test(commands: &Commands, options: &CrashOptions<'_>) -> Result<CrashReport, String> {
     let run = match RecordedCommand::of_run(commands, options.file_system, options.stop) {
         Err(_) if (options.stop)() => {
-            let mut report = Tally::new(commands.run.clone(), options).report;
+            let mut report = options.empty_report(commands.run.clone());
             report.doubts.push("The test was stopped before the program had ended.".to_owned());
             return Ok(report);
         }
@@ -43,26 +46,34 @@ pub fn crash_test(commands: &Commands, options: &CrashOptions<'_>) -> Result<Cra
     check_first_state(&run)?;
     let explain = |case: &CrashCase| explain(&run, case, options);
     tally.visit_points(&run);
-    let end = (!tally.was_stopped).then(|| run.test(&run.point(run.steps().len()), &[]).verdict);
-    if matches!(end, Some(StateVerdict::Failed(_))) {
+    if !tally.was_stopped && fails_without_loss(&run, run.steps().len()) {
         let remark = "The check also fails if the program ends and nothing is lost, so the check itself may be wrong.";
         tally.report.remarks.push(remark.to_owned());
     }
     tally.explain(&explain);
-    let mut mistakes: Vec<Mistake> =
-        tally.groups.iter().map(|it| it.diagnosis.finding.mistake).collect();
+    let mut usual: Vec<_> = tally.groups.iter().map(|it| it.diagnosis.finding.clone()).collect();
+    if options.has_second_life {
+        live_again(&run, commands.faults, &mut tally);
+    }
     if options.crashes_recovery {
         crash_recoveries(&run, &mut tally);
     }
     if options.injects_errors {
         if options.shard.is_some() {
             // The mistakes of the other shards must not be blamed on errors either.
-            let whole = visit(&run, &CrashOptions { shard: None, watch: &|_| {}, ..*options });
-            mistakes = whole.groups.iter().map(|group| group.finding.mistake).collect();
+            let all = CrashOptions {
+                shard: None,
+                watch: &|_| {},
+                goes_on: false,
+                known: &[],
+                ..*options
+            };
+            usual = visit(&run, &all, &explain).groups.into_iter().map(|it| it.finding).collect();
         }
-        inject_errors(&run, &mistakes, &mut tally);
+        inject_errors(&run, &usual, &mut tally);
     }
     tally.explain(&explain);
+    tally.go_on(&run, &explain);
     let report = tally.finish(&|group| add_places(&run, group));
     run.check_host().map(|()| report)
 }
@@ -78,7 +89,7 @@ pub fn replay_case(
     export: Option<&Path>,
 ) -> Result<CrashReport, String> {
     let run = RecordedCommand::of_run(commands, options.file_system, options.stop)?;
-    if commands.check.is_none() && case.recovery_crash.is_some() {
+    if commands.check.is_none() && matches!(case.second_crash, Some((SecondStart::Check, _))) {
         return Err("the recovery is the check command, and there is none".to_owned());
     }
     let mut tally = Tally::new(commands.run.clone(), options);
@@ -146,6 +157,9 @@ fn review(run: &RecordedCommand<'_>, report: &mut CrashReport) {
         return;
     };
     report.remarks.extend(in_memory);
+    if run.is_only_killed() {
+        report.remarks.push("The program was only killed, so no sync was tested.".to_owned());
+    }
     let lines = |steps| run.printed(&run.point(steps)).split(|&byte| byte == b'\n').count() - 1;
     if lines(last_operation + 1) == 0 && lines(steps.len()) > 1 {
         report.remarks.push(
@@ -193,10 +207,10 @@ fn with_subject<T>(
     let with_error = case.error.map(|error| run.with_error(error)).transpose()?;
     let run = with_error.as_ref().unwrap_or(run);
     validate(run, &case.crash)?;
-    let Some(crash) = &case.recovery_crash else { return Ok(then(run, &case.crash)) };
-    let recovery = run.of_recovery(&run.point(case.crash.at), &case.crash.loses);
-    validate(&recovery, crash)?;
-    Ok(then(&recovery, crash))
+    let Some((start, crash)) = &case.second_crash else { return Ok(then(run, &case.crash)) };
+    let second = run.after(&case.crash, *start);
+    validate(&second, crash)?;
+    Ok(then(&second, crash))
 }
 
 fn validate(
@@ -217,7 +231,9 @@ fn validate(
         return Ok(());
     };
     let all: Vec<_> = unsynced.all().iter().take(10).map(|loss| format!("`{loss}`")).collect();
-    let possible = if all.is_empty() {
+    let possible = if subject.is_only_killed() {
+        "a kill loses nothing".to_owned()
+    } else if all.is_empty() {
         "all is durable then".to_owned()
     } else {
         format!("it can lose {}", join_list(all))
@@ -234,19 +250,16 @@ fn explain(
         with_subject(run, case, |subject, crash| groups::explain(subject, case, crash, options));
     run.check_host().ok()?;
     let mut explained = explained.expect("the case was tested")?;
-    if case.recovery_crash.is_some() {
-        let ChosenCrash { at, loses } = &case.crash;
-        let after =
-            run.steps()[..*at].last().map_or_else(|| "started".to_owned(), DiskStep::clause);
-        let unsynced = run.unsynced(&run.point(*at));
-        let lost = loss_clauses(&unsynced, loses).first().map(|clause| format!(", and {clause}"));
-        let first = format!(
-            "The program {after}. Power failed for the first time{}.",
-            lost.unwrap_or_default()
-        );
-        let finding = &mut explained.diagnosis.finding;
-        finding.story.insert(0, first);
-        finding.signature.insert_str(0, "recovery: ");
+    match &explained.case.second_crash {
+        // It needs no step of the second life, so power could have failed in place of the kill.
+        Some((SecondStart::RunAfterKill, ChosenCrash { at: 0, loses })) => {
+            let crash = ChosenCrash { at: case.crash.at, loses: loses.clone() };
+            return explain(run, &CrashCase { crash, second_crash: None, ..*case }, options);
+        }
+        Some((start, _)) => {
+            add_first_crash(run, (&case.crash, *start), &mut explained.diagnosis.finding)
+        }
+        None => {}
     }
     Some(explained)
 }
@@ -257,24 +270,8 @@ fn add_places(run: &RecordedCommand<'_>, group: &mut Explained) {
     assert!(added.is_ok() || run.check_host().is_err(), "the case was tested");
 }
 
-/// Visits the crash points of the check, on each state that has passed.
-fn crash_recoveries(run: &RecordedCommand<'_>, tally: &mut Tally<'_>) {
-    let (options, passed) = (tally.options, std::mem::take(&mut tally.passed));
-    let tested = tally.work(&passed, |first| {
-        let recovery = (!(options.stop)())
-            .then(|| run.of_recovery(&run.point(first.crash.at), &first.crash.loses))?;
-        let case = |crash| CrashCase { recovery_crash: Some(crash), ..first.clone() };
-        // The last step is the end, which adds nothing to the one before it.
-        let points =
-            (1..recovery.steps().len()).map(|steps| test_point(&recovery, steps, options, &case));
-        let trials: Vec<_> = points.collect::<Option<_>>()?;
-        Some((trials.len() as u64, trials.concat()))
-    });
-    tally.report.recovery_points = Some(Covered { tested, of: tested });
-}
-
 /// Lets each write and each sync fail, and then power. `mistakes` are those that the run makes without an error.
-fn inject_errors(run: &RecordedCommand<'_>, mistakes: &[Mistake], tally: &mut Tally<'_>) {
+fn inject_errors(run: &RecordedCommand<'_>, mistakes: &[CrashFinding], tally: &mut Tally<'_>) {
     let options = tally.options;
     let steps = (1..).zip(run.steps()).filter(|(_, step)| step.can_fail());
     let errors: Vec<_> = steps
@@ -283,12 +280,19 @@ fn inject_errors(run: &RecordedCommand<'_>, mistakes: &[Mistake], tally: &mut Ta
     let of = errors.len() as u64;
     tally.report.errors = Some(Covered { tested: 0, of });
     // A failure that needs no error must not be blamed on one.
-    if mistakes.iter().any(|it| matches!(it, Mistake::NotAtomic | Mistake::EarlyAcknowledgement)) {
-        tally
-            .report
-            .remarks
-            .push("No errors were injected, because the check fails without any.".to_owned());
-        return;
+    let needs_no_loss = |it: &&CrashFinding| {
+        matches!(
+            it.mistake,
+            Mistake::NotAtomic | Mistake::EarlyAcknowledgement | Mistake::NotRecovered
+        )
+    };
+    let usual: Vec<_> =
+        mistakes.iter().filter(needs_no_loss).map(|it| it.complaint.kind()).collect();
+    let is_usual = |it: &Trial| matches!(&it.tested.verdict, StateVerdict::Failed(it) if usual.contains(&it.kind()));
+    if !mistakes.is_empty() {
+        let remark =
+            "The check also fails without an error, which may hide failures that need one.";
+        tally.report.remarks.push(remark.to_owned());
     }
     let tested = tally.work(&options.share(errors), |&error| {
         let run =
@@ -302,10 +306,11 @@ fn inject_errors(run: &RecordedCommand<'_>, mistakes: &[Mistake], tally: &mut Ta
             let all = mistakes.is_empty().then(|| run.unsynced(&run.point(at)).all());
             for loses in [Vec::new()].into_iter().chain(all) {
                 let crash = ChosenCrash { at, loses };
-                let case = CrashCase { error: Some(error), crash, recovery_crash: None };
+                let case = CrashCase { error: Some(error), crash, second_crash: None };
                 trials.push(Trial::of(&run, case, options));
             }
         }
+        trials.retain(|trial| !is_usual(trial));
         Some((1, trials))
     });
     tally.report.errors = Some(Covered { tested, of });

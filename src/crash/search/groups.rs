@@ -4,18 +4,21 @@
 //! form a class, of which only the first, the middle and the last are diagnosed. Each of the others counts for the diagnosed one
 //! before it. A failure is in the class of
 //!
-//! 1. one at the same crash point with the same complaint, which needs only some of its losses; or else
+//! 1. one at the same crash point with the same complaint, which needs only some of its kinds of losses; or else
 //! 2. one at the crash point before, with the same kinds of losses and the same complaint; or else
 //! 3. all others with these kinds of losses and this complaint that begin after the same kind of step.
 
 use std::ops::ControlFlow;
+use std::str::FromStr;
 
 use elara_base::node::unsynced::{Loss, LostPart};
 use elara_base::primitives::sorted::SortedMap;
+use regex_lite::Regex;
 
 use crate::diagnosis::{CrashDiagnosis, diagnose};
+use crate::finding::CrashFinding;
 use crate::report::{ChosenCrash, CrashCase, FailureGroup};
-use crate::search::{CrashOptions, FailedState, Tally};
+use crate::search::{CrashOptions, Explain, FailedState, Tally};
 use crate::step::masked;
 use crate::subject::Subject;
 
@@ -25,12 +28,46 @@ const CLASSES_AFTER_STOP: usize = 2;
 /// The number of groups whose places in the source are looked up; each place takes a run.
 const PLACED_GROUPS_MAX: usize = 10;
 
-/// A diagnosed failure, and the number of states that count for it.
+/// A diagnosed failure.
 #[derive(Clone)]
 pub struct Explained {
+    /// Its cause.
     pub diagnosis: CrashDiagnosis,
+    /// Its state.
     pub case: CrashCase,
-    pub states: u64,
+    /// Its name, if the subject itself lists it as known.
+    pub known: Option<String>,
+}
+
+/// A mistake that a test counts without failing: a regular expression that matches in its text.
+#[derive(Clone, Debug)]
+pub struct KnownMistake(Regex);
+
+impl FromStr for KnownMistake {
+    type Err = String;
+
+    fn from_str(pattern: &str) -> Result<Self, String> {
+        match Regex::new(pattern) {
+            Ok(it) if it.is_match("") => Err("it would accept every mistake".to_owned()),
+            Ok(it) => Ok(Self(it)),
+            Err(error) => Err(format!("expected a regular expression: {error}")),
+        }
+    }
+}
+
+impl KnownMistake {
+    /// The regular expression.
+    #[must_use]
+    pub fn pattern(&self) -> &str {
+        self.0.as_str()
+    }
+
+    fn matches(&self, finding: &CrashFinding) -> bool {
+        let mut lines = finding.lines(true);
+        let after_complaint = finding.story.len() + 1;
+        lines.splice(after_complaint..after_complaint, finding.complaint.output.clone());
+        self.0.is_match(&format!("{} {}", finding.mistake.name(), lines.join(" ")))
+    }
 }
 
 /// Diagnoses a case whose last power failure, `crash`, is one of this subject.
@@ -43,8 +80,8 @@ pub(super) fn explain(
     let diagnosis = diagnose(subject, &options.point(crash.at), &crash.loses)?;
     let mut case = case.clone();
     let reduced = ChosenCrash { at: diagnosis.point.steps, loses: diagnosis.losses.clone() };
-    *case.recovery_crash.as_mut().unwrap_or(&mut case.crash) = reduced;
-    Some(Explained { diagnosis, case, states: 0 })
+    *case.second_crash.as_mut().map_or(&mut case.crash, |(_, crash)| crash) = reduced;
+    Some(Explained { diagnosis, case, known: None })
 }
 
 pub(super) fn add_places(subject: &dyn Subject, group: &mut Explained) {
@@ -65,7 +102,7 @@ fn symptoms(FailedState { case, complaint, .. }: &FailedState) -> (Vec<String>, 
 
 /// The number of steps by which the last power failure of a case follows that of another; `None` if they differ before it.
 fn distance(earlier: &CrashCase, later: &CrashCase) -> Option<usize> {
-    let first = |case: &CrashCase| case.recovery_crash.as_ref().map(|_| case.crash.clone());
+    let first = |case: &CrashCase| case.second_crash.as_ref().map(|it| (it.0, case.crash.clone()));
     let is_same_run = earlier.error == later.error && first(earlier) == first(later);
     later.last_crash().at.checked_sub(earlier.last_crash().at).filter(|_| is_same_run)
 }
@@ -74,19 +111,18 @@ fn distance(earlier: &CrashCase, later: &CrashCase) -> Option<usize> {
 fn classes(failed: &[FailedState]) -> Vec<Vec<&FailedState>> {
     let (mut classes, mut class_of): (Vec<Vec<&FailedState>>, Vec<usize>) = Default::default();
     let (mut by_start, mut latest) = (SortedMap::new(), SortedMap::<_, usize>::new());
+    let all_symptoms: Vec<_> = failed.iter().map(symptoms).collect();
     for (index, state) in failed.iter().enumerate() {
         let steps_since = |other: &usize| distance(&failed[*other].case, &state.case);
-        let loses = |other: usize| &failed[other].case.last_crash().loses;
+        let symptoms @ (kinds, complaint) = &all_symptoms[index];
         let here = (0..index).rev().take_while(|other| steps_since(other) == Some(0));
         let is_simpler = |&other: &usize| {
-            loses(other).iter().all(|it| loses(index).contains(it))
-                && failed[other].complaint.kind() == state.complaint.kind()
+            let (its_kinds, its_complaint) = &all_symptoms[other];
+            its_complaint == complaint && its_kinds.iter().all(|it| kinds.contains(it))
         };
         let simpler = here.filter(is_simpler).last();
-        let symptoms = symptoms(state);
-        let continued = latest
-            .insert(symptoms.clone(), index)
-            .filter(|it| matches!(steps_since(it), Some(0 | 1)));
+        let continued =
+            latest.insert(symptoms, index).filter(|it| matches!(steps_since(it), Some(0 | 1)));
         let class = match simpler.or(continued) {
             Some(other) => class_of[other],
             None => *by_start.entry((symptoms, &state.step)).or_insert_with(|| classes.len()),
@@ -100,7 +136,7 @@ fn classes(failed: &[FailedState]) -> Vec<Vec<&FailedState>> {
 
 impl Tally<'_> {
     /// Assigns the states that have failed since the last call to groups.
-    pub fn explain(&mut self, explain: &(dyn Fn(&CrashCase) -> Option<Explained> + Sync)) {
+    pub(super) fn explain(&mut self, explain: Explain<'_>) {
         let mut failed = std::mem::take(&mut self.unexplained);
         failed.sort_by_key(|it| (it.case.position(), it.case.last_crash().loses.len()));
         let classes = classes(&failed);
@@ -135,52 +171,60 @@ impl Tally<'_> {
             return;
         };
         let signature = &explained.diagnosis.finding.signature;
-        let known = self.groups.iter().position(|it| it.diagnosis.finding.signature == *signature);
-        let index = known.unwrap_or(self.groups.len());
+        let same = self.groups.iter().position(|it| {
+            it.diagnosis.finding.signature == *signature && it.known == explained.known
+        });
+        let index = same.unwrap_or(self.groups.len());
         match self.groups.get_mut(index) {
             None => self.groups.push(explained),
             Some(group) if explained.case.position() < group.case.position() => {
-                *group = Explained { states: group.states, ..explained };
+                *group = explained;
             }
             Some(_) => {}
         }
-        self.groups[index].states += members.len() as u64;
         for member in members {
-            self.seen.insert(member.state, Some(index));
+            self.seen.get_mut(&member.state).expect("it was checked").group = Some(index);
         }
     }
 
-    /// The groups in the order of the run, with their places in the source.
+    /// The groups with their places in the source, and with the patterns that accept them.
     pub(super) fn finish_groups(
         &mut self,
         add_places: &(dyn Fn(&mut Explained) + Sync),
     ) -> Vec<FailureGroup> {
-        let mut order: Vec<usize> = (0..self.groups.len()).collect();
-        order.sort_by_key(|&index| self.groups[index].case.position());
-        for group in self.seen.values_mut().flatten() {
-            *group = order.iter().position(|index| index == group).expect("each is in the order");
-        }
-        let (groups, stop, mut finished) = (&self.groups, self.options.stop, Vec::new());
-        let work = |rank: u64| {
-            let mut group = groups[order[rank as usize]].clone();
-            if (rank as usize) < PLACED_GROUPS_MAX && !stop() {
+        let (groups, CrashOptions { pool, stop, known, goes_on, .. }) =
+            (&self.groups, *self.options);
+        let has_time = goes_on && !self.was_stopped || !stop();
+        let work = |index: u64| {
+            let mut group = groups[index as usize].clone();
+            // A pattern may name a place.
+            if has_time && ((index as usize) < PLACED_GROUPS_MAX || !known.is_empty()) {
                 add_places(&mut group);
             }
             ControlFlow::<(), _>::Continue(group)
         };
-        _ = self.options.pool.in_order(
-            order.len() as u64,
-            work,
-            |_, Explained { diagnosis, case, states }| {
-                finished.push(FailureGroup {
-                    finding: diagnosis.finding,
-                    case,
-                    states,
-                    replay: String::new(),
-                });
-                ControlFlow::Continue(())
-            },
-        );
+        let mut finished = Vec::new();
+        _ = pool.in_order(groups.len() as u64, work, |_, group| {
+            let finding = group.diagnosis.finding;
+            let pattern = known.iter().find(|it| it.matches(&finding));
+            finished.push(FailureGroup {
+                known: group.known.or(pattern.map(|it| it.pattern().to_owned())),
+                files: Vec::from_iter(finding.likeness.file.clone()),
+                finding,
+                case: group.case,
+                states: 0,
+                replay: String::new(),
+            });
+            ControlFlow::Continue(())
+        });
+        let is_whole = self.report.points.tested == self.report.points.of && !self.was_stopped;
+        for known in known.iter().filter(|_| is_whole) {
+            if !finished.iter().any(|group| known.matches(&group.finding)) {
+                self.report
+                    .remarks
+                    .push(format!("No mistake matches the known `{}`.", known.pattern()));
+            }
+        }
         finished
     }
 }

@@ -10,10 +10,9 @@ use elara_base::node::unsynced::FileSystem;
 use elara_base::primitives::time::Instant;
 use elara_base::words::{format_duration, with_thousands_separators};
 use elara_crash::diagnosis::CrashDiagnosis;
-use elara_crash::finding::{CrashFinding, Mistake};
+use elara_crash::finding::{CrashFinding, Likeness, Mistake};
 use elara_crash::report::{CrashCase, CrashReport};
-use elara_crash::search::groups::Explained;
-use elara_crash::search::{CrashOptions, Tally};
+use elara_crash::search::{CrashOptions, Explained, visit};
 use elara_crash::step::DiskStep;
 use elara_crash::subject::Complaint;
 use elara_run::options::RunOptions;
@@ -40,6 +39,9 @@ const POINTS_DEFAULT: u64 = 2_000;
 
 /// The number of events in which these are looked for.
 const EVENTS_DEFAULT: u64 = 200_000;
+
+/// A state is a whole run, so a scenario gets only this part of the budget of a command.
+const STATE_COST: u64 = 4;
 
 /// The number of digits of its digest in the name of a record.
 const DIGITS: usize = 6;
@@ -77,7 +79,7 @@ pub fn crash_test_scenario(
     });
     let (steps, end) = match record(system, &base, &failure.target, until, options) {
         Err(_) if (options.stop)() => {
-            let mut report = Tally::new(scenario.name.clone(), options).report;
+            let mut report = options.empty_report(scenario.name.clone());
             report.doubts.push("The test was stopped before its first crash point.".to_owned());
             return Ok(ScenarioCrashReport { report, records: Vec::new() });
         }
@@ -102,7 +104,8 @@ pub fn crash_test_scenario(
         steps,
     };
     let stop = &|| (options.stop)() || reruns.error.get().is_some();
-    let mut result = search(system, &subject, &CrashOptions { stop, ..*options });
+    let budget = options.budget / (STATE_COST * event_cost(system)) as usize;
+    let mut result = search(system, &subject, &CrashOptions { stop, budget, ..*options });
     if let Some(error) = reruns.error.get() {
         return Err(error.clone());
     }
@@ -210,14 +213,13 @@ fn search(
 ) -> ScenarioCrashReport {
     let records = Mutex::new(Vec::new());
     let lock = || records.lock().expect("nothing panics while it has the lock");
-    let mut tally = Tally::new(subject.scenario.name.clone(), options);
-    tally.visit_points(subject);
-    tally.explain(&|case| {
-        let (diagnosis, record) = explain(system, subject, case, options)?;
+    let mut report = visit(subject, options, &|case| {
+        let (explained, record) = explain(system, subject, case, options)?;
         lock().push((case.clone(), record));
-        Some(Explained { diagnosis, case: case.clone(), states: 0 })
+        Some(explained)
     });
-    let report = tally.finish(&|_| {});
+    // The other nodes lose all or nothing, so most states of a cluster are not even counted.
+    report.untried_states.take_if(|_| subject.scenario.cluster.size() > 1);
     let record = |case: &CrashCase| {
         lock().iter().find(|(it, _)| it == case).expect("it was explained").1.clone()
     };
@@ -231,7 +233,7 @@ fn explain(
     subject: &ScenarioSubject<'_>,
     case: &CrashCase,
     options: &CrashOptions<'_>,
-) -> Option<(CrashDiagnosis, (String, Scenario))> {
+) -> Option<(Explained, (String, Scenario))> {
     let point = options.point(case.crash.at);
     let (scenario, _) = subject.decide(&point, &case.crash.loses);
     let first = subject.reruns.report(&scenario, RunOptions::default()).ok()?;
@@ -256,7 +258,10 @@ fn explain(
     let name = file_name(&run);
     let stem = name.strip_suffix(".json").unwrap_or(&name);
     let name = format!("{stem}-crash-{}.json", &run.digest[..DIGITS]);
-    Some((diagnosis, (name, failure_scenario(&scenario, &run)?)))
+    let known = subject.scenario.known.iter().find(|it| it.matches(&found.checker, &found.message));
+    let explained =
+        Explained { diagnosis, case: case.clone(), known: known.map(|it| it.name.clone()) };
+    Some((explained, (name, failure_scenario(&scenario, &run)?)))
 }
 
 /// The finding if no single node has made a mistake that can be named.
@@ -290,6 +295,7 @@ fn unexplained(
             .into_iter()
             .chain(needs)
             .collect(),
+        likeness: Likeness::default(),
         complaint: Complaint::default(),
         conclusion: conclusion.to_owned(),
         places: Vec::new(),

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use elara_base::primitives::distribution::Distribution;
 use elara_base::primitives::ids::NodeId;
+use elara_crash::reduction::reduce;
 use elara_run::options::RunOptions;
 use elara_run::report::FaultSpan;
 use elara_run::run_valid;
@@ -136,12 +137,7 @@ pub(super) fn fix_losses(shrinker: &mut Shrinker<'_>) -> bool {
         return false;
     }
     let lost = losses::of_run(&before, shrinker.report());
-    let reduce = if before.system.deployment.is_some() {
-        losses::reduce_for_servers
-    } else {
-        losses::reduce
-    };
-    reduce(lost, &mut |lists| {
+    reduce(lost, before.system.deployment.is_some(), &mut |lists| {
         let all: Vec<Scenario> = lists.iter().map(|it| losses::with_only(&before, it)).collect();
         let known = all.iter().position(|it| it == shrinker.best());
         let count = known.unwrap_or(all.len());

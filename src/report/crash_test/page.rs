@@ -4,7 +4,7 @@ use elara_crash::finding::ShownStep;
 use elara_crash::report::{Covered, CrashReport, FailureGroup};
 use elara_run::report::RunVerdict;
 
-use crate::crash_test::{check_output, conditions, finding, headline, safe, sentences, subject};
+use crate::crash_test::{check_output, conditions, finding, known, safe, sentences, subject};
 use crate::page::STYLE;
 use crate::text::with_thousands_separators;
 use crate::xml::escaped;
@@ -28,6 +28,7 @@ pub fn render(report: &CrashReport) -> String {
     body += &figures(report);
     body += &list("At risk", report.at_risk.as_deref().unwrap_or_default());
     body += &list("Not checked", &report.doubts);
+    body += &list("Known", &known(report));
     body += &list("Notes", &report.remarks);
     body.extend(report.groups.iter().map(mistake));
     format!(
@@ -47,8 +48,10 @@ fn figures(report: &CrashReport) -> String {
     let figures = [
         ("crash points", Some(share(report.points))),
         ("crash points of recoveries", report.recovery_points.map(share)),
+        ("crash points of second lives", report.second_points.map(share)),
         ("injected errors", report.errors.map(share)),
         ("different states", Some(with_thousands_separators(report.states))),
+        ("checked after one crash", report.untried_states.map(|_| report.states_of_run())),
         ("failed states", Some(with_thousands_separators(report.failed_states))),
     ];
     let row = |(name, value): (&str, Option<String>)| {
@@ -78,7 +81,7 @@ fn mistake(group: &FailureGroup) -> String {
     format!(
         "<section class=\"part\">\n<h2>{}</h2>\n<div class=\"mistake\">\n<div>\n{text}</div>\n{}</div>\n\
          <p class=\"command\"><span>Run it again</span><code>{}</code></p>\n</section>\n",
-        capitalized(&headline(group)),
+        capitalized(&group.summary()),
         steps(&group.finding.steps),
         escaped(&group.replay)
     )

@@ -73,7 +73,7 @@ mod inodes;
 mod journal;
 mod power;
 mod sectors;
-mod shapes;
+pub mod shapes;
 mod syncs;
 mod sparse;
 mod tree;

@@ -3,6 +3,7 @@
 mod causes;
 mod chains;
 mod crash_points;
+mod crash_states;
 mod proofs;
 mod properties;
 mod shrink;

@@ -24,6 +24,7 @@ const CUTS_MAX: usize = 15;
 /// A sector of which only the first bytes reach the platter.
 #[derive(Clone, Debug)]
 pub struct Tear {
+    /// Its file.
     pub inode: u64,
     /// The rest of the sector.
     pub lost: Range<u64>,
@@ -155,13 +156,14 @@ impl Coins<'_> {
 }
 
 /// From the first unsynced byte of a file to the last.
-fn span(file: &PendingFile) -> Range<u64> {
-    let (first, last) = file.dirty.first().zip(file.dirty.last()).expect("it has unsynced data");
-    first.start..last.end
+#[must_use]
+pub fn span(file: &PendingFile) -> Range<u64> {
+    file.dirty[0].start..file.dirty[file.dirty.len() - 1].end
 }
 
 /// The offsets at which surviving and lost data of a file can meet, in order. There are unsynced data on both sides of each.
-fn boundaries(unsynced: &Unsynced, file: &PendingFile) -> Vec<u64> {
+#[must_use]
+pub fn boundaries(unsynced: &Unsynced, file: &PendingFile) -> Vec<u64> {
     let sectors = file.dirty.iter().flat_map(|run| run.clone().step_by(SECTOR as usize));
     let mut cuts: Vec<u64> = sectors.map(|start| unsynced.boundary(file, start)).collect();
     cuts.retain(|&cut| cut > span(file).start);
@@ -171,7 +173,7 @@ fn boundaries(unsynced: &Unsynced, file: &PendingFile) -> Vec<u64> {
 }
 
 /// Joins the ascending ranges that touch.
-fn joined(ranges: impl Iterator<Item = Range<u64>>) -> Vec<Range<u64>> {
+pub fn joined(ranges: impl Iterator<Item = Range<u64>>) -> Vec<Range<u64>> {
     let mut runs: Vec<Range<u64>> = Vec::new();
     for range in ranges {
         match runs.last_mut() {

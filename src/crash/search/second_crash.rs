@@ -1,0 +1,126 @@
+//! A second crash: in the recovery, or in a second life of the program.
+//!
+//! A state that passes the check may still be a trap. A recovery destroys what it repairs. A program
+//! appends behind a torn record, or skips a sync because it finds its data in the page cache.
+
+use std::sync::Mutex;
+
+use elara_base::words::losses::loss_clauses;
+
+use crate::CrashFaults;
+use crate::finding::CrashFinding;
+use crate::recording::RecordedCommand;
+use crate::report::{ChosenCrash, Covered, CrashCase, SecondStart};
+use crate::search::points::{FIRST_OF_KIND, ranked_points, test_point};
+use crate::search::{CrashOptions, Tally, Trial};
+use crate::step::DiskStep;
+use crate::subject::{StateVerdict, Subject};
+
+const CANNOT_RUN_TWICE: &str = "The check also fails in a second life if the first one has ended \
+    normally. The program must go on from what it finds, and the check reads the lines of both lives.";
+
+/// Visits the crash points of the check, on each of the first states that has passed.
+pub(super) fn crash_recoveries(run: &RecordedCommand<'_>, tally: &mut Tally<'_>) {
+    let (options, passed) = (tally.options, tally.passed.clone());
+    let tested = tally.work(&passed, |first| {
+        let recovery = (!(options.stop)()).then(|| run.after(&first.crash, SecondStart::Check))?;
+        // The last step is the end, which adds nothing to the one before it.
+        let points = 1..recovery.steps().len();
+        test_points(&recovery, (&first.crash, SecondStart::Check), points, options)
+    });
+    tally.report.recovery_points = Some(Covered { tested, of: tested });
+}
+
+/// Runs the program again after a crash, and crashes it again. The cost is the product of both
+/// lives, so the first has only a few crash points of each kind, and the second one.
+pub(super) fn live_again(run: &RecordedCommand<'_>, faults: CrashFaults, tally: &mut Tally<'_>) {
+    let options = tally.options;
+    let mut points = options.share(ranked_points(run.steps()));
+    points.retain(|&(rank, _)| rank < FIRST_OF_KIND);
+    let mut starts = Vec::new();
+    if faults != CrashFaults::PowerFailure {
+        let kills = points.iter().map(|&(_, at)| ChosenCrash { at, loses: Vec::new() });
+        let kills = kills.filter(|it| !(options.stop)() && !fails_without_loss(run, it.at));
+        starts.extend(kills.map(|crash| (crash, SecondStart::RunAfterKill)));
+    }
+    if faults != CrashFaults::Kill {
+        let passed =
+            tally.passed.iter().filter(|it| points.iter().any(|(_, at)| *at == it.crash.at));
+        starts.extend(passed.map(|it| (it.crash.clone(), SecondStart::Run)));
+    }
+    let ends = Mutex::new(Vec::new());
+    let tested = tally.work(&starts, |(first, start)| {
+        let life = (!(options.stop)()).then(|| run.after(first, *start))?;
+        let (count, failure) = (life.steps().len(), life.failure().map(str::to_owned));
+        ends.lock()
+            .expect("no holder panics")
+            .push((count as u64, failure.map(|it| (first.at, it))));
+        test_points(&life, (first, *start), one_of_each_kind(&life), options)
+    });
+    let ends = ends.into_inner().expect("no holder panics");
+    let report = &mut tally.report;
+    report.second_points = Some(Covered { tested, of: ends.iter().map(|it| it.0).sum() });
+    let failures = ends.iter().filter_map(|it| it.1.as_ref());
+    if let Some((at, reason)) = failures.clone().min() {
+        let (count, all) = (failures.count(), ends.len());
+        report.doubts.push(format!(
+            "The program failed in {count} of {all} second lives; after a crash at step {at}, {reason}. \
+             If that is right, let the command exit with 0 then."
+        ));
+    }
+    tally.was_stopped |= (options.stop)();
+    if !tally.unexplained.is_empty() && tally.groups.is_empty() && !tally.was_stopped {
+        let end = ChosenCrash { at: run.steps().len(), loses: Vec::new() };
+        let life = run.after(&end, SecondStart::Run);
+        if one_of_each_kind(&life).any(|at| fails_without_loss(&life, at)) {
+            report.remarks.push(CANNOT_RUN_TWICE.to_owned());
+        }
+    }
+}
+
+pub(super) fn fails_without_loss(run: &RecordedCommand<'_>, at: usize) -> bool {
+    matches!(run.test(&run.point(at), &[]).verdict, StateVerdict::Failed(_))
+}
+
+/// The first crash point of each kind, and the end.
+fn one_of_each_kind(life: &RecordedCommand<'_>) -> impl Iterator<Item = usize> {
+    let points = ranked_points(life.steps()).into_iter();
+    points.filter(|&(rank, at)| rank == 0 || at == life.steps().len()).map(|(_, at)| at)
+}
+
+/// Returns the number of points and their trials, or `None` if it is stopped.
+fn test_points(
+    second: &RecordedCommand<'_>,
+    (first, start): (&ChosenCrash, SecondStart),
+    points: impl Iterator<Item = usize>,
+    options: &CrashOptions<'_>,
+) -> Option<(u64, Vec<Trial>)> {
+    let case =
+        |crash| CrashCase { error: None, crash: first.clone(), second_crash: Some((start, crash)) };
+    let trials: Vec<_> =
+        points.map(|at| test_point(second, at, options, &case)).collect::<Option<_>>()?;
+    Some((trials.len() as u64, trials.concat()))
+}
+
+/// Begins the story of a second crash with the first one.
+pub(super) fn add_first_crash(
+    run: &RecordedCommand<'_>,
+    (ChosenCrash { at, loses }, start): (&ChosenCrash, SecondStart),
+    finding: &mut CrashFinding,
+) {
+    let after = run.steps()[..*at].last().map_or_else(|| "started".to_owned(), DiskStep::clause);
+    let crash = if start == SecondStart::RunAfterKill || run.is_only_killed() {
+        "It was killed".to_owned()
+    } else {
+        let clauses = loss_clauses(&run.unsynced(&run.point(*at)), loses);
+        let lost = clauses.first().map(|clause| format!(", and {clause}"));
+        format!("Power failed for the first time{}", lost.unwrap_or_default())
+    };
+    let again = if start == SecondStart::Check { "" } else { " Then it ran again." };
+    finding.story.insert(0, format!("The program {after}. {crash}.{again}"));
+    // A second life that repeats a mistake of the first belongs to its group.
+    if start == SecondStart::Check {
+        finding.signature.insert_str(0, "recovery: ");
+        finding.likeness.shape.insert_str(0, "recovery: ");
+    }
+}
