@@ -67,6 +67,7 @@ mod background;
 mod crash;
 mod differences;
 mod driver;
+mod extent;
 mod faults;
 mod file;
 mod inodes;
@@ -278,7 +279,8 @@ impl SimulatedDisk {
         self.statistics
     }
 
-    /// A digest of all that a program could see: names, inode numbers, attributes and bytes. Holes cost no time.
+    /// A digest of all that a program could see: names, inode numbers, attributes and bytes. It reads only
+    /// the bytes that have changed since the last digest of this disk or of a clone.
     #[must_use]
     pub fn digest(&self) -> u64 {
         self.tree.digest()

@@ -91,7 +91,7 @@ impl SimulatedDisk {
                 content.alter(|all| drop(all.write(range.start, &bytes, &mut Vec::new())));
             }
             DamageKind::Truncate => {
-                content.alter(|all| drop(all.set_len(range.start, &mut Vec::new())));
+                content.alter(|all| drop(all.set_len(range.start)));
             }
             DamageKind::Remove => {
                 let removal = self.tree.plan_remove(path).expect("the file has this name");

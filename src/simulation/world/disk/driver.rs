@@ -338,7 +338,7 @@ impl SimulatedDisk {
         self.note_effect(file, None, offset..end);
         let max_end = self.max_len(file, end);
         let fits = bytes.len().min(usize::try_from(max_end.saturating_sub(offset)).unwrap_or(0));
-        let fits = fits.min(self.tree.file(file).bytes().room_at(offset as usize));
+        let fits = self.tree.file(file).bytes().room_at(offset as usize, fits);
         let (prefix, result) = if self.faults.fails_write(call.fault_draws()) {
             (call.random_below(fits + 1), Err(DiskError::Write))
         } else if fits < bytes.len() {

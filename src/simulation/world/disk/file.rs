@@ -291,7 +291,7 @@ impl FileContent {
         let sector = Sector::containing(offset);
         let mask = 1 << (bit % 8);
         match self.unsynced.sectors.find(sector).copied() {
-            None => self.bytes.stored_byte_mut(offset).into_iter().for_each(|byte| *byte ^= mask),
+            None => self.bytes.flip(offset, mask),
             Some(entry) => {
                 let image = self.unsynced.sectors.bytes_of_mut(&entry);
                 // A byte that the image lacks is in a hole, which is not on the platter.

@@ -1,17 +1,21 @@
 //! The bytes of a file in the cache. A hole reads as zeros, and costs neither memory nor time.
 //!
 //! ```text
-//!   [ head: one buffer ][   hole   ][ sector ][ sector ][       hole       ]|
-//!                                    scattered sectors                      len
+//!   a file      [ extent 0 ][ extent 1 ]    hole    [ extent 3 ]    hole    | len
+//!                  shared                              shared
+//!   its clone   [ extent 0 ][  a copy  ]    hole    [ extent 3 ]    hole    | len
 //! ```
 //!
-//! Most files are written from their start without a gap, and consist of the head alone: an append to them is an append to a
-//! vector. The sectors after the first hole are stored one by one. A sector is either stored as a whole, or part of a hole.
+//! Extents are copied on write, and keep their digests. So a clone of a disk, and its digest, cost
+//! one word for each extent that has not changed. A sector is either stored as a whole, or part of
+//! a hole.
 
+use std::hash::{Hash, Hasher};
+use std::iter;
 use std::ops::Range;
+use std::sync::Arc;
 
-use elara_base::primitives::sorted::SortedMap;
-
+use crate::world::disk::extent::{EXTENT_BYTES, Extent};
 use crate::world::disk::sectors::{SECTOR_BYTES, Sector};
 
 /// The most data in one file, in bytes. More is reported as a full disk.
@@ -19,14 +23,15 @@ const DATA_BYTES_MAX: usize = 1 << 31;
 
 const ZEROS: &[u8; SECTOR_BYTES] = &[0; SECTOR_BYTES];
 
-type SectorBytes = Box<[u8; SECTOR_BYTES]>;
+/// Extents with their numbers, in order. None is empty.
+type Extents = Vec<(usize, Arc<Extent>)>;
 
 #[derive(Clone, Debug, Default)]
 pub struct SparseBytes {
-    /// It ends at the end of a sector, or of the file.
-    head: Vec<u8>,
-    /// Sectors after the head that begin before `len`. Their bytes beyond `len` are zeros.
-    scattered: SortedMap<Sector, SectorBytes>,
+    /// Their sectors begin before `len`. The bytes beyond `len` are zeros.
+    extents: Extents,
+    /// The sum of their sizes.
+    size: usize,
     len: usize,
 }
 
@@ -34,13 +39,15 @@ pub struct SparseBytes {
 #[derive(Clone, Debug)]
 pub struct BytesEdit {
     len: usize,
-    head_len: usize,
-    /// The offset in the head of the bytes that were saved.
-    start: usize,
-    /// Where they begin in the buffer of saved bytes.
-    saved_at: usize,
-    /// The scattered sectors that changed, each with its old content; `None` for a hole.
-    scattered: Vec<(Sector, Option<SectorBytes>)>,
+    replaced: Replaced,
+}
+
+#[derive(Clone, Debug)]
+enum Replaced {
+    /// By a write: the bytes from `saved_at` on in the buffer of saved bytes, and these holes.
+    Bytes { offset: usize, saved_at: usize, holes: Vec<Sector> },
+    /// By a resize: the last extents.
+    Tail(Extents),
 }
 
 impl SparseBytes {
@@ -50,20 +57,44 @@ impl SparseBytes {
 
     /// The number of bytes that are not in holes.
     pub fn data_len(&self) -> usize {
-        let last = self.scattered.last_key_value();
-        let beyond_end = last.map_or(0, |(sector, _)| sector.end().saturating_sub(self.len));
-        self.head.len() + self.scattered.len() * SECTOR_BYTES - beyond_end
+        self.size - self.run(self.len).len()
     }
 
-    /// How many bytes may be written at `offset` before the file has too much data.
-    pub fn room_at(&self, offset: usize) -> usize {
-        DATA_BYTES_MAX.saturating_sub(self.data_len()) + self.head.len().saturating_sub(offset)
+    /// How many of these bytes may be written at `offset` before the file has too much data.
+    pub fn room_at(&self, offset: usize, count: usize) -> usize {
+        if count <= DATA_BYTES_MAX.saturating_sub(self.size) {
+            return count;
+        }
+        let overwritten = self.end_of_data(offset).saturating_sub(offset);
+        count.min(DATA_BYTES_MAX.saturating_sub(self.data_len()) + overwritten)
+    }
+
+    /// The index that the extent with this byte has, or would get.
+    #[inline]
+    fn find(&self, offset: usize) -> Result<usize, usize> {
+        let number = offset / EXTENT_BYTES;
+        match self.extents.get(number) {
+            // Most files have no holes.
+            Some((found, _)) if *found == number => Ok(number),
+            _ => self.extents.binary_search_by_key(&number, |(number, _)| *number),
+        }
+    }
+
+    /// The extents that end after `offset`.
+    fn extents_from(&self, offset: usize) -> &[(usize, Arc<Extent>)] {
+        let (Ok(index) | Err(index)) = self.find(offset);
+        &self.extents[index..]
+    }
+
+    /// See [`Extent::run`].
+    fn run(&self, offset: usize) -> &[u8] {
+        self.find(offset).map_or(&[], |index| self.extents[index].1.run(offset))
     }
 
     /// The bytes of a sector. They are fewer at the end of the file, and none beyond it.
     pub fn sector(&self, sector: Sector) -> &[u8] {
         match self.stored(sector) {
-            [] => &ZEROS[..self.len.saturating_sub(sector.start()).min(SECTOR_BYTES)],
+            [] => sector.before(ZEROS, self.len),
             stored => stored,
         }
     }
@@ -71,26 +102,23 @@ impl SparseBytes {
     /// Like [`sector`](Self::sector), but empty in a hole.
     #[inline]
     pub fn stored(&self, sector: Sector) -> &[u8] {
-        if sector.start() < self.head.len() {
-            return &self.head[sector.start()..sector.end().min(self.head.len())];
-        }
-        let bytes = self.scattered.get(&sector);
-        bytes.map_or(&[], |bytes| &bytes[..SECTOR_BYTES.min(self.len - sector.start())])
+        sector.before(self.run(sector.start()), self.len.min(sector.end()))
     }
 
-    /// A byte, unless it is in a hole or beyond the end.
-    pub fn stored_byte_mut(&mut self, offset: usize) -> Option<&mut u8> {
-        if offset < self.head.len() {
-            return Some(&mut self.head[offset]);
+    /// Flips these bits of a byte, unless it is in a hole or beyond the end.
+    pub fn flip(&mut self, offset: usize, mask: u8) {
+        if let Some(byte) = self.stored(Sector::containing(offset)).get(offset % SECTOR_BYTES) {
+            self.store(offset, &[byte ^ mask]);
         }
-        let bytes = self.scattered.get_mut(&Sector::containing(offset))?;
-        (offset < self.len).then(|| &mut bytes[offset % SECTOR_BYTES])
     }
 
     /// The sectors from `first` on that are not in holes, in order.
     pub fn stored_from(&self, first: Sector) -> impl Iterator<Item = Sector> + '_ {
-        let in_head = (first.0..self.head.len().div_ceil(SECTOR_BYTES) as u32).map(Sector);
-        in_head.chain(self.scattered.range(first..).map(|(&sector, _)| sector))
+        self.extents_from(first.start()).iter().flat_map(move |(number, extent)| {
+            let start = number * EXTENT_BYTES;
+            let sectors = Sector::covering(start.max(first.start())..start + EXTENT_BYTES);
+            sectors.filter(|sector| extent.has(*sector))
+        })
     }
 
     /// The first run of data at or after `offset`.
@@ -98,107 +126,124 @@ impl SparseBytes {
         if offset >= self.len {
             return None;
         }
-        let scattered = self.scattered.range(Sector::containing(offset)..);
-        let mut scattered = scattered.map(|(sector, _)| sector.start()).peekable();
-        let (start, mut end) = if offset < self.head.len() {
-            (offset, self.head.len())
-        } else {
-            scattered.peek().map(|&start| (start.max(offset), start))?
-        };
-        while scattered.next_if_eq(&end).is_some() {
-            end += SECTOR_BYTES;
+        let start = self.stored_from(Sector::containing(offset)).next()?.start().max(offset);
+        Some(start..self.end_of_data(start))
+    }
+
+    /// The first byte of a hole at or after `offset`, or else the end of the file.
+    fn end_of_data(&self, mut offset: usize) -> usize {
+        while let count @ 1.. = self.run(offset).len() {
+            offset += count;
         }
-        Some(start..end.min(self.len))
+        offset.min(self.len)
     }
 
     /// The holes, in order.
     pub fn holes(&self) -> impl Iterator<Item = Range<usize>> + '_ {
-        let ends = self.scattered.keys().map(|sector| sector.end());
-        let starts = self.scattered.keys().map(|sector| sector.start());
-        let gaps = [self.head.len()].into_iter().chain(ends).zip(starts.chain([self.len]));
-        gaps.map(|(start, end)| start..end).filter(|hole| !hole.is_empty())
+        let next_hole = |offset| {
+            let start = self.end_of_data(offset);
+            let end = self.next_data(start).map_or(self.len, |data| data.start);
+            (start < end).then_some(start..end)
+        };
+        iter::successors(next_hole(0), move |hole| next_hole(hole.end))
     }
 
     /// Fills the buffer with the bytes from `offset` on.
-    pub fn read(&self, offset: usize, buffer: &mut [u8]) {
+    pub fn read(&self, mut offset: usize, mut buffer: &mut [u8]) {
         assert!(offset + buffer.len() <= self.len, "callers stop at the end of the file");
-        let head = self.head.get(offset..).unwrap_or(&[]);
-        let (from_head, mut rest) = buffer.split_at_mut(head.len().min(buffer.len()));
-        from_head.copy_from_slice(&head[..from_head.len()]);
-        let mut offset = offset + from_head.len();
-        while !rest.is_empty() {
-            let bytes = &self.sector(Sector::containing(offset))[offset % SECTOR_BYTES..];
-            let count = bytes.len().min(rest.len());
-            rest[..count].copy_from_slice(&bytes[..count]);
-            (offset, rest) = (offset + count, &mut rest[count..]);
+        while !buffer.is_empty() {
+            let bytes = match self.run(offset) {
+                [] => &ZEROS[offset % SECTOR_BYTES..],
+                run => run,
+            };
+            let count = bytes.len().min(buffer.len());
+            buffer[..count].copy_from_slice(&bytes[..count]);
+            (offset, buffer) = (offset + count, &mut buffer[count..]);
         }
     }
 
     /// Writes at `offset`, and adds the overwritten bytes to `saved`. Whole sectors of a gap become a hole.
     pub fn write(&mut self, offset: usize, data: &[u8], saved: &mut Vec<u8>) -> BytesEdit {
-        let end = offset + data.len();
-        let mut edit = self.begin_edit(offset..end, saved);
-        self.len = self.len.max(end);
-        let mut head_end = self.head.len().next_multiple_of(SECTOR_BYTES);
-        if offset < head_end + SECTOR_BYTES {
-            let first = self.scattered.first_key_value();
-            let limit = first.map_or(usize::MAX, |(sector, _)| sector.start());
-            head_end = head_end.max(end.next_multiple_of(SECTOR_BYTES).min(limit));
+        let (len, end, saved_at) = (self.len, offset + data.len(), saved.len());
+        if offset < len {
+            saved.resize(saved_at + end.min(len) - offset, 0);
+            self.read(offset, &mut saved[saved_at..]);
         }
-        let (in_head, mut rest) = data.split_at(head_end.saturating_sub(offset).min(data.len()));
-        if !in_head.is_empty() {
-            overwrite(&mut self.head, offset, in_head);
+        let mut holes = Vec::new();
+        if self.size < len {
+            let sectors = Sector::covering(offset..end);
+            holes.extend(sectors.filter(|it| it.start() < len && self.stored(*it).is_empty()));
         }
-        self.head.resize(head_end.min(self.len), 0);
-        while !rest.is_empty() {
-            let at = end - rest.len();
-            let (sector, within) = (Sector::containing(at), at % SECTOR_BYTES);
-            let count = rest.len().min(SECTOR_BYTES - within);
-            edit.scattered.push((sector, self.scattered.get(&sector).cloned()));
-            let bytes = self.scattered.entry(sector).or_insert_with(|| Box::new(*ZEROS));
-            bytes[within..within + count].copy_from_slice(&rest[..count]);
-            rest = &rest[count..];
-        }
-        edit
+        self.store(offset, data);
+        self.len = len.max(end);
+        BytesEdit { len, replaced: Replaced::Bytes { offset, saved_at, holes } }
     }
 
-    /// Truncates the bytes, or extends them with a hole. Adds the removed bytes to `saved`.
-    pub fn set_len(&mut self, len: usize, saved: &mut Vec<u8>) -> BytesEdit {
-        let mut edit = self.begin_edit(len..usize::MAX, saved);
-        self.head.resize(self.head.len().next_multiple_of(SECTOR_BYTES).min(len), 0);
+    /// Truncates the bytes, or extends them with a hole.
+    pub fn set_len(&mut self, len: usize) -> BytesEdit {
+        let tail = if len < self.len { self.extents_from(len).to_vec() } else { Vec::new() };
+        let edit = BytesEdit { len: self.len, replaced: Replaced::Tail(tail) };
+        if len < self.len {
+            self.remove_extents(len.next_multiple_of(EXTENT_BYTES));
+            let end = len.next_multiple_of(SECTOR_BYTES);
+            self.punch(&self.stored_from(Sector::containing(end)).collect::<Vec<_>>());
+            self.store(len, &ZEROS[..self.run(len).len()]);
+        }
         self.len = len;
-        while self.scattered.last_key_value().is_some_and(|(sector, _)| len <= sector.start()) {
-            let removed = self.scattered.pop_last();
-            edit.scattered.extend(removed.map(|(sector, bytes)| (sector, Some(bytes))));
-        }
-        let last = Sector::containing(len);
-        if let Some(bytes) = self.scattered.get_mut(&last) {
-            edit.scattered.push((last, Some(bytes.clone())));
-            bytes[len % SECTOR_BYTES..].fill(0);
-        }
         edit
-    }
-
-    fn begin_edit(&self, changed: Range<usize>, saved: &mut Vec<u8>) -> BytesEdit {
-        let (head_len, saved_at) = (self.head.len(), saved.len());
-        let start = changed.start.min(head_len);
-        saved.extend_from_slice(&self.head[start..changed.end.min(head_len)]);
-        BytesEdit { len: self.len, head_len, start, saved_at, scattered: Vec::new() }
     }
 
     /// Undoes the last edit, and takes its bytes from `saved`.
     pub fn undo(&mut self, edit: BytesEdit, saved: &mut Vec<u8>) {
-        self.len = edit.len;
-        self.head.truncate(edit.head_len);
-        overwrite(&mut self.head, edit.start, &saved[edit.saved_at..]);
-        saved.truncate(edit.saved_at);
-        assert!(self.head.len() == edit.head_len, "an undone edit restores the head's length");
-        for (sector, old) in edit.scattered {
-            match old {
-                Some(bytes) => self.scattered.insert(sector, bytes),
-                None => self.scattered.remove(&sector),
-            };
+        self.set_len(edit.len);
+        match edit.replaced {
+            Replaced::Bytes { offset, saved_at, holes } => {
+                self.store(offset, &saved[saved_at..]);
+                saved.truncate(saved_at);
+                self.punch(&holes);
+            }
+            Replaced::Tail(extents) => {
+                for (number, extent) in extents {
+                    self.remove_extents(number * EXTENT_BYTES);
+                    self.size += extent.size();
+                    self.extents.push((number, extent));
+                }
+            }
         }
+    }
+
+    fn store(&mut self, mut offset: usize, mut data: &[u8]) {
+        while !data.is_empty() {
+            let count = data.len().min(EXTENT_BYTES - offset % EXTENT_BYTES);
+            let index = self.find(offset).unwrap_or_else(|index| {
+                self.extents.insert(index, (offset / EXTENT_BYTES, Arc::default()));
+                index
+            });
+            let extent = Arc::make_mut(&mut self.extents[index].1);
+            self.size -= extent.size();
+            extent.bytes_mut(offset..offset + count).copy_from_slice(&data[..count]);
+            self.size += extent.size();
+            (offset, data) = (offset + count, &data[count..]);
+        }
+    }
+
+    /// Turns stored sectors into holes.
+    fn punch(&mut self, sectors: &[Sector]) {
+        for &sector in sectors.iter().rev() {
+            let index = self.find(sector.start()).expect("the sector is stored");
+            let extent = Arc::make_mut(&mut self.extents[index].1);
+            extent.remove(sector);
+            self.size -= SECTOR_BYTES;
+            if extent.size() == 0 {
+                self.extents.remove(index);
+            }
+        }
+    }
+
+    /// Removes the extents that end after `offset`.
+    fn remove_extents(&mut self, offset: usize) {
+        let (Ok(index) | Err(index)) = self.find(offset);
+        self.size -= self.extents.drain(index..).map(|(_, it)| it.size()).sum::<usize>();
     }
 
     #[cfg(test)]
@@ -207,14 +252,17 @@ impl SparseBytes {
         self.read(0, &mut bytes);
         bytes
     }
+
+    /// The number of extents that no clone shares, or that the next digest must read.
+    #[cfg(test)]
+    pub fn costly_extents(&self) -> usize {
+        self.extents.iter().filter(|(_, it)| Arc::strong_count(it) == 1 || !it.has_digest()).count()
+    }
 }
 
-/// Writes into a vector, which grows as needed.
-fn overwrite(bytes: &mut Vec<u8>, offset: usize, data: &[u8]) {
-    if offset > bytes.len() {
-        bytes.resize(offset, 0);
+impl Hash for SparseBytes {
+    fn hash<H: Hasher>(&self, hasher: &mut H) {
+        (self.len, self.size).hash(hasher);
+        self.extents.iter().for_each(|(number, extent)| (number, extent.digest()).hash(hasher));
     }
-    let (overwriting, appended) = data.split_at((bytes.len() - offset).min(data.len()));
-    bytes[offset..offset + overwriting.len()].copy_from_slice(overwriting);
-    bytes.extend_from_slice(appended);
 }

@@ -14,6 +14,7 @@ mod power;
 mod ranges;
 mod replay;
 mod shapes;
+mod sharing;
 
 use std::time::Duration;
 

@@ -109,10 +109,17 @@ impl From<Instant> for Interruption {
 }
 
 /// Used buffers, kept so that a steady state allocates nothing.
-#[derive(Clone, Debug, Default)]
+#[derive(Debug, Default)]
 pub struct BufferPool {
     unsynced: Vec<Differences>,
     captures: Vec<Capture>,
+}
+
+/// A clone is empty: the buffers may be large, and nothing in them is needed.
+impl Clone for BufferPool {
+    fn clone(&self) -> Self {
+        Self::default()
+    }
 }
 
 /// The maximum number of buffers of each kind.

@@ -79,7 +79,7 @@ impl FileContent {
         assert!(len != len_before, "callers skip unchanged lengths");
         self.unsynced.history.push(PastEdit { stamp, bytes: len..len, len_before });
         let marks = self.mark(len.min(len_before)..len.max(len_before), len..len, saved);
-        let bytes = self.bytes.set_len(len, &mut saved.bytes);
+        let bytes = self.bytes.set_len(len);
         FileEdit { offset: len.min(len_before), written: 0, bytes, marks }
     }
 

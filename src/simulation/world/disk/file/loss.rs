@@ -74,7 +74,7 @@ impl FileContent {
         let lost = LostBytes::new(parts);
         let last_written = written.iter().rfind(|run| run.start < lost.tail);
         let len = old.resized_len(kept).max(last_written.map_or(0, |run| run.end.min(lost.tail)));
-        self.bytes.set_len(len, &mut Vec::new());
+        self.bytes.set_len(len);
         let mut loss = PowerLoss::default();
         for entry in old.sectors.entries() {
             let sector = entry.sector;

@@ -4,7 +4,6 @@ use std::hash::{Hash, Hasher};
 
 use elara_base::primitives::digest::Digest;
 
-use crate::world::disk::sectors::Sector;
 use crate::world::disk::tree::{Directory, FileTree, Inode, InodeId, ROOT};
 
 /// For each inode its name in the cache, or else the last one that it may get back.
@@ -97,11 +96,7 @@ impl FileTree {
                 names.keys().for_each(|name| name.hash(&mut digest));
                 worklist.extend(names.values().map(|&entry| self.follow(entry)));
             } else {
-                let bytes = self.file(inode).bytes();
-                (bytes.len(), bytes.data_len()).hash(&mut digest);
-                for sector in bytes.stored_from(Sector(0)) {
-                    (sector.0, bytes.stored(sector)).hash(&mut digest);
-                }
+                self.file(inode).bytes().hash(&mut digest);
             }
         }
         digest.value()
