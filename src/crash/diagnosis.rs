@@ -122,12 +122,9 @@ fn sync_target(loss: &Loss, view: &Unsynced) -> Option<(SyncTarget, String)> {
     let Some(change) = view.change_of(loss) else {
         return Some((SyncTarget::File(view.file_of(loss)?.inode), loss.path.clone()));
     };
-    if change.kind == ChangeKind::Resize {
-        return Some((SyncTarget::File(change.inode), loss.path.clone()));
-    }
-    let path = change.new_path.as_ref().unwrap_or(&change.path);
-    let directory = path.rsplit_once('/').map_or("", |(directory, _)| directory);
-    Some((SyncTarget::Directory(directory.to_owned()), directory.to_owned()))
+    let target = change.sync_target();
+    let path = if let SyncTarget::Directory(path) = &target { path } else { &loss.path }.clone();
+    Some((target, path))
 }
 
 /// The simplest failing state so far.

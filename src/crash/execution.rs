@@ -96,6 +96,8 @@ pub(crate) struct LoggedCall {
     pub ended: Instant,
     /// The number of the disk's last call after it. Those that are free have no number of their own.
     pub number: u64,
+    /// [`Execution::bytes`] after it.
+    pub bytes: u64,
 }
 
 /// The lengths of the log and of the output after a step.

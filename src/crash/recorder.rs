@@ -5,8 +5,8 @@ use std::ops::Range;
 use elara_base::node::disk::{
     DiskDriver, DiskError, DiskResult, DiskTicket, FileId, OpenMode, TimedResult,
 };
-use elara_base::node::inodes::{DiskMetadata, DiskSpace, DiskTarget, InodeDriver};
-use elara_base::node::unsynced::CallEffect;
+use elara_base::node::inodes::{DiskMetadata, DiskSpace, DiskTarget, InodeDriver, SyncScope};
+use elara_base::node::unsynced::{AttributeKind, CallEffect};
 use elara_base::primitives::random::Probability;
 use elara_base::primitives::time::Instant;
 use elara_simulation::world::disk::SimulatedDisk;
@@ -59,6 +59,21 @@ impl Recorder {
         result
     }
 
+    /// Makes a call about an inode, and logs it.
+    fn call_on(
+        &mut self,
+        target: DiskTarget<'_>,
+        call: impl Fn(&mut SimulatedDisk, DiskTarget<'_>) -> DiskResult + Send + Sync + 'static,
+    ) -> DiskResult {
+        match target {
+            DiskTarget::Open(file) => self.call(move |disk| call(disk, DiskTarget::Open(file))),
+            DiskTarget::Path(path) => {
+                let path = path.to_owned();
+                self.call(move |disk| call(disk, DiskTarget::Path(&path)))
+            }
+        }
+    }
+
     /// Makes a call that takes time, and logs it.
     fn timed<T>(
         &mut self,
@@ -75,7 +90,7 @@ impl Recorder {
         if let Some(log) = &mut self.log {
             let (ended, number) = (self.now, self.disk.last_effect().call);
             assert!(log.last().is_none_or(|last| last.number <= number), "calls are in order");
-            log.push(LoggedCall { repeat: Box::new(repeat), ended, number });
+            log.push(LoggedCall { repeat: Box::new(repeat), ended, number, bytes: self.bytes });
         }
     }
 
@@ -228,22 +243,26 @@ impl InodeDriver for Recorder {
         &mut self,
         now: Instant,
         file: FileId,
-        bytes: Range<u64>,
+        scope: SyncScope,
     ) -> (DiskTicket, Instant) {
-        self.background(now, move |disk| disk.start_range_sync(now, file, bytes.clone()))
+        self.background(now, move |disk| disk.start_range_sync(now, file, scope.clone()))
     }
 
     fn set_attributes(&mut self, now: Instant, target: DiskTarget<'_>, bytes: &[u8]) -> DiskResult {
         let bytes = bytes.to_vec();
-        match target {
-            DiskTarget::Open(file) => {
-                self.call(move |disk| disk.set_attributes(now, DiskTarget::Open(file), &bytes))
-            }
-            DiskTarget::Path(path) => {
-                let path = path.to_owned();
-                self.call(move |disk| disk.set_attributes(now, DiskTarget::Path(&path), &bytes))
-            }
-        }
+        self.call_on(target, move |disk, target| disk.set_attributes(now, target, &bytes))
+    }
+
+    fn change_attribute(
+        &mut self,
+        now: Instant,
+        target: DiskTarget<'_>,
+        kind: AttributeKind,
+        bytes: &[u8],
+    ) -> DiskResult {
+        let bytes = bytes.to_vec();
+        self.now = now;
+        self.call_on(target, move |disk, target| disk.change_attribute(now, target, kind, &bytes))
     }
 
     fn install(&mut self, path: &str, attributes: &[u8], content: Option<&[u8]>) -> DiskResult {

@@ -41,8 +41,12 @@ const SYNC_TIME: Duration = Duration::from_millis(1);
 const CHECKPOINTS_MAX: u64 = 16;
 const CHECKPOINT_CALLS_MIN: usize = 500;
 
-/// The memory for those copies, in bytes.
+/// The memory for those copies, in bytes, if they share nothing.
 const CHECKPOINT_BYTES_MAX: u64 = 256 << 20;
+
+/// A call with this many bytes is followed by a further copy, so that it is not repeated for each
+/// state. It installs a real file: the kernel splits writes into smaller pieces.
+const LARGE_CALL_BYTES: u64 = 2 << 20;
 
 /// The commands of a crash test, as lines for a shell.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -105,9 +109,8 @@ pub struct RecordedCommand<'a> {
     stop: &'a (dyn Fn() -> bool + Sync),
     origin: Origin,
     execution: Execution,
-    /// The disk after every `spacing` calls. The first one is the first state.
-    checkpoints: Vec<SimulatedDisk>,
-    spacing: usize,
+    /// The disk after some numbers of calls. That after 0 is the first state.
+    checkpoints: BTreeMap<usize, SimulatedDisk>,
 }
 
 impl<'a> RecordedCommand<'a> {
@@ -162,7 +165,7 @@ impl<'a> RecordedCommand<'a> {
         let step = step.filter(|step| step.can_fail());
         let step = step.ok_or_else(|| format!("step {} is no write and no sync", error.step))?;
         let failing = Some(FailingCall { number: step.call, is_full: error.is_full });
-        Ok(self.record(Origin { failing, ..self.origin.clone() }, self.checkpoints[0].clone()))
+        Ok(self.record(Origin { failing, ..self.origin.clone() }, self.checkpoints[&0].clone()))
     }
 
     /// The recording of the check after this power failure.
@@ -193,14 +196,17 @@ impl<'a> RecordedCommand<'a> {
             / (execution.bytes + first.space().used.min(CHECKPOINT_BYTES_MAX) + 1))
             .clamp(1, CHECKPOINTS_MAX);
         let spacing = (execution.log.len() / copies as usize + 1).max(CHECKPOINT_CALLS_MIN);
-        let mut checkpoints = vec![first.clone()];
-        let mut disk = first;
-        for calls in execution.log.chunks(spacing) {
-            repeat(calls, &mut disk);
-            checkpoints.extend((calls.len() == spacing).then(|| disk.clone()));
+        let mut checkpoints = BTreeMap::from([(0, first.clone())]);
+        let (mut disk, mut bytes) = (first, 0);
+        for (count, call) in (1..).zip(&execution.log) {
+            (call.repeat)(&mut disk);
+            if count % spacing == 0 || bytes + LARGE_CALL_BYTES <= call.bytes {
+                checkpoints.insert(count, disk.clone());
+            }
+            bytes = call.bytes;
         }
         assert_eq!(disk.digest(), execution.disk.digest(), "the log repeats the run");
-        Self { stop, origin, execution, checkpoints, spacing }
+        Self { stop, origin, execution, checkpoints }
     }
 
     /// The crash point after this number of steps.
@@ -238,12 +244,13 @@ impl<'a> RecordedCommand<'a> {
         let before_sync =
             added.map_or(end, |it| log.partition_point(|call| call.number <= it.after_call));
         let is_as_recorded = point.file_system == self.origin.file_system;
-        let index = if is_as_recorded { before_sync / self.spacing } else { 0 };
-        let mut disk = self.checkpoints[index].clone();
+        let mut usable = self.checkpoints.range(..=if is_as_recorded { before_sync } else { 0 });
+        let (&start, checkpoint) = usable.next_back().expect("the first state is one");
+        let mut disk = checkpoint.clone();
         if !is_as_recorded {
             disk.set_file_system(point.file_system);
         }
-        repeat(&log[index * self.spacing..before_sync], &mut disk);
+        repeat(&log[start..before_sync], &mut disk);
         if let Some(added) = added {
             disk.sync_at_once(&added.target);
         }
@@ -315,7 +322,7 @@ impl Subject for RecordedCommand<'_> {
         let step = &self.steps()[step];
         assert!(!step.is_acknowledgement(), "only a disk call has a place");
         kernel::place_of_call(step.call, || {
-            drop(self.origin.execute(self.checkpoints[0].clone(), &|| false));
+            drop(self.origin.execute(self.checkpoints[&0].clone(), &|| false));
         })
     }
 }

@@ -30,7 +30,7 @@ pub struct DiskStep {
 /// The kind of a [`DiskStep`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum DiskStepKind {
-    /// A name or a length changes.
+    /// A name, a length or an attribute changes.
     Change(ChangeKind),
     /// Bytes are written to the cache.
     Write,
@@ -116,6 +116,9 @@ impl DiskStep {
             DiskStepKind::Change(ChangeKind::Resize) => {
                 format!("set the length of {path} to {}", count_of(self.bytes.start, "byte"))
             }
+            DiskStepKind::Change(ChangeKind::Attribute(kind)) => {
+                format!("changed {} of {path}", kind.noun())
+            }
             DiskStepKind::Write if self.bytes.start == 0 => format!("wrote {size} to {path}"),
             DiskStepKind::Write => format!("wrote {size} to {path} at offset {offset}"),
             DiskStepKind::Sync if self.bytes.is_empty() => format!("synced {path}"),
@@ -136,6 +139,7 @@ impl DiskStep {
             DiskStepKind::Change(ChangeKind::Exchange) => "exchange",
             DiskStepKind::Change(ChangeKind::Remove) => "removal",
             DiskStepKind::Change(ChangeKind::Resize) => "change of length",
+            DiskStepKind::Change(ChangeKind::Attribute(_)) => "change of an attribute",
             DiskStepKind::Write => "write",
             DiskStepKind::Sync | DiskStepKind::SyncDirectory => "sync",
             DiskStepKind::Acknowledge(_) => "acknowledgement",

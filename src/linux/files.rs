@@ -61,7 +61,7 @@ pub(crate) use crate::files::real::open as open_real;
 pub(crate) use crate::files::regions::MappedRegion;
 pub(crate) use crate::files::resolve::{Follow, NAME_MAX, Place, find, place};
 pub(crate) use crate::files::sync::{
-    RunningSync, detach_sync, resume_sync, sync_all, sync_directory, sync_file,
+    RunningSync, detach_sync, resume_sync, sync_after_write, sync_all, sync_directory, sync_file,
 };
 use crate::pipes::Pipe;
 

@@ -162,6 +162,7 @@ impl Named for DiskAction {
         ("remove", Self::Remove),
         ("link", Self::Link),
         ("exchange", Self::Exchange),
+        ("set-attribute", Self::SetAttribute),
     ];
 }
 

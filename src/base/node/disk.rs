@@ -130,14 +130,16 @@ pub enum DiskAction {
     Link,
     /// Two names were swapped.
     Exchange,
+    /// A program has set an attribute, such as the mode.
+    SetAttribute,
 }
 
 impl DiskAction {
-    /// The operation's change to the disk, as a noun; `None` for operations that only read or create.
+    /// The operation's change to the disk, as a noun; `None` for operations that only read, create or set an attribute.
     #[must_use]
     pub const fn change(self) -> Option<&'static str> {
         match self {
-            Self::Open | Self::Read | Self::Directory | Self::Link => None,
+            Self::Open | Self::Read | Self::Directory | Self::Link | Self::SetAttribute => None,
             Self::Write => Some("a write to a file"),
             Self::SetLength => Some("a change of a file's length"),
             Self::Sync => Some("a sync of a file"),

@@ -8,14 +8,19 @@
 //!
 //! A real kernel keeps inodes in a cache, and writes them with its journal. Here, looking at an inode and setting its attributes
 //! are *free*: they take no time, no fault makes them fail, they draw no random number, and they leave no event in the trace.
-//! New attributes are durable at once, so a power failure never loses a `chmod`. But like any operation they are undone if the
-//! node fails before it gets to them. Attributes that are set directly after a change of a name are one atomic step with it, so
-//! no failure leaves a new inode without its attributes.
+//! Like any operation they are undone if the node fails before it gets to them. Attributes that are
+//! set directly after a change of a name are one atomic step with it, so no failure leaves a new
+//! inode without its attributes.
+//!
+//! The times that a kernel sets by itself cannot be lost alone. A change that a program asks for,
+//! such as a `chmod`, can: see [`Disk::change_attribute`].
 
 use std::ops::Range;
+use std::time::Duration;
 
 use crate::node::context::{Disk, Machine, Subject};
 use crate::node::disk::{DiskAction, DiskResult, DiskTicket, FileId, TimedResult};
+use crate::node::unsynced::{AttributeKind, ROOT_PATH};
 use crate::primitives::time::Instant;
 
 /// The greatest length of a file, in bytes. A longer one is reported as a full disk.
@@ -31,6 +36,26 @@ pub enum DiskTarget<'a> {
     Path(&'a str),
     /// An open file, which need not have a name.
     Open(FileId),
+}
+
+/// The part of a file that a sync makes durable.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct SyncScope {
+    /// The sectors with these bytes, and the length that is needed to read them.
+    pub bytes: Range<u64>,
+    /// Whether the rest of the inode is included, as with `fsync` and `O_SYNC`.
+    pub has_inode: bool,
+}
+
+impl SyncScope {
+    /// That of `fsync`.
+    pub const ALL: Self = Self { bytes: 0..u64::MAX, has_inode: true };
+
+    /// Only data, as with `fdatasync`, `msync` and `O_DSYNC`.
+    #[must_use]
+    pub const fn data(bytes: Range<u64>) -> Self {
+        Self { bytes, has_inode: false }
+    }
 }
 
 /// The facts that the disk stores about an inode.
@@ -71,10 +96,18 @@ pub trait InodeDriver {
         &mut self,
         now: Instant,
         file: FileId,
-        bytes: Range<u64>,
+        scope: SyncScope,
     ) -> (DiskTicket, Instant);
     /// See [`Disk::set_attributes`].
     fn set_attributes(&mut self, now: Instant, target: DiskTarget<'_>, bytes: &[u8]) -> DiskResult;
+    /// See [`Disk::change_attribute`].
+    fn change_attribute(
+        &mut self,
+        now: Instant,
+        target: DiskTarget<'_>,
+        kind: AttributeKind,
+        bytes: &[u8],
+    ) -> DiskResult;
     /// See [`Disk::install`].
     fn install(&mut self, path: &str, attributes: &[u8], content: Option<&[u8]>) -> DiskResult;
     /// See [`Disk::metadata`].
@@ -115,12 +148,11 @@ impl Disk<'_> {
         self.complete(DiskAction::Exchange, 0, timed, Subject::Renamed(first, second))
     }
 
-    /// Like [`start_sync`](Self::start_sync), but only for the sectors with these bytes, and for the length that is needed to
-    /// read them. Other writes stay unsynced.
+    /// Like [`start_sync`](Self::start_sync), but only for this part of the file.
     #[doc(hidden)]
-    pub fn start_range_sync(&mut self, file: FileId, bytes: Range<u64>) -> DiskTicket {
+    pub fn start_range_sync(&mut self, file: FileId, scope: SyncScope) -> DiskTicket {
         let now = self.effects.now;
-        let started = self.inodes().start_range_sync(now, file, bytes);
+        let started = self.inodes().start_range_sync(now, file, scope);
         self.continue_in_background(file, started)
     }
 
@@ -132,6 +164,34 @@ impl Disk<'_> {
     pub fn set_attributes(&mut self, target: DiskTarget<'_>, attributes: &[u8]) -> DiskResult {
         let now = self.effects.now;
         self.inodes().set_attributes(now, target, attributes)
+    }
+
+    /// Like [`set_attributes`](Self::set_attributes), at a program's request. It is a call, with an
+    /// event in the trace. Until the inode is synced, a power failure may bring the old ones back.
+    ///
+    /// # Errors
+    /// `NotFound`; `WrongKind` if the path leads through a file.
+    #[track_caller]
+    #[doc(hidden)]
+    pub fn change_attribute(
+        &mut self,
+        target: DiskTarget<'_>,
+        kind: AttributeKind,
+        attributes: &[u8],
+    ) -> DiskResult {
+        let now = self.effects.now;
+        let result = self.inodes().change_attribute(now, target, kind, attributes);
+        let subject = match target {
+            DiskTarget::Path("") => Subject::Path(ROOT_PATH),
+            DiskTarget::Path(path) => Subject::Path(path),
+            DiskTarget::Open(file) => Subject::Open(file),
+        };
+        self.complete(
+            DiskAction::SetAttribute,
+            0,
+            TimedResult { result, took: Duration::ZERO },
+            subject,
+        )
     }
 
     /// Adds a file with this content, or else a directory, as if it had always been there. A kernel copies a real file with it.

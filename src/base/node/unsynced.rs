@@ -21,7 +21,7 @@ pub const SECTOR: u64 = 512;
 /// The number of bytes in which ext4 allocates space.
 pub const BLOCK: u64 = 4096;
 
-/// A change of a name or a length. It is atomic: it survives or is lost as a whole.
+/// A change of a name, a length or an attribute. It is atomic: it survives or is lost as a whole.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ChangeKind {
@@ -39,7 +39,36 @@ pub enum ChangeKind {
     Remove,
     /// A file was truncated or extended, without a write.
     Resize,
+    /// A program has set an attribute of a file or a directory.
+    Attribute(AttributeKind),
 }
+
+/// An attribute that a program can set. The owner is none: it is always the node's user.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum AttributeKind {
+    /// The permissions.
+    Mode,
+    /// The times of access and of modification.
+    Times,
+    /// An extended attribute.
+    Extended,
+}
+
+impl AttributeKind {
+    /// Its name in a sentence, with an article.
+    #[must_use]
+    pub const fn noun(self) -> &'static str {
+        match self {
+            Self::Mode => "the mode",
+            Self::Times => "the times",
+            Self::Extended => "an extended attribute",
+        }
+    }
+}
+
+/// The path of the root in a change of its attributes. A loss cannot have an empty one.
+pub const ROOT_PATH: &str = ".";
 
 /// A part of the unsynced state that a power failure loses. As text it is a word and a path, such as `rename count.new`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -82,7 +111,7 @@ impl LostPart {
 pub struct Unsynced {
     /// The rules.
     pub file_system: FileSystem,
-    /// The changes of names and lengths, the oldest first.
+    /// The changes of names, lengths and attributes, the oldest first.
     pub changes: Vec<PendingChange>,
     /// The files with unsynced data that have a name, or may get it back; the one that was written last is last.
     pub files: Vec<PendingFile>,
@@ -95,13 +124,13 @@ pub struct PendingChange {
     pub call: u64,
     /// Its kind.
     pub kind: ChangeKind,
-    /// The name that it created, removed or renamed; or the file that it resized.
+    /// The name that it created, removed or renamed; or the path of the inode that it changed.
     pub path: String,
     /// The second name of a rename or an exchange.
     pub new_path: Option<String>,
     /// See [`Loss::back`].
     pub back: u32,
-    /// The file or the directory that it created, linked, moved, removed or resized.
+    /// The file or the directory that it created, linked, moved, removed or changed.
     pub inode: u64,
     /// Whether that is a directory. For an exchange: whether one of the two is.
     pub is_directory: bool,
@@ -165,9 +194,11 @@ impl Unsynced {
     /// The losses that take effect if these are listed: without those that name nothing unsynced, and with all that the file
     /// system loses with them. The changes come first, in order.
     ///
-    /// A lost resize takes the later ones of its file with it, and a lost move of a directory the later moves of directories. On
-    /// ext4 a lost change takes all later ones, and a lost truncation the data that were written behind it. A file's length is in
-    /// the same journal, so a lost change also takes all that was appended to any file after it.
+    /// A lost resize or change of an attribute takes the later ones of its inode with it, and a lost
+    /// move of a directory the later moves of directories.
+    ///
+    /// On ext4 a lost change takes all later ones, and a lost truncation the data that were written behind it. A file's length
+    /// is in the same journal, so a lost change also takes all that was appended to any file after it.
     #[must_use]
     pub fn effective(&self, listed: &[Loss]) -> Vec<Loss> {
         let lost = self.lost_changes(listed);
@@ -228,7 +259,7 @@ impl Unsynced {
         if let Some(change) = self.change_of(loss) {
             let rest = path.strip_prefix(change.new_path.as_ref().unwrap_or(&change.path));
             let is_inside = change.is_directory && rest.is_some_and(|it| it.starts_with('/'));
-            return change.kind != ChangeKind::Remove
+            return !matches!(change.kind, ChangeKind::Remove | ChangeKind::Attribute(_))
                 && (Some(change.inode) == *inode || is_inside);
         }
         self.file_of(loss).zip(loss.part.bytes()).is_some_and(|(file, lost)| {
@@ -264,11 +295,30 @@ impl PendingChange {
             && (loss.back, &loss.path) == (self.back, &self.path)
     }
 
+    /// The file or the directory whose sync makes it durable on every file system.
+    #[must_use]
+    pub fn sync_target(&self) -> SyncTarget {
+        let directory = match self.kind {
+            ChangeKind::Resize | ChangeKind::Attribute(_) if !self.is_directory => {
+                return SyncTarget::File(self.inode);
+            }
+            ChangeKind::Attribute(_) if self.path != ROOT_PATH => &self.path,
+            _ => {
+                self.new_path.as_ref().unwrap_or(&self.path).rsplit_once('/').map_or("", |it| it.0)
+            }
+        };
+        SyncTarget::Directory(directory.to_owned())
+    }
+
     /// Whether every file system loses it together with this earlier change.
     fn depends_on(&self, earlier: &Self) -> bool {
         let moves_directory = |change: &Self| change.is_directory && change.new_path.is_some();
-        let are_resizes = self.kind == ChangeKind::Resize && earlier.kind == ChangeKind::Resize;
-        (are_resizes && self.inode == earlier.inode)
+        let are_alike = matches!(
+            (self.kind, earlier.kind),
+            (ChangeKind::Resize, ChangeKind::Resize)
+                | (ChangeKind::Attribute(_), ChangeKind::Attribute(_))
+        );
+        (are_alike && self.inode == earlier.inode)
             || (moves_directory(self) && moves_directory(earlier))
     }
 }

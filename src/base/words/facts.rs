@@ -233,6 +233,7 @@ const fn disk_verb(action: DiskAction) -> &'static str {
         DiskAction::Remove => "remove a file",
         DiskAction::Link => "link a file",
         DiskAction::Exchange => "exchange two files",
+        DiskAction::SetAttribute => "set an attribute",
     }
 }
 
@@ -252,6 +253,7 @@ fn disk(action: DiskAction, bytes: u64, error: Option<DiskError>) -> String {
         DiskAction::Remove => "removes a file".into(),
         DiskAction::Link => "links a file".into(),
         DiskAction::Exchange => "exchanges two files".into(),
+        DiskAction::SetAttribute => "sets an attribute of a file".into(),
     }
 }
 

@@ -186,6 +186,9 @@ impl Lost<'_> {
             (ChangeKind::Rename, _) => format!("the rename of {path} to {other} is lost"),
             (ChangeKind::Exchange, _) => format!("the exchange of {path} and {other} is lost"),
             (ChangeKind::Remove, _) => format!("the removal of {path} is lost"),
+            (ChangeKind::Attribute(kind), _) => {
+                format!("the change of {} of {path} is lost", kind.noun())
+            }
             (ChangeKind::Resize, None) => format!("the new length of {path} is lost"),
             (ChangeKind::Resize, Some((old, new))) => {
                 let noun = if new < old { "truncation" } else { "extension" };
@@ -194,6 +197,7 @@ impl Lost<'_> {
         };
         let reason = match change.kind {
             ChangeKind::Resize => "the file was not synced",
+            ChangeKind::Attribute(_) => "its inode was not synced",
             ChangeKind::Rename if directory(&path) != directory(&other) => {
                 "its new directory was not synced"
             }
@@ -219,7 +223,8 @@ impl Lost<'_> {
                 .strip_prefix(path)
                 .is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
         };
-        let mut changes = self.losses.iter().filter_map(|loss| self.unsynced.change_of(loss));
+        let changes = self.losses.iter().filter_map(|loss| self.unsynced.change_of(loss));
+        let mut changes = changes.filter(|it| !matches!(it.kind, ChangeKind::Attribute(_)));
         file.back == 0
             && !changes.any(|it| {
                 it.inode == file.inode || leads_to_it(it.new_path.as_ref().unwrap_or(&it.path))
@@ -275,6 +280,7 @@ const fn harm_rank(loss: &Loss) -> u8 {
         LostPart::Change(ChangeKind::Resize) => 7,
         LostPart::Change(ChangeKind::Remove) => 8,
         LostPart::Tail(_) | LostPart::Bytes(_) => 9,
+        LostPart::Change(ChangeKind::Attribute(_)) => 10,
     }
 }
 

@@ -3,6 +3,7 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use elara_base::node::unsynced::AttributeKind;
 use nix::libc;
 
 use crate::arguments::{Fd, PathPointer};
@@ -67,7 +68,9 @@ fn set_mode(call: &mut Call<'_>, inode: &Rc<Inode>, mode: u32) -> Result {
     if ignores_changes(inode) {
         return Ok(());
     }
-    inode.set_attributes(call, |attributes| attributes.mode = attributes.kind() | mode & 0o7777)
+    inode.set_attributes(call, Some(AttributeKind::Mode), |attributes| {
+        attributes.mode = attributes.kind() | mode & 0o7777
+    })
 }
 
 pub(crate) fn chown(call: &mut Call<'_>, path: PathPointer, user: u32, group: u32) -> Result {
@@ -176,7 +179,8 @@ fn set_times(
     if ignores_changes(&inode) || (inode.kind() == libc::S_IFCHR && times.is_none()) {
         return Ok(());
     }
-    inode.set_attributes(call, |attributes| {
+    let is_chosen = accessed.into_iter().chain(modified).any(|time| time != now);
+    inode.set_attributes(call, is_chosen.then_some(AttributeKind::Times), |attributes| {
         attributes.accessed = accessed.unwrap_or(attributes.accessed);
         attributes.modified = modified.unwrap_or(attributes.modified);
     })

@@ -1,8 +1,8 @@
 //! The calls that change the size of a file, make it durable, or give advice about it.
 
-use std::ops::Range;
 use std::rc::Rc;
 
+use elara_base::node::inodes::SyncScope;
 use nix::libc;
 
 use crate::arguments::{Fd, PathPointer};
@@ -70,17 +70,17 @@ pub(crate) fn fallocate(
 }
 
 pub(crate) fn fsync(call: &mut Call<'_>, fd: Fd) -> Result<usize> {
-    sync_descriptor(call, fd, None)
+    sync_descriptor(call, fd, SyncScope::ALL)
 }
 
-/// It syncs the data and the length. Unlike `fsync` on ext4, it does not make a rename of the file durable.
+/// It syncs the data and the length. Unlike `fsync`, it leaves out the attributes, and on ext4 a rename of the file.
 pub(crate) fn fdatasync(call: &mut Call<'_>, fd: Fd) -> Result<usize> {
-    sync_descriptor(call, fd, Some(0..u64::MAX))
+    sync_descriptor(call, fd, SyncScope::data(0..u64::MAX))
 }
 
-fn sync_descriptor(call: &mut Call<'_>, fd: Fd, bytes: Option<Range<u64>>) -> Result<usize> {
+fn sync_descriptor(call: &mut Call<'_>, fd: Fd, scope: SyncScope) -> Result<usize> {
     let description = call.description(fd)?;
-    let result = files::resume_sync(call).unwrap_or_else(|| begin_sync(call, fd, bytes));
+    let result = files::resume_sync(call).unwrap_or_else(|| begin_sync(call, fd, scope));
     with_failed_syncs(&description, result)
 }
 
@@ -90,12 +90,12 @@ pub(super) fn with_failed_syncs(description: &Description, result: Result<usize>
     if file.is_some_and(OpenFile::take_failed_sync) { result.and(Err(EIO)) } else { result }
 }
 
-fn begin_sync(call: &mut Call<'_>, fd: Fd, bytes: Option<Range<u64>>) -> Result<usize> {
+fn begin_sync(call: &mut Call<'_>, fd: Fd, scope: SyncScope) -> Result<usize> {
     let inode = at_descriptor(call, fd)?;
     ensure(inode.volume != Volume::System, EINVAL)?;
     match inode.kind() {
         libc::S_IFDIR => files::sync_directory(call, &inode).map(|()| 0),
-        _ => files::sync_file(call, &inode, bytes, 0),
+        _ => files::sync_file(call, &inode, scope, 0),
     }
 }
 

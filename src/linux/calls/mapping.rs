@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 
+use elara_base::node::inodes::SyncScope;
 use nix::libc;
 
 use crate::arguments::Fd;
@@ -56,7 +57,7 @@ pub(crate) fn msync(
     let mapped = |(number, bytes)| Some((files::mapped_file(call, number)?, bytes));
     match shared.into_iter().filter_map(mapped).nth(done) {
         Some((inode, bytes)) if flags & libc::MS_SYNC != 0 => {
-            files::sync_file(call, &inode, Some(bytes), done + 1)
+            files::sync_file(call, &inode, SyncScope::data(bytes), done + 1)
         }
         _ => Ok(0),
     }

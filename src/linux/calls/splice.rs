@@ -120,7 +120,8 @@ impl End {
             return Ok(count);
         }
         let end = self.position(call)? + self.offset.map_or(0, |_| count as u64);
-        files::sync_file(call, &inode, Some(end - count as u64..end), count)
+        let scope = files::sync_after_write(self.description.flags.get(), end - count as u64..end);
+        files::sync_file(call, &inode, scope, count)
     }
 
     fn advance_offset(&self, call: &Call<'_>, count: usize) -> Result {

@@ -2,6 +2,7 @@
 
 use std::rc::Rc;
 
+use elara_base::node::unsynced::AttributeKind;
 use nix::libc;
 
 use crate::arguments::{Fd, PathPointer};
@@ -72,14 +73,18 @@ fn set(
     }
     let space: usize = extended.iter().map(|(name, value)| 8 + name.len() + value.len()).sum();
     ensure(space as u64 <= BLOCK_SIZE, ENOSPC)?;
-    inode.set_attributes(call, |attributes| attributes.extended = extended)
+    inode.set_attributes(call, Some(AttributeKind::Extended), |attributes| {
+        attributes.extended = extended
+    })
 }
 
 fn remove(call: &mut Call<'_>, inode: &Rc<Inode>, name: PathPointer) -> Result {
     let name = read_name(call, name)?;
     check_writable(inode, &name)?;
     ensure(inode.attributes.borrow().extended.contains_key(&name), ENODATA)?;
-    inode.set_attributes(call, |attributes| _ = attributes.extended.remove(&name))
+    inode.set_attributes(call, Some(AttributeKind::Extended), |attributes| {
+        _ = attributes.extended.remove(&name)
+    })
 }
 
 fn get(

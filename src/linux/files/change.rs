@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use elara_base::node::inodes::{ATTRIBUTE_BYTES_MAX, DiskTarget};
 use elara_base::node::layout::{Attributes, REMOVED, join, whiteout};
+use elara_base::node::unsynced::AttributeKind;
 use nix::libc;
 
 use crate::call::Call;
@@ -112,15 +113,31 @@ impl Inode {
 
     /// Changes its attributes, and with them the time of the last change.
     pub(super) fn update(&self, call: &mut Call<'_>, change: impl FnOnce(&mut Attributes)) {
+        self.update_as(call, None, change);
+    }
+
+    /// With a `kind`, a power failure can lose the change.
+    fn update_as(
+        &self,
+        call: &mut Call<'_>,
+        kind: Option<AttributeKind>,
+        change: impl FnOnce(&mut Attributes),
+    ) {
         if self.volume == Volume::Memory && self.kind() == libc::S_IFREG {
             let first = &mut call.kernel.files.first_in_memory;
             *first = first.take().or_else(|| self.path());
         }
         let mut attributes = self.attributes.borrow_mut();
         attributes.changed = now(call);
+        let before = kind.map(|_| attributes.clone());
         change(&mut attributes);
         let store = |target: DiskTarget<'_>| {
-            disk::perform(call, |disk| disk.set_attributes(target, &attributes.encode()))
+            disk::perform(call, |disk| match kind {
+                Some(kind) if before.as_ref() != Some(&*attributes) => {
+                    disk.change_attribute(target, kind, &attributes.encode())
+                }
+                _ => disk.set_attributes(target, &attributes.encode()),
+            })
         };
         assert!(self.with_target(store).is_none_or(|it| it.is_ok()), "attributes never fail");
     }
@@ -133,14 +150,18 @@ impl Inode {
         }
     }
 
-    /// Changes its attributes at a program's request. It may block.
+    /// Changes its attributes at a program's request. It may block. There is no `kind` if only the
+    /// times are set to the present, as by a write.
     pub fn set_attributes(
         self: &Rc<Self>,
         call: &mut Call<'_>,
+        kind: Option<AttributeKind>,
         change: impl FnOnce(&mut Attributes),
     ) -> Result {
         self.prepare_change(call)?;
-        self.update(call, change);
+        // A program has no way to sync other inodes, such as symbolic links.
+        let can_be_synced = matches!(self.kind(), libc::S_IFREG | libc::S_IFDIR);
+        self.update_as(call, kind.filter(|_| can_be_synced), change);
         self.notify(libc::IN_ATTRIB);
         Ok(())
     }

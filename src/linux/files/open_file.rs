@@ -15,7 +15,7 @@ use crate::files::cache::chunks;
 use crate::files::generated::{self, Generated};
 use crate::files::inode::{Body, Inode, Volume};
 use crate::files::locks::{LockOwner, OpenId};
-use crate::files::sync::{resume_sync, sync_file};
+use crate::files::sync::{resume_sync, sync_after_write, sync_file};
 use crate::memory::Pointer;
 use crate::processes::Pid;
 
@@ -252,7 +252,7 @@ impl File for OpenFile {
         if transfer.flags & libc::O_DSYNC == 0 {
             Ok(count)
         } else {
-            sync_file(call, &self.inode, Some(written), count)
+            sync_file(call, &self.inode, sync_after_write(transfer.flags, written), count)
         }
     }
 

@@ -7,6 +7,8 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use elara_base::node::disk::DiskResult;
+use elara_base::node::inodes::SyncScope;
+use nix::libc;
 
 use crate::call::{Call, OnSignal};
 use crate::errno::Result;
@@ -79,23 +81,24 @@ pub(crate) fn detach_sync(call: &mut Call<'_>) -> Option<Rc<RunningSync>> {
     awaited_sync(call).inspect(|_| (call.progress.state, call.wait) = (None, None))
 }
 
-/// Syncs a regular file, or only the data in these bytes, and then returns `value`.
+/// The sync that the flags of a description demand after a write of these bytes.
+pub(crate) fn sync_after_write(flags: i32, bytes: Range<u64>) -> SyncScope {
+    assert!(flags & libc::O_DSYNC != 0, "`O_SYNC` includes this bit");
+    SyncScope { bytes, has_inode: flags & libc::O_SYNC == libc::O_SYNC }
+}
+
+/// Syncs this part of a regular file, and then returns `value`.
 /// The handler must begin with [`resume_sync`].
 pub(crate) fn sync_file(
     call: &mut Call<'_>,
     inode: &Inode,
-    bytes: Option<Range<u64>>,
+    scope: SyncScope,
     value: usize,
 ) -> Result<usize> {
     let Some(file) = inode.disk_file(call)? else { return Ok(value) };
     call.kernel.files.write_stores(&mut call.machine);
     inode.write_back(call)?;
-    let ticket = disk::perform(call, |disk| {
-        Ok(match bytes {
-            Some(bytes) => disk.start_range_sync(file, bytes),
-            None => disk.start_sync(file),
-        })
-    })?;
+    let ticket = disk::perform(call, |disk| Ok(disk.start_range_sync(file, scope)))?;
     let failed_syncs = Rc::clone(&inode.failed_syncs);
     let sync = Rc::new(RunningSync { failed_syncs, value, ..RunningSync::default() });
     let earlier = call.kernel.files.syncs.insert(ticket.number, Rc::clone(&sync));

@@ -2,15 +2,17 @@
 //!
 //! # Guarantees
 //!
-//! A write goes into the cache; a sync of the file, or of a range of it, moves it to the platter. Changes of names and lengths
-//! wait in the cache too, by the rules of the [`FileSystem`]:
+//! A write goes into the cache; a sync of the file, or of a range of it, moves it to the platter. Changes of names, lengths
+//! and attributes wait in the cache too, by the rules of the [`FileSystem`]:
 //!
 //! | | a change is durable after | in a power failure |
 //! |---|---|---|
-//! | `posix` | a sync of its directory (of a rename: the new one), or of the resized file | each survives or not |
+//! | `posix` | a sync of its directory (of a rename: the new one), or of the changed inode | each survives or not |
 //! | `ext4` | a commit: any directory's sync, a file's sync if its inode has changed, or 5 s | the oldest ones survive |
 //!
-//! On `ext4`, a file is also written back when it has been dirty for 30 s.
+//! On `ext4`, a file is also written back when it has been dirty for 30 s. A write changes
+//! the inode if it needs a new length or block. For `fsync`, but not for `fdatasync`, a new time of
+//! modification counts too. Only a kernel keeps that time, and it changes at most every 10 ms.
 //!
 //! # Power failures
 //!
@@ -96,7 +98,7 @@ use serde::Serialize;
 pub(crate) use crate::world::disk::alterations::DiskCopy;
 use crate::world::disk::background::BackgroundSync;
 use crate::world::disk::faults::{DiskFaults, InitialDamage};
-use crate::world::disk::journal::JournalMarks;
+use crate::world::disk::journal::{InodeMarks, JournalMarks};
 use crate::world::disk::sectors::Sector;
 use crate::world::disk::tree::{FileTree, InodeId};
 pub use crate::world::disk::undo_log::Interruption;
@@ -177,6 +179,8 @@ pub struct SimulatedDisk {
     /// The paths of the files that random damage leaves alone.
     spared: Vec<String>,
     journal: JournalMarks,
+    /// Only inodes with attributes have them.
+    inode_marks: SortedMap<InodeId, InodeMarks>,
     /// The start of the last operation that cannot be undone.
     settled_at: Instant,
     /// The last effect of a call.
@@ -227,6 +231,7 @@ impl SimulatedDisk {
             first: None,
             spared: Vec::new(),
             journal: JournalMarks::default(),
+            inode_marks: SortedMap::new(),
             settled_at: Instant::ZERO,
             effect: CallEffect::default(),
             added_sync: None,
@@ -270,6 +275,7 @@ impl SimulatedDisk {
     pub fn set_file_system(&mut self, file_system: FileSystem) {
         self.commit();
         self.tree.settle(|_| true);
+        self.tree.settle_attributes(|_| true);
         self.options.file_system = file_system;
     }
 
@@ -338,9 +344,7 @@ impl SimulatedDisk {
             self.settled_at = last.began;
         }
         self.undo_log.clear(&mut self.buffers);
-        if self.has_journal() {
-            self.settle_journal(self.settled_at);
-        }
+        self.settle_journal(self.settled_at);
         if self.tree.needs_garbage_collection() {
             self.collect_garbage();
         }

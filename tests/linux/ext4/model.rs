@@ -1,12 +1,11 @@
 //! Performs a sequence on the simulated disk, with the calls that elara's kernel makes for it, and reads what is on a disk.
 
 use std::collections::BTreeMap;
-use std::ops::Range;
 use std::time::Duration;
 
 use elara_base::node::disk::{DiskDriver, FileId, OpenMode, TimedResult};
-use elara_base::node::inodes::{DiskTarget, InodeDriver};
-use elara_base::node::unsynced::{FileSystem, Loss, SyncTarget, Unsynced};
+use elara_base::node::inodes::{DiskTarget, InodeDriver, SyncScope};
+use elara_base::node::unsynced::{AttributeKind, FileSystem, Loss, SyncTarget, Unsynced};
 use elara_base::primitives::random::{Purpose, Stream};
 use elara_base::primitives::time::Instant;
 use elara_simulation::world::disk::SimulatedDisk;
@@ -14,8 +13,19 @@ use elara_simulation::world::options::DiskOptions;
 
 use super::operations::{Operation, parse};
 
-/// The content of each file by its path. The path of a directory ends with `/`.
+/// The content of each file by its path. The path of a directory ends with `/`. An inode whose
+/// attributes were set has a further entry, such as `d/a@5,0,7`.
 pub type State = BTreeMap<String, Vec<u8>>;
+
+/// The operations that set the three bytes of an inode's attributes.
+const ATTRIBUTES: [(&str, AttributeKind); 3] = [
+    ("chmod", AttributeKind::Mode),
+    ("set-time", AttributeKind::Times),
+    ("set-xattr", AttributeKind::Extended),
+];
+
+/// Longer than a tick of the clock for the times of files.
+const TICK: Duration = Duration::from_millis(20);
 
 /// A belief about ext4 that is common, and wrong. The judge must reject a model that has it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,16 +36,20 @@ pub enum WrongRule {
     SyncedWriteSyncsTheWholeFile,
     DataSyncIsFullSync,
     JournalCommitsEverySecond,
+    ModeIsDurableAtOnce,
+    EveryWriteChangesTheTime,
 }
 
 impl WrongRule {
-    pub const ALL: [Self; 6] = [
+    pub const ALL: [Self; 8] = [
         Self::EverySyncCommitsTheJournal,
         Self::RenameSyncsTheFile,
         Self::DirectorySyncSyncsItsFiles,
         Self::SyncedWriteSyncsTheWholeFile,
         Self::DataSyncIsFullSync,
         Self::JournalCommitsEverySecond,
+        Self::ModeIsDurableAtOnce,
+        Self::EveryWriteChangesTheTime,
     ];
 }
 
@@ -76,7 +90,41 @@ impl Model {
     pub fn state(&mut self) -> State {
         let paths = self.paths("");
         let content = |path: &str| if path.ends_with('/') { Vec::new() } else { self.read(path) };
-        paths.iter().cloned().zip(paths.iter().map(String::as_str).map(content)).collect()
+        let mut state: State =
+            paths.iter().cloned().zip(paths.iter().map(String::as_str).map(content)).collect();
+        for path in paths.iter().map(|path| path.trim_end_matches('/')) {
+            let all @ [mode, time, extended] = self.attributes(path);
+            state.extend(
+                (all != [0; 3]).then(|| (format!("{path}@{mode},{time},{extended}"), Vec::new())),
+            );
+        }
+        state
+    }
+
+    fn attributes(&self, path: &str) -> [u8; 3] {
+        let metadata = self.disk.metadata(DiskTarget::Path(path)).expect("it exists");
+        metadata.attributes.try_into().unwrap_or_default()
+    }
+
+    /// The kernel stores new times.
+    fn touch(&mut self, path: &str) {
+        if self.wrong == Some(WrongRule::EveryWriteChangesTheTime) {
+            self.now = self.now + TICK;
+        }
+        let attributes = self.attributes(path);
+        self.disk.set_attributes(self.now, DiskTarget::Path(path), &attributes).expect("it exists");
+    }
+
+    fn set_attribute(&mut self, number: u8, name: &str, path: &str) {
+        let index = ATTRIBUTES.iter().position(|it| it.0 == name).expect("it sets one");
+        let (target, mut attributes) = (DiskTarget::Path(path), self.attributes(path));
+        attributes[index] = number;
+        let result = if (self.wrong, name) == (Some(WrongRule::ModeIsDurableAtOnce), "chmod") {
+            self.disk.set_attributes(self.now, target, &attributes)
+        } else {
+            self.disk.change_attribute(self.now, target, ATTRIBUTES[index].1, &attributes)
+        };
+        result.expect("it exists");
     }
 
     pub fn inode(&self, path: &str) -> u64 {
@@ -125,7 +173,12 @@ impl Model {
         match *name {
             "mkdir" => self.call(|disk, now| disk.create_directory(now, paths[0])),
             "remove" => self.call(|disk, now| disk.remove(now, paths[0])),
-            "rename" => self.call(|disk, now| disk.rename(now, paths[0], paths[1])),
+            "rename" => {
+                self.call(|disk, now| disk.rename(now, paths[0], paths[1]));
+                self.touch(paths[1]);
+            }
+            "chmod" | "set-time" | "set-xattr" => self.set_attribute(number, name, paths[0]),
+            "tick" => self.now = self.now + TICK,
             "fsync-directory" => self.call(|disk, now| disk.sync_directory(now, paths[0])),
             "syncfs" => {
                 self.sync_files();
@@ -155,20 +208,27 @@ impl Model {
         }
         if let [offset, length] = *sizes {
             self.call(|disk, now| disk.write(now, file, offset, &vec![number; length as usize]));
+            self.touch(paths[0]);
         }
         match name {
             "create" | "write" | "rewrite" => {}
             "truncate" | "allocate" => self.call(|disk, now| disk.set_len(now, file, sizes[0])),
             "link" => self.call(|disk, now| disk.link(now, file, paths[1])),
             "fsync" => self.call(|disk, now| disk.sync(now, file)),
-            "fdatasync" => self.sync_data(file, 0..u64::MAX),
-            "write-dsync" => self.sync_data(file, sizes[0]..sizes[0] + sizes[1]),
+            "fdatasync" => self.sync(file, SyncScope::data(0..u64::MAX)),
+            "write-dsync" | "write-sync" => {
+                let bytes = sizes[0]..sizes[0] + sizes[1];
+                self.sync(file, SyncScope { bytes, has_inode: name == "write-sync" });
+            }
             _ => panic!("`{name}` is no operation"),
+        }
+        if matches!(name, "create" | "truncate" | "allocate" | "link") {
+            self.touch(paths[0]);
         }
     }
 
-    fn sync_data(&mut self, file: FileId, bytes: Range<u64>) {
-        let (ticket, _) = self.disk.start_range_sync(self.now, file, bytes);
+    fn sync(&mut self, file: FileId, scope: SyncScope) {
+        let (ticket, _) = self.disk.start_range_sync(self.now, file, scope);
         self.call(|disk, now| disk.finish_sync(now, ticket));
     }
 

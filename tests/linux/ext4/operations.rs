@@ -4,6 +4,8 @@
 //!   create F   mkdir D   rename A B   link A B   remove F   truncate F LENGTH   allocate F LENGTH
 //!   write F OFFSET LENGTH            fills the range with the number of the operation, from 1
 //!   write-dsync F OFFSET LENGTH      the same with O_DSYNC            rewrite F 0 LENGTH   the same with O_TRUNC
+//!   write-sync F OFFSET LENGTH       the same with O_SYNC             tick                 waits for 20 ms
+//!   chmod F   set-time F   set-xattr F      set that attribute to the number of the operation; F may be a directory
 //!   fsync F   fdatasync F   fsync-directory D   syncfs   wait SECONDS
 //!   write-back F OFFSET LENGTH       sync_file_range                  commit               the fsync of an unrelated new file
 //!   fail   commit-and-fail           the last operation: the disk is cut off, at once or after a commit of the journal
@@ -105,7 +107,7 @@ impl Generator {
     fn step(&mut self) {
         let names: Vec<&str> = self.names.keys().copied().collect();
         let Some(&path) = self.stream.pick(&names) else { return self.create() };
-        let operation = match self.stream.below(20) {
+        let operation = match self.stream.below(25) {
             0..2 => return self.create(),
             2..9 => self.edit(path),
             9..12 => self.change_name(path),
@@ -115,6 +117,9 @@ impl Generator {
                 format!("fsync-directory {}", if directory.is_empty() { "." } else { directory })
             }
             15 => "commit".to_owned(),
+            16..18 => format!("{} {path}", self.pick(&["chmod", "set-time", "set-xattr"])),
+            18 => "tick".to_owned(),
+            19..21 => format!("tick; {}; fsync {path}", self.edit(path)),
             _ => {
                 let blocks = self.lengths[self.names[path]] / 4096 + 1;
                 format!("write-back {path} {} 4096", self.stream.below(blocks) * 4096)
@@ -134,6 +139,7 @@ impl Generator {
             2 => (format!("allocate {path} {}", old + size), old + size),
             3 => (format!("rewrite {path} 0 {size}"), size),
             4 => (format!("write-dsync {path} {offset} {size}"), old.max(offset + size)),
+            5 => (format!("write-sync {path} {offset} {size}"), old.max(offset + size)),
             _ => (format!("write {path} {offset} {size}"), old.max(offset + size)),
         };
         self.lengths[file] = length;

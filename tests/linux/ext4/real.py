@@ -22,6 +22,10 @@ WRITE_AND_WAIT = 7
 WIDTH = 4
 # Its sync commits the journal. It is no part of the state.
 UNRELATED = "unrelated"
+XATTR = "user.number"
+UTIME_OMIT = (1 << 30) - 2
+# The number of an operation is less than this, and so less than any usual mode or time.
+NUMBER_LIMIT = 64
 
 libc = ctypes.CDLL(None, use_errno=True)
 
@@ -51,6 +55,11 @@ def perform(root, number, name, arguments):
         "mkdir": lambda: os.mkdir(path),
         "write": lambda: with_file(path, os.O_WRONLY, write),
         "write-dsync": lambda: with_file(path, os.O_WRONLY | os.O_DSYNC, write),
+        "write-sync": lambda: with_file(path, os.O_WRONLY | os.O_SYNC, write),
+        "chmod": lambda: os.chmod(path, number),
+        "set-time": lambda: succeed(libc.utimensat(0, path.encode(), struct.pack("4q", number, 0, 0, UTIME_OMIT), 0)),
+        "set-xattr": lambda: os.setxattr(path, XATTR, bytes([number])),
+        "tick": lambda: time.sleep(0.02),
         "rewrite": lambda: with_file(path, os.O_WRONLY | os.O_TRUNC, write),
         "truncate": lambda: os.truncate(path, sizes[0]),
         "allocate": lambda: with_file(path, os.O_WRONLY, lambda file: os.posix_fallocate(file, 0, sizes[0])),
@@ -69,11 +78,20 @@ def perform(root, number, name, arguments):
     }[name]()
 
 
+def attributes(root, path):
+    """An entry such as `d/a@5,0,7` if operations have set the mode, the time of access or the extended attribute."""
+    status = os.stat(path)
+    extended = os.getxattr(path, XATTR)[0] if XATTR in os.listxattr(path) else 0
+    numbers = [value if value < NUMBER_LIMIT else 0 for value in (status.st_mode & 0o777, int(status.st_atime), extended)]
+    return [f"{os.path.relpath(path, root)}@{','.join(map(str, numbers))}"] if any(numbers) else []
+
+
 def state(root):
     """The directories as `d/`, and the files as `d/a=3x4096,0x10`: runs of equal bytes."""
     entries = []
     for folder, folders, files in os.walk(root):
         entries += [os.path.relpath(os.path.join(folder, name), root) + "/" for name in folders if name != "lost+found"]
+        entries += [entry for name in folders + files for entry in attributes(root, os.path.join(folder, name))]
         for path in (os.path.join(folder, name) for name in files if not name.startswith(UNRELATED)):
             with open(path, "rb") as file:
                 runs = [f"{byte}x{len(list(run))}" for byte, run in itertools.groupby(file.read())]
@@ -96,7 +114,7 @@ def left_by(index, sequence):
         name, *arguments = operation.split()
         perform(root, number, name, arguments)
     run("umount", root)
-    run("mount", "-o", "loop", image, root)
+    run("mount", "-o", "loop,noatime", image, root)
     left = state(root)
     run("umount", root)
     os.remove(image)

@@ -51,7 +51,9 @@ fn with_changes(
         _ => Some(Shape::SomeChanges),
     });
     let (mut losses, mut expected, mut by_inode) = (journal.clone(), real.clone(), BTreeMap::new());
-    for (path, content) in real.iter().filter(|(path, _)| !path.ends_with('/')) {
+    for (path, content) in
+        real.iter().filter(|(path, _)| !path.ends_with('/') && !path.contains('@'))
+    {
         let inode = crashed.inode(path);
         if by_inode.insert(inode, content).is_some_and(|other| other != content) {
             return None;

@@ -1,7 +1,7 @@
 //! A loss as text, for scenarios and command lines: a word, a space, and the path.
 //!
 //! ```text
-//!   rename count.new        also create, make-directory, link, exchange, remove, resize
+//!   rename count.new        also create, make-directory, link, exchange, remove, resize, mode, times, xattr
 //!   rename~1 count.new      not the latest such change, but the one before it
 //!   writes db/12.sst        all its unsynced writes
 //!   tail:4096 log           those from this offset on
@@ -13,9 +13,9 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
-use crate::node::unsynced::{ChangeKind, Loss, LostPart};
+use crate::node::unsynced::{AttributeKind, ChangeKind, Loss, LostPart};
 
-const CHANGES: [(ChangeKind, &str); 7] = [
+const CHANGES: [(ChangeKind, &str); 10] = [
     (ChangeKind::Create, "create"),
     (ChangeKind::MakeDirectory, "make-directory"),
     (ChangeKind::Link, "link"),
@@ -23,6 +23,9 @@ const CHANGES: [(ChangeKind, &str); 7] = [
     (ChangeKind::Exchange, "exchange"),
     (ChangeKind::Remove, "remove"),
     (ChangeKind::Resize, "resize"),
+    (ChangeKind::Attribute(AttributeKind::Mode), "mode"),
+    (ChangeKind::Attribute(AttributeKind::Times), "times"),
+    (ChangeKind::Attribute(AttributeKind::Extended), "xattr"),
 ];
 
 impl fmt::Display for Loss {

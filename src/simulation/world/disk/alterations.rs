@@ -45,6 +45,7 @@ impl SimulatedDisk {
         self.sync_results.clear();
         self.close_all();
         self.tree = tree;
+        self.inode_marks.clear();
         self.power_failures += 1;
         self.alterations += 1;
     }

@@ -63,7 +63,7 @@ impl SimulatedDisk {
         let completed =
             self.undo_log.completed.iter().filter(|(it, ..)| it.ended > interruption.at);
         let journals = undone.clone().filter_map(|record| match record.undo {
-            Undo::Commit(old) => Some(old),
+            Undo::Commit(_, old) => Some(old),
             _ => None,
         });
         let journal = journals
@@ -83,6 +83,7 @@ impl SimulatedDisk {
             )
         };
         has_names(self.tree.pending())
+            || self.tree.attribute_changes().iter().any(|it| is_pending(it.stamp))
             || self.tree.files().any(|(_, content)| has_edits(content.unsynced()))
             || completed.into_iter().any(|(_, old, _)| has_edits(old))
             || undone.into_iter().any(|record| match &record.undo {
@@ -115,11 +116,15 @@ impl SimulatedDisk {
                     self.buffers.recycle(self.tree.file_mut(file).undo_sync(old));
                 }
                 Undo::WriteBackNames(sync) => self.tree.undo_sync(sync),
-                Undo::Commit(old) => self.journal = old,
+                Undo::Commit(inode, old) => *self.marks_mut(inode) = old,
                 Undo::StartSync => self.undo_start_sync(),
                 Undo::Completed => self.undo_completion(),
                 Undo::Name => self.tree.undo(),
-                Undo::Attributes(inode, old) => drop(self.tree.replace_attributes(inode, old)),
+                Undo::Attributes(inode, old, marks) => {
+                    self.tree.replace_attributes(inode, old);
+                    self.inode_marks.insert(inode, marks);
+                }
+                Undo::AttributeChange => self.tree.undo_attribute_change(),
                 Undo::SyncDirectory(sync) => {
                     self.statistics.syncs -= 1;
                     if let Some(sync) = sync {
@@ -168,7 +173,9 @@ impl SimulatedDisk {
         let (background, old, journal) =
             self.undo_log.completed.pop().expect("a record for each completion");
         self.buffers.recycle(self.tree.file_mut(background.file).undo_sync(old));
-        self.journal = journal;
+        if background.commits.is_some() {
+            *self.marks_mut(background.file) = journal;
+        }
         self.sync_results.retain(|&(ticket, _)| ticket != background.ticket);
         self.background_syncs.push_front(background);
     }

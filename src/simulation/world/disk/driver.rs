@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use elara_base::node::disk::{DiskDriver, DiskError, DiskTicket, FileId, OpenMode, TimedResult};
-use elara_base::node::inodes::{FILE_BYTES_MAX, InodeDriver};
+use elara_base::node::inodes::{FILE_BYTES_MAX, InodeDriver, SyncScope};
 use elara_base::node::unsynced::{CallEffect, ChangeKind};
 use elara_base::primitives::random::{Draws, scaled};
 use elara_base::primitives::time::Instant;
@@ -126,7 +126,7 @@ impl DiskDriver for SimulatedDisk {
     }
 
     fn start_sync(&mut self, now: Instant, file: FileId) -> (DiskTicket, Instant) {
-        self.start_background_sync(now, file, None)
+        self.start_background_sync(now, file, &SyncScope::ALL)
     }
 
     fn finish_sync(&mut self, now: Instant, ticket: DiskTicket) -> TimedResult<()> {
@@ -177,7 +177,7 @@ impl DiskDriver for SimulatedDisk {
     }
 
     fn is_clean(&self, file: FileId) -> bool {
-        self.open.get(&file).is_some_and(|&inode| !self.tree.file(inode).needs_sync())
+        self.open.get(&file).is_some_and(|&inode| !self.needs_sync(inode))
     }
 
     fn power_failures(&self) -> u64 {

@@ -4,12 +4,15 @@ use std::ops::Range;
 
 use elara_base::node::disk::{DiskError, DiskResult, DiskTicket, FileId, TimedResult};
 use elara_base::node::inodes::{
-    ATTRIBUTE_BYTES_MAX, DiskMetadata, DiskSpace, DiskTarget, InodeDriver,
+    ATTRIBUTE_BYTES_MAX, DiskMetadata, DiskSpace, DiskTarget, InodeDriver, SyncScope,
 };
+use elara_base::node::unsynced::{AttributeKind, ChangeKind};
 use elara_base::primitives::time::Instant;
 
 use crate::world::disk::SimulatedDisk;
+use crate::world::disk::differences::CallStamp;
 use crate::world::disk::tree::InodeId;
+use crate::world::disk::undo_log::Undo;
 
 impl InodeDriver for SimulatedDisk {
     fn link(&mut self, now: Instant, file: FileId, path: &str) -> TimedResult<()> {
@@ -33,16 +36,37 @@ impl InodeDriver for SimulatedDisk {
         &mut self,
         now: Instant,
         file: FileId,
-        bytes: Range<u64>,
+        scope: SyncScope,
     ) -> (DiskTicket, Instant) {
-        self.start_background_sync(now, file, Some(bytes))
+        self.start_background_sync(now, file, &scope)
     }
 
     fn set_attributes(&mut self, now: Instant, target: DiskTarget<'_>, bytes: &[u8]) -> DiskResult {
         assert!(bytes.len() <= ATTRIBUTE_BYTES_MAX, "attributes are short");
         let inode = self.find(target)?;
         let old = self.tree.replace_attributes(inode, bytes.into());
-        self.undo_log.push_attributes(now, inode, old);
+        let joined = self.undo_log.start_of_name_change(now);
+        let marks = self.inode_marks.entry(inode).or_default();
+        let (old_marks, stamp) = (*marks, CallStamp { call: self.undo_log.calls, began: now });
+        marks.touch(stamp, old.is_empty(), joined.is_some());
+        self.undo_log.push(joined.unwrap_or(now), now, Undo::Attributes(inode, old, old_marks));
+        Ok(())
+    }
+
+    fn change_attribute(
+        &mut self,
+        now: Instant,
+        target: DiskTarget<'_>,
+        kind: AttributeKind,
+        bytes: &[u8],
+    ) -> DiskResult {
+        assert!(bytes.len() <= ATTRIBUTE_BYTES_MAX, "attributes are short");
+        self.count_call(now);
+        let inode = self.find(target)?;
+        let stamp = CallStamp { call: self.undo_log.calls, began: now };
+        self.tree.change_attribute(inode, kind, stamp, bytes);
+        self.note_effect(inode, Some(ChangeKind::Attribute(kind)), 0..0);
+        self.undo_log.push(now, now, Undo::AttributeChange);
         Ok(())
     }
 

@@ -1,19 +1,22 @@
-//! The rules of ext4: a journal for the changes of names and lengths, and the write-back of old data.
+//! The rules of ext4: a journal for the changes of names, lengths and attributes, and the write-back of old data.
 //!
 //! The journal is not stored. Its entries are the pending changes of the tree and the resizes in the files' histories, in the
 //! order of their calls, and a commit only moves a mark. Time is lazy too: a change is durable if it is old when somebody asks,
-//! and old data are written back before the next operation on their file. All of this does nothing on `posix`.
+//! and old data are written back before the next operation on their file.
+//!
+//! On `posix` only this is left: each inode has marks of its own, for the changes of its attributes.
 
-use std::ops::Range;
 use std::time::Duration;
 
+use elara_base::node::inodes::SyncScope;
 use elara_base::node::unsynced::{ChangeKind, FileSystem};
 use elara_base::primitives::time::Instant;
 
 use crate::world::disk::SimulatedDisk;
 use crate::world::disk::background::SyncOutcome;
 use crate::world::disk::differences::CallStamp;
-use crate::world::disk::tree::{DirectoryChange, InodeId};
+use crate::world::disk::syncs::offsets;
+use crate::world::disk::tree::{AttributeChange, DirectoryChange, InodeId};
 use crate::world::disk::undo_log::Undo;
 
 /// ext4 commits its journal this often: the default of its mount option `commit`.
@@ -21,6 +24,32 @@ const COMMIT_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Linux writes a file back when it has been dirty for this long: the default of `vm.dirty_expire_centisecs`.
 const WRITE_BACK_AFTER: Duration = Duration::from_secs(30);
+
+/// The times of files come from a coarse clock. This is its longest tick, with `CONFIG_HZ=100`.
+const CLOCK_TICK: Duration = Duration::from_millis(10);
+
+/// The facts about an inode's attributes that decide the effect of its sync.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct InodeMarks {
+    /// The last call after which Linux would have put new times into the journal.
+    touched: u64,
+    /// Until then, a write finds the time of modification up to date.
+    next_tick: Instant,
+    /// On `posix`: they take the place of those of the journal.
+    own: JournalMarks,
+}
+
+impl InodeMarks {
+    /// Notes the new times after a call. A change of a name always changes the inode, but sets the
+    /// time of modification only in a new one.
+    pub fn touch(&mut self, stamp: CallStamp, is_new: bool, follows_name: bool) {
+        if is_new || (!follows_name && self.next_tick <= stamp.began) {
+            (self.touched, self.next_tick) = (stamp.call, stamp.began + CLOCK_TICK);
+        } else if follows_name {
+            self.touched = stamp.call;
+        }
+    }
+}
 
 /// The marks of the journal. Each is the number of a call.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -62,39 +91,83 @@ impl SimulatedDisk {
         self.has_journal() && self.journal.has_committed(stamp, now)
     }
 
+    /// The marks that a sync of this inode moves.
+    pub(super) fn marks(&self, inode: InodeId) -> JournalMarks {
+        if self.has_journal() {
+            return self.journal;
+        }
+        self.inode_marks.get(&inode).map(|marks| marks.own).unwrap_or_default()
+    }
+
+    pub(super) fn marks_mut(&mut self, inode: InodeId) -> &mut JournalMarks {
+        if self.has_journal() {
+            &mut self.journal
+        } else {
+            &mut self.inode_marks.entry(inode).or_default().own
+        }
+    }
+
+    /// The changes of attributes that are not durable, the oldest first.
+    pub(super) fn pending_attributes(
+        &self,
+        now: Instant,
+    ) -> impl Iterator<Item = &AttributeChange> {
+        self.tree.attribute_changes().iter().filter(move |it| {
+            self.marks(it.inode).committed < it.stamp.call && !self.is_committed(it.stamp, now)
+        })
+    }
+
+    /// The last call that has changed an attribute of this inode, unless that is settled.
+    pub(super) fn last_attribute_change(&self, inode: InodeId) -> Option<u64> {
+        self.tree.attribute_changes().iter().rfind(|it| it.inode == inode).map(|it| it.stamp.call)
+    }
+
+    /// The call up to which a sync of a directory commits, if it does.
+    pub(super) fn directory_sync_commits(&self, directory: InodeId) -> Option<u64> {
+        if self.has_journal() {
+            Some(self.undo_log.calls)
+        } else {
+            self.last_attribute_change(directory)
+        }
+    }
+
     /// The call up to which a sync of a file commits the journal, if it does: the last change of the file's inode. Later changes
     /// may stay pending, because the timer may have committed the journal right after that one.
     ///
-    /// With a range it is a sync of data, such as `fdatasync`, for which a rename or a link of the file does not count.
+    /// For a sync of data, such as `fdatasync`, renames, links and attributes do not count.
     pub(super) fn sync_commits(
         &self,
         now: Instant,
         file: InodeId,
-        range: Option<&Range<usize>>,
+        scope: &SyncScope,
     ) -> Option<u64> {
+        let changed = self.last_attribute_change(file).filter(|_| scope.has_inode);
         if !self.has_journal() {
-            return None;
+            return changed;
         }
+        let touched = self.inode_marks.get(&file).filter(|_| scope.has_inode).map(|it| it.touched);
         let names_it = |change: &&DirectoryChange| {
             let mut named = change.names.iter().filter_map(|entry| entry.after);
-            (range.is_none() || change.kind == ChangeKind::Create)
+            (scope.has_inode || change.kind == ChangeKind::Create)
                 && named.any(|entry| self.tree.follow(entry) == file)
         };
         let changes = self.tree.pending().iter().rev();
         let mut pending = changes.take_while(|it| !self.journal.has_committed(it.stamp, now));
         let named = pending.find(names_it).map(|change| change.stamp.call);
-        named.max(self.tree.file(file).last_change_of_inode(range.unwrap_or(&(0..usize::MAX))))
+        let written = self.tree.file(file).last_change_of_inode(&offsets(&scope.bytes));
+        named.max(written).max(changed).max(touched)
     }
 
-    /// Commits the journal up to this call, during this span of the current one.
+    /// Commits up to this call for the sync of an inode, during this span of the current one.
     pub(super) fn commit_journal(
         &mut self,
+        inode: InodeId,
         (began, ended): (Instant, Instant),
         call: u64,
         outcome: SyncOutcome,
     ) {
-        self.undo_log.push(began, ended, Undo::Commit(self.journal));
-        self.journal.commit(call, outcome);
+        self.undo_log.push(began, ended, Undo::Commit(inode, self.marks(inode)));
+        self.marks_mut(inode).commit(call, outcome);
     }
 
     /// Writes a file back if it has been dirty for long.
@@ -105,7 +178,7 @@ impl SimulatedDisk {
             if history.first().is_some_and(|first| first.stamp.began + WRITE_BACK_AFTER <= now) {
                 // The journal keeps its order: a resize takes all earlier changes with it.
                 if let Some(resize) = history.iter().rfind(|edit| edit.is_resize()) {
-                    self.commit_journal((now, now), resize.stamp.call, SyncOutcome::Durable);
+                    self.commit_journal(file, (now, now), resize.stamp.call, SyncOutcome::Durable);
                 }
                 self.write_back(now, file);
             }
@@ -118,10 +191,18 @@ impl SimulatedDisk {
         self.undo_log.push(now, now, Undo::WriteBack(file, old));
     }
 
-    /// Moves the committed changes of names to the platter, so that the pending ones stay few.
+    /// Moves the committed changes to the platter, so that the pending ones stay few.
     pub(super) fn settle_journal(&mut self, now: Instant) {
         assert!(self.undo_log.records.is_empty(), "no commit can be undone any more");
-        let journal = self.journal;
-        self.tree.settle(|change| journal.has_committed(change.stamp, now));
+        if self.has_journal() {
+            self.tree.settle(|change| self.journal.has_committed(change.stamp, now));
+            self.tree.settle_attributes(|change| self.journal.has_committed(change.stamp, now));
+        } else {
+            self.tree.settle_attributes(|change| {
+                self.inode_marks
+                    .get(&change.inode)
+                    .is_some_and(|it| change.stamp.call <= it.own.committed)
+            });
+        }
     }
 }

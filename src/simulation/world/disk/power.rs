@@ -3,13 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use elara_base::node::unsynced::{
-    ChangeKind, Loss, LostPart, PendingChange, PendingFile, Unsynced,
+    ChangeKind, Loss, LostPart, PendingChange, PendingFile, ROOT_PATH, Unsynced,
 };
 use elara_base::primitives::time::Instant;
 
 use crate::world::disk::sectors::Sector;
 use crate::world::disk::shapes::{Tear, draw_losses};
-use crate::world::disk::tree::{DirectoryChange, InodeId, LastPaths};
+use crate::world::disk::tree::{AttributeChange, DirectoryChange, InodeId, LastPaths};
 use crate::world::disk::undo_log::Interruption;
 use crate::world::disk::{PowerLoss, SimulatedDisk};
 
@@ -27,7 +27,10 @@ impl SimulatedDisk {
         let mut unsynced =
             Unsynced { file_system: self.options.file_system, ..Unsynced::default() };
         let committed = self.committed_changes(now);
-        if !edited.is_empty() || committed < self.tree.pending().len() {
+        if !edited.is_empty()
+            || committed < self.tree.pending().len()
+            || self.pending_attributes(now).next().is_some()
+        {
             let paths = self.tree.last_paths(committed);
             unsynced.changes = self.pending_changes(now, &edited, &paths);
             unsynced.files = self.pending_files(&edited, &paths);
@@ -83,6 +86,18 @@ impl SimulatedDisk {
                 inode: file.number(),
                 is_directory: false,
                 lengths: Some((resize.len_before as u64, resize.bytes.end as u64)),
+            }));
+        }
+        for change in self.pending_attributes(now) {
+            changes.extend(paths.of(change.inode).map(|path| PendingChange {
+                call: change.stamp.call,
+                kind: ChangeKind::Attribute(change.kind),
+                path: if path.is_empty() { ROOT_PATH.to_owned() } else { path },
+                new_path: None,
+                back: 0,
+                inode: change.inode.number(),
+                is_directory: self.tree.is_directory(change.inode),
+                lengths: None,
             }));
         }
         changes.sort_by_key(|change| change.call);
@@ -210,6 +225,13 @@ impl SimulatedDisk {
         });
         total.was_reported_durable |=
             lost_changes.iter().any(|it| self.journal.has_reported(it.call));
+        let is_lost = |it: &AttributeChange| {
+            lost.contains(&(it.stamp.call, ChangeKind::Attribute(it.kind), it.inode.number()))
+        };
+        let mut attributes = self.tree.attribute_changes().iter().filter(|it| is_lost(it));
+        total.was_reported_durable |=
+            attributes.any(|it| self.marks(it.inode).has_reported(it.stamp.call));
+        self.tree.lose_attributes(is_lost);
         self.restart_empty(at, &total);
         PowerLoss { unsynced, losses, ..total }
     }
@@ -217,6 +239,7 @@ impl SimulatedDisk {
     /// Forgets all that was in memory besides the cache.
     fn restart_empty(&mut self, at: Instant, loss: &PowerLoss) {
         self.power_failures += 1;
+        self.inode_marks.clear();
         self.statistics.lost_sectors += loss.lost_sectors;
         self.statistics.torn_sectors += loss.torn_sectors;
         self.background_syncs.clear();

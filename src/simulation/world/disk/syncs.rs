@@ -3,6 +3,7 @@
 use std::ops::Range;
 
 use elara_base::node::disk::{DiskError, DiskTicket, FileId, TimedResult};
+use elara_base::node::inodes::SyncScope;
 use elara_base::node::unsynced::{AddedSync, SyncTarget};
 use elara_base::primitives::sorted::SortedSet;
 use elara_base::primitives::time::Instant;
@@ -12,6 +13,12 @@ use crate::world::disk::background::{BackgroundSync, SyncOutcome};
 use crate::world::disk::driver::DiskCall;
 use crate::world::disk::tree::InodeId;
 use crate::world::disk::undo_log::Undo;
+
+/// A range of a file, as far as memory could hold it.
+pub fn offsets(bytes: &Range<u64>) -> Range<usize> {
+    let offset = |offset: u64| usize::try_from(offset).unwrap_or(usize::MAX);
+    offset(bytes.start)..offset(bytes.end)
+}
 
 impl SimulatedDisk {
     /// Does what a successful sync of the target does, but in no time. It is not a call, and draws nothing. It has no effect if
@@ -24,14 +31,22 @@ impl SimulatedDisk {
 
     /// Does what `sync(2)` does, in the way of [`sync_at_once`](Self::sync_at_once).
     pub fn sync_all_at_once(&mut self) {
-        let dirty = self.tree.files().filter(|(_, file)| file.needs_sync());
+        let dirty = self.tree.files().filter(|(file, _)| self.needs_sync(*file));
         let files = dirty.map(|(file, _)| SyncTarget::File(file.number()));
         let names = self.tree.pending().iter().flat_map(|change| &change.names);
-        let directories: SortedSet<InodeId> = names.map(|name| name.directory).collect();
+        let changed = self.tree.attribute_changes().iter().map(|change| change.inode);
+        let changed = changed.filter(|inode| self.tree.is_directory(*inode));
+        let directories: SortedSet<InodeId> =
+            names.map(|name| name.directory).chain(changed).collect();
         let directories = directories.iter().map(|it| SyncTarget::Directory(self.tree.path(*it)));
         for target in files.chain(directories).collect::<Vec<_>>() {
             self.sync_at_once(&target);
         }
+    }
+
+    /// Whether a sync of this file would write anything.
+    pub(super) fn needs_sync(&self, file: InodeId) -> bool {
+        self.tree.file(file).needs_sync() || self.last_attribute_change(file).is_some()
     }
 
     /// Makes the disk add this sync right after its call, as by [`sync_at_once`](Self::sync_at_once).
@@ -49,25 +64,25 @@ impl SimulatedDisk {
     }
 
     fn sync_without_call(&mut self, now: Instant, target: &SyncTarget) {
-        let commits = match target {
+        let (inode, commits) = match target {
             SyncTarget::File(number) => {
                 let mut files = self.tree.files().map(|(file, _)| file);
                 let Some(file) = files.find(|file| file.number() == *number) else { return };
                 drop(files);
-                let commits = self.sync_commits(now, file, None);
+                let commits = self.sync_commits(now, file, &SyncScope::ALL);
                 self.write_back(now, file);
-                commits
+                (file, commits)
             }
             SyncTarget::Directory(path) => {
                 let Ok(directory) = self.tree.find_directory(path) else { return };
                 if !self.has_journal() {
                     self.undo_log.push(now, now, Undo::WriteBackNames(self.tree.sync(directory)));
                 }
-                self.has_journal().then_some(self.undo_log.calls)
+                (directory, self.directory_sync_commits(directory))
             }
         };
         if let Some(last) = commits {
-            self.commit_journal((now, now), last, SyncOutcome::Durable);
+            self.commit_journal(inode, (now, now), last, SyncOutcome::Durable);
         }
     }
 
@@ -75,8 +90,8 @@ impl SimulatedDisk {
         self.note_effect(file, None, 0..0);
         let call = self.begin_blocking_sync(now, Some(file));
         let outcome = self.faults.sync_outcome(call.fault_draws());
-        if let Some(last) = self.sync_commits(call.began, file, None) {
-            self.commit_journal((call.began, call.ended), last, outcome);
+        if let Some(last) = self.sync_commits(call.began, file, &SyncScope::ALL) {
+            self.commit_journal(file, (call.began, call.ended), last, outcome);
         }
         let spare = self.buffers.unsynced();
         let content = self.tree.file_mut(file);
@@ -93,11 +108,11 @@ impl SimulatedDisk {
     pub(super) fn sync_names(&mut self, now: Instant, directory: InodeId) -> TimedResult<()> {
         let call = self.begin_blocking_sync(now, None);
         let outcome = self.faults.sync_outcome(call.fault_draws());
+        if let Some(last) = self.directory_sync_commits(directory) {
+            self.commit_journal(directory, (call.began, call.ended), last, outcome);
+        }
         let undo = Undo::SyncDirectory(match outcome {
-            _ if self.has_journal() => {
-                self.commit_journal((call.began, call.ended), self.undo_log.calls, outcome);
-                None
-            }
+            _ if self.has_journal() => None,
             SyncOutcome::Durable => Some(self.tree.sync(directory)),
             SyncOutcome::Lied => Some(self.tree.lying_sync(directory)),
             SyncOutcome::Failed => None,
@@ -117,12 +132,12 @@ impl SimulatedDisk {
         self.occupy_device(now, dirty)
     }
 
-    /// Starts the sync of a file, or of the sectors with these bytes.
+    /// Starts the sync of a file, or of a part of it.
     pub(super) fn start_background_sync(
         &mut self,
         now: Instant,
         file: FileId,
-        range: Option<Range<u64>>,
+        scope: &SyncScope,
     ) -> (DiskTicket, Instant) {
         self.count_call(now);
         let ticket = DiskTicket::new(self.next_ticket);
@@ -134,14 +149,12 @@ impl SimulatedDisk {
         self.note_effect(
             file,
             None,
-            range.clone().filter(|it| *it != (0..u64::MAX)).unwrap_or_default(),
+            if scope.bytes == SyncScope::ALL.bytes { 0..0 } else { scope.bytes.clone() },
         );
         self.complete_syncs_until(now);
         self.write_back_if_old(now, file);
-        let offset = |offset: u64| usize::try_from(offset).unwrap_or(usize::MAX);
-        let range = range.map(|range| offset(range.start)..offset(range.end));
-        let commits = self.sync_commits(now, file, range.as_ref());
-        let range = range.unwrap_or(0..usize::MAX);
+        let commits = self.sync_commits(now, file, scope);
+        let range = offsets(&scope.bytes);
         let capture =
             self.tree.file(file).capture(self.undo_log.calls, range, self.buffers.capture());
         let sync = self.occupy_device(now, capture.sectors.len());
@@ -185,9 +198,9 @@ impl SimulatedDisk {
             SyncOutcome::Failed => content.fail_background_sync(capture, spare),
             SyncOutcome::Lied => content.lying_sync(spare),
         };
-        let journal = self.journal;
+        let journal = self.marks(file);
         if let Some(last) = background.commits {
-            self.journal.commit(last, outcome);
+            self.marks_mut(file).commit(last, outcome);
         }
         if outcome == SyncOutcome::Failed {
             self.failed_tickets.push(ticket.number);

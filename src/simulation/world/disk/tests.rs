@@ -2,6 +2,7 @@
 //!
 //! In all tests, a cache operation takes 1 ms and a sync 10 ms, so that times are easy to compute.
 
+mod attributes;
 mod background;
 mod faults;
 mod handlers;

@@ -11,6 +11,7 @@
 //!   own, which points to the file, and renames never add to a file's names or take from them.
 //! - Renames of directories become durable in order. Otherwise two directories could contain each other.
 
+mod attributes;
 mod change;
 mod install;
 mod durable;
@@ -27,6 +28,7 @@ use elara_base::primitives::sorted::SortedMap;
 
 use crate::world::disk::differences::CallStamp;
 use crate::world::disk::file::FileContent;
+pub use crate::world::disk::tree::attributes::AttributeChange;
 pub use crate::world::disk::tree::change::DirectoryChange;
 pub use crate::world::disk::tree::durable::DirectorySync;
 pub use crate::world::disk::tree::paths::LastPaths;
@@ -65,8 +67,9 @@ struct Directory {
 #[derive(Clone, Debug)]
 pub struct FileTree {
     inodes: Vec<Inode>,
-    /// The attributes of the inodes that have some. They are the same in the cache and on the platter.
+    /// The attributes of the inodes that have some.
     attributes: SortedMap<InodeId, Box<[u8]>>,
+    attribute_changes: Vec<AttributeChange>,
     free: Vec<InodeId>,
     pending: Vec<DirectoryChange>,
     /// The number of inodes that lost a name since the last [`collect_garbage`](Self::collect_garbage).
@@ -78,6 +81,7 @@ impl Default for FileTree {
         Self {
             inodes: vec![Inode::Directory(Directory::default())],
             attributes: SortedMap::new(),
+            attribute_changes: Vec::new(),
             free: Vec::new(),
             pending: Vec::new(),
             unlinked: 0,
@@ -211,21 +215,6 @@ impl FileTree {
         }
     }
 
-    pub fn attributes(&self, inode: InodeId) -> &[u8] {
-        self.attributes.get(&inode).map_or(&[], |attributes| attributes)
-    }
-
-    /// Sets the attributes of an inode; returns the previous ones.
-    pub fn replace_attributes(&mut self, inode: InodeId, new: Box<[u8]>) -> Box<[u8]> {
-        assert!(self.follow(inode) == inode, "a link shares the attributes of its file");
-        let old = if new.is_empty() {
-            self.attributes.remove(&inode)
-        } else {
-            self.attributes.insert(inode, new)
-        };
-        old.unwrap_or_default()
-    }
-
     pub fn is_directory(&self, inode: InodeId) -> bool {
         matches!(self.inodes[inode.0 as usize], Inode::Directory(_))
     }
@@ -326,6 +315,7 @@ impl FileTree {
             }
         }
         self.attributes.retain(|inode, _| used[inode.0 as usize]);
+        self.attribute_changes.retain(|change| used[change.inode.0 as usize]);
         for (index, used) in used.into_iter().enumerate() {
             if !used && !matches!(self.inodes[index], Inode::Free) {
                 self.inodes[index] = Inode::Free;
@@ -342,7 +332,8 @@ impl FileTree {
             Inode::Directory(directory) => Some((index, directory)),
             _ => None,
         });
-        format!("{:?} {:?} {:?}", directories.collect::<Vec<_>>(), self.pending, self.attributes)
+        let attributes = (&self.attributes, &self.attribute_changes);
+        format!("{:?} {:?} {attributes:?}", directories.collect::<Vec<_>>(), self.pending)
     }
 
     fn directory(&self, directory: InodeId) -> &Directory {

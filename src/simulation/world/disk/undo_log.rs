@@ -8,7 +8,7 @@ use elara_base::primitives::time::Instant;
 use crate::world::disk::background::BackgroundSync;
 use crate::world::disk::differences::{Capture, Differences};
 use crate::world::disk::file::{FileEdit, Overwritten};
-use crate::world::disk::journal::JournalMarks;
+use crate::world::disk::journal::{InodeMarks, JournalMarks};
 use crate::world::disk::tree::{DirectorySync, InodeId};
 
 /// The operations of the current handler, in order, with the data to undo them.
@@ -44,16 +44,18 @@ pub enum Undo {
     Completed,
     /// A name was changed; it is the last pending change.
     Name,
-    /// The attributes of an inode were set; with the previous ones.
-    Attributes(InodeId, Box<[u8]>),
+    /// The attributes of an inode were set; with the previous ones, and its previous marks.
+    Attributes(InodeId, Box<[u8]>, InodeMarks),
+    /// A program has changed an attribute; it is the last such change.
+    AttributeChange,
     /// A directory was synced; `None` if that left the tree as it was.
     SyncDirectory(Option<DirectorySync>),
     /// A file became durable without a call; with its previous `Differences`.
     WriteBack(InodeId, Differences),
     /// The names of a directory became durable without a call.
     WriteBackNames(DirectorySync),
-    /// The journal was committed; with its previous state.
-    Commit(JournalMarks),
+    /// The journal was committed for this inode; with the previous marks.
+    Commit(InodeId, JournalMarks),
 }
 
 impl UndoRecord {
@@ -64,13 +66,15 @@ impl UndoRecord {
     pub const fn is_complete(&self, interruption: Interruption) -> bool {
         match &self.undo {
             Undo::Edit(_, edit) if edit.written == 0 => self.has_begun(interruption),
-            Undo::Name | Undo::Attributes(..) | Undo::StartSync => self.has_begun(interruption),
+            Undo::Name | Undo::Attributes(..) | Undo::AttributeChange | Undo::StartSync => {
+                self.has_begun(interruption)
+            }
             Undo::Edit(..)
             | Undo::Sync(..)
             | Undo::SyncDirectory(_)
             | Undo::WriteBack(..)
             | Undo::WriteBackNames(_)
-            | Undo::Commit(_) => interruption.comes_after(self.ended, self.call),
+            | Undo::Commit(..) => interruption.comes_after(self.ended, self.call),
             // The device finishes it, even if the process crashes.
             Undo::Completed => self.ended.as_nanos() <= interruption.at.as_nanos(),
         }
@@ -154,13 +158,12 @@ impl UndoLog {
         self.records.push(UndoRecord { began, ended, call, undo });
     }
 
-    /// Records new attributes. Directly after a change of a name they begin with it, so that both happen or neither.
-    pub fn push_attributes(&mut self, now: Instant, inode: InodeId, old: Box<[u8]>) {
-        let joined = self.records.last().filter(|last| {
-            matches!(last.undo, Undo::Name | Undo::Attributes(..))
-                && (last.ended, last.call) == (now, self.calls)
-        });
-        self.push(joined.map_or(now, |last| last.began), now, Undo::Attributes(inode, old));
+    /// The start of the change of a name that has just ended. New attributes begin with it, so that
+    /// both happen or neither.
+    pub fn start_of_name_change(&self, now: Instant) -> Option<Instant> {
+        let last = self.records.iter().rfind(|it| !matches!(it.undo, Undo::Attributes(..)))?;
+        (matches!(last.undo, Undo::Name) && (last.ended, last.call) == (now, self.calls))
+            .then_some(last.began)
     }
 
     /// Clears the log, because all of its operations have happened.

@@ -17,11 +17,11 @@ impl DiskBench {
         self.call(|disk, now| disk.exchange(now, first, second))
     }
 
-    fn set_attributes(&mut self, path: &str, attributes: &[u8]) {
+    pub(super) fn set_attributes(&mut self, path: &str, attributes: &[u8]) {
         self.disk.set_attributes(self.now, DiskTarget::Path(path), attributes).unwrap();
     }
 
-    fn metadata(&self, path: &str) -> DiskMetadata {
+    pub(super) fn metadata(&self, path: &str) -> DiskMetadata {
         self.disk.metadata(DiskTarget::Path(path)).unwrap()
     }
 }
@@ -109,7 +109,7 @@ fn an_exchange_needs_two_names_that_do_not_contain_each_other() {
 }
 
 #[test]
-fn attributes_are_durable_at_once_unless_the_node_did_not_get_to_them() {
+fn attributes_from_the_kernel_are_durable_at_once_unless_the_node_did_not_get_to_them() {
     let mut bench = DiskBench::new(lossy());
     let file = bench.durable("a", b"");
     bench.set_attributes("a", b"early");

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use elara_base::node::disk::DiskDriver;
-use elara_base::node::inodes::InodeDriver;
+use elara_base::node::inodes::{InodeDriver, SyncScope};
 use elara_base::primitives::random::Probability;
 use elara_base::primitives::time::Instant;
 
@@ -69,7 +69,7 @@ fn a_sync_of_the_data_does_not_commit_the_rename_of_the_file() {
     let mut bench = DiskBench::new(ext4());
     let file = bench.durable("a", b"data");
     bench.rename("a", "b");
-    (_, bench.now) = bench.disk.start_range_sync(bench.now, file, 0..u64::MAX);
+    (_, bench.now) = bench.disk.start_range_sync(bench.now, file, SyncScope::data(0..u64::MAX));
     assert_eq!(bench.at_risk(), ["rename a"]);
     bench.sync(file).unwrap();
     assert_eq!(bench.at_risk(), NOTHING);

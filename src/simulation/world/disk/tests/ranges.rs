@@ -1,7 +1,7 @@
 //! Syncs of a range, syncs that an explanation adds, and the description of calls.
 
 use elara_base::node::disk::DiskDriver;
-use elara_base::node::inodes::InodeDriver;
+use elara_base::node::inodes::{InodeDriver, SyncScope};
 use elara_base::node::unsynced::{AddedSync, CallEffect, ChangeKind, SyncTarget};
 
 use super::{DiskBench, ext4, lossy, millis};
@@ -12,7 +12,7 @@ fn the_sync_of_a_range_leaves_other_writes_unsynced() {
     let mut bench = DiskBench::new(lossy());
     let file = bench.durable("a", b"");
     bench.append(file, &[1; 1_536]).unwrap();
-    (_, bench.now) = bench.disk.start_range_sync(bench.now, file, 600..601);
+    (_, bench.now) = bench.disk.start_range_sync(bench.now, file, SyncScope::data(600..601));
     bench.disk.power_failure(bench.now);
     assert_eq!(bench.content("a"), [[0; 512], [1; 512]].concat());
 }
@@ -22,8 +22,8 @@ fn overlapping_syncs_of_two_ranges_keep_the_greater_length() {
     let mut bench = DiskBench::new(lossy());
     let file = bench.durable("a", b"");
     bench.append(file, &[1; 1_024]).unwrap();
-    bench.disk.start_range_sync(bench.now, file, 512..1_024);
-    (_, bench.now) = bench.disk.start_range_sync(bench.now, file, 0..512);
+    bench.disk.start_range_sync(bench.now, file, SyncScope::data(512..1_024));
+    (_, bench.now) = bench.disk.start_range_sync(bench.now, file, SyncScope::data(0..512));
     assert!(bench.at_risk().is_empty());
     bench.disk.power_failure(bench.now);
     assert_eq!(bench.content("a"), [1; 1_024]);

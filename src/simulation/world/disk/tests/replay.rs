@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use elara_base::node::disk::{DiskDriver, FileId, OpenMode};
-use elara_base::node::inodes::{DiskTarget, InodeDriver};
+use elara_base::node::inodes::{DiskTarget, InodeDriver, SyncScope};
+use elara_base::node::unsynced::AttributeKind;
 use proptest::prelude::*;
 
 use super::{DiskBench, ext4, lossy, options};
@@ -25,6 +26,7 @@ pub(super) enum Step {
     Link(usize, &'static str),
     Exchange(&'static str, &'static str),
     SetAttributes(&'static str),
+    ChangeMode(&'static str),
 }
 
 pub(super) fn step() -> impl Strategy<Value = Step> {
@@ -46,6 +48,7 @@ pub(super) fn step() -> impl Strategy<Value = Step> {
         1 => (file(), path()).prop_map(|(f, path)| Step::Link(f, path)),
         1 => (path(), path()).prop_map(|(first, second)| Step::Exchange(first, second)),
         1 => path().prop_map(Step::SetAttributes),
+        2 => path().prop_map(Step::ChangeMode),
     ]
 }
 
@@ -71,7 +74,7 @@ pub(super) fn apply_step(bench: &mut DiskBench, step: &Step, number: usize) {
         Step::Sync(f) => drop(bench.sync(file(f))),
         Step::StartSync(f) => drop(bench.disk.start_sync(now, file(f))),
         Step::StartRangeSync(f, at, len) => {
-            bench.disk.start_range_sync(now, file(f), at..at + len);
+            bench.disk.start_range_sync(now, file(f), SyncScope::data(at..at + len));
         }
         Step::SyncDirectory(path) => drop(bench.call(|disk, now| disk.sync_directory(now, path))),
         Step::Rename(from, to) => drop(bench.call(|disk, now| disk.rename(now, from, to))),
@@ -82,6 +85,14 @@ pub(super) fn apply_step(bench: &mut DiskBench, step: &Step, number: usize) {
             let _ = bench.call(|disk, now| disk.link(now, file, path));
         }
         Step::Exchange(a, b) => drop(bench.call(|disk, now| disk.exchange(now, a, b))),
+        Step::ChangeMode(path) => {
+            let _ = bench.disk.change_attribute(
+                now,
+                DiskTarget::Path(path),
+                AttributeKind::Mode,
+                &bytes(3),
+            );
+        }
         Step::SetAttributes(path) => {
             let _ = bench.disk.set_attributes(now, DiskTarget::Path(path), &bytes(3));
         }
