@@ -48,7 +48,8 @@ fn a_new_mode_needs_a_sync_of_its_inode() {
 fn chosen_times_and_extended_attributes_can_be_lost_too() {
     assert_missing("touch -d @7 f", "test $(stat -c %Y f) = 7", [FILE; 2]);
     let python = |call| super::runnable(&format!(r#"python3 -c "import os; os.{call}" < f"#));
-    let [set, get] = [r#"setxattr(0, \"user.a\", bytes(1))"#, r#"getxattr(0, \"user.a\")"#].map(python);
+    let [set, get] =
+        [r#"setxattr(0, \"user.a\", bytes(1))"#, r#"getxattr(0, \"user.a\")"#].map(python);
     assert_missing(&set, &get, [FILE; 2]);
 }
 
