@@ -7,6 +7,7 @@ mod causes;
 mod check_command;
 mod containment;
 mod crash_model;
+mod crash_search;
 mod debugging;
 mod deployment;
 mod elsewhere;
