@@ -69,7 +69,7 @@ fn set_mode(call: &mut Call<'_>, inode: &Rc<Inode>, mode: u32) -> Result {
         return Ok(());
     }
     inode.set_attributes(call, Some(AttributeKind::Mode), |attributes| {
-        attributes.mode = attributes.kind() | mode & 0o7777
+        attributes.mode = attributes.kind() | mode & 0o7777;
     })
 }
 

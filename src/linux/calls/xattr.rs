@@ -74,7 +74,7 @@ fn set(
     let space: usize = extended.iter().map(|(name, value)| 8 + name.len() + value.len()).sum();
     ensure(space as u64 <= BLOCK_SIZE, ENOSPC)?;
     inode.set_attributes(call, Some(AttributeKind::Extended), |attributes| {
-        attributes.extended = extended
+        attributes.extended = extended;
     })
 }
 
@@ -83,7 +83,7 @@ fn remove(call: &mut Call<'_>, inode: &Rc<Inode>, name: PathPointer) -> Result {
     check_writable(inode, &name)?;
     ensure(inode.attributes.borrow().extended.contains_key(&name), ENODATA)?;
     inode.set_attributes(call, Some(AttributeKind::Extended), |attributes| {
-        _ = attributes.extended.remove(&name)
+        _ = attributes.extended.remove(&name);
     })
 }
 
