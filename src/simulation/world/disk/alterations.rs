@@ -45,6 +45,7 @@ impl SimulatedDisk {
         self.sync_results.clear();
         self.close_all();
         self.tree = tree;
+        self.inode_marks.clear();
         self.power_failures += 1;
         self.alterations += 1;
     }
@@ -91,7 +92,7 @@ impl SimulatedDisk {
                 content.alter(|all| drop(all.write(range.start, &bytes, &mut Vec::new())));
             }
             DamageKind::Truncate => {
-                content.alter(|all| drop(all.set_len(range.start, &mut Vec::new())));
+                content.alter(|all| drop(all.set_len(range.start)));
             }
             DamageKind::Remove => {
                 let removal = self.tree.plan_remove(path).expect("the file has this name");
