@@ -7,12 +7,13 @@
 
 use std::time::Duration;
 
+use elara_base::node::unsynced::FileSystem;
 use elara_base::primitives::printable::printable_line;
 use elara_base::primitives::time::Instant;
 use elara_simulation::world::disk::SimulatedDisk;
 
 use crate::Commands;
-use crate::step::DiskStep;
+use crate::step::{DiskStep, InjectedErrorKind};
 
 /// The virtual time in which the set-up and the run must end, and that for a check.
 const RUN_TIME_MAX: Duration = Duration::from_secs(3600);
@@ -53,10 +54,10 @@ impl<'a> CommandRun<'a> {
 }
 
 /// A call that is to fail.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct FailingCall {
     pub number: u64,
-    pub is_full: bool,
+    pub kind: InjectedErrorKind,
 }
 
 /// How a command has ended. The texts are clauses.
@@ -87,6 +88,10 @@ pub(crate) struct Execution {
     pub tail: String,
     /// A file that it has changed in a place that is not on the disk, such as `/tmp`.
     pub file_in_memory: Option<String>,
+    /// The errors that its calls could have had, sorted.
+    pub possible_errors: Vec<FailingCall>,
+    /// Whether a call has failed in a way in which none does on ext4.
+    pub needs_posix: bool,
 }
 
 /// A call of the disk.
@@ -106,6 +111,11 @@ pub(crate) struct StepMark {
 }
 
 impl Execution {
+    /// Whether its calls can fail on this file system as they have.
+    pub fn is_possible_on(&self, file_system: FileSystem) -> bool {
+        !self.needs_posix || file_system == FileSystem::Posix
+    }
+
     pub fn last_lines(&self) -> Vec<String> {
         let lines: Vec<_> = self.tail.lines().filter(|line| !line.trim().is_empty()).collect();
         let last = &lines[lines.len().saturating_sub(LINES_MAX)..];

@@ -5,8 +5,10 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use elara_base::node::unsynced::FileSystem;
+pub(crate) use elara_process::inputs::InputWatch;
 use elara_base::node::context::Machine;
-use elara_base::node::disk::{DiskAction, DiskFile, DiskTicket};
+use elara_base::node::disk::{DiskAction, DiskError, DiskFile, DiskTicket};
 use elara_base::node::effects::{Effect, Effects};
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::printable::printable_line;
@@ -44,10 +46,10 @@ pub(crate) fn place_of_call(call: u64, rerun: impl FnOnce()) -> Option<String> {
     elara_process::source::place_of_disk_call(NodeId(0), call, rerun)
 }
 
-pub(crate) fn execute(run: &CommandRun<'_>, disk: SimulatedDisk) -> Execution {
+pub(crate) fn execute(run: &CommandRun<'_>, disk: SimulatedDisk, file_system: FileSystem) -> Execution {
     let mut machine = LoneMachine {
         run,
-        disk: Recorder::new(disk, run.is_recorded, run.failing),
+        disk: Recorder::new(disk, run.is_recorded, run.failing, file_system),
         random: Stream::new(run.commands.seed, Purpose::Node, run.start.as_nanos(), 0),
         effects: Effects { now: run.start, tracing: run.is_recorded, ..Effects::default() },
         syncs: VecDeque::new(),
@@ -70,6 +72,8 @@ pub(crate) fn execute(run: &CommandRun<'_>, disk: SimulatedDisk) -> Execution {
     let LoneMachine { disk, effects, steps, marks, printed, tail, file_in_memory, .. } = machine;
     let tail = String::from_utf8_lossy(&tail).into_owned();
     let (log, ended) = (disk.log.unwrap_or_default(), effects.now);
+    let mut possible_errors = disk.injector.possible;
+    possible_errors.sort_unstable();
     Execution {
         end,
         ended,
@@ -81,6 +85,8 @@ pub(crate) fn execute(run: &CommandRun<'_>, disk: SimulatedDisk) -> Execution {
         printed,
         tail,
         file_in_memory,
+possible_errors,
+needs_posix: disk.injector.needs_posix,
     }
 }
 
@@ -177,7 +183,7 @@ impl LoneMachine<'_> {
             match effect {
                 Effect::Disk { action, error, file, .. } => {
                     if let Some(step) =
-                        file.get().and_then(|it| DiskStep::of_operation(action, error, it))
+                        file.get().and_then(|it| self.step_of(action, error, it))
                     {
                         // The attributes that follow a call belong to it.
                         let calls = self.log().partition_point(|call| call.number <= step.call);
@@ -200,11 +206,19 @@ impl LoneMachine<'_> {
             let result = self.disk.take_sync_result(now, ticket);
             kernel.on_synced(ticket, result);
             if let Some(step) =
-                file.and_then(|it| DiskStep::of_operation(DiskAction::Sync, result.err(), &it))
+                file.and_then(|it| self.step_of(DiskAction::Sync, result.err(), &it))
             {
                 self.add_step(step, self.log().len());
             }
         }
+    }
+
+    /// The step of an operation. If that was made to fail, it has what the program has seen.
+    fn step_of(&self, action: DiskAction, error: Option<DiskError>, file: &DiskFile) -> Option<DiskStep> {
+        let Some(hit) = error.and_then(|_| self.disk.injector.hits.get(&file.effect.call)) else {
+            return DiskStep::of_operation(action, error, file);
+        };
+        Some(DiskStep { short_at: hit.short_at, ..DiskStep::of_call(hit.kind.clone(), error, file) })
     }
 
     fn log(&self) -> &[LoggedCall] {

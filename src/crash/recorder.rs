@@ -1,18 +1,21 @@
 //! A disk that keeps a log of its calls. Replaying a prefix of the log gives the disk of that moment, without the program.
 
+mod injector;
+
 use std::ops::Range;
 
 use elara_base::node::disk::{
     DiskDriver, DiskError, DiskResult, DiskTicket, FileId, OpenMode, TimedResult,
 };
-use elara_base::node::inodes::{DiskMetadata, DiskSpace, DiskTarget, InodeDriver};
-use elara_base::node::unsynced::CallEffect;
+use elara_base::node::inodes::{DiskMetadata, DiskSpace, DiskTarget, ErrorVisibility, InodeDriver};
+use elara_base::node::unsynced::{CallEffect, ChangeKind, FileSystem};
 use elara_base::primitives::random::Probability;
 use elara_base::primitives::time::Instant;
 use elara_simulation::world::disk::SimulatedDisk;
 use elara_simulation::world::fault::DiskFault;
 
 use crate::execution::{FailingCall, LoggedCall};
+use crate::recorder::injector::{Hit, Injector, Space};
 
 /// A disk, and the log of all that was done to it.
 pub(crate) struct Recorder {
@@ -21,16 +24,17 @@ pub(crate) struct Recorder {
     pub log: Option<Vec<LoggedCall>>,
     /// The number of bytes in the logged writes.
     pub bytes: u64,
-    failing: Option<FailingCall>,
+    pub injector: Injector,
     /// The background sync that fails with a full disk.
     full_ticket: Option<DiskTicket>,
     now: Instant,
 }
 
 impl Recorder {
-    pub fn new(disk: SimulatedDisk, is_recording: bool, failing: Option<FailingCall>) -> Self {
+    pub fn new(disk: SimulatedDisk, is_recording: bool, failing: Option<FailingCall>, file_system: FileSystem) -> Self {
+let injector = Injector::new(failing, file_system);
         let log = is_recording.then(Vec::new);
-        Self { disk, log, bytes: 0, failing, full_ticket: None, now: Instant::ZERO }
+        Self { disk, log, bytes: 0, injector, full_ticket: None, now: Instant::ZERO }
     }
 
     /// The number of the last call.
@@ -79,12 +83,11 @@ impl Recorder {
         }
     }
 
-    /// Makes a write or a sync. If it is the one that is to fail, the disk has a fault for that call alone. Also returns whether
-    /// the error is to be that of a full disk.
-    fn fallible<T>(&mut self, now: Instant, call: impl FnOnce(&mut Self) -> T) -> (T, bool) {
-        let Some(failing) = self.failing.filter(|it| it.number == self.calls() + 1) else {
-            return (call(self), false);
-        };
+    /// Makes a call. If it is to fail, the disk has a fault for that call alone.
+    fn fallible<T>(&mut self, now: Instant, fails: bool, call: impl FnOnce(&mut Self) -> T) -> T {
+        if !fails {
+            return call(self);
+        }
         let always = Some(Probability::ALWAYS);
         let fault = DiskFault { write_error: always, sync_failure: always, ..DiskFault::default() };
         self.call(move |disk| disk.begin_fault(0, 0, fault, Instant::MAX));
@@ -92,34 +95,60 @@ impl Recorder {
         let result = call(self);
         self.call(|disk| disk.end_fault(0));
         self.begin_step(self.now);
-        (result, failing.is_full)
+        result
     }
 
     fn fallible_timed<T>(
         &mut self,
         now: Instant,
+        hit: Option<Hit>,
         call: impl Fn(&mut SimulatedDisk) -> TimedResult<T> + Send + Sync + 'static,
     ) -> TimedResult<T> {
-        let (timed, is_full) = self.fallible(now, |recorder| recorder.timed(now, call));
-        let result = timed.result.map_err(|error| if is_full { DiskError::Full } else { error });
-        TimedResult { result, took: timed.took }
+        let timed = self.fallible(now, hit.is_some(), |recorder| recorder.timed(now, call));
+        assert!(hit.is_none() || timed.result.is_err(), "the fault fails every call");
+        TimedResult { result: hit.map_or(timed.result, |hit| Err(hit.error)), took: timed.took }
+    }
+
+    /// Changes a name or a length.
+    fn change<T>(
+        &mut self,
+        now: Instant,
+        kind: ChangeKind,
+        needs: Space,
+        call: impl Fn(&mut SimulatedDisk) -> TimedResult<T> + Send + Sync + 'static,
+    ) -> TimedResult<T> {
+        let hit = self.injector.change(self.calls() + 1, kind, needs);
+        self.fallible_timed(now, hit, call)
     }
 
     fn background(
         &mut self,
         now: Instant,
+        file: FileId,
         call: impl Fn(&mut SimulatedDisk) -> (DiskTicket, Instant) + Send + Sync + 'static,
     ) -> (DiskTicket, Instant) {
-        let (started, is_full) = self.fallible(now, |recorder| recorder.call(call));
-        self.full_ticket = self.full_ticket.or(is_full.then_some(started.0));
+        let hit = self.injector.sync(self.calls() + 1, Some(file));
+        let started = self.fallible(now, hit.is_some(), |recorder| recorder.call(call));
+        if hit.is_some_and(|hit| hit.error == DiskError::Full) {
+            self.full_ticket = Some(started.0);
+        }
         started
+    }
+
+    fn length(&self, file: FileId) -> u64 {
+        self.disk.metadata(DiskTarget::Open(file)).map_or(0, |metadata| metadata.len)
     }
 }
 
 impl DiskDriver for Recorder {
     fn open(&mut self, now: Instant, path: &str, mode: OpenMode) -> TimedResult<FileId> {
         let path = path.to_owned();
-        self.timed(now, move |disk| disk.open(now, &path, mode))
+        let open = move |disk: &mut SimulatedDisk| disk.open(now, &path, mode);
+        if mode == OpenMode::New {
+            self.change(now, ChangeKind::Create, Space::Name, open)
+        } else {
+            self.timed(now, open)
+        }
     }
 
     fn close(&mut self, file: FileId) {
@@ -152,27 +181,33 @@ impl DiskDriver for Recorder {
     }
 
     fn write(&mut self, now: Instant, file: FileId, offset: u64, bytes: &[u8]) -> TimedResult<()> {
-        self.bytes += bytes.len() as u64;
-        let bytes = bytes.to_vec();
-        self.fallible_timed(now, move |disk| disk.write(now, file, offset, &bytes))
+        let end = offset + bytes.len() as u64;
+        let hit = self.injector.write(self.calls() + 1, file, offset..end, self.length(file));
+        let count = hit.as_ref().map_or(end, |hit| hit.short_at.unwrap_or(offset)) - offset;
+        self.bytes += count;
+        let bytes = bytes[..count as usize].to_vec();
+        let timed = self.timed(now, move |disk| disk.write(now, file, offset, &bytes));
+        TimedResult { result: hit.map_or(timed.result, |hit| Err(hit.error)), took: timed.took }
     }
 
     fn append(&mut self, now: Instant, file: FileId, bytes: &[u8]) -> TimedResult<u64> {
-        self.bytes += bytes.len() as u64;
-        let bytes = bytes.to_vec();
-        self.fallible_timed(now, move |disk| disk.append(now, file, &bytes))
+        let offset = self.length(file);
+        let TimedResult { result, took } = self.write(now, file, offset, bytes);
+        TimedResult { result: result.map(|()| offset), took }
     }
 
     fn set_len(&mut self, now: Instant, file: FileId, len: u64) -> TimedResult<()> {
-        self.timed(now, move |disk| disk.set_len(now, file, len))
+        let needs = if len > self.length(file) { Space::Data } else { Space::None };
+        self.change(now, ChangeKind::Resize, needs, move |disk| disk.set_len(now, file, len))
     }
 
     fn sync(&mut self, now: Instant, file: FileId) -> TimedResult<()> {
-        self.fallible_timed(now, move |disk| disk.sync(now, file))
+        let hit = self.injector.sync(self.calls() + 1, Some(file));
+        self.fallible_timed(now, hit, move |disk| disk.sync(now, file))
     }
 
     fn start_sync(&mut self, now: Instant, file: FileId) -> (DiskTicket, Instant) {
-        self.background(now, move |disk| disk.start_sync(now, file))
+        self.background(now, file, move |disk| disk.start_sync(now, file))
     }
 
     fn finish_sync(&mut self, now: Instant, ticket: DiskTicket) -> TimedResult<()> {
@@ -181,7 +216,7 @@ impl DiskDriver for Recorder {
 
     fn create_directory(&mut self, now: Instant, path: &str) -> TimedResult<()> {
         let path = path.to_owned();
-        self.timed(now, move |disk| disk.create_directory(now, &path))
+        self.change(now, ChangeKind::MakeDirectory, Space::Data, move |disk| disk.create_directory(now, &path))
     }
 
     fn list(&mut self, now: Instant, path: &str) -> TimedResult<Vec<String>> {
@@ -191,17 +226,20 @@ impl DiskDriver for Recorder {
 
     fn sync_directory(&mut self, now: Instant, path: &str) -> TimedResult<()> {
         let path = path.to_owned();
-        self.fallible_timed(now, move |disk| disk.sync_directory(now, &path))
+        let hit = self.injector.sync(self.calls() + 1, None);
+self.fallible_timed(now, hit, move |disk| disk.sync_directory(now, &path))
     }
 
     fn rename(&mut self, now: Instant, from: &str, to: &str) -> TimedResult<()> {
+        let replaces = self.disk.metadata(DiskTarget::Path(to)).is_ok();
+let needs = if replaces { Space::None } else { Space::Name };
         let (from, to) = (from.to_owned(), to.to_owned());
-        self.timed(now, move |disk| disk.rename(now, &from, &to))
+        self.change(now, ChangeKind::Rename, needs, move |disk| disk.rename(now, &from, &to))
     }
 
     fn remove(&mut self, now: Instant, path: &str) -> TimedResult<()> {
         let path = path.to_owned();
-        self.timed(now, move |disk| disk.remove(now, &path))
+        self.change(now, ChangeKind::Remove, Space::None, move |disk| disk.remove(now, &path))
     }
 
     fn power_failures(&self) -> u64 {
@@ -216,12 +254,12 @@ impl DiskDriver for Recorder {
 impl InodeDriver for Recorder {
     fn link(&mut self, now: Instant, file: FileId, path: &str) -> TimedResult<()> {
         let path = path.to_owned();
-        self.timed(now, move |disk| disk.link(now, file, &path))
+        self.change(now, ChangeKind::Link, Space::Name, move |disk| disk.link(now, file, &path))
     }
 
     fn exchange(&mut self, now: Instant, first: &str, second: &str) -> TimedResult<()> {
         let (first, second) = (first.to_owned(), second.to_owned());
-        self.timed(now, move |disk| disk.exchange(now, &first, &second))
+        self.change(now, ChangeKind::Exchange, Space::None, move |disk| disk.exchange(now, &first, &second))
     }
 
     fn start_range_sync(
@@ -230,7 +268,7 @@ impl InodeDriver for Recorder {
         file: FileId,
         bytes: Range<u64>,
     ) -> (DiskTicket, Instant) {
-        self.background(now, move |disk| disk.start_range_sync(now, file, bytes.clone()))
+        self.background(now, file, move |disk| disk.start_range_sync(now, file, bytes.clone()))
     }
 
     fn set_attributes(&mut self, now: Instant, target: DiskTarget<'_>, bytes: &[u8]) -> DiskResult {
@@ -266,6 +304,14 @@ impl InodeDriver for Recorder {
     }
 
     fn space(&self) -> DiskSpace {
-        self.disk.space()
+        DiskSpace { is_full: self.injector.is_full(), ..self.disk.space() }
+    }
+
+    fn fails_close(&mut self, file: FileId) -> bool {
+        self.injector.fails_close(file)
+    }
+
+    fn replace_error_visibility(&mut self, visibility: ErrorVisibility) -> ErrorVisibility {
+        std::mem::replace(&mut self.injector.visibility, visibility)
     }
 }

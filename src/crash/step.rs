@@ -1,6 +1,9 @@
 //! The steps of a subject: its changes of the disk, its syncs, and its acknowledgements. Power may fail after each.
 
+use std::fmt;
+use std::num::NonZeroUsize;
 use std::ops::Range;
+use std::str::FromStr;
 
 use elara_base::node::disk::{DiskAction, DiskError, DiskFile};
 use elara_base::node::unsynced::{ChangeKind, Loss, Unsynced};
@@ -23,8 +26,11 @@ pub struct DiskStep {
     pub bytes: Range<u64>,
     /// The number of its disk call. A background sync has that of its start, and an acknowledgement that of the last call before.
     pub call: u64,
-    /// The fault that has made it fail.
+    /// The fault that has made it fail, or has cut it short.
     pub error: Option<DiskError>,
+    /// If the program has got a short count in place of that error: the offset at which its write
+    /// has ended.
+    pub short_at: Option<u64>,
 }
 
 /// The kind of a [`DiskStep`].
@@ -38,6 +44,8 @@ pub enum DiskStepKind {
     Sync,
     /// The sync of a directory ends.
     SyncDirectory,
+    /// A file is closed. That is a step only if it fails.
+    Close,
     /// The subject prints, replies or sends. The text is a clause in the past tense: `printed "ok 7"`, "acknowledged write 7".
     Acknowledge(String),
 }
@@ -58,7 +66,11 @@ impl DiskStep {
             (DiskAction::SyncDirectory, _) => DiskStepKind::SyncDirectory,
             _ => return None,
         };
-        Some(Self {
+        Some(Self::of_call(kind, error, file))
+    }
+
+    pub(crate) fn of_call(kind: DiskStepKind, error: Option<DiskError>, file: &DiskFile) -> Self {
+        Self {
             kind,
             path: file.path.clone(),
             new_path: file.new_path.clone(),
@@ -66,7 +78,8 @@ impl DiskStep {
             bytes: file.effect.bytes.clone(),
             call: file.effect.call,
             error,
-        })
+            short_at: None,
+        }
     }
 
     /// Whether it is an acknowledgement, and so no call of the disk.
@@ -75,10 +88,10 @@ impl DiskStep {
         matches!(self.kind, DiskStepKind::Acknowledge(_))
     }
 
-    /// Whether it is a write or a sync, into which an error can be injected.
+    /// Whether it is the same kind of step as another one, on the same path.
     #[must_use]
-    pub const fn can_fail(&self) -> bool {
-        matches!(self.kind, DiskStepKind::Write | DiskStepKind::Sync | DiskStepKind::SyncDirectory)
+    pub fn repeats(&self, other: &Self) -> bool {
+        self.kind == other.kind && self.path == other.path
     }
 
     /// Whether it is a write of which this loss takes some bytes.
@@ -98,9 +111,18 @@ impl DiskStep {
         let new_path = new_path.unwrap_or_default();
         let size = count_of(self.bytes.end - self.bytes.start, "byte");
         let offset = with_thousands_separators(self.bytes.start);
+        if let Some(end) = self.short_at.map(with_thousands_separators) {
+            return format!("got a short count from a write to {path} that ended at offset {end}");
+        }
         if let Some(error) = self.error {
             let code = if error == DiskError::Full { "ENOSPC" } else { "EIO" };
-            return format!("got {code} from a {}", self.description());
+            return match self.kind {
+                DiskStepKind::Change(ChangeKind::Rename) => {
+                    format!("got {code} from the rename of {path} to {new_path}")
+                }
+                DiskStepKind::Change(_) => format!("got {code} from the {}", self.description()),
+                _ => format!("got {code} from a {}", self.description()),
+            };
         }
         match &self.kind {
             DiskStepKind::Change(ChangeKind::Create) => format!("created {path}"),
@@ -121,6 +143,7 @@ impl DiskStep {
             DiskStepKind::Sync if self.bytes.is_empty() => format!("synced {path}"),
             DiskStepKind::Sync => format!("synced only {size} of {path} at offset {offset}"),
             DiskStepKind::SyncDirectory => format!("synced {}", directory_name(&self.path)),
+            DiskStepKind::Close => format!("closed {path}"),
             DiskStepKind::Acknowledge(clause) => clause.clone(),
         }
     }
@@ -137,6 +160,7 @@ impl DiskStep {
             DiskStepKind::Change(ChangeKind::Remove) => "removal",
             DiskStepKind::Change(ChangeKind::Resize) => "change of length",
             DiskStepKind::Write => "write",
+DiskStepKind::Close => "close",
             DiskStepKind::Sync | DiskStepKind::SyncDirectory => "sync",
             DiskStepKind::Acknowledge(_) => "acknowledgement",
         }
@@ -180,6 +204,7 @@ impl DiskStep {
             bytes: 0..0,
             call,
             error: None,
+short_at: None,
         }
     }
 }
@@ -218,14 +243,59 @@ fn mask_word(word: &str) -> String {
     if varies && !letters.is_empty() { format!("#{separator}") } else { word.to_owned() }
 }
 
-/// A write or a sync that is made to fail.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// A call that is made to fail. As text it is `3:EIO`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct InjectedError {
-    /// The number of its step, from 1.
+    /// The number of its step in the run without errors, from 1.
     pub step: usize,
-    /// Whether the error is `ENOSPC`, not `EIO`.
-    pub is_full: bool,
+    /// The way in which it fails.
+    pub kind: InjectedErrorKind,
+}
+
+/// The kind of an [`InjectedError`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum InjectedErrorKind {
+    /// This one call gets `EIO`.
+    Io,
+    /// The disk becomes full, and stays so. A write is short if a part of it fits.
+    Full,
+    /// The disk is full for this one call, and for an attempt to write what that has left over.
+    FullOnce,
+    /// The step is a write, which succeeds. The close of its file gets `EIO`.
+    Close,
+}
+
+impl InjectedErrorKind {
+    const ALL: [Self; 4] = [Self::Io, Self::Full, Self::FullOnce, Self::Close];
+
+    const fn name(self) -> &'static str {
+        match self {
+            Self::Io => "EIO",
+            Self::Full => "ENOSPC",
+            Self::FullOnce => "ENOSPC-once",
+            Self::Close => "close",
+        }
+    }
+}
+
+impl fmt::Display for InjectedError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}:{}", self.step, self.kind.name())
+    }
+}
+
+impl FromStr for InjectedError {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let error = text.split_once(':').and_then(|(step, name)| {
+            let kind = InjectedErrorKind::ALL.into_iter().find(|it| it.name() == name)?;
+            Some(Self { step: step.parse::<NonZeroUsize>().ok()?.get(), kind })
+        });
+        error.ok_or("expected a step, from 1, and an error: `3:EIO`, `3:ENOSPC`, `3:ENOSPC-once` or `3:close`")
+    }
 }
 
 #[cfg(test)]

@@ -38,6 +38,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::rc::{Rc, Weak};
 
+use elara_base::node::inodes::ErrorVisibility;
 use elara_base::node::context::Machine;
 use elara_base::node::disk::{DiskResult, DiskTicket};
 use elara_base::primitives::time::LocalTime;
@@ -49,6 +50,7 @@ use crate::descriptors::Description;
 use crate::errno::{EADDRINUSE, EBADF, ECONNREFUSED, Result, ensure};
 pub(crate) use crate::files::cache::Cache;
 pub(crate) use crate::files::devices::Device;
+pub(crate) use crate::files::disk::with_error_visibility;
 pub(crate) use crate::files::generated::Generated;
 pub(crate) use crate::files::inode::{BLOCK_SIZE, Body, Inode, Volume};
 pub(crate) use crate::files::locks::{FileLock, LockOwner, LockWait};
@@ -61,7 +63,7 @@ pub(crate) use crate::files::real::open as open_real;
 pub(crate) use crate::files::regions::MappedRegion;
 pub(crate) use crate::files::resolve::{Follow, NAME_MAX, Place, find, place};
 pub(crate) use crate::files::sync::{
-    RunningSync, detach_sync, resume_sync, sync_all, sync_directory, sync_file,
+    RunningSync, detach_sync, flush, resume_sync, sync_all, sync_directory, sync_file,
 };
 use crate::pipes::Pipe;
 
@@ -160,7 +162,10 @@ impl Files {
     /// Writes the stores of a command to the disk. Call it before anything that could depend on them, with no content borrowed.
     pub fn write_stores(&mut self, machine: &mut Machine<'_>) {
         if std::mem::take(&mut self.owes_stores) {
-            self.page_cache.mapped().iter().for_each(|it| it.write_stores(&mut machine.disk()));
+            let mut disk = machine.disk();
+            let outer = disk.replace_error_visibility(ErrorVisibility::Hidden);
+            self.page_cache.mapped().iter().for_each(|it| it.write_stores(&mut disk));
+            disk.replace_error_visibility(outer);
         }
     }
 

@@ -9,6 +9,7 @@
 
 mod machine;
 mod view;
+mod watch;
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -21,6 +22,7 @@ use elara_base::system::inputs::{ListedName, RecordedFile, RecordedInputs};
 pub(crate) use self::machine::RealFile;
 pub use self::machine::own_inputs;
 use self::view::{Restoration, View};
+pub use self::watch::InputWatch;
 
 /// The most symbolic links in the resolution of one path.
 pub(crate) const LINKS_MAX: u32 = 40;

@@ -21,6 +21,15 @@ const INTERPRETERS: [&str; 15] = [
     "bash", "dash", "deno",
 ];
 
+/// The system's shells and tools for files, which may have symbols. They act for a script.
+const TOOLS: [&str; 22] = [
+    "sh", "ksh", "zsh", "busybox", "coreutils", "cat", "chmod", "cp", "dd", "echo", "head", "install", "ln",
+    "mkdir", "mv", "printf", "rm", "rmdir", "sync", "tee", "touch", "truncate",
+];
+
+/// The number of functions in a place. The innermost ones often serve all files of a program.
+const FUNCTIONS_MAX: usize = 4;
+
 /// The beginnings of the names of Node.js's functions. Its file does not tell: many a program is called `node`.
 const NODE_JS: [&str; 3] = ["uv_", "node::", "v8::"];
 
@@ -66,7 +75,8 @@ const STARTERS: [&str; 5] =
     ["lang_start", "__rust_begin_short_backtrace", "__libc_start", "start_thread", "runtime.main"];
 
 /// Executes `rerun`, in which the program of a node on this thread must cause the call of its disk with this number. Returns the
-/// innermost place in the program's own code that has led to the call, as `function at file:line`, or else as `function`.
+/// innermost functions of the program's own code that have led to the call, as in
+/// `put at io.c:6, called from save at db.c:17, from main at db.c:21`. Lines may be missing.
 ///
 /// `None` unless that is certain: without symbols or `addr2line`, in an interpreter, or if no system call has caused it.
 pub fn place_of_disk_call(node: NodeId, call: u64, rerun: impl FnOnce()) -> Option<String> {
@@ -74,7 +84,10 @@ pub fn place_of_disk_call(node: NodeId, call: u64, rerun: impl FnOnce()) -> Opti
     let before = WATCHED.replace(Some((node, Rc::clone(&watched))));
     rerun();
     WATCHED.set(before);
-    own_place(&watched.backtrace.take())
+    let functions = own_functions(&watched.backtrace.take());
+    let links = ["", ", called from "].into_iter().chain(std::iter::repeat(", from "));
+    let parts = links.zip(&functions).take(FUNCTIONS_MAX).flat_map(|(link, it)| [link, it]);
+    (!functions.is_empty()).then(|| parts.collect())
 }
 
 pub(crate) fn watched_call(node: NodeId) -> Option<Rc<WatchedCall>> {
@@ -94,7 +107,9 @@ pub fn name_frames(frames: Vec<&mut StackFrame>) {
     }
 }
 
-fn own_place(backtrace: &[StackFrame]) -> Option<String> {
+/// The functions of the program itself, from the innermost on, as far as they are certain.
+fn own_functions(backtrace: &[StackFrame]) -> Vec<String> {
+    let mut functions = Vec::new();
     let is_ours = |frame: &&StackFrame| !SYSTEM_LIBRARIES.contains(&stem(&frame.file));
     let frames = backtrace.iter().filter(is_ours);
     // An interpreter's frames would tell nothing about the script.
@@ -104,30 +119,32 @@ fn own_place(backtrace: &[StackFrame]) -> Option<String> {
             let name = function.trim_start_matches(['<', '&']).trim_start_matches("mut ");
             let begins = |names: &[&str]| names.iter().any(|it| name.starts_with(it));
             let source = line.as_deref().and_then(|it| it.rsplit_once(':')).map_or("", |it| it.0);
-            if name == "_start" || begins(&NODE_JS) || STARTERS.iter().any(|it| name.contains(it)) {
-                return None;
+            let is_starter = name == "_start" || STARTERS.iter().any(|it| name.contains(it));
+            if is_starter || begins(&NODE_JS) || name.starts_with("elara_crash::") {
+                return functions;
             }
             if begins(&LIBRARY_FUNCTIONS) || LIBRARY_SOURCES.iter().any(|it| source.contains(it)) {
                 continue;
             }
             // Go always keeps frame pointers.
             if frame.is_guess && Path::new(source).extension().is_none_or(|it| it != "go") {
-                return None;
+                return functions;
             }
             // The file that has made the system call contains the C library, whose functions have no lines.
             let may_be_library = frame.file == backtrace[0].file && !name.contains("::");
             match line {
-                Some(line) => return Some(format!("{function} at {}", short(&line))),
-                None if !may_be_library && has_symbol_table(&frame.file) => return Some(function),
+                Some(line) => functions.push(format!("{function} at {}", short(&line))),
+                None if !may_be_library && has_symbol_table(&frame.file) => functions.push(function),
                 None => {}
             }
         }
     }
-    None
+    functions
 }
 
 fn is_interpreter(file: &str) -> bool {
-    INTERPRETERS.contains(&stem(file)) || file.contains("/lib-dynload/") || file.contains("/ruby/")
+    let is_installed = file.starts_with("/usr/") || file.starts_with("/bin/");
+    (is_installed && TOOLS.contains(&stem(file))) || file.contains("coreutils") || INTERPRETERS.contains(&stem(file)) || file.contains("/lib-dynload/") || file.contains("/ruby/")
 }
 
 /// The name of a file without `lib`, a version and an ending.

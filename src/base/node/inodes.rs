@@ -59,6 +59,18 @@ pub struct DiskSpace {
     pub is_full: bool,
 }
 
+/// The way in which a program would learn that a call of its disk has failed.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum ErrorVisibility {
+    /// Its system call fails, unless it has made a file longer.
+    #[default]
+    Error,
+    /// Its write returns a short count, because an earlier part has succeeded.
+    ShortCount,
+    /// Not at all.
+    Hidden,
+}
+
 /// The driver behind the methods of [`Disk`] with the same names, which have the documentation.
 #[expect(clippy::missing_errors_doc, reason = "the methods of `Disk` list the errors")]
 pub trait InodeDriver {
@@ -85,6 +97,14 @@ pub trait InodeDriver {
     fn next_data(&self, file: FileId, offset: u64) -> Option<Range<u64>>;
     /// See [`Disk::space`].
     fn space(&self) -> DiskSpace;
+    /// See [`Disk::fails_close`].
+    fn fails_close(&mut self, _: FileId) -> bool {
+        false
+    }
+    /// See [`Disk::replace_error_visibility`].
+    fn replace_error_visibility(&mut self, _: ErrorVisibility) -> ErrorVisibility {
+        ErrorVisibility::default()
+    }
 }
 
 /// These methods need a driver with [inodes](crate::node::disk::DiskDriver::inodes), as every simulated node has. They panic with
@@ -176,6 +196,20 @@ impl Disk<'_> {
     #[doc(hidden)]
     pub fn space(&mut self) -> DiskSpace {
         self.inodes().space()
+    }
+
+    /// Whether a program's close of this file is to fail. If so, the next call must be a sync of
+    /// the file, which stands for its write-back, and has the error. It is [free](self).
+    #[doc(hidden)]
+    pub fn fails_close(&mut self, file: FileId) -> bool {
+        self.inodes().fails_close(file)
+    }
+
+    /// Tells a driver that injects errors how a program would see those of the following calls.
+    /// Returns the value to restore after them. It is [free](self).
+    #[doc(hidden)]
+    pub fn replace_error_visibility(&mut self, visibility: ErrorVisibility) -> ErrorVisibility {
+        self.inodes().replace_error_visibility(visibility)
     }
 
     /// The number of the last call. It is [free](self).

@@ -9,6 +9,7 @@ use crate::call::Call;
 use crate::calls::lock::{fcntl_lock, fcntl_seals};
 use crate::descriptors::Description;
 use crate::errno::{EBADF, EINVAL, ESRCH, Result, ensure};
+use crate::files::{self, OpenFile};
 use crate::memory::{Pointer, Structure};
 use crate::pipes::{self, Pipe, PipeEnd};
 use crate::processes::Pid;
@@ -26,8 +27,13 @@ const F_OWNER_PGRP: i32 = 2;
 /// The flag of `F_NOTIFY` that names no event.
 const DN_MULTISHOT: i32 = i32::MIN;
 
+/// The descriptor is closed even if it fails.
 pub(crate) fn close(call: &mut Call<'_>, fd: Fd) -> Result {
-    call.process_mut().descriptors.close(fd)
+    let description = Rc::clone(call.process().descriptors.get(fd)?);
+    call.process_mut().descriptors.close(fd)?;
+    let ends_writing = description.may_write() && Rc::strong_count(&description) == 1;
+    let file = description.downcast::<OpenFile>().filter(|_| ends_writing);
+    file.map_or(Ok(()), |file| files::flush(call, &file.inode))
 }
 
 /// `CLOSE_RANGE_UNSHARE` has no effect: the threads of a process always share their descriptors.

@@ -3,6 +3,7 @@
 use std::ops::Range;
 use std::rc::Rc;
 
+use elara_base::node::inodes::ErrorVisibility;
 use nix::libc;
 
 use crate::arguments::{Fd, PathPointer};
@@ -102,7 +103,7 @@ fn begin_sync(call: &mut Call<'_>, fd: Fd, bytes: Option<Range<u64>>) -> Result<
 /// It has no way to report an error.
 pub(crate) fn sync(call: &mut Call<'_>) -> Result {
     call.end_step_first()?;
-    files::sync_all(call).or(Ok(()))
+    files::with_error_visibility(call, ErrorVisibility::Hidden, files::sync_all).or(Ok(()))
 }
 
 pub(crate) fn syncfs(call: &mut Call<'_>, fd: Fd) -> Result {

@@ -4,6 +4,7 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;
 
+use elara_base::node::inodes::ErrorVisibility;
 use elara_base::node::context::Disk;
 use elara_base::node::disk::{DiskError, DiskResult, FileId, OpenMode};
 use elara_base::node::layout::{OUTSIDE, escape, join};
@@ -45,6 +46,18 @@ pub(super) fn perform<T>(
     let result = call.watching_disk(operation);
     call.kernel.clock.update(&call.machine);
     result.map_err(|error| fail(call, error))
+}
+
+/// Executes `work`, whose errors the program sees in this way.
+pub(crate) fn with_error_visibility<T>(
+    call: &mut Call<'_>,
+    visibility: ErrorVisibility,
+    work: impl FnOnce(&mut Call<'_>) -> T,
+) -> T {
+    let outer = call.machine.disk().replace_error_visibility(visibility);
+    let result = work(call);
+    call.machine.disk().replace_error_visibility(outer);
+    result
 }
 
 /// Records a fault of the disk, and returns the program's error.

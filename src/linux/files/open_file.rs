@@ -4,6 +4,7 @@ use std::cell::{Cell, RefCell};
 use std::ops::Range;
 use std::rc::Rc;
 
+use elara_base::node::inodes::ErrorVisibility;
 use elara_base::primitives::digest::Digest;
 use nix::libc;
 
@@ -12,6 +13,7 @@ use crate::call::Call;
 use crate::descriptors::{File, Status, Transfer};
 use crate::errno::{EFBIG, EINVAL, EISDIR, ENOENT, ENOTTY, ENXIO, Result, ensure};
 use crate::files::cache::chunks;
+use crate::files::disk::with_error_visibility;
 use crate::files::generated::{self, Generated};
 use crate::files::inode::{Body, Inode, Volume};
 use crate::files::locks::{LockOwner, OpenId};
@@ -172,7 +174,9 @@ impl OpenFile {
         for (start, length) in chunks(0..count) {
             let size = self.inode.size();
             let bytes = transfer.buffers.gather(start as usize, length);
-            if let Err(error) = bytes.and_then(|it| self.inode.write(call, offset + start, &it)) {
+            let seen = if start > 0 { ErrorVisibility::ShortCount } else { ErrorVisibility::Error };
+            let write = |call: &mut Call<'_>| self.inode.write(call, offset + start, &bytes?);
+            if let Err(error) = with_error_visibility(call, seen, write) {
                 // A write that has made the file longer must not fail, or its repetition would append those bytes twice.
                 let end = if self.inode.size() > size { self.inode.size() } else { 0 };
                 count = start + end.saturating_sub(offset + start).min(length as u64);

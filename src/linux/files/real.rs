@@ -40,7 +40,7 @@ pub(super) fn look_up(parent: &Path, name: &[u8], volume: Volume) -> Option<Inod
             let target = target.into_os_string().into_vec();
             (Attributes { target, ..Attributes::new(libc::S_IFLNK | 0o777, INSTALLED_AT) }, 0)
         }
-        RealFile::Regular { size, mode, modified } => {
+        RealFile::Regular { size, mode, modified, .. } => {
             (Attributes::new(libc::S_IFREG | mode, Duration::from_secs(modified)), size)
         }
     };

@@ -6,6 +6,7 @@ use std::ops::Range;
 use std::rc::Rc;
 use std::time::Duration;
 
+use elara_base::node::inodes::DiskTarget;
 use elara_base::node::disk::DiskResult;
 
 use crate::call::{Call, OnSignal};
@@ -102,6 +103,18 @@ pub(crate) fn sync_file(
     assert!(earlier.is_none(), "each sync has its own ticket");
     call.progress.state = Some(Box::new(sync));
     resume_sync(call).expect("it has just begun")
+}
+
+/// The write-back at the close of a file. It promises nothing, so it happens only if it is to fail.
+/// Its loss is that of a failed sync, of which the file's other descriptions learn too.
+pub(crate) fn flush(call: &mut Call<'_>, inode: &Inode) -> Result {
+    let failing = inode.with_target(|target| match target {
+        DiskTarget::Open(file) => call.machine.disk().fails_close(file).then_some(file),
+        DiskTarget::Path(_) => None,
+    });
+    let Some(file) = failing.flatten() else { return Ok(()) };
+    inode.failed_syncs.update(|count| count + 1);
+    disk::perform(call, |disk| disk.sync(file))
 }
 
 pub(crate) fn sync_directory(call: &mut Call<'_>, inode: &Rc<Inode>) -> Result {

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 use std::{env, fs};
 
+use elara_base::primitives::digest::Digest;
 use elara_base::system::inputs::{ListedKind, ListedName, RecordedFile, RecordedInputs};
 
 use crate::files::{HOME, open_real};
@@ -22,7 +23,8 @@ pub(crate) enum RealFile {
     Absent,
     Directory { mode: u32 },
     Link(PathBuf),
-    Regular { size: u64, mode: u32, modified: u64 },
+    /// No program sees `version`, which differs after each change.
+    Regular { size: u64, mode: u32, modified: u64, version: u64 },
 }
 
 impl RealFile {
@@ -77,6 +79,7 @@ pub(super) fn look_up(path: &Path) -> RealFile {
             size: it.len(),
             mode: it.mode() & 0o777,
             modified: it.mtime().max(0) as u64,
+            version: Digest::of(&(it.ino(), it.ctime(), it.ctime_nsec())),
         },
         _ => RealFile::Absent,
     }

@@ -187,8 +187,8 @@ impl View {
                 Some(&RecordedFile::Directory { mode, .. }),
                 RealFile::Absent | RealFile::Directory { .. },
             ) => return RealFile::Directory { mode },
-            (Some(&RecordedFile::File { mode, modified, .. }), &RealFile::Regular { size, .. }) => {
-                return RealFile::Regular { size, mode, modified };
+            (Some(&RecordedFile::File { mode, modified, .. }), &RealFile::Regular { size, version, .. }) => {
+                return RealFile::Regular { size, mode, modified, version };
             }
             (None, RealFile::Regular { .. }) => {
                 *restoration = self.after_change_of(path).min(*restoration);

@@ -1,0 +1,69 @@
+//! Notices a real file that changes during or between several runs. Only what a program has looked
+//! at counts: a file, the absence of one, or the names in a directory.
+
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::path::PathBuf;
+use std::sync::{Mutex, PoisonError};
+
+use crate::inputs::{RunInputs, machine, with_inputs};
+
+/// The real files as some runs have first seen them.
+#[derive(Debug, Default)]
+pub struct InputWatch(Mutex<Option<RunInputs>>);
+
+impl InputWatch {
+    /// Executes `run`. Also returns a file that its programs have seen, and that was different in
+    /// an earlier run, or is different now.
+    pub fn run<T>(&self, run: impl FnOnce() -> T) -> (T, Option<PathBuf>) {
+        let (result, seen) = with_inputs(None, run);
+        let changed = seen.change_since().or_else(|| {
+            let mut first = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+            first.get_or_insert_with(|| seen.clone()).add(seen)
+        });
+        (result, changed)
+    }
+}
+
+impl RunInputs {
+    /// A file that is no longer as it was seen. Its content may have been read after the change.
+    fn change_since(&self) -> Option<PathBuf> {
+        let mut files = self.files.iter();
+        files.find(|(path, file)| machine::look_up(path.as_ref()) != **file).map(|it| it.0.into())
+    }
+
+    /// Adds the inputs of another run, up to the first file about which the two disagree.
+    fn add(&mut self, other: Self) -> Option<PathBuf> {
+        // Only the folders that exist are on the `PATH`.
+        let [ours, theirs] = [&self.view, &other.view]
+            .map(|view| view.search_path.iter().flat_map(|it| it.split(':')).collect::<Vec<_>>());
+        if let Some(folder) = only_in_one(&ours, &theirs) {
+            return Some(folder.into());
+        }
+        if let Some((path, _)) = merge(&mut self.files, other.files) {
+            return Some(path.into());
+        }
+        let (directory, names) = merge(&mut self.listings, other.listings)?;
+        let (name, _) = only_in_one(&self.listings[&directory], &names)?;
+        Some(PathBuf::from(directory).join(&*String::from_utf8_lossy(name)))
+    }
+}
+
+/// Adds entries, up to the first one that is known with another value.
+fn merge<T: PartialEq>(
+    known: &mut BTreeMap<OsString, T>,
+    new: BTreeMap<OsString, T>,
+) -> Option<(OsString, T)> {
+    for (path, value) in new {
+        match known.get(&path) {
+            None => _ = known.insert(path, value),
+            Some(old) if *old != value => return Some((path, value)),
+            Some(_) => {}
+        }
+    }
+    None
+}
+
+fn only_in_one<'a, T: PartialEq>(one: &'a [T], other: &'a [T]) -> Option<&'a T> {
+    one.iter().find(|it| !other.contains(it)).or_else(|| other.iter().find(|it| !one.contains(it)))
+}
