@@ -116,7 +116,7 @@ impl<'a> CrashTest<'a> {
         self
     }
 
-    /// Also fails each write and sync of `run` in turn, with `EIO` and `ENOSPC`.
+    /// Also fails each change of the disk and each sync of `run` in turn, as `--errors` does.
     pub const fn inject_errors(mut self) -> Self {
         self.options.injects_errors = true;
         self

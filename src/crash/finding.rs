@@ -19,7 +19,7 @@ pub enum Mistake {
     NotRecovered,
     /// Nothing was lost, but the recovery cannot handle the state between two steps.
     NotAtomic,
-    /// A write or a sync has failed, and the subject has gone on as if it had not.
+    /// A call has failed, and the subject has gone on as if it had not.
     IgnoredError,
     /// A call has failed. That, or the subject's reaction to it, has left a bad state.
     AfterError,

@@ -5,17 +5,17 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use elara_base::node::unsynced::FileSystem;
-pub(crate) use elara_process::inputs::InputWatch;
 use elara_base::node::context::Machine;
 use elara_base::node::disk::{DiskAction, DiskError, DiskFile, DiskTicket};
 use elara_base::node::effects::{Effect, Effects};
+use elara_base::node::unsynced::FileSystem;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::printable::printable_line;
 use elara_base::primitives::random::{Purpose, Stream};
 use elara_base::primitives::time::{ClockLine, Instant};
 use elara_base::words::{count_of, format_duration};
 use elara_process::assertions::{GREETING, SdkLine, SdkReader};
+pub(crate) use elara_process::inputs::InputWatch;
 use elara_process::last_words::LastWords;
 use elara_process::{Kernel, StartError, Step, catch_host_error, command};
 use elara_simulation::world::disk::SimulatedDisk;
@@ -46,7 +46,11 @@ pub(crate) fn place_of_call(call: u64, rerun: impl FnOnce()) -> Option<String> {
     elara_process::source::place_of_disk_call(NodeId(0), call, rerun)
 }
 
-pub(crate) fn execute(run: &CommandRun<'_>, disk: SimulatedDisk, file_system: FileSystem) -> Execution {
+pub(crate) fn execute(
+    run: &CommandRun<'_>,
+    disk: SimulatedDisk,
+    file_system: FileSystem,
+) -> Execution {
     let mut machine = LoneMachine {
         run,
         disk: Recorder::new(disk, run.is_recorded, run.failing, file_system),
@@ -85,8 +89,8 @@ pub(crate) fn execute(run: &CommandRun<'_>, disk: SimulatedDisk, file_system: Fi
         printed,
         tail,
         file_in_memory,
-possible_errors,
-needs_posix: disk.injector.needs_posix,
+        possible_errors,
+        needs_posix: disk.injector.needs_posix,
     }
 }
 
@@ -182,9 +186,7 @@ impl LoneMachine<'_> {
         for (_, effect) in std::mem::take(&mut self.effects.list) {
             match effect {
                 Effect::Disk { action, error, file, .. } => {
-                    if let Some(step) =
-                        file.get().and_then(|it| self.step_of(action, error, it))
-                    {
+                    if let Some(step) = file.get().and_then(|it| self.step_of(action, error, it)) {
                         // The attributes that follow a call belong to it.
                         let calls = self.log().partition_point(|call| call.number <= step.call);
                         self.add_step(step, calls);
@@ -214,11 +216,19 @@ impl LoneMachine<'_> {
     }
 
     /// The step of an operation. If that was made to fail, it has what the program has seen.
-    fn step_of(&self, action: DiskAction, error: Option<DiskError>, file: &DiskFile) -> Option<DiskStep> {
+    fn step_of(
+        &self,
+        action: DiskAction,
+        error: Option<DiskError>,
+        file: &DiskFile,
+    ) -> Option<DiskStep> {
         let Some(hit) = error.and_then(|_| self.disk.injector.hits.get(&file.effect.call)) else {
             return DiskStep::of_operation(action, error, file);
         };
-        Some(DiskStep { short_at: hit.short_at, ..DiskStep::of_call(hit.kind.clone(), error, file) })
+        Some(DiskStep {
+            short_at: hit.short_at,
+            ..DiskStep::of_call(hit.kind.clone(), error, file)
+        })
     }
 
     fn log(&self) -> &[LoggedCall] {

@@ -31,8 +31,13 @@ pub(crate) struct Recorder {
 }
 
 impl Recorder {
-    pub fn new(disk: SimulatedDisk, is_recording: bool, failing: Option<FailingCall>, file_system: FileSystem) -> Self {
-let injector = Injector::new(failing, file_system);
+    pub fn new(
+        disk: SimulatedDisk,
+        is_recording: bool,
+        failing: Option<FailingCall>,
+        file_system: FileSystem,
+    ) -> Self {
+        let injector = Injector::new(failing, file_system);
         let log = is_recording.then(Vec::new);
         Self { disk, log, bytes: 0, injector, full_ticket: None, now: Instant::ZERO }
     }
@@ -216,7 +221,9 @@ impl DiskDriver for Recorder {
 
     fn create_directory(&mut self, now: Instant, path: &str) -> TimedResult<()> {
         let path = path.to_owned();
-        self.change(now, ChangeKind::MakeDirectory, Space::Data, move |disk| disk.create_directory(now, &path))
+        self.change(now, ChangeKind::MakeDirectory, Space::Data, move |disk| {
+            disk.create_directory(now, &path)
+        })
     }
 
     fn list(&mut self, now: Instant, path: &str) -> TimedResult<Vec<String>> {
@@ -227,12 +234,12 @@ impl DiskDriver for Recorder {
     fn sync_directory(&mut self, now: Instant, path: &str) -> TimedResult<()> {
         let path = path.to_owned();
         let hit = self.injector.sync(self.calls() + 1, None);
-self.fallible_timed(now, hit, move |disk| disk.sync_directory(now, &path))
+        self.fallible_timed(now, hit, move |disk| disk.sync_directory(now, &path))
     }
 
     fn rename(&mut self, now: Instant, from: &str, to: &str) -> TimedResult<()> {
         let replaces = self.disk.metadata(DiskTarget::Path(to)).is_ok();
-let needs = if replaces { Space::None } else { Space::Name };
+        let needs = if replaces { Space::None } else { Space::Name };
         let (from, to) = (from.to_owned(), to.to_owned());
         self.change(now, ChangeKind::Rename, needs, move |disk| disk.rename(now, &from, &to))
     }
@@ -259,7 +266,9 @@ impl InodeDriver for Recorder {
 
     fn exchange(&mut self, now: Instant, first: &str, second: &str) -> TimedResult<()> {
         let (first, second) = (first.to_owned(), second.to_owned());
-        self.change(now, ChangeKind::Exchange, Space::None, move |disk| disk.exchange(now, &first, &second))
+        self.change(now, ChangeKind::Exchange, Space::None, move |disk| {
+            disk.exchange(now, &first, &second)
+        })
     }
 
     fn start_range_sync(

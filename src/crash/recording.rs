@@ -5,6 +5,9 @@
 //!                                                                                  `--> check or run, recorded: a subject again
 //! ```
 
+mod errors;
+mod host;
+
 use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -24,8 +27,9 @@ use elara_simulation::world::options::DiskOptions;
 use crate::execution::{CommandRun, End, Execution, FailingCall, LoggedCall};
 use crate::export::{Exported, export};
 use crate::kernel;
+use crate::recording::host::Host;
 use crate::report::{ChosenCrash, SecondStart};
-use crate::step::{DiskStep, InjectedError};
+use crate::step::DiskStep;
 use crate::subject::{Complaint, CrashPoint, StateVerdict, Subject, Tested};
 
 /// The time between the end of one command and the start of the next.
@@ -84,8 +88,7 @@ type Verdicts = Mutex<BTreeMap<u64, Arc<OnceLock<StateVerdict>>>>;
 struct Origin {
     commands: Arc<Commands>,
     verdicts: Arc<Verdicts>,
-    /// The first error of the real machine in any command of the test.
-    host_error: Arc<OnceLock<String>>,
+    host: Arc<Host>,
     /// The steps of the run without any fault.
     usual_steps: Arc<[DiskStep]>,
     file_system: FileSystem,
@@ -111,11 +114,7 @@ impl Origin {
     }
 
     fn run(&self, run: &CommandRun<'_>, disk: SimulatedDisk) -> Execution {
-        let execution = kernel::execute(run, disk);
-        if let End::HostError(error) = &execution.end {
-            self.host_error.get_or_init(|| error.clone());
-        }
-        execution
+        self.host.execute(run, disk, self.file_system)
     }
 }
 
@@ -145,16 +144,17 @@ impl<'a> RecordedCommand<'a> {
         let [faults, power] =
             [Purpose::Disk, Purpose::Power].map(|it| Stream::new(commands.seed, it, 0, 0));
         let (mut disk, mut start) = (SimulatedDisk::new(options, faults, power), Instant::ZERO);
+        let host = Arc::<Host>::default();
         if let Some(setup) = &commands.setup {
             let run = CommandRun { stop, ..CommandRun::new(commands, setup, start) };
-            let done = kernel::execute(&run, disk).demand_success("setup")?;
+            let done = host.demand_success(host.execute(&run, disk, file_system), "setup")?;
             (disk, start) = (done.disk, done.ended + PAUSE);
             disk.power_failure_with(done.ended, &[]);
         }
         let origin = Origin {
             commands: Arc::new(commands.clone()),
             verdicts: Arc::default(),
-            host_error: Arc::default(),
+            host,
             file_system,
             start,
             input: None,
@@ -162,29 +162,9 @@ impl<'a> RecordedCommand<'a> {
             usual_steps: Arc::default(),
             failing: None,
         };
-        let execution = origin.execute(disk.clone(), stop).demand_success("run")?;
+        let execution = origin.host.demand_success(origin.execute(disk.clone(), stop), "run")?;
         let origin = Origin { usual_steps: execution.steps.as_slice().into(), ..origin };
         Ok(Self::new(origin, disk, execution, stop))
-    }
-
-    /// Checks that the real machine has not disturbed any command of this test so far.
-    ///
-    /// # Errors
-    /// Its first error, with the remedy.
-    pub fn check_host(&self) -> Result<(), String> {
-        self.origin.host_error.get().cloned().map_or(Ok(()), Err)
-    }
-
-    /// The same run, in which a write or a sync fails. It may end in any way.
-    ///
-    /// # Errors
-    /// If that step is no write and no sync.
-    pub fn with_error(&self, error: InjectedError) -> Result<Self, String> {
-        let step = error.step.checked_sub(1).and_then(|index| self.steps().get(index));
-        let step = step.filter(|step| step.can_fail());
-        let step = step.ok_or_else(|| format!("step {} is no write and no sync", error.step))?;
-        let failing = Some(FailingCall { number: step.call, is_full: error.is_full });
-        Ok(self.record(Origin { failing, ..self.origin.clone() }, self.checkpoints[0].clone()))
     }
 
     /// The recording of the check, or of a second run, after a crash. It may end in any way.
@@ -344,6 +324,10 @@ impl Subject for RecordedCommand<'_> {
         let (disk, input) = (self.crashed_disk(point, losses), &self.printed(point));
         let start = self.execution.ended + PAUSE;
         let state = Digest::of(&(disk.digest(), input, start));
+        if !self.execution.is_possible_on(point.file_system) {
+            let reason = "no call fails in that way on this file system".to_owned();
+            return Tested { state, verdict: StateVerdict::Unknown(reason) };
+        }
         let known = Arc::clone(
             self.origin.verdicts.lock().expect("no holder panics").entry(state).or_default(),
         );

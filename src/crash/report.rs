@@ -33,7 +33,7 @@ pub struct CrashReport {
     /// Those of the second lives, if there were any.
     #[doc(hidden)]
     pub second_points: Option<Covered>,
-    /// The errors that could be injected, if that was asked for: up to two for each write and sync.
+    /// The errors that could be injected, if that was asked for: a few for each call.
     #[doc(hidden)]
     pub errors: Option<Covered>,
     /// The number of different states that were checked.
@@ -354,11 +354,6 @@ impl CrashCase {
     /// The order in which a test meets the cases.
     pub(super) fn position(&self) -> impl Ord + use<> {
         let second = self.second_crash.as_ref().map(|(start, crash)| (*start, crash.at));
-        (
-            self.error.map(|error| (error.step, error.is_full)),
-            second.map(|it| it.0),
-            self.crash.at,
-            second,
-        )
+        (self.error, second.map(|it| it.0), self.crash.at, second)
     }
 }

@@ -25,6 +25,12 @@ const FAILED_SYNC: &str = "Broken rule: a failed sync drops the unsynced data, a
                            Stop, or write them again.";
 const FAILED_DIRECTORY_SYNC: &str =
     "Broken rule: after a failed sync of a directory, its changes are not durable.";
+const FAILED_CLOSE: &str = "Broken rule: a close can fail, as on NFS, and drop the unsynced data. \
+                            Check its result, or sync before it.";
+const FAILED_CHANGE: &str =
+    "Broken rule: a change of a name or a length can fail, and has then not happened.";
+const SHORT_WRITE: &str =
+    "Broken rule: a write may take only a part of its bytes, without an error. Write the rest.";
 const FAILED_WRITE: &str =
     "Broken rule: a write that fails may have written any part of its bytes, or none.";
 
@@ -121,8 +127,10 @@ impl Evidence<'_> {
         self.missing.as_ref().map_or(self.steps.last(), |sync| self.steps.get(sync.before))
     }
 
+    /// The last failed attempt at the first step that has failed.
     fn failed_step(&self) -> Option<usize> {
-        self.steps.iter().rposition(|step| step.error.is_some())
+        let first = self.steps.iter().find(|step| step.error.is_some())?;
+        self.steps.iter().rposition(|step| step.error.is_some() && step.repeats(first))
     }
 
     /// The steps that matter of those whose effect a loss undoes. If a sync helps, these are the ones before it.
@@ -280,6 +288,9 @@ impl Evidence<'_> {
         let rule = match failed.kind {
             DiskStepKind::Sync => FAILED_SYNC,
             DiskStepKind::SyncDirectory => FAILED_DIRECTORY_SYNC,
+            DiskStepKind::Close => FAILED_CLOSE,
+            DiskStepKind::Change(_) => FAILED_CHANGE,
+            _ if failed.short_at.is_some() => SHORT_WRITE,
             _ => FAILED_WRITE,
         };
         rule.to_owned()

@@ -160,7 +160,7 @@ impl DiskStep {
             DiskStepKind::Change(ChangeKind::Remove) => "removal",
             DiskStepKind::Change(ChangeKind::Resize) => "change of length",
             DiskStepKind::Write => "write",
-DiskStepKind::Close => "close",
+            DiskStepKind::Close => "close",
             DiskStepKind::Sync | DiskStepKind::SyncDirectory => "sync",
             DiskStepKind::Acknowledge(_) => "acknowledgement",
         }
@@ -204,7 +204,7 @@ DiskStepKind::Close => "close",
             bytes: 0..0,
             call,
             error: None,
-short_at: None,
+            short_at: None,
         }
     }
 }

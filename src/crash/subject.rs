@@ -84,6 +84,7 @@ pub trait Subject: Sync {
         true
     }
 
-    /// The place in the source at which it takes the step with this index, such as `save at src/store.rs:41`. It may be slow.
+    /// The place in the source at which it takes the step with this index, such as
+    /// `put at src/io.rs:9, called from save at src/store.rs:41`. It may be slow.
     fn place(&self, step: usize) -> Option<String>;
 }

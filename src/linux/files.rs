@@ -38,9 +38,9 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::rc::{Rc, Weak};
 
-use elara_base::node::inodes::ErrorVisibility;
 use elara_base::node::context::Machine;
 use elara_base::node::disk::{DiskResult, DiskTicket};
+use elara_base::node::inodes::ErrorVisibility;
 use elara_base::primitives::time::LocalTime;
 use nix::libc;
 

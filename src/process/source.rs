@@ -23,8 +23,28 @@ const INTERPRETERS: [&str; 15] = [
 
 /// The system's shells and tools for files, which may have symbols. They act for a script.
 const TOOLS: [&str; 22] = [
-    "sh", "ksh", "zsh", "busybox", "coreutils", "cat", "chmod", "cp", "dd", "echo", "head", "install", "ln",
-    "mkdir", "mv", "printf", "rm", "rmdir", "sync", "tee", "touch", "truncate",
+    "sh",
+    "ksh",
+    "zsh",
+    "busybox",
+    "coreutils",
+    "cat",
+    "chmod",
+    "cp",
+    "dd",
+    "echo",
+    "head",
+    "install",
+    "ln",
+    "mkdir",
+    "mv",
+    "printf",
+    "rm",
+    "rmdir",
+    "sync",
+    "tee",
+    "touch",
+    "truncate",
 ];
 
 /// The number of functions in a place. The innermost ones often serve all files of a program.
@@ -134,7 +154,9 @@ fn own_functions(backtrace: &[StackFrame]) -> Vec<String> {
             let may_be_library = frame.file == backtrace[0].file && !name.contains("::");
             match line {
                 Some(line) => functions.push(format!("{function} at {}", short(&line))),
-                None if !may_be_library && has_symbol_table(&frame.file) => functions.push(function),
+                None if !may_be_library && has_symbol_table(&frame.file) => {
+                    functions.push(function)
+                }
                 None => {}
             }
         }
@@ -144,7 +166,11 @@ fn own_functions(backtrace: &[StackFrame]) -> Vec<String> {
 
 fn is_interpreter(file: &str) -> bool {
     let is_installed = file.starts_with("/usr/") || file.starts_with("/bin/");
-    (is_installed && TOOLS.contains(&stem(file))) || file.contains("coreutils") || INTERPRETERS.contains(&stem(file)) || file.contains("/lib-dynload/") || file.contains("/ruby/")
+    (is_installed && TOOLS.contains(&stem(file)))
+        || file.contains("coreutils")
+        || INTERPRETERS.contains(&stem(file))
+        || file.contains("/lib-dynload/")
+        || file.contains("/ruby/")
 }
 
 /// The name of a file without `lib`, a version and an ending.

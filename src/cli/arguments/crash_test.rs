@@ -34,9 +34,6 @@ const FAULTS: [&str; 2] = ["kill", "power-failure"];
 /// The heading of the options that choose one state.
 const ONE_STATE: &str = "One state";
 
-/// The names of the errors of `--fail`, by [`InjectedError::is_full`].
-const ERRORS: [&str; 2] = ["EIO", "ENOSPC"];
-
 #[derive(Args, Debug)]
 #[command(before_help = EXAMPLES, group = ArgGroup::new("judge").args(["check", "scenario"]))]
 #[allow(clippy::struct_excessive_bools, reason = "each is an option of the command line")]
@@ -65,7 +62,7 @@ pub struct CrashTestArguments {
     /// Also let power fail at each step of the check, and check again
     #[arg(long, requires = "check")]
     pub crash_recovery: bool,
-    /// Also fail each write and sync in turn, with EIO and with ENOSPC
+    /// Also fail each call of the disk in turn, with EIO or a full disk
     #[arg(long, requires = "check")]
     pub errors: bool,
     /// Also run the program again on what a crash has left, and crash it again
@@ -155,8 +152,8 @@ pub struct CaseArguments {
     /// A kill ends the first life, so the second one finds all that is unsynced
     #[arg(long, requires = "second_at", conflicts_with = "lose")]
     killed: bool,
-    /// The write or sync of this step fails, as in 3:EIO or 3:ENOSPC
-    #[arg(long, value_name = "STEP:ERROR", value_parser = parse_error, requires = "at")]
+    /// This step fails, as in 3:EIO, 3:ENOSPC, 3:ENOSPC-once or 3:close
+    #[arg(long, value_name = "STEP:ERROR", requires = "at")]
     fail: Option<InjectedError>,
 }
 
@@ -217,9 +214,7 @@ impl CaseArguments {
             let lose = |loss: &Loss| format!(" --{prefix}lose {}", quoted(&loss.to_string()));
             format!(" --{prefix}at {at}{}", loses.iter().map(lose).collect::<String>())
         };
-        let error = case.error.map(|InjectedError { step, is_full }| {
-            format!(" --fail {step}:{}", ERRORS[usize::from(is_full)])
-        });
+        let error = case.error.map(|error| format!(" --fail {error}"));
         let second = case.second_crash.as_ref().map(|(start, second)| match start {
             SecondStart::Check => crash("recovery-", second),
             SecondStart::Run => crash("second-", second),
@@ -245,12 +240,4 @@ fn parse_variable(text: &str) -> Result<String, String> {
         Some((name, _)) if !name.is_empty() => Ok(text.to_owned()),
         _ => Err("expected a name and a value, as in `LANG=C`".into()),
     }
-}
-
-fn parse_error(text: &str) -> Result<InjectedError, String> {
-    let error = text.split_once(':').and_then(|(step, name)| {
-        let step = step.parse::<NonZeroUsize>().ok()?.get();
-        Some(InjectedError { step, is_full: ERRORS.iter().position(|it| *it == name)? == 1 })
-    });
-    error.ok_or_else(|| "expected a step, from 1, and an error: `3:EIO` or `3:ENOSPC`".into())
 }

@@ -138,11 +138,17 @@ impl Injector {
     fn cut(&self, new: Range<u64>) -> Option<u64> {
         let middle = new.start.midpoint(new.end);
         let block = middle - middle % BLOCK_BYTES;
-        let mut cuts = [block, block + BLOCK_BYTES].into_iter().chain(self.is_posix.then_some(middle));
+        let mut cuts =
+            [block, block + BLOCK_BYTES].into_iter().chain(self.is_posix.then_some(middle));
         cuts.find(|&cut| new.start < cut && cut < new.end)
     }
 
-    fn error(&mut self, number: u64, errors: &[InjectedErrorKind], needs: Space) -> Option<DiskError> {
+    fn error(
+        &mut self,
+        number: u64,
+        errors: &[InjectedErrorKind],
+        needs: Space,
+    ) -> Option<DiskError> {
         if self.visibility == ErrorVisibility::Hidden {
             return None;
         }
@@ -164,7 +170,13 @@ impl Injector {
         self.failing.filter(|it| it.number == number && errors.contains(&it.kind)).map(|it| it.kind)
     }
 
-    fn hit(&mut self, number: u64, kind: DiskStepKind, error: DiskError, short_at: Option<u64>) -> Hit {
+    fn hit(
+        &mut self,
+        number: u64,
+        kind: DiskStepKind,
+        error: DiskError,
+        short_at: Option<u64>,
+    ) -> Hit {
         let hit = Hit { kind, error, short_at };
         assert!(self.hits.insert(number, hit.clone()).is_none(), "a call fails once");
         hit

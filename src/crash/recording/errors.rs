@@ -49,7 +49,9 @@ impl RecordedCommand<'_> {
         let same_step = |other: &DiskStep| {
             let later = (1..).zip(self.steps()).skip(error.step);
             let alike = later.filter(|(_, it)| it.repeats(other));
-            alike.flat_map(|(step, _)| self.errors_of(step)).find(|it| it.kind == InjectedErrorKind::Full)
+            alike
+                .flat_map(|(step, _)| self.errors_of(step))
+                .find(|it| it.kind == InjectedErrorKind::Full)
         };
         hit.filter(|it| !it.repeats(first)).find_map(same_step)
     }

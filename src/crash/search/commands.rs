@@ -16,7 +16,7 @@ use crate::search::second_crash::{
     add_first_crash, crash_recoveries, fails_without_loss, live_again,
 };
 use crate::search::{CrashOptions, Tally, Trial, visit};
-use crate::step::{DiskStep, InjectedError};
+use crate::step::DiskStep;
 use crate::subject::{StateVerdict, Subject};
 
 /// The number of acknowledgements after an injected error at which power fails, besides the end.
@@ -41,7 +41,7 @@ pub fn crash_test(commands: &Commands, options: &CrashOptions<'_>) -> Result<Cra
     review(&run, &mut tally.report);
     if commands.check.is_none() {
         tally.report.at_risk = Some(at_risk(&run.unsynced(&run.point(run.steps().len()))));
-        return Ok(tally.report);
+        return run.conclude(Ok(tally.report), options);
     }
     check_first_state(&run)?;
     let explain = |case: &CrashCase| explain(&run, case, options);
@@ -75,7 +75,7 @@ pub fn crash_test(commands: &Commands, options: &CrashOptions<'_>) -> Result<Cra
     tally.explain(&explain);
     tally.go_on(&run, &explain);
     let report = tally.finish(&|group| add_places(&run, group));
-    run.check_host().map(|()| report)
+    run.conclude(Ok(report), options)
 }
 
 /// Tests one state. With `export`, also writes its folder there, and the input of the check to [`printed_path`].
@@ -89,11 +89,21 @@ pub fn replay_case(
     export: Option<&Path>,
 ) -> Result<CrashReport, String> {
     let run = RecordedCommand::of_run(commands, options.file_system, options.stop)?;
+    run.conclude(replay(&run, commands, options, case, export), options)
+}
+
+fn replay(
+    run: &RecordedCommand<'_>,
+    commands: &Commands,
+    options: &CrashOptions<'_>,
+    case: &CrashCase,
+    export: Option<&Path>,
+) -> Result<CrashReport, String> {
     if commands.check.is_none() && matches!(case.second_crash, Some((SecondStart::Check, _))) {
         return Err("the recovery is the check command, and there is none".to_owned());
     }
     let mut tally = Tally::new(commands.run.clone(), options);
-    with_subject(&run, case, |subject, crash| {
+    with_subject(run, case, |subject, crash| {
         let point = subject.point(crash.at);
         if commands.check.is_some() {
             tally.add(Trial::of(subject, case.clone(), options));
@@ -103,15 +113,15 @@ pub fn replay_case(
         }
     })?;
     tally.report.points = Covered { tested: 1, of: run.steps().len() as u64 };
-    tally.explain(&|case| explain(&run, case, options));
-    let mut report = tally.finish(&|group| add_places(&run, group));
+    tally.explain(&|case| explain(run, case, options));
+    let mut report = tally.finish(&|group| add_places(run, group));
     // Last of all, because the commands would see the exported files.
     if let Some(folder) = export {
         let notices =
-            with_subject(&run, case, |subject, crash| export_state(subject, crash, folder))?;
+            with_subject(run, case, |subject, crash| export_state(subject, crash, folder))?;
         report.remarks.extend(notices?);
     }
-    run.check_host().map(|()| report)
+    Ok(report)
 }
 
 /// Returns the ways in which the folder differs from the crashed one.
@@ -142,6 +152,7 @@ pub fn printed_path(folder: &Path) -> PathBuf {
 /// If this machine cannot run programs, or the set-up or the run fails.
 pub fn list_steps(commands: &Commands, options: &CrashOptions<'_>) -> Result<Vec<String>, String> {
     let run = RecordedCommand::of_run(commands, options.file_system, options.stop)?;
+    run.check_host()?;
     Ok(run.steps().iter().map(DiskStep::clause).collect())
 }
 
@@ -270,13 +281,10 @@ fn add_places(run: &RecordedCommand<'_>, group: &mut Explained) {
     assert!(added.is_ok() || run.check_host().is_err(), "the case was tested");
 }
 
-/// Lets each write and each sync fail, and then power. `mistakes` are those that the run makes without an error.
+/// Lets each call fail, and then power. `mistakes` are those that the run makes without an error.
 fn inject_errors(run: &RecordedCommand<'_>, mistakes: &[CrashFinding], tally: &mut Tally<'_>) {
     let options = tally.options;
-    let steps = (1..).zip(run.steps()).filter(|(_, step)| step.can_fail());
-    let errors: Vec<_> = steps
-        .flat_map(|(step, _)| [false, true].map(|is_full| InjectedError { step, is_full }))
-        .collect();
+    let errors = run.errors();
     let of = errors.len() as u64;
     tally.report.errors = Some(Covered { tested: 0, of });
     // A failure that needs no error must not be blamed on one.
@@ -294,11 +302,13 @@ fn inject_errors(run: &RecordedCommand<'_>, mistakes: &[CrashFinding], tally: &m
             "The check also fails without an error, which may hide failures that need one.";
         tally.report.remarks.push(remark.to_owned());
     }
-    let tested = tally.work(&options.share(errors), |&error| {
+    let try_error = |error| {
         let run =
             (!(options.stop)()).then(|| run.with_error(error).expect("that step can fail"))?;
-        let later =
-            (1..).zip(run.steps()).skip(error.step).filter(|(_, step)| step.is_acknowledgement());
+        let later = (1..)
+            .zip(run.steps())
+            .skip_while(|(_, step)| step.error.is_none())
+            .filter(|(_, step)| step.is_acknowledgement());
         let points =
             later.map(|(at, _)| at).take(ACKNOWLEDGEMENTS_AFTER_ERROR).chain([run.steps().len()]);
         let mut trials = Vec::new();
@@ -311,6 +321,21 @@ fn inject_errors(run: &RecordedCommand<'_>, mistakes: &[CrashFinding], tally: &m
             }
         }
         trials.retain(|trial| !is_usual(trial));
+        Some((run, trials))
+    };
+    let complaint = |trial: &Trial| match &trial.tested.verdict {
+        StateVerdict::Failed(complaint) => Some(complaint.kind()),
+        StateVerdict::Passed | StateVerdict::Unknown(_) => None,
+    };
+    let tested = tally.work(&options.share(errors), |&error| {
+        let (failed, mut trials) = try_error(error)?;
+        // A full disk refuses many calls. A failure is left to the last error that causes it.
+        if trials.iter().any(|it| complaint(it).is_some())
+            && let Some(next) = run.next_error(error, &failed)
+        {
+            let later: Vec<_> = try_error(next)?.1.iter().filter_map(complaint).collect();
+            trials.retain(|trial| complaint(trial).is_none_or(|it| !later.contains(&it)));
+        }
         Some((1, trials))
     });
     tally.report.errors = Some(Covered { tested, of });

@@ -4,9 +4,9 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;
 
-use elara_base::node::inodes::ErrorVisibility;
 use elara_base::node::context::Disk;
 use elara_base::node::disk::{DiskError, DiskResult, FileId, OpenMode};
+use elara_base::node::inodes::ErrorVisibility;
 use elara_base::node::layout::{OUTSIDE, escape, join};
 
 use crate::call::Call;

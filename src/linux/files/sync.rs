@@ -6,8 +6,8 @@ use std::ops::Range;
 use std::rc::Rc;
 use std::time::Duration;
 
-use elara_base::node::inodes::DiskTarget;
 use elara_base::node::disk::DiskResult;
+use elara_base::node::inodes::DiskTarget;
 
 use crate::call::{Call, OnSignal};
 use crate::errno::Result;

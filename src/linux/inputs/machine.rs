@@ -21,10 +21,17 @@ const CHECKED_BYTES_MAX: u64 = 1 << 30;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum RealFile {
     Absent,
-    Directory { mode: u32 },
+    Directory {
+        mode: u32,
+    },
     Link(PathBuf),
     /// No program sees `version`, which differs after each change.
-    Regular { size: u64, mode: u32, modified: u64, version: u64 },
+    Regular {
+        size: u64,
+        mode: u32,
+        modified: u64,
+        version: u64,
+    },
 }
 
 impl RealFile {

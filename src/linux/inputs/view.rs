@@ -187,7 +187,10 @@ impl View {
                 Some(&RecordedFile::Directory { mode, .. }),
                 RealFile::Absent | RealFile::Directory { .. },
             ) => return RealFile::Directory { mode },
-            (Some(&RecordedFile::File { mode, modified, .. }), &RealFile::Regular { size, version, .. }) => {
+            (
+                Some(&RecordedFile::File { mode, modified, .. }),
+                &RealFile::Regular { size, version, .. },
+            ) => {
                 return RealFile::Regular { size, mode, modified, version };
             }
             (None, RealFile::Regular { .. }) => {

@@ -286,16 +286,19 @@ fn places(build: &str, line: &str) -> Vec<String> {
 fn the_place_of_a_call_is_in_the_programs_own_code() {
     needs::tool("cc");
     needs::tool("go");
-    let in_c = ["save at save.c:8", "save at save.c:9"];
-    for (build, expected) in [
-        ("cc -g -O0 save.c -o save", in_c),
-        ("cc -g -O2 save.c -o save", in_c),
-        ("cc -g -O2 -static save.c -o save", in_c),
-        ("cc -O1 save.c -o save", ["save", "save"]),
-        ("rustc -g save.rs", ["save::save at save.rs:9", "save::save at save.rs:10"]),
-        ("rustc save.rs", ["save::save", "save::save"]),
-        ("go build save.go", ["main.main at save.go:13", "main.main at save.go:14"]),
+    let (in_c, main) = (["save at save.c:8", "save at save.c:9"], "main at save.c:12");
+    let in_rust = ["save::save at save.rs:9", "save::save at save.rs:10"];
+    let in_go = ["main.save at save.go:13", "main.save at save.go:14"];
+    for (build, innermost, caller) in [
+        ("cc -g -O0 save.c -o save", in_c, main),
+        ("cc -g -O2 save.c -o save", in_c, main),
+        ("cc -g -O2 -static save.c -o save", in_c, main),
+        ("cc -O1 save.c -o save", ["save", "save"], "main"),
+        ("rustc -g save.rs", in_rust, "save::main at save.rs:14"),
+        ("rustc save.rs", ["save::save", "save::save"], "save::main"),
+        ("go build save.go", in_go, "main.main at save.go:17"),
     ] {
+        let expected = innermost.map(|it| format!("{it}, called from {caller}"));
         assert_eq!(places(build, "./save"), expected, "{build}");
     }
 }
@@ -306,6 +309,8 @@ fn a_place_that_is_not_certain_or_not_the_users_is_not_given() {
     let script = "-c 'import os; file = os.open(\"file\", 0o101); os.write(file, b\"text\"); os.fsync(file)'";
     for (build, line) in [
         ("cc -s -rdynamic save.c -o save", "./save".to_owned()),
+        ("cc -g save.c -o coreutils", "./coreutils".to_owned()),
+        ("true", "echo text | dd of=file conv=fsync".to_owned()),
         ("cc -static save.c -o save", "./save".to_owned()),
         ("true", super::runnable(&format!("python3 {script}"))),
     ] {

@@ -6,6 +6,7 @@ mod commands;
 mod causes;
 mod check_command;
 mod containment;
+mod crash_errors;
 mod crash_search;
 mod debugging;
 mod deployment;

@@ -6,10 +6,12 @@ import (
 	"os"
 )
 
-func main() {
+func save() {
 	file, _ := os.Create("file")
 	buffer := bufio.NewWriter(file)
 	buffer.WriteString("text")
 	buffer.Flush()
 	file.Sync()
 }
+
+func main() { save() }

@@ -1,0 +1,170 @@
+//! Crash tests with calls that fail, and with real files that change meanwhile.
+
+use std::num::NonZeroUsize;
+use std::sync::Once;
+
+use elara_crash::Commands;
+use elara_crash::report::{CrashCase, CrashReport};
+use elara_crash::search::{CrashOptions, crash_test, replay_case};
+use elara_run::pool::Pool;
+use elara_run::report::RunVerdict;
+
+use crate::common::crash_test::CrashFolder;
+use crate::common::needs;
+
+/// A folder with the program `errors`.
+fn built() -> CrashFolder {
+    needs::tool("cc");
+    let folder = CrashFolder::new();
+    folder.write("errors.c", include_str!("../../programs/errors.c"));
+    folder.expect(0, "cc -g errors.c -o errors");
+    folder
+}
+
+/// The crash test of `errors`, which ignores the result of this call.
+fn ignoring(call: &str, size: usize, folder: &CrashFolder) -> String {
+    folder.write("expected", &"x".repeat(size));
+    let check = "! read _ || { [ -d folder -a -e marker -a -e twin -a ! -e old ] && exec cmp data expected; }";
+    format!("elara crash-test --setup ': > old' --run './errors {size} {call}' --check '{check}'")
+}
+
+/// Expects one ignored error, with these words, and that its replay fails too.
+#[track_caller]
+fn assert_ignores(folder: &CrashFolder, line: &str, words: &[&str]) {
+    let report = folder.document(1, line);
+    let [group] = &report["groups"].as_array().expect("a list")[..] else { panic!("{report:#}") };
+    let finding = &group["finding"];
+    let text = ["story", "conclusion", "places", "file-systems"]
+        .map(|it| finding[it].to_string())
+        .concat();
+    assert!(
+        finding["mistake"] == "ignored-error" && words.iter().all(|it| text.contains(it)),
+        "{report:#}"
+    );
+    folder.expect(1, group["replay"].as_str().expect("a text"));
+}
+
+#[test]
+fn each_kind_of_call_fails_and_is_told_as_the_program_saw_it() {
+    let folder = built();
+    for (call, words) in [
+        ("mkdir", "got ENOSPC from the creation of folder"),
+        ("create", "got ENOSPC from the creation of marker"),
+        ("write", "got EIO from a write to new"),
+        ("count", "got a short count from a write to new that ended at offset 4,096"),
+        ("resize", "got EIO from the change of length of new"),
+        ("link", "got EIO from the creation of twin"),
+        ("rename", "got EIO from the rename of new to data"),
+        ("remove", "got EIO from the removal of old"),
+    ] {
+        assert_ignores(&folder, &(ignoring(call, 9000, &folder) + " --errors"), &[words]);
+    }
+}
+
+#[test]
+fn a_program_that_exits_or_waits_for_room_passes() {
+    let folder = built();
+    for call in ["none", "patient"] {
+        folder.expect(0, &(ignoring(call, 9000, &folder) + " --errors --file-system posix"));
+    }
+}
+
+#[test]
+fn on_ext4_no_close_fails_and_no_write_ends_inside_a_block() {
+    needs::tool("addr2line");
+    let folder = built();
+    for (call, words, place) in [
+        ("close", "got EIO from a close of new", "is in main at errors.c:41."),
+        ("count", "short count", "is in fill at errors.c:25, called from main at errors.c:39."),
+    ] {
+        let line = ignoring(call, 100, &folder) + " --errors";
+        folder.expect(0, &line);
+        assert_ignores(&folder, &(line + " --file-system posix"), &[words, place, "[\"posix\"]"]);
+    }
+}
+
+/// The kernel passes a long write to the disk in parts.
+#[test]
+fn an_error_late_in_a_long_write_is_a_short_count() {
+    let folder = built();
+    let line = ignoring("count", 1_100_000, &folder) + " --fail 5:EIO --at 12";
+    assert_ignores(
+        &folder,
+        &line,
+        &["short count from a write to new that ended at offset 1,048,576"],
+    );
+}
+
+#[test]
+fn a_full_disk_stays_full_and_the_call_that_matters_is_blamed() {
+    let folder = CrashFolder::new();
+    for (twice, words) in [
+        ("echo 1 > b || echo 1 > b", "got ENOSPC from a write to b"),
+        ("mv a b || mv a b", "got ENOSPC from the rename of a to b"),
+    ] {
+        let run = format!("echo begun > log; {twice}; sync; echo done");
+        let setup = if twice.starts_with("mv") { "echo 1 > a" } else { ": > b" };
+        let line = format!(
+            "elara crash-test --errors --setup '{setup}' --run '{run}' --check '! read _ || [ -s b ]'"
+        );
+        assert_ignores(&folder, &line, &[words]);
+    }
+}
+
+fn commands(folder: &CrashFolder, run: &str, check: &str) -> Commands {
+    Commands {
+        run: run.into(),
+        check: Some(check.into()),
+        folder: folder.path(""),
+        ..Commands::default()
+    }
+}
+
+#[track_caller]
+fn assert_unknown(report: &CrashReport, file: &str) {
+    let is_named = report.doubts.concat().contains(&format!("/{file} has changed"));
+    assert!(report.verdict() == RunVerdict::Unknown && is_named, "{report:#?}");
+}
+
+#[test]
+fn a_real_file_that_changes_between_two_checks_gives_unknown_if_they_look_at_it() {
+    for (check, change, file) in [
+        ("read x < real; [ $x = 1 ]", "cp -p real a; echo 2 > real; touch -r a real", Some("real")),
+        ("[ -s real ]", ": > real", Some("real")),
+        ("[ ! -x real ]", "chmod +x real", Some("real")),
+        ("[ -e real ]", "rm real", Some("real")),
+        ("[ ! -e new ]", ": > new", Some("new")),
+        ("set -- r*; [ $# = 2 ]", ": > rest", Some("rest")),
+        ("[ -e link ]", "ln -sf nothing link", Some("link")),
+        ("./tool", "cp /bin/false a; mv a tool", Some("tool")),
+        ("[ -d . -a -s real ]", ": > new; : > tool", None),
+        ("echo *", "echo 2 >> real", None),
+    ] {
+        let (folder, once) = (CrashFolder::new(), Once::new());
+        folder.expect(0, "echo 1 > real; ln -s real link; cp /bin/true tool");
+        let watch = &|_| once.call_once(|| drop(folder.expect(0, change)));
+        let commands = commands(&folder, "for n in 1 2 3 4; do echo $n >> log; done", check);
+        let options =
+            CrashOptions { watch, pool: Pool::new(NonZeroUsize::MIN), ..CrashOptions::default() };
+        let report = crash_test(&commands, &options).unwrap();
+        assert!(once.is_completed());
+        match file {
+            Some(file) => assert_unknown(&report, file),
+            None => assert_eq!(report.verdict(), RunVerdict::Ok, "{report:#?}"),
+        }
+    }
+}
+
+#[test]
+fn a_real_file_that_changes_under_the_run_gives_unknown_even_if_that_fails() {
+    let folder = CrashFolder::new();
+    folder.write("real", "");
+    let stop = &|| {
+        folder.write("real", &(folder.read("real") + "x"));
+        false
+    };
+    let options = CrashOptions { stop, ..CrashOptions::default() };
+    let commands = commands(&folder, "[ -e real ]; sleep 1; false", "false");
+    assert_unknown(&crash_test(&commands, &options).unwrap(), "real");
+    assert_unknown(&replay_case(&commands, &options, &CrashCase::default(), None).unwrap(), "real");
+}
