@@ -79,15 +79,12 @@ impl RecordedCommand<'_> {
         // The totals stay, so that shards can be merged.
         let (made, untested) = (result.unwrap_or_default(), |it| Covered { tested: 0, ..it });
         Ok(CrashReport {
-            subject: self.origin.commands.run.clone(),
-            file_system: options.file_system,
-            shard: options.shard,
             points: Covered { tested: 0, of: self.steps().len() as u64 },
             recovery_points: made.recovery_points.map(untested),
             second_points: made.second_points.map(untested),
             errors: made.errors.map(untested),
             doubts: vec![change.clone()],
-            ..CrashReport::default()
+            ..options.empty_report(self.origin.commands.run.clone())
         })
     }
 }

@@ -1,12 +1,10 @@
 //! Crash tests with calls that fail, and with real files that change meanwhile.
 
-use std::num::NonZeroUsize;
 use std::sync::Once;
 
 use elara_crash::Commands;
 use elara_crash::report::{CrashCase, CrashReport};
 use elara_crash::search::{CrashOptions, crash_test, replay_case};
-use elara_run::pool::Pool;
 use elara_run::report::RunVerdict;
 
 use crate::common::crash_test::CrashFolder;
@@ -144,8 +142,9 @@ fn a_real_file_that_changes_between_two_checks_gives_unknown_if_they_look_at_it(
         folder.expect(0, "echo 1 > real; ln -s real link; cp /bin/true tool");
         let watch = &|_| once.call_once(|| drop(folder.expect(0, change)));
         let commands = commands(&folder, "for n in 1 2 3 4; do echo $n >> log; done", check);
+        // The recoveries come after the change, even if all states were checked before it.
         let options =
-            CrashOptions { watch, pool: Pool::new(NonZeroUsize::MIN), ..CrashOptions::default() };
+            CrashOptions { watch, crashes_recovery: true, ..CrashOptions::default() };
         let report = crash_test(&commands, &options).unwrap();
         assert!(once.is_completed());
         match file {
