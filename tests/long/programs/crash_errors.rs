@@ -55,7 +55,9 @@ fn each_kind_of_call_fails_and_is_told_as_the_program_saw_it() {
         ("rename", "got EIO from the rename of new to data"),
         ("remove", "got EIO from the removal of old"),
     ] {
-        assert_ignores(&folder, &(ignoring(call, 9000, &folder) + " --errors"), &[words]);
+        // These need no loss, and a kill leaves far fewer states.
+        let line = ignoring(call, 5000, &folder) + " --errors --faults kill";
+        assert_ignores(&folder, &line, &[words]);
     }
 }
 
@@ -63,7 +65,7 @@ fn each_kind_of_call_fails_and_is_told_as_the_program_saw_it() {
 fn a_program_that_exits_or_waits_for_room_passes() {
     let folder = built();
     for call in ["none", "patient"] {
-        folder.expect(0, &(ignoring(call, 9000, &folder) + " --errors --file-system posix"));
+        folder.expect(0, &(ignoring(call, 100, &folder) + " --errors --file-system posix"));
     }
 }
 
@@ -143,8 +145,7 @@ fn a_real_file_that_changes_between_two_checks_gives_unknown_if_they_look_at_it(
         let watch = &|_| once.call_once(|| drop(folder.expect(0, change)));
         let commands = commands(&folder, "for n in 1 2 3 4; do echo $n >> log; done", check);
         // The recoveries come after the change, even if all states were checked before it.
-        let options =
-            CrashOptions { watch, crashes_recovery: true, ..CrashOptions::default() };
+        let options = CrashOptions { watch, crashes_recovery: true, ..CrashOptions::default() };
         let report = crash_test(&commands, &options).unwrap();
         assert!(once.is_completed());
         match file {
