@@ -155,7 +155,7 @@ fn own_functions(backtrace: &[StackFrame]) -> Vec<String> {
             match line {
                 Some(line) => functions.push(format!("{function} at {}", short(&line))),
                 None if !may_be_library && has_symbol_table(&frame.file) => {
-                    functions.push(function)
+                    functions.push(function);
                 }
                 None => {}
             }
