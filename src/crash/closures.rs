@@ -15,11 +15,11 @@ use elara_base::command_line::quoted;
 use elara_base::node::unsynced::FileSystem;
 use elara_run::pool::Pool;
 use elara_run::report::RunVerdict;
-use elara_run::this_test::{command_of_this_test, test_name};
 
 use crate::closures::phase::{Closures, Outcome};
 use crate::report::{CrashCase, CrashReport};
 use crate::search::{CrashOptions, KnownMistake, crash_test, printed_path, replay_case};
+use crate::this_test::{command_of_this_test, test_name};
 use crate::{Commands, CrashFaults};
 
 /// Selects one state of one crash test. Its value is the number of the crash test, a colon, and a [`CrashCase`] as JSON.
@@ -175,7 +175,8 @@ impl<'a> CrashTest<'a> {
     /// Makes the test, and returns its report, whatever the verdict.
     ///
     /// # Panics
-    /// If there can be no test: `setup` or `run` fails without a fault, a pattern is invalid, or this machine cannot run programs.
+    /// If there can be no test: `setup` or `run` fails without a fault, a pattern is invalid, or
+    /// this machine cannot run programs.
     #[must_use]
     #[track_caller]
     pub fn report(self) -> CrashReport {

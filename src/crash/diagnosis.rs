@@ -173,8 +173,12 @@ impl Failing<'_> {
         let view = self.subject.unsynced(&self.point);
         let mut fails_at = |steps: usize| {
             let point = CrashPoint { steps, ..self.point.clone() };
-            let losses = translate(&losses, &view, &self.subject.unsynced(&point));
-            self.try_state(point, losses)
+            let earlier = translate(&losses, &view, &self.subject.unsynced(&point));
+            // Before the rename of a lost file, a failure without any loss is another mistake.
+            let is_renamed = |it: &Loss| it.part.bytes().is_some() && !losses.contains(it);
+            let is_other =
+                earlier.iter().any(is_renamed) && complaint(self.subject, &point, &[]).is_some();
+            !is_other && self.try_state(point, earlier)
         };
         let (mut failing, mut passing) = (start, None);
         while failing > passing.map_or(0, |passing| passing + 1) {
@@ -210,7 +214,11 @@ impl Failing<'_> {
         let Some(point) = steps.map(|steps| CrashPoint { steps, ..self.point.clone() }) else {
             return false;
         };
-        if complaint(self.subject, &self.point, &[]).is_some() {
+        // A rename of unsynced data is wrong, whatever came before it.
+        let new_path = self.subject.steps()[point.steps].new_path.as_ref();
+        let is_renamed = |it: &Loss| it.part.bytes().is_some() && Some(&it.path) == new_path;
+        if self.losses.iter().any(is_renamed) || complaint(self.subject, &self.point, &[]).is_some()
+        {
             return false;
         }
         let Some(complaint) = complaint(self.subject, &point, &[]) else { return false };

@@ -44,5 +44,6 @@ mod states;
 pub mod step;
 pub mod store;
 pub mod subject;
+pub mod this_test;
 
 pub use crate::recording::{Commands, CrashFaults};

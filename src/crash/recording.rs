@@ -189,7 +189,7 @@ impl<'a> RecordedCommand<'a> {
         match second {
             SecondStart::Check => origin.input = Some(self.printed(&point)),
             SecondStart::Run | SecondStart::RunAfterKill => {
-                origin.earlier_output = self.printed(&point)
+                origin.earlier_output = self.printed(&point);
             }
         }
         self.record(origin, disk)

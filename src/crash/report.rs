@@ -155,7 +155,8 @@ impl CrashReport {
         let part = |Covered { tested, of }, noun| {
             format!("{} of {}", with_thousands_separators(tested), count_of(of, noun))
         };
-        let mut parts = vec![part(self.points, "crash point"), self.states_of_run()];
+        let mut parts = vec![part(self.points, "crash point")];
+        parts.extend((self.states > self.further_states).then(|| self.states_of_run()));
         parts.extend(
             self.recovery_points
                 .map(|it| format!("{} in recoveries", count_of(it.tested, "crash point"))),

@@ -4,7 +4,7 @@
 //! or two losses. So the states form one sequence, and a test takes as much of it as it can afford:
 //!
 //! 1. no loss, each recent loss alone, and a few large ones. Every crash point gets these;
-//! 2. further single losses, then pairs and triples, those of the likeliest losses first;
+//! 2. further single losses, pairs, and losses in several files, those of the likeliest losses first;
 //! 3. random states, and all others if there are not too many.
 //!
 //! `tests/long/exploring/crash_states.rs` compares the result with brute force.
@@ -28,8 +28,8 @@ const RECENT: usize = 8;
 /// The number of the latest files that always get shapes. The others are empty, or all zeros.
 const SHAPED_FILES: usize = 2;
 
-/// The number of the likeliest losses of a file, and of the changes, that triples are made of.
-const IN_TRIPLES: usize = 3;
+/// The number of the likeliest losses of a file, and of the changes, in larger combinations.
+const IN_COMBINATIONS: usize = 8;
 
 /// The number of the unlikely losses that pairs are made of, beside all likely ones.
 const IN_PAIRS: usize = 64;
@@ -111,13 +111,11 @@ impl<'a> StateSequence<'a> {
         FurtherStates { lists, untried: count.saturating_sub(tried as u64).max(1) }
     }
 
-    /// Single losses, pairs and triples. These take turns, because one large file has more single
+    /// Single losses, pairs and more. These take turns, because one large file has more single
     /// losses than a test can afford.
     fn combinations(&self, stream: &mut Stream) -> impl Iterator<Item = Vec<Loss>> + use<'_, 'a> {
         let axes = self.likely_losses();
-        let likeliest =
-            |count| take_turns(axes.iter().map(move |it| it.iter().take(count).cloned()));
-        let mut likely: Vec<Loss> = likeliest(usize::MAX).collect();
+        let mut likely: Vec<Loss> = take_turns(axes.iter().map(|it| it.iter().cloned())).collect();
         let files = self.space.files.iter();
         let mut parts: Vec<_> =
             files.flat_map(|it| it.smallest_parts().map(|part| (it.file, part))).collect();
@@ -126,8 +124,7 @@ impl<'a> StateSequence<'a> {
         let mut unlikely = changes.chain(parts.into_iter().map(|(file, part)| file.loss(part)));
         likely.extend(unlikely.by_ref().take(IN_PAIRS));
         let singles = likely.clone().into_iter().chain(unlikely).map(|loss| vec![loss]);
-        let lists =
-            [Box::new(singles), subsets(likely, 2), subsets(likeliest(IN_TRIPLES).collect(), 3)];
+        let lists = [Box::new(singles), pairs(likely), across(axes)];
         // A device writes one sector at a time.
         let unsynced = self.space.unsynced;
         let is_tear =
@@ -153,15 +150,25 @@ impl<'a> StateSequence<'a> {
     }
 }
 
-/// The subsets of this size. All those of the first n losses come before any other.
-fn subsets(losses: Vec<Loss>, size: usize) -> Lists<'static> {
-    if size == 0 {
-        return Box::new(iter::once(Vec::new()));
-    }
-    Box::new((0..losses.len()).flat_map(move |last| {
-        let loss = losses[last].clone();
-        subsets(losses[..last].to_vec(), size - 1).map(move |it| [it, vec![loss.clone()]].concat())
+/// The combinations with at most one loss of each list. All those of the first n losses of each list
+/// come before any other.
+fn across(axes: Vec<Vec<Loss>>) -> Lists<'static> {
+    Box::new((1..=IN_COMBINATIONS).flat_map(move |count| {
+        let empty: Lists<'static> = Box::new(iter::once(Vec::new()));
+        axes.iter().rev().fold(empty, |lists, axis| {
+            let losses = axis.iter().take(count).map(|loss| vec![loss.clone()]);
+            let choices: Vec<_> = iter::once(Vec::new()).chain(losses).collect();
+            Box::new(lists.flat_map(move |list| {
+                choices.iter().map(|it| [&list[..], it].concat()).collect::<Vec<_>>()
+            }))
+        })
     }))
+}
+
+/// The pairs of these losses. All those of the first n come before any other.
+fn pairs(losses: Vec<Loss>) -> Lists<'static> {
+    let indices = (0..losses.len()).flat_map(|last| (0..last).map(move |first| [first, last]));
+    Box::new(indices.map(move |pair| pair.map(|it| losses[it].clone()).into()))
 }
 
 /// The first item of each iterator, then the second of each, and so on.

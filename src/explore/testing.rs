@@ -13,6 +13,7 @@ use std::{env, fs};
 
 use elara_base::system::Description;
 use elara_checkers::invariant::InvariantKind;
+pub use elara_crash::this_test::command_of_this_test;
 use elara_run::options::RunOptions;
 use elara_run::repeat::{Repeater, difference_notice};
 use elara_run::report::{RunReport, RunVerdict};

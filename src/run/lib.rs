@@ -28,7 +28,6 @@ mod overview;
 pub mod pool;
 pub mod shard;
 mod stop;
-pub mod this_test;
 pub mod systems;
 mod usage;
 pub mod warnings;

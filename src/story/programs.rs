@@ -10,6 +10,7 @@ use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::printable::{excerpt, printable_line};
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_base::primitives::time::Instant;
+use elara_base::trace::index::TracedOperation;
 use elara_base::words::log_lines::{Gravity, gravity, masked, message};
 use elara_base::words::{count_of, join_list};
 use elara_run::report::{Actor, Endpoint, Event, Fact, NoteKind, Severity, ViolationReport};
@@ -209,7 +210,7 @@ impl<'a> Logs<'a> {
             (server.started_at, self.end)
         } else {
             let first = self.inquiry.named.iter().map(|it| it.begin.at).min();
-            let miss = Sightings::of(self.inquiry).first_miss.and_then(|it| it.ended());
+            let miss = Sightings::of(self.inquiry).first_miss.and_then(TracedOperation::ended);
             (first.unwrap_or(Instant::ZERO), miss.map_or(self.inquiry.end, |it| it.at))
         };
         // Replicas complain about each fault, which says little about a wrong answer.

@@ -10,11 +10,10 @@ use elara_base::history::Operation;
 use elara_base::node::host::Host;
 use elara_base::system::{Description, SystemConfig};
 use elara_checkers::Checker;
-use elara_explore::testing::expect_ok_on;
+use elara_explore::testing::{command_of_this_test, expect_ok_on};
 use elara_process::hosts::{PROGRAM, ProgramHost, SERVICE};
 use elara_process::program::ProgramSettings;
 use elara_run::systems::System;
-use elara_run::this_test::command_of_this_test;
 use elara_scenario::Scenario;
 use serde_json::{Value as Json, json};
 

@@ -27,7 +27,8 @@ fn a_pass_suggests_harder_tests_that_work() {
     for options in [" --crash-recovery --errors", " --file-system posix --crash-recovery --errors"]
     {
         let report = folder.expect(0, &line);
-        assert!(report.starts_with("Ok: every state passed the check ("), "{report}");
+        let states = if line == REPAIRED { "every state" } else { "each state that was tried" };
+        assert!(report.starts_with(&format!("Ok: {states} passed the check (")), "{report}");
         line = field(&report, "Next").to_owned();
         assert_eq!(line, format!("{REPAIRED}{options}"));
     }

@@ -268,7 +268,7 @@ fn explain(
             return explain(run, &CrashCase { crash, second_crash: None, ..*case }, options);
         }
         Some((start, _)) => {
-            add_first_crash(run, (&case.crash, *start), &mut explained.diagnosis.finding)
+            add_first_crash(run, (&case.crash, *start), &mut explained.diagnosis.finding);
         }
         None => {}
     }

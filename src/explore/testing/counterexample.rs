@@ -8,9 +8,9 @@ use std::time::{Duration, Instant as WallClock};
 use std::{env, fs, io, process, thread};
 
 use elara_base::words::count_of;
+use elara_crash::this_test::{command_of_this_test, test_name};
 use elara_run::report::{NodeSymptoms, RunReport};
 use elara_run::systems::System;
-use elara_run::this_test::{command_of_this_test, test_name};
 use elara_scenario::Scenario;
 use elara_scenario::fault::format_fault;
 use elara_scenario::systems::is_built_in;

@@ -261,17 +261,12 @@ fn compare(programs: usize, goes_on: bool) {
 }
 
 #[test]
+#[allow(clippy::disallowed_methods, reason = "the nightly build asks for more programs")]
 fn the_default_finds_what_brute_force_finds_and_claims_no_state_that_it_skips() {
-    compare(40, false);
+    compare(std::env::var("ELARA_CRASH_PROGRAMS").map_or(40, |it| it.parse().unwrap()), false);
 }
 
 #[test]
 fn with_enough_time_no_state_is_left() {
     compare(6, true);
-}
-
-#[test]
-#[ignore = "it takes minutes; the nightly build runs it"]
-fn a_thousand_programs_agree_with_brute_force() {
-    compare(1000, false);
 }

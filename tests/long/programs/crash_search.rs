@@ -185,3 +185,10 @@ fn a_known_mistake_is_counted_and_hides_no_other() {
     refused(&folder.output(&format!("{EXAMPLE} --known '('")), "regular expression");
     refused(&folder.output(&format!("{EXAMPLE} --known ''")), "every mistake");
 }
+
+#[test]
+fn a_known_gap_between_two_renames_does_not_hide_the_missing_sync() {
+    let folder = folder("echo 1 > n", "echo 2 > m; mv n old; mv m n", "[ -s n ]");
+    let finding = only_mistake(&folder, "--known 'unrecoverable step'");
+    assert_eq!(finding["conclusion"], "Missing: a sync of m before that rename.");
+}
