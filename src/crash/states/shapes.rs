@@ -31,9 +31,8 @@ impl FileSpace<'_> {
         }
         parts.extend(tears_sectors.then(|| self.tears(&written)[0].clone()));
         // The length survives without the data, or the overwritten bytes without the length.
-        if written.end > file.durable_len {
-            parts.extend([self.zeros_from(written.start), LostPart::Tail(file.durable_len)]);
-        }
+        parts.extend((written.end > file.durable_len).then(|| self.zeros_from(written.start)));
+        parts.push(LostPart::Tail(file.durable_len));
         // The start of the write is lost, or all that was written before it.
         parts.extend(inner.first().map(|&cut| LostPart::Bytes(start..cut)));
         parts.push(LostPart::Bytes(0..start));
