@@ -145,7 +145,10 @@ mod tests {
     #[test]
     fn an_old_token_after_a_newer_one_is_a_violation() {
         let verdict = Script::new().accepts(5, 1, 1).accepts(5, 2, 2).accepts(5, 1, 1).check(NAME);
-        assert_violation(&verdict, "resource 5 accepts token 1 after token 2: holder 1 should be");
+        assert_violation(
+            &verdict,
+            "resource 5 accepts token 1 after token 2: this write of holder 1 should be",
+        );
         assert_violation(
             &verdict,
             "node#0 accepts a write of holder 2 to resource 5 under token 2",

@@ -184,7 +184,7 @@ mod tests {
         assert_violation(&verdict, "node#0 issues timestamp 0.000000090 s + 5");
         assert_violation(
             &script.stamps(0, (90, 5), (0, 0)).check(NAME),
-            "0.000000090 s + 5 after 0.000000090 s + 5",
+            "gives out 0.000000090 s + 5 twice",
         );
     }
 
