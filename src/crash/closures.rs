@@ -51,7 +51,8 @@ impl<E: Display> ClosureResult for Result<(), E> {
     }
 }
 
-/// Lets power fail at every step of a closure, and checks each state that this can leave.
+/// Lets power fail at every step of a closure, and checks the states that this can leave: all
+/// if they are few, and otherwise the likeliest.
 ///
 /// The closures use `std::fs` or any crate. They see the real files, but all that they write stays on a simulated disk. Each runs
 /// in a process of its own, in which the test function is executed again up to this crash test. So the code before it must do the

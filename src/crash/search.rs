@@ -1,4 +1,4 @@
-//! Lets power fail at every step of a command or a scenario, checks each state that it can leave, and groups the failures.
+//! Lets power fail at every step of a command or a scenario, checks states that it can leave, and groups the failures.
 //!
 //! ```text
 //!   crash points, a few of each kind first --> pool of threads: states --> tally, in order --> diagnoses --> CrashReport
@@ -38,7 +38,7 @@ pub struct CrashOptions<'a> {
     pub tears_sectors: bool,
     /// Whether power fails again at every step of the check. For commands only.
     pub crashes_recovery: bool,
-    /// Whether each write and each sync is made to fail, in turn. For commands only.
+    /// Whether each disk call is made to fail, in turn. For commands only.
     pub injects_errors: bool,
     /// Whether the program runs again after a crash, and crashes again. For commands only.
     pub has_second_life: bool,
@@ -54,7 +54,7 @@ pub struct CrashOptions<'a> {
     pub pool: Pool,
     /// Called before each state; returns whether to stop with the result so far.
     pub stop: &'a (dyn Fn() -> bool + Sync),
-    /// Called after each crash point.
+    /// Called after each crash point, and each further state.
     pub watch: &'a (dyn Fn(CrashProgress) + Sync),
 }
 
@@ -168,7 +168,7 @@ struct Tally<'a> {
     seen: SortedMap<u64, SeenState>,
     /// The crash points of the run that have untried states.
     open: Vec<points::OpenPoint>,
-    /// The first way to each of the first states that has passed. Second crashes start from these.
+    /// One case for each of the first states that has passed. Second crashes start from these.
     passed: Vec<CrashCase>,
     unexplained: Vec<FailedState>,
     groups: Vec<Explained>,

@@ -43,7 +43,7 @@ fn assert_ignores(folder: &CrashFolder, line: &str, words: &[&str]) {
 }
 
 #[test]
-fn each_kind_of_call_fails_and_is_told_as_the_program_saw_it() {
+fn each_kind_of_call_fails_and_is_reported_as_the_program_saw_it() {
     let folder = built();
     for (call, words) in [
         ("mkdir", "got ENOSPC from the creation of folder"),
