@@ -48,6 +48,8 @@ pub enum DiskStepKind {
     Close,
     /// The subject prints, replies or sends. The text is a clause in the past tense: `printed "ok 7"`, "acknowledged write 7".
     Acknowledge(String),
+    /// A message to another node, which may rely on it as on an acknowledgement; as a clause.
+    Send(String),
 }
 
 impl DiskStep {
@@ -85,7 +87,7 @@ impl DiskStep {
     /// Whether it is an acknowledgement, and so no call of the disk.
     #[must_use]
     pub const fn is_acknowledgement(&self) -> bool {
-        matches!(self.kind, DiskStepKind::Acknowledge(_))
+        matches!(self.kind, DiskStepKind::Acknowledge(_) | DiskStepKind::Send(_))
     }
 
     /// Whether it is the same kind of step as another one, on the same path.
@@ -147,7 +149,7 @@ impl DiskStep {
             DiskStepKind::Sync => format!("synced only {size} of {path} at offset {offset}"),
             DiskStepKind::SyncDirectory => format!("synced {}", directory_name(&self.path)),
             DiskStepKind::Close => format!("closed {path}"),
-            DiskStepKind::Acknowledge(clause) => clause.clone(),
+            DiskStepKind::Acknowledge(clause) | DiskStepKind::Send(clause) => clause.clone(),
         }
     }
 
@@ -167,6 +169,7 @@ impl DiskStep {
             DiskStepKind::Close => "close",
             DiskStepKind::Sync | DiskStepKind::SyncDirectory => "sync",
             DiskStepKind::Acknowledge(_) => "acknowledgement",
+            DiskStepKind::Send(_) => "message",
         }
     }
 
@@ -174,7 +177,7 @@ impl DiskStep {
     #[must_use]
     pub fn description(&self) -> String {
         match self.kind {
-            DiskStepKind::Acknowledge(_) => self.noun().to_owned(),
+            DiskStepKind::Acknowledge(_) | DiskStepKind::Send(_) => self.noun().to_owned(),
             DiskStepKind::Write => format!("write to {}", self.shown_path()),
             DiskStepKind::SyncDirectory => format!("sync of {}", directory_name(&self.path)),
             _ => format!("{} of {}", self.noun(), self.shown_path()),

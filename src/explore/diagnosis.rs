@@ -26,7 +26,7 @@ use elara_crash::step::DiskStep;
 use elara_crash::subject::{CrashPoint, StateVerdict, Subject};
 use elara_run::expand;
 use elara_run::options::RunOptions;
-use elara_run::report::{Fact, RunReport};
+use elara_run::report::{Claim, Fact, RunReport};
 use elara_run::systems::System;
 use elara_scenario::Scenario;
 use elara_simulation::world::fault::Target;
@@ -135,6 +135,11 @@ pub fn add_diagnosis(
 /// Whether any of these losses can be the cause. If the trace shows a root cause, the steps from
 /// there to the harm must have the loss.
 fn may_explain(story: &Story, run: &RunReport, lost: &[ListedLoss]) -> bool {
+    // A protocol may lose an entry that is not committed, so a sync would only hide its early use.
+    let root = story.root_cause().and_then(|it| run.recording.event(*it.events.first()?));
+    if root.is_some_and(|it| matches!(it.fact, Fact::Claimed(Claim::Apply { .. }))) {
+        return false;
+    }
     let events = story.steps.iter().flat_map(|step| &step.events);
     let shown = events.filter_map(|it| run.recording.event(*it));
     let shown = shown.filter(|it| matches!(it.fact, Fact::DiskLost { .. }));

@@ -78,6 +78,19 @@ impl<'a> LoggedEntry<'a> {
         })
     }
 
+    /// The distance of an appended entry from the index at which its author has it.
+    pub fn shift(self, index: &TraceIndex<'a>) -> Option<i64> {
+        let place = |event: &Event| match event.fact {
+            Fact::Claimed(Claim::Append { generation, index, .. }) => {
+                Some(((event.group, generation), index.0 as i64))
+            }
+            _ => None,
+        };
+        let (log, own) = place(self.event)?;
+        let mut copies = index.claims_about(self.digest).into_iter().filter_map(place);
+        copies.find(|it| it.0 == log).map(|(_, original)| own - original)
+    }
+
     /// The same entry, with the claim of the node that has made it.
     pub fn first(self, index: &TraceIndex<'a>) -> Self {
         // Only the claim of an append says in which generation it was made.

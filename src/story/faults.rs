@@ -219,20 +219,27 @@ fn unsynced_vote(inquiry: &Inquiry<'_>, loss: &Event) -> Option<(u64, NodeId, Ge
 /// Describes a fault as a clause, with its duration if it ended before `end`.
 #[must_use]
 pub fn describe(overview: &Overview, span: &FaultSpan, end: Instant) -> String {
-    let has_ended = span.to < end && is_one_outage(overview, span);
-    let duration = if has_ended { span.to.since(span.from) } else { Duration::ZERO };
     let describe_fault =
-        |duration| words::describe_fault(&span.fault, &span.nodes, &overview.cluster, duration);
+        |nodes, duration| words::describe_fault(&span.fault, nodes, &overview.cluster, duration);
     let last_downtime = |node| {
         overview
             .downtimes
             .iter()
             .rfind(|it| it.node == node && it.reason != "pause" && it.from < span.from)
     };
-    match why_no_effect(overview, span, &last_downtime) {
-        Some(reason) => format!("{} (without effect: {reason})", describe_fault(Duration::ZERO)),
-        None => describe_fault(duration),
+    if let Some(reason) = why_no_effect(overview, span, &last_downtime) {
+        return format!(
+            "{} (without effect: {reason})",
+            describe_fault(&span.nodes, Duration::ZERO)
+        );
     }
+    let mut struck = span.clone();
+    struck.nodes.retain(|&node| {
+        let alone = FaultSpan { nodes: vec![node], ..span.clone() };
+        why_no_effect(overview, &alone, &last_downtime).is_none()
+    });
+    let has_ended = span.to < end && is_one_outage(overview, &struck);
+    describe_fault(&struck.nodes, if has_ended { span.to.since(span.from) } else { Duration::ZERO })
 }
 
 /// Whether the span of a fault is the time for which its nodes are down, if it takes any down. It may

@@ -9,7 +9,7 @@ use elara_base::primitives::time::{Instant, nanos};
 use elara_base::trace::index::TracedOperation;
 use elara_base::trace::{Endpoint, Event, Fact};
 use elara_base::words::{Words, operations};
-use elara_crash::step::DiskStep;
+use elara_crash::step::{DiskStep, DiskStepKind};
 use elara_run::report::{Claim, Reply, RunReport};
 use elara_simulation::world::fault::Trigger;
 use elara_story::servers::sent_answer;
@@ -78,7 +78,10 @@ pub(crate) fn of_run(run: &RunReport) -> Vec<(StepMoment, DiskStep)> {
             // Nothing tells which other packets of a real server promise anything.
             _ if has_servers => answers.get(&event.number).map(|it| counts.promise(it.clone())),
             _ if is_reply => reply_clause(&words, &answers, event).map(|it| counts.promise(it)),
-            _ => message_clause(&words, counts.last_vote, event).map(|it| counts.promise(it)),
+            _ => message_clause(&words, counts.last_vote, event).map(|it| DiskStep {
+                kind: DiskStepKind::Send(it),
+                ..counts.promise(String::new())
+            }),
         };
         let trigger = Trigger::Action { node, nth: counts.actions };
         let moment =

@@ -303,9 +303,10 @@ impl<'a> Chain<'a> {
     pub(super) fn start_of_shift(&self, append: &'a Event) -> Option<&'a Event> {
         let is_wrong = |it: &&Event| self.wrong_appends.contains(&it.number);
         let mut first = LoggedEntry::of(append).filter(|it| is_wrong(&it.event))?;
+        let shift = first.shift(self.inquiry.index).filter(|it| *it != 0)?;
         let earlier = self.inquiry.log_claims((append.node?, append.group), 0, append.number);
         for entry in earlier.rev().filter(is_wrong).filter_map(LoggedEntry::of) {
-            if entry.index.next() == first.index {
+            if entry.index.next() == first.index && entry.shift(self.inquiry.index) == Some(shift) {
                 first = entry;
             }
         }

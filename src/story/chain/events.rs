@@ -35,7 +35,7 @@ impl<'a> Chain<'a> {
         if let Some(first) = self.start_of_shift(event) {
             if self.position(first.number).is_none() {
                 self.why(first);
-                self.step(first).contradicted_by += "; its next entries are wrong too";
+                self.step(first).contradicted_by += "; its next entries are shifted too";
             }
             return;
         }
@@ -271,7 +271,11 @@ impl<'a> Chain<'a> {
                 let held = *self.inquiry.logs.iter().find(|it| it.fact == held)?;
                 if self.step(event).severity >= StepSeverity::Minor {
                     self.follow_inputs(held);
-                    let outages = self.outages(held.node?).into_iter().map(|it| it.0);
+                    let holder = held.node?;
+                    self.explain(self.last_fault(event, |span| {
+                        span.cut_off.contains(&holder) && held.at <= span.to
+                    }));
+                    let outages = self.outages(holder).into_iter().map(|it| it.0);
                     self.explain(
                         outages.filter(|it| (held.number..event.number).contains(&it.number)),
                     );

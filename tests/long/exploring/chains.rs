@@ -156,6 +156,9 @@ fn a_story_reaches_the_decision_that_matters() {
         ("txn-kv", "two-phase-commit", 58_729, "without a vote"),
         ("consistent-core", "lease", 18_967, "data-3 is asked to stop"),
         ("partition-log", "request-waiting-list", 76_484, "power fails within 8 ms at n2"),
+        ("partition-log", "request-waiting-list", 28_133, "3.769 s: n1 and n3 crash"),
+        ("raft-kv", "generation-clock", 35_833, "root cause: n2 truncates its log from index 79"),
+        ("consistent-core", "fencing-token", 28_775, "the links from data-1 to core-1"),
     ] {
         let scenario = common::load(&format!("scenarios/{system}/swarm.json"));
         let options = RunOptions { seed: Some(seed), ..traced(&[pattern]) };
