@@ -15,7 +15,7 @@ mod space;
 use std::collections::VecDeque;
 use std::iter;
 
-use elara_base::node::unsynced::{Loss, LostPart, PendingChange, SECTOR, Unsynced};
+use elara_base::node::unsynced::{FileSystem, Loss, LostPart, PendingChange, SECTOR, Unsynced};
 use elara_base::primitives::random::{Purpose, Stream};
 use elara_base::primitives::sorted::SortedSet;
 
@@ -84,29 +84,23 @@ impl<'a> StateSequence<'a> {
         states
     }
 
-    /// Up to `wanted` further states. Without `has_random`, those of the third part are only taken
-    /// if no state is left then. A call that asks for more begins with the same states.
-    pub fn further(&self, wanted: usize, has_random: bool) -> FurtherStates {
+    /// Up to `wanted` further states. A call that asks for more begins with the same states.
+    pub fn further(&self, wanted: usize) -> FurtherStates {
         let (space, first) = (&self.space, self.first());
         let (count, lists_max) = (space.count(), (wanted + 1).saturating_mul(LISTS_PER_STATE));
         let mut seen: SortedSet<u64> = first.iter().map(|it| space.key(it)).collect();
-        let mut is_new = |losses: &Vec<Loss>| seen.insert(space.key(losses));
         let mut stream = Stream::new(0, Purpose::Power, self.steps.len() as u64, 0);
         let combinations = self.combinations(&mut stream);
-        let mut lists: Vec<_> = combinations.filter(&mut is_new).take(wanted + 1).collect();
-        let likely = lists.len();
         let is_enumerated = count <= ENUMERATED_MAX;
-        let can_finish = is_enumerated && count <= lists_max as u64;
-        if has_random || can_finish {
-            let rest = (0..count).take(lists_max).flat_map(|number| {
-                iter::once(space.draw(&mut stream)).chain(is_enumerated.then(|| space.nth(number)))
-            });
-            lists.extend(rest.filter(is_new).take(wanted + 1 - likely));
-        }
-        if can_finish && lists.len() <= wanted {
+        let rest = (0..count).take(lists_max).flat_map(|number| {
+            iter::once(space.draw(&mut stream)).chain(is_enumerated.then(|| space.nth(number)))
+        });
+        let new = combinations.chain(rest).filter(|losses| seen.insert(space.key(losses)));
+        let mut lists: Vec<_> = new.take(wanted + 1).collect();
+        if is_enumerated && count <= lists_max as u64 && lists.len() <= wanted {
             return FurtherStates { lists, untried: 0 };
         }
-        lists.truncate(if has_random { wanted } else { wanted.min(likely) });
+        lists.truncate(wanted);
         let tried = if count == u64::MAX { 0 } else { first.len() + lists.len() };
         FurtherStates { lists, untried: count.saturating_sub(tried as u64).max(1) }
     }
@@ -146,7 +140,11 @@ impl<'a> StateSequence<'a> {
             losses
         });
         let changes = unsynced.changes.iter().rev().take(RECENT).map(PendingChange::loss);
-        shapes.chain([changes.collect()]).collect()
+        match unsynced.file_system {
+            // The first change that its journal loses takes all later ones along.
+            FileSystem::Ext4 => shapes.chain([changes.collect()]).collect(),
+            FileSystem::Posix => shapes.chain(changes.map(|it| vec![it])).collect(),
+        }
     }
 }
 

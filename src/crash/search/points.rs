@@ -55,7 +55,7 @@ impl Tally<'_> {
             let wanted = share.min(if has_failed { SHARE_AFTER_FAILURE } else { SHARE_MAX });
             OpenPoint { at, tried: 0, wanted }
         }));
-        self.visit_further(subject, false);
+        self.visit_further(subject);
     }
 
     /// Tests ever more states, until one fails, none is left, or the time is over.
@@ -67,7 +67,7 @@ impl Tally<'_> {
             && !stop()
             && (!known.is_empty() || self.groups.iter().all(|it| it.known.is_some()))
         {
-            let tested = self.visit_further(subject, true);
+            let tested = self.visit_further(subject);
             // A stop is the planned end here, unless it leaves a failure unexplained.
             self.was_stopped = false;
             self.explain(explain);
@@ -78,7 +78,7 @@ impl Tally<'_> {
     }
 
     /// Tests one round of further states, and returns their number.
-    fn visit_further(&mut self, subject: &dyn Subject, has_random: bool) -> u64 {
+    fn visit_further(&mut self, subject: &dyn Subject) -> u64 {
         let (options, open) = (self.options, std::mem::take(&mut self.open));
         let plan = |index: u64| {
             if (options.stop)() {
@@ -88,7 +88,7 @@ impl Tally<'_> {
             let unsynced = subject.unsynced(&options.point(at));
             let states =
                 StateSequence::new(&unsynced, &subject.steps()[..at], options.tears_sectors);
-            ControlFlow::Continue(states.further(wanted, has_random))
+            ControlFlow::Continue(states.further(wanted))
         };
         let (mut plans, mut left) = (Vec::new(), 0_u64);
         let end = options.pool.in_order(open.len() as u64, plan, |index, states| {
