@@ -7,6 +7,7 @@
 use elara_base::claim::Claim;
 use elara_base::claim::agreement::Agreement;
 use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::sorted::SortedSet;
 use elara_base::words::join_list;
 use elara_run::report::{Event, Fact};
 
@@ -291,12 +292,21 @@ impl<'a> Chain<'a> {
         // Its leader may never have had a majority.
         if is_minority(&in_time)
             && let Some(election) = inquiry.election_of(entry.event)
+            && voters.is_some_and(|all| 2 * self.supporters(election) <= all.len())
         {
             self.examine(election);
         }
-
         self.blame(step, fact, grounds);
         Some(())
+    }
+
+    /// The number of nodes that vote for a leader, including those that it has not waited for.
+    fn supporters(&self, election: &Event) -> usize {
+        let Some((candidate, &Claim::Role { generation, .. })) = election.claim() else { return 0 };
+        let vote = Fact::Claimed(Claim::Vote { generation, candidate });
+        let claims = self.inquiry.elections.iter();
+        let votes = claims.filter(|it| it.group == election.group && it.fact == vote);
+        votes.map(|it| it.node).collect::<SortedSet<_>>().len()
     }
 
     /// A wrong entry may only continue a shift of the log. Returns the one with which that began.

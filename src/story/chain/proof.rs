@@ -113,6 +113,8 @@ impl<'a> Chain<'a> {
             for earlier in
                 inquiry.divergence([answer, acknowledgement], entry).into_iter().flatten()
             {
+                // The trace does not show which of the differences matters.
+                self.has_guessed = self.wrong_appends.len() > 1;
                 self.ask(Question::Fate(earlier));
             }
             self.ask(Question::Lacks(reader, entry, answer));
