@@ -2,6 +2,8 @@
 //!
 //! The types are here and the tables are not, so that the rest of elara can be built without the book.
 
+pub mod lesson;
+
 use crate::node::host::Host;
 use crate::system::{Description, SystemConfig};
 

@@ -32,6 +32,7 @@ use crate::node::intervention::InterventionOrder;
 use crate::node::variant::variant_of;
 use crate::primitives::ids::{NodeId, RequestId};
 pub use crate::primitives::names::INITIAL_VERSION;
+use crate::primitives::text::Text;
 use crate::primitives::time::LocalTime;
 
 /// A message between nodes, of a type that the system defines. It moves from the sender to the receiver without encoding.
@@ -153,6 +154,12 @@ pub trait Node: Sized + 'static {
     /// Describes the event that the node waits for. Reports show it if a run makes no progress.
     fn waits_for(&self) -> String {
         String::new()
+    }
+
+    /// The variables that the animation of a lesson can draw, each as a name and a few short items:
+    /// `("queue", vec!["job 7".into(), "job 8".into()])`. Other runs never call this.
+    fn variables(&self) -> Vec<(&'static str, Vec<Text>)> {
+        Vec::new()
     }
 
     /// Describes the node if it has stopped itself, or no longer answers. Reports show this, whatever the verdict is.

@@ -5,6 +5,9 @@
 //! shapes and moves the dots of messages, and [`diagram`](crate::diagram) writes the last frame of the same panels to a file.
 //!
 //! A film has its own time (`pace`), because the decisive steps of a run take a millisecond, and the waits between them seconds.
+//!
+//! A [`Lesson`] chooses the views itself, adds the panels `messages` and `memory`, and has its own
+//! captions.
 
 mod answers;
 mod beliefs;
@@ -14,14 +17,17 @@ mod files;
 mod flights;
 mod keys;
 mod latency;
+mod lesson;
 mod logs;
+mod memory;
+mod messages;
 mod owners;
 mod pace;
 
 use elara_base::primitives::ids::{GroupId, RequestId};
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::words::Words;
-use elara_run::report::{Event, RunReport, RunVerdict, StateView};
+use elara_run::report::{Event, Lesson, RunReport, RunVerdict, StateView};
 use serde::Serialize;
 
 use crate::diagram::canvas::Canvas;
@@ -48,6 +54,8 @@ pub struct Film {
     pub panels: Vec<Panel>,
     /// The sentences below the panels, in order.
     pub captions: Vec<Caption>,
+    /// Whether these are the captions of a lesson.
+    pub is_lesson: bool,
     /// The faults: when each begins and ends, in milliseconds of the film, and its kind.
     faults: Vec<(u32, u32, &'static str)>,
     /// The positions of nodes and clients in the first panel.
@@ -59,7 +67,7 @@ pub struct Film {
 /// A picture that changes from frame to frame.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Panel {
-    /// Its name: `cluster`, `answers`, or that of its view.
+    /// Its name: `cluster`, `messages`, `memory`, `answers`, or that of its view.
     pub name: &'static str,
     /// Its height, in pixels.
     pub height: i32,
@@ -90,6 +98,8 @@ struct Script<'a> {
     group: GroupId,
     /// The harm that each operation came to, and the time from which on it is shown.
     harms: SortedMap<RequestId, (Harm, u64)>,
+    /// The labels of a lesson's messages, by the events in which they are sent.
+    labels: SortedMap<u64, String>,
 }
 
 /// The painter of a panel. It sees each event of the trace once, in order.
@@ -105,6 +115,10 @@ trait Painter {
 impl Script<'_> {
     fn trace(&self) -> &[Event] {
         &self.run.recording.trace
+    }
+
+    const fn lesson(&self) -> Option<&Lesson> {
+        self.run.overview.lesson.as_ref()
     }
 
     /// The harm to an operation, if it can be seen by now.
@@ -133,6 +147,9 @@ impl Script<'_> {
     /// The views of the scene that have something to show, or else the most specific one that has.
     fn views(&self) -> Vec<StateView> {
         use StateView::{Beliefs, Files, Keys, Latency, Logs, Owners};
+        if let Some(lesson) = self.lesson() {
+            return lesson.views.clone();
+        }
         let has_content = |view: &StateView| self.view(*view).is_some();
         let mut views: Vec<StateView> =
             self.scene.views.iter().copied().filter(has_content).collect();
@@ -149,6 +166,10 @@ impl Script<'_> {
 
     fn painters(&self, views: &[StateView]) -> Vec<Box<dyn Painter + '_>> {
         let mut painters: Vec<Box<dyn Painter>> = vec![Box::new(Cluster::new(self, views))];
+        if let Some(lesson) = self.lesson() {
+            painters.extend(messages::Messages::new(self).map(|it| Box::new(it) as _));
+            painters.extend(memory::Memory::new(self, lesson).map(|it| Box::new(it) as _));
+        }
         painters.extend(views.iter().filter_map(|view| self.view(*view)));
         painters
             .extend(answers::Answers::new(self, views).map(|it| Box::new(it) as Box<dyn Painter>));
@@ -166,11 +187,16 @@ impl Film {
         let words = run.words();
         let group = logs::main_group(&run.recording.trace);
         let harms = logs::dated_harms(run, words.index(), group);
-        let script = Script { run, scene, words, group, harms };
+        let mut script = Script { run, scene, words, group, harms, labels: SortedMap::new() };
+        script.labels = script.lesson().map(|it| messages::labels(&script, it)).unwrap_or_default();
         let views = script.views();
         let places = cluster::places(&script);
         let traffic = flights::Traffic::new(&script, &views);
-        let (frames, captions) = pace::plan(&script, script.painters(&views), &traffic);
+        let steps = script.lesson().map_or(Ok(Vec::new()), |it| lesson::captions(&script, it));
+        let (misfit, steps) = (steps.clone().err(), steps.unwrap_or_default());
+        let is_lesson = !steps.is_empty();
+        let (frames, mut captions) = pace::plan(&script, script.painters(&views), &traffic, steps);
+        captions.splice(..0, misfit.map(|text| Caption { frame: 0, text, is_wrong: true }));
         let faults = scene
             .faults
             .iter()
@@ -181,6 +207,7 @@ impl Film {
             flights: traffic.flights(&script, &places, &frames),
             faults: faults.collect(),
             captions,
+            is_lesson,
             places,
             frames,
         }

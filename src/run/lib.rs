@@ -324,6 +324,9 @@ fn simulate<T>(
 
 fn simulation_options(scenario: &Scenario, options: &RunOptions) -> SimulationOptions {
     let recording = match options {
+        RunOptions { keep_trace: true, .. } if scenario.lesson.is_some() => {
+            RecordingLevel::Snapshots
+        }
         RunOptions { keep_trace: true, .. } => RecordingLevel::Trace,
         RunOptions { keep_events: true, .. } => RecordingLevel::Events,
         RunOptions { keep_history: true, .. } => RecordingLevel::History,

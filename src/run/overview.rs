@@ -6,6 +6,7 @@ mod partitions;
 use std::mem::take;
 use std::time::Duration;
 
+use elara_base::book::lesson::Lesson;
 use elara_base::primitives::ids::ClientId;
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_base::primitives::text::Text;
@@ -140,6 +141,7 @@ pub(super) fn report(context: RunContext<'_>, mut outcome: Outcome) -> RunReport
         recording: RunRecording {
             trace: outcome.trace,
             texts: outcome.texts,
+            snapshots: outcome.snapshots,
             history: outcome.history,
         },
         ..RunReport::default()
@@ -355,7 +357,12 @@ fn overview(context: &RunContext<'_>, outcome: &mut Outcome) -> Overview {
     let sides = |fault: &FaultSpan| Some((fault.index, sides(scenario, fault)?));
     let off =
         PATTERNS.iter().filter(|pattern| context.without.iter().any(|name| name == pattern.name));
+    let mut lesson = scenario.lesson.clone();
+    if context.seed != scenario.seed || context.without != scenario.without {
+        lesson.iter_mut().for_each(Lesson::drop_captions);
+    }
     Overview {
+        lesson,
         about: scenario.about.clone(),
         answer_within: scenario.service_level.map(|level| level.within),
         disk_capacity: scenario.disk.capacity,

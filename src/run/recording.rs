@@ -3,6 +3,7 @@
 use elara_base::history::HistoryEvent;
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::trace::Event;
+use elara_simulation::outcome::NodeSnapshot;
 
 /// The trace and the history, if requested.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -12,6 +13,9 @@ pub struct RunRecording {
     /// Texts for some events, by event number, such as the content of a message or the name of a timer.
     #[doc(hidden)]
     pub texts: SortedMap<u64, String>,
+    /// The memory of nodes after each handler, if the scenario is a lesson.
+    #[doc(hidden)]
+    pub snapshots: Vec<NodeSnapshot>,
     /// The history of the clients.
     pub history: Vec<HistoryEvent>,
 }

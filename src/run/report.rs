@@ -8,6 +8,7 @@
 use std::time::Duration;
 
 pub use elara_base::book::StateView;
+pub use elara_base::book::lesson::{EventPattern, LabelRules, Lesson};
 pub use elara_base::claim::agreement::{Agreement, CommitVote, Decision};
 pub use elara_base::claim::delivery::{ChannelFrame, Delivery};
 pub use elara_base::claim::membership::{Membership, Opinion};
@@ -34,6 +35,7 @@ pub use elara_base::words::Words;
 pub use elara_checkers::models::Bank;
 pub use elara_checkers::{Actor, Evidence, FigureValue, Observation, Severity, Violation};
 pub use elara_scenario::expectations::Expectation;
+pub use elara_simulation::outcome::NodeSnapshot;
 pub use elara_simulation::outcome::{
     BoundRole, Downtime, FaultSpan, HeldBackFault, LeaderSpan, NodePowerLoss, OperationCounts,
     PlayedSchedule, RunPhase, TimelineStep,
@@ -314,6 +316,8 @@ pub struct Overview {
     pub disk_capacity: Option<u64>,
     /// The views that show the patterns that were off.
     pub views: Vec<StateView>,
+    /// The lesson of the scenario, with its captions if they were written for this run.
+    pub lesson: Option<Lesson>,
     /// The checkers that could not decide.
     pub undecided: Vec<&'static str>,
     /// The number of failed operations, by reason.

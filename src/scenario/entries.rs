@@ -78,3 +78,21 @@ pub fn variant<'a>(
     }
     Ok((name, &entry.value))
 }
+
+/// Reads an object whose keys are the user's own names.
+pub fn read_pairs<T>(
+    json: &Json,
+    object_name: &str,
+    read: impl Fn(&JsonEntry) -> Decoded<T>,
+) -> Decoded<Vec<(String, T)>> {
+    let entries = entries(json, object_name)?;
+    let read = |(index, entry): (usize, &JsonEntry)| {
+        reject_duplicate(&entries[..index], entry)?;
+        Ok((entry.key.clone(), read(entry)?))
+    };
+    entries.iter().enumerate().map(read).collect()
+}
+
+pub fn write_pairs(pairs: &[(String, String)]) -> Value {
+    pairs.iter().cloned().collect()
+}

@@ -26,6 +26,7 @@ mod json;
 pub mod expectations;
 mod keys;
 pub mod known;
+mod lesson;
 mod losses;
 mod machine;
 mod maintenance;
@@ -58,6 +59,7 @@ mod write;
 use std::path::Path;
 use std::time::Duration;
 
+use elara_base::book::lesson::Lesson;
 use elara_base::primitives::random::Probability;
 use elara_base::primitives::time::Instant;
 use elara_base::system::Description;
@@ -180,6 +182,9 @@ pub struct Scenario {
     /// The failures that count as expected.
     #[doc(hidden)]
     pub known: Vec<KnownFailure>,
+    /// Captions for its animation.
+    #[doc(hidden)]
+    pub lesson: Option<Lesson>,
     /// Patterns that this scenario needs, and the violations without them, for `elara ablate`.
     #[doc(hidden)]
     pub ablations: Vec<PairedRun>,
@@ -224,6 +229,7 @@ impl Scenario {
             coverage: Vec::new(),
             expect: Expectation::Ok,
             known: Vec::new(),
+            lesson: None,
             ablations: Vec::new(),
             failure: None,
             inputs: None,
@@ -258,6 +264,9 @@ impl Scenario {
         if !overrides.is_empty() {
             // With overrides, the run is no longer the recorded one.
             (scenario.failure, scenario.inputs) = (None, None);
+        }
+        if !overrides.iter().all(|it| lesson::keeps_captions(it)) {
+            scenario.lesson.iter_mut().for_each(Lesson::drop_captions);
         }
         Ok(scenario)
     }
@@ -399,6 +408,7 @@ impl Scenario {
         keys.key("known", "the failures that a sweep counts, without failing for them")
             .synonyms(&["known-failures", "known-bugs", "ignore"])
             .omit_default(&mut self.known, objects());
+        keys.key("lesson", "captions for the animation").omit_none(&mut self.lesson, object());
         keys.key("ablations", "what breaks without a pattern, for `elara ablate`")
             .defaulted(&mut self.ablations, objects());
         keys.key("failure", "in a recorded failure: what was found")

@@ -317,7 +317,7 @@ impl Simulation {
         node: NodeId,
         write: impl FnOnce(&dyn Host, &mut TraceText) -> fmt::Result,
     ) {
-        if self.observer.recording == RecordingLevel::Trace {
+        if self.observer.recording >= RecordingLevel::Trace {
             let mut text = TraceText::default();
             // The write fails when the excerpt is full.
             let _ = run_node_code(node, || write(&*self.host, &mut text));

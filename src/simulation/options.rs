@@ -117,6 +117,8 @@ pub enum RecordingLevel {
     Events,
     /// Also the nodes' descriptions of their messages and timers. Writing them takes longer than the rest of the run.
     Trace,
+    /// Also the variables and the timers of a node after each of its handlers.
+    Snapshots,
 }
 
 impl SimulationOptions {

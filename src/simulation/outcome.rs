@@ -110,6 +110,23 @@ pub struct Outcome {
     pub trace: Vec<Event>,
     /// The nodes' descriptions of some of these events, by event number: the content of a message, the name of a timer.
     pub texts: SortedMap<u64, String>,
+    /// The memory of nodes, in order, if it was kept.
+    pub snapshots: Vec<NodeSnapshot>,
+}
+
+/// The memory of a node after a handler.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct NodeSnapshot {
+    /// The node.
+    pub node: NodeId,
+    /// The number of the last event before the handler's effects.
+    pub after: u64,
+    /// The time at which the handler ends.
+    pub at: Instant,
+    /// Its [variables](elara_base::node::Node::variables).
+    pub variables: Vec<(&'static str, Vec<Text>)>,
+    /// Its timers, each with the time at which it fires.
+    pub timers: Vec<(String, Instant)>,
 }
 
 /// The nodes that a named role has got.

@@ -17,6 +17,7 @@ use crate::node::timers::{TimerKey, Timers};
 use crate::node::{Detached, LinkState, Message, Node, Request, Symptoms};
 use crate::primitives::digest::Digest;
 use crate::primitives::ids::NodeId;
+use crate::primitives::text::Text;
 use crate::primitives::time::LocalTime;
 
 /// The key of a message that a host stores.
@@ -82,6 +83,9 @@ pub trait Host {
 
     /// The memory of a running process, for invariants.
     fn memory(&self, node: NodeId) -> Option<&dyn Any>;
+
+    /// The [variables](Node::variables) of a running process.
+    fn variables(&self, node: NodeId) -> Vec<(&'static str, Vec<Text>)>;
 
     /// Describes the event that a running process waits for; empty if the node does not implement it.
     fn waits_for(&self, node: NodeId) -> String;
@@ -221,6 +225,10 @@ impl<N: Node> Host for Nodes<N> {
 
     fn memory(&self, node: NodeId) -> Option<&dyn Any> {
         Some(self.processes.get(node.index())?.node.as_ref()?)
+    }
+
+    fn variables(&self, node: NodeId) -> Vec<(&'static str, Vec<Text>)> {
+        self.processes[node.index()].node.as_ref().map(Node::variables).unwrap_or_default()
     }
 
     fn waits_for(&self, node: NodeId) -> String {

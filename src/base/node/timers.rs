@@ -142,6 +142,12 @@ impl Timers {
         (entry.digest, entry.cause)
     }
 
+    /// The timers that are set, each with the time at which it fires.
+    pub fn deadlines(&self) -> impl Iterator<Item = (TimerKey, Instant)> {
+        let all = (0..).zip(&self.entries).map(|(key, entry)| (key, entry.deadline));
+        all.filter(|(_, deadline)| *deadline != Instant::MAX)
+    }
+
     /// Records that the timer fired while the node was busy.
     pub fn wait(&mut self, key: TimerKey) {
         let entry = &mut self.entries[key as usize];

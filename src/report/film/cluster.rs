@@ -7,7 +7,7 @@ use serde::Serialize;
 
 use crate::diagram::canvas::Canvas;
 use crate::film::{Painter, Script, TITLE_HEIGHT, WIDTH};
-use crate::scene::SceneRole;
+use crate::scene::{SceneRole, SceneStep};
 
 const HEIGHT: i32 = 196;
 const MIDDLE: i32 = TITLE_HEIGHT + HEIGHT / 2 - 6;
@@ -139,6 +139,11 @@ impl<'a> Cluster<'a> {
         self.places.iter().filter(|place| place.is_node)
     }
 
+    /// A lesson has its own words for it.
+    fn root_cause(&self) -> Option<&SceneStep> {
+        self.script.scene.story.iter().find(|it| it.is_wrong && self.script.lesson().is_none())
+    }
+
     fn draw_regions(&self, canvas: &mut Canvas) {
         let nodes: Vec<&Place> = self.nodes().collect();
         for region in nodes.chunk_by(|one, next| one.region == next.region) {
@@ -221,7 +226,7 @@ impl<'a> Cluster<'a> {
             _ => "",
         };
         canvas.centred((*x, y + NODE.1 + 12), "halo warm", below);
-        let cause = scene.story.iter().find(|step| step.is_wrong && step.at_ns <= now);
+        let cause = self.root_cause().filter(|step| step.at_ns <= now);
         if cause.is_some_and(|step| step.lane == Some(*lane)) {
             canvas.rect(
                 [x + NODE.0 - 7, y - NODE.1 - 7, 14, 14],
@@ -253,7 +258,7 @@ impl Painter for Cluster<'_> {
     fn format(&self) -> (&'static str, &'static str, i32) {
         let has_crowns =
             self.shows_roles && self.script.scene.roles.iter().any(|it| it.role == Role::Leader);
-        let has_cause = self.script.scene.story.iter().any(|it| it.is_wrong && it.lane.is_some());
+        let has_cause = self.root_cause().is_some_and(|it| it.lane.is_some());
         let title = match (has_crowns, has_cause) {
             (true, true) => "Clients and nodes (crown: leader, !: root cause)",
             (true, false) => "Clients and nodes (crown: leader)",

@@ -1,15 +1,16 @@
 //! The messages that a film shows, as dots that fly from place to place.
 //!
 //! They are a sample: a link has a few dots per second of the film. A dot leaves when its message does. If the message is too
-//! quick for the eye, the dot arrives after it.
+//! quick for the eye, the dot arrives after it. A lesson has all messages that it has labels for, in
+//! their true positions.
 
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_run::report::{Claim, Endpoint, Event, Fact, LossReason, Phase, StateView};
 use serde::Serialize;
 
-use crate::film::Script;
 use crate::film::cluster::Place;
 use crate::film::pace::{FilmFrame, ms};
+use crate::film::{Script, messages};
 
 /// The shortest flight, and the shortest time between two dots on one link, in milliseconds of the film.
 const FLIGHT_MIN_MS: u32 = 280;
@@ -17,9 +18,24 @@ const INTERVAL_MIN_MS: u32 = 330;
 /// In a run with at most this many operations, each hop of a request has a frame.
 const OPERATIONS_MAX: usize = 12;
 
-/// A dot: the places of its sender and its receiver, the times of its departure and its end, and whether it is lost on its way.
-#[derive(Clone, Copy, Debug, Serialize)]
-pub(super) struct Flight(usize, usize, u32, u32, bool);
+/// The length of a message's description, at most.
+const DESCRIPTION_MAX: usize = 400;
+
+/// A dot.
+#[derive(Clone, Debug, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub(super) struct Flight {
+    /// The places of its sender and its receiver.
+    from: usize,
+    to: usize,
+    /// The times of the film at which it appears and disappears.
+    ms: [u32; 2],
+    /// The times of the run, if the dot follows these, and so rests whenever the film does.
+    ns: Option<[u64; 2]>,
+    is_lost: bool,
+    label: String,
+    description: String,
+}
 
 /// The messages that are worth showing.
 pub(super) struct Traffic {
@@ -56,7 +72,7 @@ impl Traffic {
                 Fact::TimerFired { .. } => false,
                 _ => of_requests.contains(&event.cause),
             };
-            if follows && index.operations().len() <= OPERATIONS_MAX {
+            if follows && script.lesson().is_none() && index.operations().len() <= OPERATIONS_MAX {
                 of_requests.insert(event.number);
             }
         }
@@ -90,6 +106,17 @@ impl Traffic {
             let Some(sent) = script.words.index().event(end.cause) else { continue };
             let Fact::Sent { from, to, kind, .. } = sent.fact else { continue };
             let (Some(from), Some(to)) = (place(from), place(to)) else { continue };
+            let flight = |ms, ns, label: &str| {
+                let description =
+                    messages::describe(script, sent).chars().take(DESCRIPTION_MAX).collect();
+                Flight { from, to, ms, ns, is_lost, label: label.to_owned(), description }
+            };
+            if script.lesson().is_some() {
+                let (ms, ns) = true_times(script, frames, [sent, end]);
+                let label = script.labels.get(&sent.number).filter(|_| ms[0] < ms[1]);
+                flights.extend(label.map(|label| flight(ms, ns, label)));
+                continue;
+            }
             let departure = ms(frames, sent.at.as_nanos());
             let is_due =
                 departures.get(&(from, to)).is_none_or(|last| departure >= last + INTERVAL_MIN_MS);
@@ -102,16 +129,33 @@ impl Traffic {
                 // The film may rest at the moment of the departure. A dot waits for the end of the rest.
                 let arrival = ms(frames, end.at.as_nanos());
                 let departure = ms(frames, sent.at.as_nanos() + 1).min(arrival.max(departure));
-                flights.push(Flight(
-                    from,
-                    to,
-                    departure,
-                    arrival.max(departure + FLIGHT_MIN_MS),
-                    is_lost,
+                flights.push(flight(
+                    [departure, arrival.max(departure + FLIGHT_MIN_MS)],
+                    None,
+                    kind,
                 ));
             }
         }
-        flights.sort_by_key(|flight| flight.2);
+        flights.sort_by_key(|flight| flight.ms[0]);
         flights
+    }
+}
+
+/// The times of a [`Flight`] that is in the air exactly between two events. A message that a cut link
+/// drops at once gets the shortest flight instead.
+fn true_times(
+    script: &Script<'_>,
+    frames: &[FilmFrame],
+    events: [&Event; 2],
+) -> ([u32; 2], Option<[u64; 2]>) {
+    let ms = events.map(|event| {
+        let before = script.run.recording.events_before(event.number).len();
+        frames.get(frames.partition_point(|it| it.events <= before)).map_or(u32::MAX, |it| it.ms)
+    });
+    let ns = events.map(|event| event.at.as_nanos());
+    if ns[0] < ns[1] {
+        (ms, Some(ns))
+    } else {
+        ([ms[0], ms[0].saturating_add(FLIGHT_MIN_MS)], None)
     }
 }

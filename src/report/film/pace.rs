@@ -5,6 +5,7 @@
 //! rests on each caption.
 
 use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::time::nanos;
 use elara_run::report::{Claim, Event, Fact, Role, RunVerdict};
 use serde::Serialize;
 
@@ -22,6 +23,8 @@ const REPLAY_FRAMES: usize = 4;
 const LENGTH_MAX_MS: u64 = 16_000;
 const CAPTION_MS: u64 = 1_100;
 const REPLAY_MS: u64 = 130;
+/// A lesson also rests this long for each letter of a caption: 240 words a minute.
+const LETTER_MS: u64 = 42;
 /// The film begins this long before the first operation, fault or caption.
 const LEAD_IN_NS: u64 = 2_000_000;
 
@@ -38,25 +41,35 @@ pub struct FilmFrame {
 }
 
 /// A moment of the run: the number of events that have happened, and the time.
-type Moment = (usize, u64);
+pub(super) type Moment = (usize, u64);
+
+/// A [`Caption`] before the frames are chosen.
+#[derive(Clone)]
+pub(super) struct TimedCaption {
+    pub moment: Moment,
+    pub text: String,
+    pub is_wrong: bool,
+}
 
 /// The moment at which all events of this time have happened.
 fn moment(trace: &[Event], ns: u64) -> Moment {
     (trace.partition_point(|event| event.at.as_nanos() <= ns), ns)
 }
 
-/// Chooses the frames, and puts the captions on them.
+/// Chooses the frames, and puts the captions on them: the steps of a lesson, if there are any.
 pub(super) fn plan(
     script: &Script<'_>,
     mut painters: Vec<Box<dyn Painter + '_>>,
     traffic: &Traffic,
+    lesson: Vec<TimedCaption>,
 ) -> (Vec<FilmFrame>, Vec<Caption>) {
     let (trace, scene) = (script.trace(), script.scene);
-    let sentences = sentences(script);
+    let end_of_lesson = lesson.last().map(|it| it.moment);
+    let sentences = if lesson.is_empty() { sentences(script) } else { lesson };
     let operation = script.words.index().operations().first().map(|it| it.begin.at.as_nanos());
     let starts = scene.faults.iter().map(|fault| fault.from_ns).chain(operation);
-    let begin =
-        starts.chain(sentences.iter().map(|it| it.0)).min().unwrap_or(0).saturating_sub(LEAD_IN_NS);
+    let first = starts.chain(sentences.iter().map(|it| it.moment.1)).min().unwrap_or(0);
+    let begin = script.lesson().map_or(first.saturating_sub(LEAD_IN_NS), |it| nanos(it.from));
     let mut changes: Vec<u64> = Vec::new();
     for event in trace {
         let is_change = painters.iter_mut().fold(false, |any, it| it.observe(event) | any);
@@ -72,50 +85,66 @@ pub(super) fn plan(
         .iter()
         .flat_map(|step| &step.events)
         .filter_map(|number| script.words.index().event(*number));
-    let steps = steps.map(|event| event.at.as_nanos()).chain(sentences.last().map(|it| it.0));
+    let steps =
+        steps.map(|event| event.at.as_nanos()).chain(sentences.last().map(|it| it.moment.1));
     let end = steps.chain(harm.or(changes.last().copied())).fold(begin, u64::max);
+    let last = end_of_lesson.unwrap_or_else(|| moment(trace, end));
+    let end = last.1;
     changes.retain(|at| *at < end);
     let faults = scene
         .faults
         .iter()
         .take(CHANGES_MAX)
         .flat_map(|it| [it.from_ns, it.to_ns])
-        .filter(|at| *at < end);
+        .filter(|at| (begin..end).contains(at));
     let sample = changes.iter().copied().step_by(changes.len().div_ceil(CHANGES_MAX).max(1));
     // Each moment, with the rest after it.
-    let mut rests: SortedMap<Moment, u64> =
-        sample.chain(faults).chain([begin, end]).map(|ns| (moment(trace, ns), 0)).collect();
+    let mut rests: SortedMap<Moment, u64> = sample
+        .chain(faults)
+        .chain([begin, end])
+        .map(|ns| (moment(trace, ns).min(last), 0))
+        .collect();
     if painters.iter().any(|painter| painter.format().0 == "logs") {
         rests.extend(
             replays(script)
                 .into_iter()
-                .filter(|(_, ns)| (begin..=end).contains(ns))
+                .filter(|it| begin <= it.1 && *it <= last)
                 .map(|moment| (moment, REPLAY_MS)),
         );
     }
-    rests.extend(sentences.iter().map(|(ns, ..)| (moment(trace, *ns), CAPTION_MS)));
+    let letter_ms = if end_of_lesson.is_some() { LETTER_MS } else { 0 };
+    rests.extend(
+        sentences.iter().map(|it| (it.moment, CAPTION_MS + letter_ms * it.text.len() as u64)),
+    );
     let frames = timed(&rests);
-    let frame = |ns| frames.partition_point(|it| (it.events, it.ns) < moment(trace, ns));
-    let captions = sentences.into_iter().map(|(ns, text, is_wrong)| Caption {
-        frame: frame(ns),
+    let captions = sentences.into_iter().map(|TimedCaption { moment, text, is_wrong }| Caption {
+        frame: frames.partition_point(|it| (it.events, it.ns) < moment),
         text,
-        is_wrong,
+        is_wrong: is_wrong
+            || end_of_lesson == Some(moment) && script.run.verdict == RunVerdict::Violation,
     });
-    let verdict = match (script.run.verdict, &*scene.violation) {
+    let mut captions: Vec<Caption> = captions.collect();
+    if end_of_lesson.is_none() {
+        let verdict = verdict(script, frames.len() - 1);
+        captions.retain(|it| it.text != verdict.text);
+        captions.push(verdict);
+    }
+    (frames, captions)
+}
+
+fn verdict(script: &Script<'_>, frame: usize) -> Caption {
+    let verdict = match (script.run.verdict, &*script.scene.violation) {
         (RunVerdict::Ok, _) => "All checks passed",
         (RunVerdict::Unknown, _) => "The verdict is unknown",
         (RunVerdict::Violation, "") => "A check fails",
         (RunVerdict::Violation, violation) => violation,
     };
     let is_wrong = script.run.verdict == RunVerdict::Violation;
-    let verdict = Caption { frame: frames.len() - 1, text: verdict.to_owned(), is_wrong };
-    let mut captions: Vec<Caption> = captions.filter(|it| it.text != verdict.text).collect();
-    captions.push(verdict);
-    (frames, captions)
+    Caption { frame, text: verdict.to_owned(), is_wrong }
 }
 
-/// The steps of the story with their times, or else the first faults and elections. The flag marks the root cause.
-fn sentences(script: &Script<'_>) -> Vec<(u64, String, bool)> {
+/// The steps of the story, or else the first faults and elections.
+fn sentences(script: &Script<'_>) -> Vec<TimedCaption> {
     let story =
         script.scene.story.iter().map(|step| (step.at_ns, step.text.clone(), step.is_wrong));
     let mut sentences: Vec<_> = story.collect();
@@ -130,7 +159,9 @@ fn sentences(script: &Script<'_>) -> Vec<(u64, String, bool)> {
         sentences.extend(landmarks.map(|it| (it.at_ns(), it.sentence.to_string(), false)));
     }
     sentences.sort_by_key(|(ns, ..)| *ns);
-    sentences
+    let timed =
+        |(ns, text, is_wrong)| TimedCaption { moment: moment(script.trace(), ns), text, is_wrong };
+    sentences.into_iter().map(timed).collect()
 }
 
 /// Moments within the first replays of logs after restarts. A replay takes almost no virtual time, so it would have no frame.

@@ -15,6 +15,8 @@ import { runPage } from "./run.js";
  */
 export function comparePage(element, page, hooks, signal) {
   const [first, second] = page.compare.runs;
+  // A lesson begins with its pattern at work.
+  const side = hooks.side ?? (page.runs[0].film["is-lesson"] ? 0 : 1);
   const full = make("div", { class: "full" });
   let ends = new AbortController();
   signal.addEventListener("abort", () => ends.abort());
@@ -29,11 +31,11 @@ export function comparePage(element, page, hooks, signal) {
     const films = page.runs.map(({ film }) => film);
     element.append(
       make("h1", {}, `${sentence(first.label)}, and ${second.label}`),
-      player(films, { labels: [first.label, second.label], onSwitch: open }, signal),
+      player(films, { labels: [first.label, second.label], side, onSwitch: open }, signal),
     );
   }
   element.append(pair(page), make("h2", { class: "closer" }, "The selected run in full"), full);
-  open(hooks.side ?? 1);
+  open(side);
 }
 
 /** Both runs side by side. @param {ComparePage} page */

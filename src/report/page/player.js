@@ -8,7 +8,9 @@ import { draw, firstWhere, make, moment, sentence } from "./dom.js";
  * @typedef {{ name: string, height: number, shapes: string[], changes: [number, number[]][] }} Panel
  * @typedef {{ verdict: string, frames: { ms: number, ns: number }[], panels: Panel[], faults: [number, number, string][],
  *   captions: { frame: number, text: string, "is-wrong": boolean }[], places: Spot[],
- *   flights: [from: number, to: number, departs: number, ends: number, isLost: boolean][] }} Film
+ *   flights: Flight[], "is-lesson": boolean }} Film
+ * @typedef {{ from: number, to: number, ms: number[], ns: number[] | null, "is-lost": boolean, label: string,
+ *   description: string }} Flight
  * @typedef {{ crash: string } | { nodes: string[] } | { regions: string[] } | { power: true }} Mischief
  * @typedef {object} PlayerOptions
  * @property {[string, string]} [labels] the names of two films
@@ -20,8 +22,10 @@ import { draw, firstWhere, make, moment, sentence } from "./dom.js";
  */
 
 const PANEL_WIDTH = 400;
-/** No dot flies for longer, in milliseconds of the film, unless its message was held up. */
-const FLIGHT_MAX = 6000;
+/** With more dots in the air, their labels would hide each other. */
+const LABELS_MAX = 8;
+/** The distance between the middle of a node and a dot that leaves or reaches it, in pixels. */
+const NODE_RADIUS = 38;
 
 /**
  * @param {Film[]} films one, or the two of a comparison
@@ -46,6 +50,9 @@ export function player(films, options, signal) {
 
   const dots = draw("svg", { class: "dots", "aria-hidden": true });
   const caption = make("p", { class: "caption", role: "status" });
+  const opened = make("p", { class: "opened", role: "status" });
+  const sequel = make("button", { type: "button", class: "sequel", click: () => flip() });
+  const counter = make("b");
   const [clock, marks, columns] = [make("time"), make("div", { class: "marks" }), [make("div"), make("div")]];
   /** @param {string} label @param {string} shape @param {() => void} click */
   const button = (label, shape, click) => {
@@ -55,6 +62,9 @@ export function player(films, options, signal) {
   const toggle = button("Play", "", () => play(!isPlaying));
   const slider = make("input", { type: "range", step: "any", "aria-label": "Time", input: () => seek(Number(slider.value)) });
 
+  /** The first step of a lesson sets the scene, so it is there from the beginning. */
+  const captionNow = () => film.captions.findLast((it, index) => it.frame <= frame() || (film["is-lesson"] && index === 0));
+
   function paint() {
     const now = frame();
     film.panels.forEach(({ shapes, changes }, index) => {
@@ -62,30 +72,61 @@ export function player(films, options, signal) {
       if (views[index].shown !== shown) views[index].svg.innerHTML = changes[shown][1].map((it) => shapes[it]).join("");
       views[index].shown = shown;
     });
-    const latest = film.captions.findLast((it) => it.frame <= now);
+    const latest = captionNow();
     const said = film.captions.filter((it) => it.frame === latest?.frame).slice(-2);
-    const text = said.map((it) => `${sentence(it.text)}.`).join(" ");
+    const text = said.map((it) => sentence(it.text).replace(/[^?]$/, "$&.")).join(" ");
     if (caption.textContent !== text) caption.textContent = text;
     caption.classList.toggle("is-wrong", said.some((it) => it["is-wrong"]));
     slider.value = String(at);
     slider.ariaValueText = clock.textContent = `${moment(converted("ms", "ns", at))} s`;
-    const [first, last] = [at - FLIGHT_MAX, at].map((ms) => firstWhere(film.flights.length, (it) => film.flights[it][2] > ms));
-    dots.replaceChildren(...film.flights.slice(first, at < length() ? last : first).flatMap(dot));
+    const number = film["is-lesson"] && latest ? film.captions.indexOf(latest) + 1 : 0;
+    counter.textContent = number > 0 ? `${number} / ${film.captions.length}` : "";
+    sequel.hidden = !(options.labels && side === 0 && number === film.captions.length);
+    const flying = film.flights.filter(({ ms }) => ms[0] <= at && at < Math.min(ms[1], length()));
+    /** @type {{ x: number, y: number, half: number }[]} */
+    const labels = [];
+    dots.replaceChildren(...flying.map((flight) => dot(flight, flying.length <= LABELS_MAX ? labels : undefined)));
   }
 
-  /** A lost message gets half the way. @param {Film["flights"][number]} flight */
-  function dot([from, to, departs, ends, isLost]) {
-    const [one, other, done] = [film.places[from], film.places[to], (at - departs) / (ends - departs)];
-    const share = isLost ? Math.min(0.5, done * 0.8) : done;
-    const [cx, cy] = [one.x + (other.x - one.x) * share, one.y + (other.y - one.y) * share];
-    const kind = isLost && share === 0.5 ? "is-lost" : one["is-node"] && other["is-node"] ? "" : "of-client";
-    return done < 1 ? [draw("circle", { class: kind, cx, cy, r: kind === "is-lost" ? 3 + done * 3 : 3.5 })] : [];
+  /**
+   * A lost message gets half the way.
+   *
+   * @param {Flight} flight
+   * @param {{ x: number, y: number, half: number }[]} [labels] the places of those that are drawn already; without it, no label
+   */
+  function dot({ from, to, ms, ns, label, description, "is-lost": isLost }, labels) {
+    const [one, other] = [film.places[from], film.places[to]];
+    const done = ns ? (converted("ms", "ns", at) - ns[0]) / (ns[1] - ns[0]) : (at - ms[0]) / (ms[1] - ms[0]);
+    const [dx, dy] = [other.x - one.x, other.y - one.y];
+    const edge = Math.min(0.4, NODE_RADIUS / Math.hypot(dx, dy));
+    const isGone = isLost && done > 0.6;
+    const share = edge + (1 - 2 * edge) * Math.min(isLost ? 0.6 : 1, done);
+    const [x, y] = [one.x + dx * share, one.y + dy * share];
+    const kind = isGone ? "is-lost" : one["is-node"] && other["is-node"] ? "" : "of-client";
+    const heading = `translate(${x} ${y}) rotate(${(Math.atan2(dy, dx) * 180) / Math.PI})`;
+    const parts = [draw("circle", { cx: x, cy: y, r: 4 }), draw("path", { d: "M2 -3.5L10 0L2 3.5z", transform: heading })];
+    const half = label.length * 2.6;
+    const place = { x: Math.max(half, Math.min(PANEL_WIDTH - half, x)), y: y + (dy * (0.5 - share) > 0 ? 19 : -11), half };
+    if (labels?.every((it) => Math.abs(it.y - place.y) > 11 || Math.abs(it.x - place.x) > it.half + half)) {
+      labels.push(place);
+      parts.push(draw("text", { x: place.x, y: place.y }, label));
+    }
+    return draw("g", { class: `message ${kind}` }, draw("title", {}, description), ...parts);
+  }
+
+  /** Shows the content of a message. A moving dot is replaced before a click could end. @param {Event} event */
+  function open({ target }) {
+    const description = target instanceof Element && target.closest(".message")?.querySelector("title")?.textContent;
+    if (!description) return;
+    play(false);
+    opened.textContent = description;
   }
 
   /** @param {boolean} is */
   function play(is) {
     cancelAnimationFrame(request);
     isPlaying = is;
+    opened.textContent = "";
     toggle.title = toggle.ariaLabel = is ? "Pause" : "Play";
     toggle.querySelector("path")?.setAttribute("d", is ? "M3 2h4v12H3zM9 2h4v12H9z" : "M4 2l10 6-10 6z");
     // A screen reader cannot keep up with the captions of a running film.
@@ -111,9 +152,9 @@ export function player(films, options, signal) {
     options.onSeek?.(converted("ms", "ns", at));
   }
 
-  /** Goes to the next or the previous frame in which something changes. @param {1 | -1} by */
+  /** Goes to the next or the previous step of a lesson, or frame in which something changes. @param {1 | -1} by */
   function step(by) {
-    const changes = film.panels.flatMap((panel) => panel.changes.map(([it]) => it));
+    const changes = film["is-lesson"] ? [] : film.panels.flatMap((panel) => panel.changes.map(([it]) => it));
     const all = [...changes, ...film.captions.map((it) => it.frame)].filter((it) => (it - frame()) * by > 0);
     seek(film.frames[all.length > 0 ? by * Math.min(...all.map((it) => it * by)) : frame()].ms);
   }
@@ -155,8 +196,12 @@ export function player(films, options, signal) {
     const [cluster, ...others] = panels;
     dots.setAttribute("viewBox", `0 0 ${PANEL_WIDTH} ${film.panels[0].height}`);
     cluster.append(dots, ...(options.onMischief ? targets(film.panels[0].height) : []));
-    columns[0].replaceChildren(cluster, caption);
-    columns[1].replaceChildren(...others);
+    const isLeft = (/** @type {HTMLElement} */ panel) => panel.dataset.name === "messages";
+    columns[0].replaceChildren(cluster, opened, ...others.filter(isLeft));
+    columns[1].replaceChildren(...others.filter((panel) => !isLeft(panel)));
+    lever.ariaChecked = String(side === 0);
+    lever.textContent = sentence(options.labels?.[side] ?? "");
+    sequel.textContent = `Now ${options.labels?.[1]} →`;
     /** @param {string} kind @param {string} title @param {number} from */
     const mark = (kind, title, from, to = from) =>
       make("i", { class: kind, title, style: `left: ${(from / length()) * 100}%; width: ${((to - from) / length()) * 100}%` });
@@ -171,26 +216,18 @@ export function player(films, options, signal) {
     paint();
   }
 
-  /** @param {[string, string]} labels */
-  function makeSwitch(labels) {
-    const mark = () => {
-      control.ariaChecked = String(side === 0);
-      control.textContent = sentence(labels[side]);
-    };
-    const click = () => {
-      const ns = at < length() ? converted("ms", "ns", at) : undefined;
-      side = 1 - side;
-      mark();
-      // A film that has ended begins again, if it has played by itself before.
-      if (ns === undefined) load(start === undefined ? undefined : 0);
-      else load(ns, isPlaying);
-      options.onSwitch?.(side);
-    };
-    const control = make("button", { type: "button", class: "lever", role: "switch", "aria-label": sentence(labels[0]), click });
-    mark();
-    return control;
+  /** Shows the other film. */
+  function flip() {
+    const ns = at < length() && !film["is-lesson"] ? converted("ms", "ns", at) : undefined;
+    side = 1 - side;
+    // A lesson begins again. So does a film that has ended, if it has played by itself before.
+    if (ns === undefined) load(start === undefined && !film["is-lesson"] ? undefined : 0, start !== undefined);
+    else load(ns, isPlaying);
+    options.onSwitch?.(side);
   }
 
+  const lever = make("button", { type: "button", class: "lever", role: "switch", click: flip });
+  lever.ariaLabel = sentence(options.labels?.[0] ?? "");
   const transport = make(
     "div",
     { class: "transport" },
@@ -202,11 +239,13 @@ export function player(films, options, signal) {
   );
   const element = make(
     "section",
-    { class: "player", "aria-label": "The run as a film" },
-    make("div", { class: "console" }, ...(options.labels ? [makeSwitch(options.labels)] : []), transport),
-    make("div", { class: "panels" }, ...columns),
+    { class: "player", "aria-label": "The run as an animation" },
+    make("div", { class: "console" }, ...(options.labels ? [lever] : []), transport),
+    make("div", { class: "narration" }, counter, caption, sequel),
+    make("div", { class: "panels", pointerdown: open }, ...columns),
   );
   signal.addEventListener("abort", () => play(false));
-  load(start);
+  // A lesson is read from its beginning.
+  load(start ?? (film["is-lesson"] ? 0 : undefined), start !== undefined);
   return element;
 }

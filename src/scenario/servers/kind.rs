@@ -5,13 +5,13 @@ use std::time::Duration;
 use elara_base::primitives::names::INITIAL_VERSION;
 use elara_base::system::deployment::{Deployment, Readiness, ServerKind};
 use elara_simulation::world::cluster::Cluster;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::cluster::check_name;
 use crate::codec::{
     Codec, FLAG, POSITIVE_DURATION, TEXT, number32, object, read_object, schema_of,
 };
-use crate::entries::{Variant, entries, reject_duplicate, variant};
+use crate::entries::{Variant, read_pairs, variant, write_pairs};
 use crate::error::{Decoded, Problem};
 use crate::json::{Json, JsonContent, JsonEntry, shorten};
 use crate::keys::{Context, Keys, Object, join_with_and};
@@ -288,21 +288,3 @@ const READINESS: Codec<Readiness> = Codec::new(
         Readiness::Command(command) => json!({ "command": command }),
     },
 );
-
-/// Reads an object whose keys are the user's own names.
-pub(super) fn read_pairs<T>(
-    json: &Json,
-    object_name: &str,
-    read: impl Fn(&JsonEntry) -> Decoded<T>,
-) -> Decoded<Vec<(String, T)>> {
-    let entries = entries(json, object_name)?;
-    let read = |(index, entry): (usize, &JsonEntry)| {
-        reject_duplicate(&entries[..index], entry)?;
-        Ok((entry.key.clone(), read(entry)?))
-    };
-    entries.iter().enumerate().map(read).collect()
-}
-
-fn write_pairs(pairs: &[(String, String)]) -> Value {
-    pairs.iter().cloned().collect()
-}

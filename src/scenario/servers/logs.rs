@@ -7,10 +7,10 @@ use serde_json::{Value, json};
 
 use crate::Scenario;
 use crate::codec::Codec;
+use crate::entries::read_pairs;
 use crate::error::{Decoded, Problem};
 use crate::json::{Json, JsonContent, JsonEntry, shorten};
 use crate::schema;
-use crate::servers::kind::read_pairs;
 use crate::suggest::{KnownName, did_you_mean};
 use crate::systems::is_mark;
 use crate::values::{non_empty_list_of, text};

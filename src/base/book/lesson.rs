@@ -1,0 +1,53 @@
+//! A lesson: hand-written captions for the animation of a scenario, and the choice of what it draws.
+
+use std::time::Duration;
+
+use crate::book::StateView;
+
+/// Valid regular expressions, each with the label of the texts that it matches, in which `$1` stands
+/// for its first group. The first match counts. Only things with a label are drawn.
+pub type LabelRules = Vec<(String, String)>;
+
+/// Fields that an event must have in `--trace run.jsonl`. The values of `text` and of a node's
+/// variables are regular expressions; all others must be equal.
+pub type EventPattern = Vec<(String, String)>;
+
+/// The key `lesson` of a scenario.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Lesson {
+    /// Its title; empty if it is that of its pattern.
+    pub title: String,
+    /// The time at which the animation begins.
+    pub from: Duration,
+    /// The views of the state.
+    pub views: Vec<StateView>,
+    /// The labels of messages, by texts such as `n1 to n2: vote: vote (generation 2)`.
+    pub messages: LabelRules,
+    /// The labels of timers, by texts such as `n1: election`.
+    pub timers: LabelRules,
+    /// The labels of [variables](crate::node::Node::variables), by texts such as `n1: memtable`.
+    pub variables: LabelRules,
+    /// The steps of the run with all patterns.
+    pub with: Vec<LessonStep>,
+    /// The steps of the run without those that the scenario turns off.
+    pub without: Vec<LessonStep>,
+}
+
+/// One idea of a lesson.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct LessonStep {
+    /// No earlier event counts.
+    pub after: Duration,
+    /// The events that make the caption true, in order. The animation rests at the last one.
+    pub events: Vec<EventPattern>,
+    /// Whole sentences.
+    pub caption: String,
+}
+
+impl Lesson {
+    /// Drops the captions, for a run that they were not written for.
+    pub fn drop_captions(&mut self) {
+        self.with.clear();
+        self.without.clear();
+    }
+}

@@ -1,0 +1,158 @@
+//! The panel of a lesson's latest messages, as a sequence diagram: time runs downwards.
+
+use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::time::Instant;
+use elara_run::report::{Endpoint, Event, Fact, Lesson};
+
+use crate::diagram::canvas::{Canvas, width};
+use crate::film::cluster::places;
+use crate::film::lesson::Labels;
+use crate::film::{Painter, Script, TITLE_HEIGHT, WIDTH};
+
+const ROW: i32 = 20;
+const ROWS: usize = 8;
+
+/// The labels of the messages of clients, unless the lesson has others.
+const OF_CLIENTS: [(&str, &str); 4] = [
+    (r": request: (.*) \(", "$1"),
+    (r": reply: ok \(value nil", "ok"),
+    (r": reply: ok \(value (.*), version", "ok: $1"),
+    (r": reply: (.*)", "$1"),
+];
+
+/// The label of each message that a lesson draws, by the event in which it is sent.
+pub(super) fn labels(script: &Script<'_>, lesson: &Lesson) -> SortedMap<u64, String> {
+    let defaults = OF_CLIENTS.map(|(pattern, label)| (pattern.to_owned(), label.to_owned()));
+    let labels = Labels::new(&[&lesson.messages[..], &defaults].concat());
+    let label = |event: &Event| match event.fact {
+        Fact::Sent { from, to, .. } if from != to && event.at >= Instant::ZERO + lesson.from => {
+            Some((event.number, labels.of(&describe(script, event))?))
+        }
+        _ => None,
+    };
+    script.trace().iter().filter_map(label).collect()
+}
+
+/// The sender, the receiver, the type and the content of a message.
+pub(super) fn describe(script: &Script<'_>, sent: &Event) -> String {
+    let Fact::Sent { from, to, kind, .. } = sent.fact else { unreachable!("it is a message") };
+    let [from, to] = [from, to].map(|it| script.words.endpoint(it));
+    let content = script.run.recording.texts.get(&sent.number).map(|it| script.words.plain(it));
+    format!("{from} to {to}: {kind}: {}", content.unwrap_or_default())
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum ArrowState {
+    InFlight,
+    Delivered,
+    Lost,
+}
+
+/// A message, or the equal ones that a handler has sent to several receivers.
+struct ArrowRow {
+    first: Event,
+    from: i32,
+    /// The event of each message, the position of its receiver, and its state.
+    heads: Vec<(u64, i32, ArrowState)>,
+}
+
+pub(super) struct Messages<'a> {
+    script: &'a Script<'a>,
+    /// The lanes that send or get any, clients first.
+    lanes: Vec<usize>,
+    rows: Vec<ArrowRow>,
+}
+
+impl<'a> Messages<'a> {
+    pub fn new(script: &'a Script<'a>) -> Option<Self> {
+        let is_used = |lane: &usize| {
+            let mut sent = script.labels.keys().filter_map(|it| script.words.index().event(*it));
+            let end = Endpoint(*lane as u32);
+            sent.any(
+                |it| matches!(it.fact, Fact::Sent { from, to, .. } if from == end || to == end),
+            )
+        };
+        let mut lanes: Vec<_> = places(script).iter().map(|it| it.lane).filter(is_used).collect();
+        lanes.sort_by_key(|lane| *lane < script.run.overview.cluster.size());
+        (!lanes.is_empty()).then_some(Self { script, lanes, rows: Vec::new() })
+    }
+
+    fn x(&self, lane: usize) -> Option<i32> {
+        let column = self.lanes.iter().position(|it| *it == lane)? as i32;
+        Some(WIDTH * (2 * column + 1) / (2 * self.lanes.len() as i32))
+    }
+
+    fn add(&mut self, sent: &Event, from: Endpoint, to: Endpoint) -> Option<()> {
+        let label = self.script.labels.get(&sent.number)?;
+        let from = self.x(from.0 as usize)?;
+        let head = (sent.number, self.x(to.0 as usize)?, ArrowState::InFlight);
+        let is_same = |row: &&mut ArrowRow| {
+            (row.first.cause, row.from) == (sent.cause, from)
+                && self.script.labels.get(&row.first.number) == Some(label)
+                && row.heads.iter().all(|it| it.1 != head.1)
+        };
+        match self.rows.last_mut().filter(is_same) {
+            Some(row) => row.heads.push(head),
+            None => self.rows.push(ArrowRow { first: sent.clone(), from, heads: vec![head] }),
+        }
+        Some(())
+    }
+
+    fn end(&mut self, sent: u64, state: ArrowState) -> Option<()> {
+        self.script.labels.get(&sent)?;
+        let mut heads = self.rows.iter_mut().rev().flat_map(|row| &mut row.heads);
+        heads.find(|it| it.0 == sent)?.2 = state;
+        Some(())
+    }
+
+    fn draw_row(&self, canvas: &mut Canvas, ArrowRow { first, from, heads }: &ArrowRow, y: i32) {
+        let (mut left, mut right) = (*from, *from);
+        for &(_, to, state) in heads {
+            (left, right) = (left.min(to), right.max(to));
+            let back = if to > *from { -6 } else { 6 };
+            let end = if state == ArrowState::Delivered { to } else { to + 2 * back };
+            let line = if state == ArrowState::InFlight { "arrow gap" } else { "arrow" };
+            canvas.path(&format!("M{from} {y}H{end}"), line, "");
+            if state == ArrowState::Lost {
+                canvas.path(&format!("M{} {}l8 8m0 -8l-8 8", end - 4, y - 4), "wall thick", "");
+            } else {
+                canvas.path(&format!("M{end} {y}l{back} -3v6z"), "dim", "");
+            }
+        }
+        canvas.rect([from - 2, y - 2, 4, 4], "dim", "");
+        let label = self.script.labels.get(&first.number).expect("only these have rows");
+        let half = (width(label, 11) / 2).min(WIDTH / 2);
+        let middle = i32::midpoint(left, right).clamp(half, WIDTH - half);
+        canvas.fitted((middle, y - 5), "small", label, WIDTH);
+        let area = [left, y - ROW + 4, right - left, ROW];
+        canvas.rect(area, "message", &describe(self.script, first));
+    }
+}
+
+impl Painter for Messages<'_> {
+    fn format(&self) -> (&'static str, &'static str, i32) {
+        let title = "Messages, the newest last (dashed: in flight, \u{d7} lost; click to open)";
+        ("messages", title, ROW * (ROWS as i32 + 1))
+    }
+
+    fn observe(&mut self, event: &Event) -> bool {
+        match event.fact {
+            Fact::Sent { from, to, .. } => self.add(event, from, to).is_some(),
+            Fact::Delivered { .. } => self.end(event.cause, ArrowState::Delivered).is_some(),
+            Fact::Lost { .. } => self.end(event.cause, ArrowState::Lost).is_some(),
+            _ => false,
+        }
+    }
+
+    fn draw(&self, canvas: &mut Canvas, _: u64) {
+        let top = TITLE_HEIGHT + 12;
+        for &lane in &self.lanes {
+            let x = self.x(lane).expect("it is a lane");
+            canvas.centred((x, top - 3), "small dim", &self.script.scene.lanes[lane].name);
+            canvas.path(&format!("M{x} {top}v{}", ROW * ROWS as i32 + 6), "grid", "");
+        }
+        for (number, row) in (1..).zip(&self.rows[self.rows.len().saturating_sub(ROWS)..]) {
+            self.draw_row(canvas, row, top + ROW * number);
+        }
+    }
+}

@@ -1,0 +1,104 @@
+//! The key `lesson`: captions for the animation of a scenario.
+
+use elara_base::book::StateView;
+use elara_base::book::lesson::{EventPattern, LabelRules, Lesson, LessonStep};
+use regex_lite::Regex;
+use serde_json::{Value, json};
+
+use crate::codec::{Codec, DURATION, TEXT, objects};
+use crate::entries::{read_pairs, write_pairs};
+use crate::error::{Decoded, Problem};
+use crate::json::{Json, JsonEntry};
+use crate::keys::{Keys, Object};
+use crate::named::{Named, names, read_named, write_named};
+use crate::schema;
+use crate::values::{list_of, non_empty_list_of, text};
+
+impl Named for StateView {
+    const TYPE_NAME: &'static str = "view";
+    const NAMES: &'static [(&'static str, Self)] = &[
+        ("keys", Self::Keys),
+        ("owners", Self::Owners),
+        ("logs", Self::Logs),
+        ("beliefs", Self::Beliefs),
+        ("files", Self::Files),
+        ("clocks", Self::Clocks),
+        ("latency", Self::Latency),
+    ];
+}
+
+const VIEWS: Codec<Vec<StateView>> = Codec::new(
+    || schema::list(&schema::one_of(&names::<StateView>())),
+    |json, _| list_of(read_named)(json),
+    |views, _| views.iter().map(write_named).collect(),
+);
+
+const LABELS: Codec<LabelRules> = Codec::new(
+    || schema::map(None, &schema::text()),
+    |json, _| read_pairs(json, "regular expressions with their labels", read_label),
+    |rules, _| write_pairs(rules),
+);
+
+const EVENTS: Codec<Vec<EventPattern>> = Codec::new(
+    || schema::non_empty_list(&schema::map(None, &json!({ "type": ["string", "number"] }))),
+    |json, _| non_empty_list_of(read_event)(json),
+    |events, _| events.iter().map(|fields| write_pairs(fields)).collect::<Value>(),
+);
+
+/// Whether a run with this override is still one of the two that a lesson was written for.
+pub fn keeps_captions(change: &str) -> bool {
+    ["without=[]", "expect=ok"].contains(&change)
+}
+
+fn read_label(entry: &JsonEntry) -> Decoded<String> {
+    if let Err(error) = Regex::new(&entry.key) {
+        return Err(Problem::at_id(entry.id, format!("this is no regular expression: {error}")));
+    }
+    text(&entry.value).map(str::to_owned)
+}
+
+fn read_event(json: &Json) -> Decoded<EventPattern> {
+    read_pairs(json, "the fields of an event", |JsonEntry { value, .. }| {
+        value.as_number().map_or_else(|| text(value), Ok).map(str::to_owned)
+    })
+}
+
+impl Object for Lesson {
+    fn blank() -> Self {
+        Self::default()
+    }
+
+    fn keys(&mut self, keys: &mut Keys<'_>) {
+        keys.object("the lesson", "Captions for the animation, and the choice of what it draws.");
+        keys.key("title", "its title in the playground").omit_default(&mut self.title, TEXT);
+        keys.key("from", "the time at which the animation begins")
+            .omit_default(&mut self.from, DURATION);
+        keys.key("views", "the views of the state").omit_default(&mut self.views, VIEWS);
+        keys.key("messages", "regular expressions for the messages to draw, with their labels")
+            .omit_default(&mut self.messages, LABELS);
+        keys.key("timers", "the same for timers").omit_default(&mut self.timers, LABELS);
+        keys.key("variables", "the same for the variables of nodes")
+            .omit_default(&mut self.variables, LABELS);
+        keys.key("with", "the steps of the run with all patterns")
+            .omit_default(&mut self.with, objects());
+        keys.key("without", "the steps of the run without those that the scenario turns off")
+            .omit_default(&mut self.without, objects());
+    }
+}
+
+impl Object for LessonStep {
+    fn blank() -> Self {
+        Self::default()
+    }
+
+    fn keys(&mut self, keys: &mut Keys<'_>) {
+        keys.object("the step", "A caption, and the events that make it true.");
+        keys.key("after", "no earlier event counts").omit_default(&mut self.after, DURATION);
+        keys.key(
+            "events",
+            "fields of events in the trace, in order; the animation rests at the last",
+        )
+        .required(&mut self.events, EVENTS);
+        keys.key("caption", "one idea, in whole sentences").required(&mut self.caption, TEXT);
+    }
+}
