@@ -125,7 +125,7 @@ pub mod history {
 
 /// Your own workload: its functions, their generator, and the levels that judge their results.
 ///
-/// List it in [`Description::workloads`](system::Description::workloads). `docs/workloads.md` has
+/// List it in [`Description::workloads`](system::Description::workloads). `docs/reference/workloads.md` has
 /// an example.
 pub mod workload {
     pub use elara_base::history::{Fails, Function, Phrases, ValueShape};
@@ -160,7 +160,7 @@ pub mod checker {
 
 /// An experiment: the cluster, the workload, the faults and the checks.
 ///
-/// Its JSON format is the one way to describe it, in files and in code. `docs/scenarios.md` has
+/// Its JSON format is the one way to describe it, in files and in code. `docs/reference/scenarios.md` has
 /// the keys.
 pub mod scenario {
     pub use elara_scenario::{ErrorLocation, Scenario, ScenarioError};

@@ -1,4 +1,4 @@
-# Publishes the version that a tag names. docs/releasing.md has the steps before it.
+# Publishes the version that a tag names. docs/guides/releasing.md has the steps before it.
 name: release
 
 on:

@@ -1,4 +1,4 @@
-# elara on Linux, for people on macOS and Windows. docs/docker.md says how to build and start it.
+# elara on Linux, for people on macOS and Windows. docs/guides/docker.md says how to build and start it.
 # Rust stays in the image, because the tests of a service are built in it.
 FROM rust:1-slim-trixie
 

@@ -8,7 +8,7 @@ use elara_simulation::world::disk::SimulatedDisk;
 use crate::execution::{CommandRun, Execution};
 
 const NEEDS_LINUX: &str = "a crash test of a program needs the feature `programs`, \
-    and Linux on x86-64 or arm64; see docs/docker.md";
+    and Linux on x86-64 or arm64; see docs/guides/docker.md";
 
 #[derive(Default)]
 pub(crate) struct InputWatch;

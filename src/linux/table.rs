@@ -1,4 +1,5 @@
-//! The table of all system calls. The dispatch, the seccomp filter and the page `docs/system-calls.md` are made from it.
+//! The table of all system calls. The dispatch, the seccomp filter and the page
+//! `docs/reference/system-calls.md` are made from it.
 //!
 //! A call without a row, such as one of a newer Linux, fails with `ENOSYS`. Only the native ones reach the real kernel.
 

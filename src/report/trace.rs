@@ -1,6 +1,6 @@
 //! The trace of a run for other programs: one JSON object for each event.
 //!
-//! `docs/trace.md` describes the fields. The page of a run gets the same fields.
+//! `docs/reference/traces.md` describes the fields. The page of a run gets the same fields.
 
 pub(super) mod claims;
 

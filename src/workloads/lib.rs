@@ -2,7 +2,7 @@
 //! operations, and the consistency levels that judge their results.
 //!
 //! A run is hosts × workload × faults, and a workload knows neither of the others. Scenarios,
-//! `elara check`, `list`, `explain`, the schema and `docs/workloads.md` all read [`WORKLOADS`]. To
+//! `elara check`, `list`, `explain`, the schema and `docs/reference/workloads.md` all read [`WORKLOADS`]. To
 //! add one, write a file like `ids.rs`, and add its row.
 //!
 //! **This crate is internal to elara.** Any release may change it; depend on `elara` instead.

@@ -8,12 +8,12 @@ use crate::common::program::refused;
 #[test]
 fn the_guide_shows_its_example_as_it_is() {
     let folder = CrashFolder::new();
-    let guide = fs::read_to_string("docs/crash-tests.md").expect("there is a guide");
+    let guide = fs::read_to_string("docs/guides/crash-tests.md").expect("there is a guide");
     let report = folder.expect(1, EXAMPLE);
     let steps = folder.expect(0, &format!("{EXAMPLE} --steps"));
     let steps: String = steps.split_inclusive('\n').take(5).collect();
     for text in [&folder.read("save.sh"), &folder.read("check.sh"), EXAMPLE, &report, &steps] {
-        assert!(guide.contains(text), "docs/crash-tests.md must show\n{text}");
+        assert!(guide.contains(text), "docs/guides/crash-tests.md must show\n{text}");
     }
     assert_eq!(folder.file_count(), 3, "the real folder is unchanged");
 }

@@ -1,5 +1,5 @@
 //! A program for a system of your own has the whole command line: what `elara new --node` writes is built, and does what
-//! `docs/own-systems.md` says.
+//! `docs/guides/rust-nodes.md` says.
 //!
 //! The crate that is written would have all of elara built again, for a workspace of its own. So its code is also the program of
 //! this package, and cargo only resolves the crate.
@@ -11,7 +11,7 @@ use std::process::{Command, Output};
 
 use temp_dir::TempDir;
 
-const GUIDE: &str = include_str!("../../docs/own-systems.md");
+const GUIDE: &str = include_str!("../../docs/guides/rust-nodes.md");
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_tickets");
 
@@ -117,7 +117,7 @@ fn a_program_of_ones_own_has_the_whole_command_line() {
     for line in blocks("text").flat_map(str::lines) {
         assert!(
             printed.contains(line),
-            "docs/own-systems.md shows, and nothing prints: {line}\n{printed}"
+            "docs/guides/rust-nodes.md shows, and nothing prints: {line}\n{printed}"
         );
     }
     assert!(own.read("shortest.html").contains("id=\"data\""));

@@ -15,9 +15,10 @@ use serde_json::{Value, json};
 /// All pages, with their texts.
 fn pages() -> Vec<(PathBuf, String)> {
     let mut pages = vec![PathBuf::from("README.md")];
-    let docs =
-        fs::read_dir("docs").expect("there is a folder").map(|entry| entry.expect("a file").path());
-    pages.extend(docs.filter(|path| path.extension().is_some_and(|ending| ending == "md")));
+    for folder in ["docs", "docs/tutorials", "docs/guides", "docs/reference", "docs/explanation"] {
+        let files = fs::read_dir(folder).expect("a folder").map(|it| it.expect("a file").path());
+        pages.extend(files.filter(|path| path.extension().is_some_and(|ending| ending == "md")));
+    }
     pages.sort_unstable();
     let read = |path: PathBuf| {
         let text = fs::read_to_string(&path).expect("a text");
@@ -172,15 +173,15 @@ fn every_piece_of_a_scenario_can_be_read() {
     assert!(count > 25, "only {count} pieces were read");
 }
 
-/// `docs/claims.md`: what the registry of checkers says.
+/// `docs/reference/claims.md`: what the registry of checkers says.
 fn claims() -> String {
     let mut page = String::from(
         "# Claims and checkers\n\n\
          Checkers cannot look into a node. So nodes claim what they do, with `ctx.claim(..)`, and clients write a history. The\n\
          checkers read both. A node that claims nothing is checked by its answers only. Each claim is described where it is\n\
-         declared, in and below [`src/base/claim.rs`](../src/base/claim.rs).\n\
-         [`docs/examples/replicated-log`](examples/replicated-log/src/main.rs) makes the claims of a log.\n\
-         [Stories](stories.md) derive root causes from the same claims.\n\n\
+         declared, in and below [`src/base/claim.rs`](../../src/base/claim.rs).\n\
+         [`docs/examples/replicated-log`](../examples/replicated-log/src/main.rs) makes the claims of a log.\n\
+         [Stories](../explanation/root-causes.md) derive root causes from the same claims.\n\n\
          The third column says when a checker runs by default: *always*; *if promised* in the system's `Description`; or\n\
          *unless others are promised*: also if the `Description` has no promises. A scenario can name any checker\n\
          (`checks`). `elara explain` has the sources.\n\n\
@@ -225,7 +226,7 @@ fn the_servers_to_use_are_those_of_the_examples() {
     assert_fresh("src/scenario/servers/shipped.json", &format!("{{\n{}\n}}\n", lines.join(",\n")));
 }
 
-/// The reference in `docs/workloads.md`. Each level is described once.
+/// The reference in `docs/reference/workloads.md`. Each level is described once.
 fn workloads() -> Result<String, std::fmt::Error> {
     let mut page = String::new();
     let levels =
@@ -268,7 +269,7 @@ fn workloads() -> Result<String, std::fmt::Error> {
 
 #[test]
 fn the_reference_of_workloads_is_fresh() {
-    let (path, heading) = ("docs/workloads.md", "\n## All workloads\n");
+    let (path, heading) = ("docs/reference/workloads.md", "\n## All workloads\n");
     let page = fs::read_to_string(path).expect("the page exists");
     let (guide, _) = page.split_once(heading).expect("it has the heading");
     assert_fresh(path, &[guide, heading, &workloads().expect("a text takes it")].concat());
@@ -276,7 +277,7 @@ fn the_reference_of_workloads_is_fresh() {
 
 #[test]
 fn the_table_of_claims_is_fresh() {
-    assert_fresh("docs/claims.md", &claims());
+    assert_fresh("docs/reference/claims.md", &claims());
 }
 
 #[test]
@@ -284,11 +285,11 @@ fn the_table_of_claims_is_fresh() {
 fn the_table_of_system_calls_is_fresh() {
     let introduction = "# System calls\n\n\
         What [elara's kernel](kernel.md) does with each system call of Linux. This page and the seccomp filter are made from\n\
-        [its table](../src/linux/table/rows.rs). Only a *native* call reaches the real kernel. If a program ends after a\n\
+        [its table](../../src/linux/table/rows.rs). Only a *native* call reaches the real kernel. If a program ends after a\n\
         *refused* call, the report names it. Programs are prepared for an *absent* one.\n\
         A call that is not listed fails with `ENOSYS`.\n";
     assert_fresh(
-        "docs/system-calls.md",
+        "docs/reference/system-calls.md",
         &(introduction.to_owned() + &elara_process::system_calls_page()),
     );
 }

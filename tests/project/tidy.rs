@@ -177,7 +177,7 @@ fn every_folder_of_src_is_a_crate_in_the_diagram_of_the_architecture() {
             folders.insert(name);
         }
     }
-    let page = fs::read_to_string(root.join("docs/architecture.md")).expect("a text");
+    let page = fs::read_to_string(root.join("docs/explanation/architecture.md")).expect("a text");
     let diagram = page.split("## Crates").nth(1).and_then(|rest| rest.split("```").nth(1));
     let words = diagram.expect("a diagram").split_whitespace();
     let drawn: BTreeSet<String> = words
@@ -185,7 +185,10 @@ fn every_folder_of_src_is_a_crate_in_the_diagram_of_the_architecture() {
         .filter(|name| !name.is_empty())
         .map(str::to_owned)
         .collect();
-    assert_eq!(drawn, folders, "docs/architecture.md draws each folder of src as `name/`");
+    assert_eq!(
+        drawn, folders,
+        "docs/explanation/architecture.md draws each folder of src as `name/`"
+    );
 }
 
 /// A packaged crate has only its own folder.

@@ -43,9 +43,13 @@ static OWN: Description =
 
 #[test]
 fn the_fault_examples_of_the_reference_are_read() {
-    let reference = include_str!("../../docs/scenarios.md");
+    let reference = include_str!("../../docs/reference/scenarios.md");
     for form in elara_scenario::fault::FAULTS {
-        assert!(reference.contains(form.example), "docs/scenarios.md shows: {}", form.example);
+        assert!(
+            reference.contains(form.example),
+            "docs/reference/scenarios.md shows: {}",
+            form.example
+        );
         // It needs real servers; the tests of the command line run it.
         if crate::common::FAULTS_OF_SERVERS.contains(&form.name) {
             continue;
@@ -68,7 +72,7 @@ fn the_fault_examples_of_the_reference_are_read() {
 
 #[test]
 fn every_key_is_in_the_reference() {
-    let reference = include_str!("../../docs/scenarios.md");
+    let reference = include_str!("../../docs/reference/scenarios.md");
     let mut keys = Vec::new();
     schema::keys(schema(), &mut keys);
     // `elara explain` describes what belongs to one system.
@@ -80,7 +84,7 @@ fn every_key_is_in_the_reference() {
         !explained.contains(&key.as_str()) && !reference.contains(&format!("`{key}`"))
     };
     let missing: Vec<_> = keys.iter().filter(is_missing).collect();
-    assert!(missing.is_empty(), "docs/scenarios.md does not explain {missing:?}");
+    assert!(missing.is_empty(), "docs/reference/scenarios.md does not explain {missing:?}");
 }
 
 #[test]

@@ -1,6 +1,7 @@
 // The data of the page: the types of the data that the program writes, and what the page derives from them.
 //
-// `scene.rs` describes the scene, and `docs/trace.md` the fields of events. The page decides by these fields. It shows the words
+// `scene.rs` describes the scene, and `docs/reference/traces.md` the fields of events.
+// The page decides by these fields. It shows the words
 // of an event (`subject`, which is `on` by default, `clause` and `detail`) as they are, and never reads them. It
 // identifies an event by its index in `events`. The violation is an event too, so the reader can select it like any other.
 

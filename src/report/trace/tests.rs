@@ -1,4 +1,4 @@
-//! The lines of a trace are those that `docs/trace.md` describes.
+//! The lines of a trace are those that `docs/reference/traces.md` describes.
 
 use elara_base::history::{EndedBy, Operation, Phase};
 use elara_base::primitives::ids::{ClientId, Generation, GroupId, LogIndex, NodeId, RequestId};
@@ -14,7 +14,7 @@ use elara_run::report::{
 use super::*;
 use crate::sample;
 
-const DOCUMENT: &str = include_str!("../../../docs/trace.md");
+const DOCUMENT: &str = include_str!("../../../docs/reference/traces.md");
 const REQUEST: RequestId = RequestId { session: 1, sequence: 1 };
 
 fn event(number: u64, cause: u64, node: Option<NodeId>, fact: Fact) -> Event {
@@ -38,7 +38,7 @@ fn a_line_has_the_names_of_nodes_and_clients_and_the_content_of_a_message() {
 }
 
 /// Returns facts of all kinds, one after the other, with all fields that they can have. A new kind breaks this `match`:
-/// describe it in `docs/trace.md`.
+/// describe it in `docs/reference/traces.md`.
 #[deny(clippy::wildcard_enum_match_arm)]
 fn next_fact(fact: &Fact) -> Option<Fact> {
     let (from, to, number, kind, digest) = (Endpoint(0), Endpoint(1), 0, "append", 0);

@@ -126,7 +126,7 @@ fn addresses_repeat_with_the_documented_docker_command_and_are_named_without_its
         let filter = if is_confined { "python3 forbid.py docker " } else { "" };
         format!("{filter}/usr/bin/env {client} --check-determinism 2>&1")
     };
-    let guide = fs::read_to_string("docs/docker.md").unwrap();
+    let guide = fs::read_to_string("docs/guides/docker.md").unwrap();
     expect(&folder, 0, &in_docker(field(&guide, "docker run")), &["2 runs, identical"]);
     expect(&folder, 4, &in_docker(""), &["elara does not control: the addresses of memory"]);
 }

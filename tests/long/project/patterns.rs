@@ -109,7 +109,7 @@ fn the_readme_shows_runs_as_they_are() {
 
 #[test]
 fn the_first_guide_has_the_timeline_of_the_first_run() {
-    const GUIDE: &str = "docs/getting-started.md";
+    const GUIDE: &str = "docs/tutorials/getting-started.md";
     let run = Command::new(env!("CARGO_BIN_EXE_elara")).args(["run", SHOWN[0].0]).output();
     let explanation =
         String::from_utf8(run.expect("the program starts").stdout).expect("it is text");

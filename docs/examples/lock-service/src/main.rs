@@ -1,4 +1,5 @@
-//! A lock service: one node grants a lock, and only its holder may write to a store. `docs/tutorial.md` explains it.
+//! A lock service: one node grants a lock, and only its holder may write to a store.
+//! `docs/tutorials/lock-service.md` explains it.
 
 use elara::prelude::*;
 

@@ -1,10 +1,10 @@
-//! The commands of `docs/tutorial.md` print the output that the tutorial shows.
+//! The commands of `docs/tutorials/lock-service.md` print the output that the tutorial shows.
 
 use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-const TUTORIAL: &str = include_str!("../../../tutorial.md");
+const TUTORIAL: &str = include_str!("../../../tutorials/lock-service.md");
 
 /// The lines of the code blocks in this language.
 fn lines(language: &str) -> impl Iterator<Item = &'static str> {

@@ -1,6 +1,7 @@
 //! A replicated log with a fixed leader, the first node. It commits with a majority; while it is down, no write is possible.
 //!
-//! The example shows the claims of a log (`docs/claims.md`): with them elara checks the log itself, not only the replies.
+//! The example shows the claims of a log (`docs/reference/claims.md`): with them elara checks the
+//! log itself, not only the replies.
 
 use std::collections::BTreeMap;
 

@@ -170,7 +170,8 @@ fn the_commands_of_the_challenges_work() {
         .args(["-c", r#"printf %s "$0" > node && chmod +x node"#, &script])
         .current_dir(folder.path());
     assert!(shell.status().expect("a shell starts").success());
-    let page = std::fs::read_to_string("docs/programs.md").expect("the page exists");
+    let page =
+        std::fs::read_to_string("docs/guides/maelstrom-programs.md").expect("the page exists");
     let commands: Vec<&str> =
         page.split('`').filter(|it| it.starts_with("elara run -w ")).collect();
     assert_eq!(commands.len(), 12);
