@@ -397,6 +397,12 @@ impl Painter for Logs<'_> {
                     &count_of(lost.len() as u64, "write"),
                 );
             }
+        } else if self.length <= LABELLED_MAX {
+            canvas.label((8, y + 8), "tiny dim", "index");
+            for index in 1..=self.length {
+                let middle = i32::midpoint(self.x(index - 1), self.x(index));
+                canvas.centred((middle, y + 8), "tiny dim", &index.to_string());
+            }
         }
     }
 }

@@ -13,10 +13,12 @@ const ROW: i32 = 20;
 const ROWS: usize = 8;
 
 /// The labels of the messages of clients, unless the lesson has others.
-const OF_CLIENTS: [(&str, &str); 4] = [
+const OF_CLIENTS: [(&str, &str); 6] = [
     (r": request: (.*) \(", "$1"),
     (r": reply: ok \(value nil", "ok"),
     (r": reply: ok \(value (.*), version", "ok: $1"),
+    (r": reply: not leader none", "no leader"),
+    (r": reply: not leader (.*)", "try $1"),
     (r": reply: (.*)", "$1"),
 ];
 
@@ -125,7 +127,7 @@ impl<'a> Messages<'a> {
         let middle = i32::midpoint(left, right).clamp(half, WIDTH - half);
         canvas.fitted((middle, y - 5), "small", label, WIDTH);
         let area = [left, y - ROW + 4, right - left, ROW];
-        canvas.rect(area, "message", &describe(self.script, first));
+        canvas.rect(area, "packet", &describe(self.script, first));
     }
 }
 

@@ -111,12 +111,12 @@ export function player(films, options, signal) {
       labels.push(place);
       parts.push(draw("text", { x: place.x, y: place.y }, label));
     }
-    return draw("g", { class: `message ${kind}` }, draw("title", {}, description), ...parts);
+    return draw("g", { class: `packet ${kind}` }, draw("title", {}, description), ...parts);
   }
 
   /** Shows the content of a message. A moving dot is replaced before a click could end. @param {Event} event */
   function open({ target }) {
-    const description = target instanceof Element && target.closest(".message")?.querySelector("title")?.textContent;
+    const description = target instanceof Element && target.closest(".packet")?.querySelector("title")?.textContent;
     if (!description) return;
     play(false);
     opened.textContent = description;
