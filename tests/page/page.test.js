@@ -35,6 +35,7 @@ const PAGES = {
     ...["--set", "duration=6s", "--set", "quiet=6s"],
   ],
   compare: ["compare", "without/majority-quorum"],
+  lesson: ["compare", "lessons/paxos"],
   shrink: ["shrink", "tests/page/runs/pre-vote.json", "-o", join(folder, "shrunk.json")],
 };
 
@@ -313,6 +314,22 @@ test("the switch of a comparison chooses the film and the run below it", async (
   assert.deepEqual(await verdicts(), ["violation", "violation"]);
   await page.getByRole("switch").click();
   assert.deepEqual(await verdicts(), ["ok", "ok"]);
+});
+
+test("a lesson goes step by step, names and opens its messages, and then goes on without its pattern", async (context) => {
+  const page = await open(context, "lesson");
+  const [{ captions }, other] = dataOf("lesson").runs.map(({ film }) => film);
+  const counter = page.locator(".narration b");
+  const next = () => page.getByRole("button", { name: "The next step" }).click();
+  assert.equal(await counter.innerText(), `1 / ${captions.length}`);
+  const prepare = page.locator(".dots .packet", { has: page.locator("text", { hasText: /prepare/i }) });
+  for (let step = 0; step < captions.length && (await prepare.count()) === 0; step += 1) await next();
+  await prepare.first().locator("circle").click();
+  assert.match(await page.locator(".opened").innerText(), /^n\d to n\d: prepare: .*round \d/);
+  for (let step = 0; step < captions.length; step += 1) await next();
+  await page.getByRole("button", { name: "Now without paxos" }).click();
+  assert.equal(await counter.innerText(), `1 / ${other.captions.length}`);
+  assert.equal(await page.locator(".player").getAttribute("data-verdict"), "violation");
 });
 
 test("the events follow the time of the film", async (context) => {

@@ -12,3 +12,4 @@ mod story;
 mod true_stories;
 mod sweep;
 mod films;
+mod lessons;

@@ -1,0 +1,59 @@
+//! Each caption of a lesson is tied to events, and is shown only for the run that it was written for.
+
+use elara_report::film::Film;
+use elara_report::scene::Scene;
+use elara_run::options::RunOptions;
+use elara_run::report::RunVerdict;
+use elara_scenario::Scenario;
+
+use crate::common;
+
+/// A longer caption has more than one idea.
+const CAPTION_MAX: usize = 200;
+
+fn lesson(name: &str) -> Scenario {
+    common::load(&format!("scenarios/lessons/{name}.json"))
+}
+
+fn film(scenario: &Scenario, options: RunOptions) -> Film {
+    let options = RunOptions { keep_trace: true, ..options };
+    let run = elara_run::run(scenario, &options).expect("it runs");
+    Film::of(&run, &Scene::of(&run, None))
+}
+
+#[test]
+fn each_pattern_of_the_book_has_a_lesson_whose_captions_fit_both_runs() {
+    let patterns = elara_patterns::PATTERNS[..30].iter().map(|it| it.name);
+    for name in patterns.chain(["west-coast", "power-failure", "lsm-tree"]) {
+        let off = lesson(name);
+        let on = off.set("without=[]").expect("it is valid");
+        for (scenario, verdict) in [(on, RunVerdict::Ok), (off, RunVerdict::Violation)] {
+            let film = film(&scenario, RunOptions::default());
+            assert!(film.is_lesson, "{name} ({verdict:?}): {}", film.captions[0].text);
+            assert_eq!(film.verdict, verdict, "{name}");
+            assert!(film.captions.is_sorted_by(|one, next| one.frame < next.frame), "{name}");
+            for caption in &film.captions {
+                assert!(caption.text.len() <= CAPTION_MAX, "{name}: {}", caption.text);
+            }
+        }
+    }
+}
+
+#[test]
+fn another_run_has_no_captions_of_the_lesson() {
+    let scenario = lesson("heartbeat");
+    let changed = scenario.set("network.loss=0.000001").expect("it is valid");
+    assert!(!film(&changed, RunOptions::default()).is_lesson);
+    let seed = RunOptions { seed: Some(scenario.seed + 1), ..RunOptions::default() };
+    let without = RunOptions { without: vec!["read-index".into()], ..RunOptions::default() };
+    for options in [seed, without] {
+        assert!(!film(&scenario, options).is_lesson);
+    }
+}
+
+#[test]
+fn a_step_without_its_event_is_named() {
+    let film = film(&Scenario { faults: Vec::new(), ..lesson("heartbeat") }, RunOptions::default());
+    let first = &film.captions[0].text;
+    assert!(!film.is_lesson && first.contains("does not fit this run: no event has {"), "{first}");
+}
