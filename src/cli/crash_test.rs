@@ -61,7 +61,8 @@ pub fn crash_test(arguments: &CrashTestArguments, program: &Program<'_>) -> Resu
     }
     let commands = commands(arguments)?;
     if arguments.steps {
-        let steps = engine::list_steps(&commands, &options).map_err(Failure::Other)?;
+        let steps =
+            engine::list_steps(&commands, &options, arguments.case.fail).map_err(Failure::Other)?;
         Terminal::print(&report::render_steps(&steps))?;
         return Ok(Exit::AsExpected);
     }
@@ -71,6 +72,10 @@ pub fn crash_test(arguments: &CrashTestArguments, program: &Program<'_>) -> Resu
     let (mut report, native) = tested?;
     for group in report.groups.iter_mut().chain(&mut report.known) {
         group.replay = replay_command(&group.case, arguments, program);
+    }
+    // Without the patterns, a replay may trace a new mistake back to a known one.
+    for group in &mut report.groups {
+        group.replay += &known_options(arguments);
     }
     let next = next_command(&report, arguments, program);
     finish(&report, &CrashAdvice { native, next }, &arguments.output, program)
@@ -169,6 +174,10 @@ fn replay_command(
     base_command(arguments, arguments.file_system, program) + &CaseArguments::text_of(case)
 }
 
+fn known_options(arguments: &CrashTestArguments) -> String {
+    arguments.known.iter().flat_map(|it| [" --known ".to_owned(), quoted(it.pattern())]).collect()
+}
+
 /// After a failure, its export; after a pass, the harder test.
 fn next_command(
     report: &CrashReport,
@@ -195,8 +204,7 @@ fn next_command(
         }
         (true, _) => return None,
     };
-    let mut words = vec![base_command(arguments, file_system, program)];
-    words.extend(arguments.known.iter().map(|it| format!("--known {}", quoted(it.pattern()))));
+    let mut words = vec![base_command(arguments, file_system, program) + &known_options(arguments)];
     words.extend(arguments.second_life.then(|| "--second-life".to_owned()));
     Some(words.join(" ") + " --crash-recovery --errors")
 }

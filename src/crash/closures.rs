@@ -199,17 +199,18 @@ impl<'a> CrashTest<'a> {
             .with_borrow(|earlier| phase::commands(earlier, self.place, self.seed, self.faults))?;
         let parse = |it: &String| it.parse().map_err(|error| format!("`known({it:?})`: {error}"));
         let known: Vec<KnownMistake> = self.known.iter().map(parse).collect::<Result<_, _>>()?;
+        let options = CrashOptions { known: &known, ..self.options };
         let export = env::var_os(EXPORT).map(PathBuf::from);
         let mut report = match replayed_case()? {
             Some((replayed, case)) if replayed == number => {
-                let mut report = replay_case(&commands, &self.options, &case, export.as_deref())?;
+                let mut report = replay_case(&commands, &options, &case, export.as_deref())?;
                 report.remarks.extend(export.map(|folder| real_check(&commands, &folder)));
                 report
             }
             None if export.is_some() => {
                 return Err(format!("{EXPORT} needs the {REPLAY} that a failure has printed"));
             }
-            _ => crash_test(&commands, &CrashOptions { known: &known, ..self.options })?,
+            _ => crash_test(&commands, &options)?,
         };
         report.subject = format!("the crash test at {}", self.place);
         for group in report.groups.iter_mut().chain(&mut report.known) {

@@ -53,7 +53,7 @@ impl Mistake {
 pub struct Likeness {
     /// The file that the failure is about, if it is about one.
     pub file: Option<String>,
-    /// The kinds of the steps of the story.
+    /// The kinds of the steps of the story, and which of them are on the same file.
     pub shape: String,
     /// The complaint, without numbers and without the names of the story's files.
     pub symptom: String,

@@ -9,7 +9,7 @@ use crate::step::{DiskStep, DiskStepKind, directory_name, masked};
 use crate::subject::Complaint;
 
 /// The number of losses that a story names.
-const LOSSES_MAX: usize = 3;
+pub(crate) const LOSSES_MAX: usize = 3;
 
 /// The number of the last steps before a power failure that a finding lists, and the most that it lists in all.
 const LAST_STEPS: usize = 8;
@@ -73,6 +73,7 @@ impl Evidence<'_> {
         let last = self.steps.len().checked_sub(1);
         let mut steps: Vec<usize> = origins.chain(self.failed_step()).chain(last).collect();
         steps.extend(self.missing.as_ref().map(|sync| sync.before));
+        steps.extend(self.steps.iter().position(|step| step.short_at.is_some()));
         // A sync of the same file that missed the data would make the reader doubt the rest.
         let first = steps.iter().min().copied().unwrap_or(0);
         let is_futile = |&index: &usize| {
@@ -193,8 +194,9 @@ impl Evidence<'_> {
         let is_whole =
             |step: &DiskStep| !self.losses.iter().any(|it| step.is_hit_by(it, self.view));
         let survivor = survivor.filter(|step| self.missing.is_some() && is_whole(step));
+        let follows_error = matches!(self.mistake, Mistake::IgnoredError | Mistake::AfterError);
         let outcome = match (self.lost(), survivor) {
-            (None, _) if matches!(self.mistake, Mistake::IgnoredError | Mistake::AfterError) => {
+            (None, _) if follows_error => {
                 ". That lost nothing; only the error has done harm".to_owned()
             }
             (None, _) => ". Nothing was lost, as if the process had been killed".to_owned(),
@@ -204,8 +206,19 @@ impl Evidence<'_> {
             (Some(lost), Some(step)) => format!(". The {} survived, but {lost}", step.noun()),
             (Some(lost), None) => format!(", and {lost}"),
         };
+        // The data that a failed sync or close drops may stay in the cache until power fails.
+        let is_seen_at_once = |step: &DiskStep| {
+            step.error.is_none()
+                || matches!(step.kind, DiskStepKind::Write | DiskStepKind::Change(_))
+        };
         let end =
-            if self.is_kill { "It was killed.".into() } else { format!("Power failed{outcome}.") };
+            if follows_error && self.losses.is_empty() && self.steps.iter().all(is_seen_at_once) {
+                "The check ran on the files as they were then.".into()
+            } else if self.is_kill {
+                "It was killed.".into()
+            } else {
+                format!("Power failed{outcome}.")
+            };
         vec![format!("{} {deeds}.", self.name), end]
     }
 
@@ -305,9 +318,13 @@ impl Evidence<'_> {
             |word: &str| paths.iter().any(|it| it.split(is_separator).any(|it| it == word));
         let kind = complaint.kind();
         let words = kind.split(is_separator).filter(|word| !word.is_empty() && !is_name(word));
+        let role = |step: &&DiskStep| {
+            let file = named.iter().take_while(|it| it.path != step.path).count();
+            format!("{} {file}", step.noun())
+        };
         Likeness {
             file: paths.first().filter(|path| !path.is_empty()).cloned(),
-            shape: named.iter().map(|step| step.noun()).collect::<Vec<_>>().join(", "),
+            shape: named.iter().map(role).collect::<Vec<_>>().join(", "),
             symptom: words.collect::<Vec<_>>().join(" "),
             stacks: Vec::new(),
         }

@@ -45,6 +45,27 @@ fn real_ext4_leaves_only_states_of_the_model() {
 }
 
 #[test]
+fn real_full_ext4_refuses_the_same_calls_but_for_the_documented_ones() {
+    let folder = TempDir::new().expect("a temporary folder");
+    fs::copy(sources().join("ext4/full.py"), folder.child("full.py")).expect("it is ours");
+    let output = |program, arguments: &[&str]| {
+        let output = Command::new(program).args(arguments).current_dir(folder.path()).output();
+        let output = output.expect("it starts");
+        assert!(output.status.success(), "this test needs root and loop devices: {output:?}");
+        String::from_utf8(output.stdout).expect("a text")
+    };
+    let fill = "mkdir root && /usr/sbin/mkfs.ext4 -q -T default -b 4096 image 16M >&2 && \
+                mount -o loop image root && cd root && /usr/bin/python3 ../full.py fill";
+    let real = output("unshare", &["--mount", "sh", "-c", fill]);
+    let test = ["crash-test", "--run=/usr/bin/python3 -B full.py", "--fail=6:ENOSPC", "--steps"];
+    let steps = output(env!("CARGO_BIN_EXE_elara"), &test);
+    let mut own: Vec<_> = steps.lines().filter_map(|step| step.split('`').nth(1)).collect();
+    assert_eq!(own.len(), real.lines().count(), "{steps}");
+    own.retain(|line| !real.lines().any(|it| it == *line));
+    assert_eq!(own, ["append in a block: ENOSPC", "hole: ENOSPC", "freed block: ENOSPC"], "{real}");
+}
+
+#[test]
 fn recorded_states_are_states_of_the_model() {
     let lines = recorded();
     let sequences: Vec<&str> = lines.iter().map(|line| split(line).0).collect();

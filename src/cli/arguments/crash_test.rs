@@ -36,6 +36,7 @@ const ONE_STATE: &str = "One state";
 
 #[derive(Args, Debug)]
 #[command(before_help = EXAMPLES, group = ArgGroup::new("judge").args(["check", "scenario"]))]
+#[command(group = ArgGroup::new("one_run").args(["at", "steps"]))]
 #[allow(clippy::struct_excessive_bools, reason = "each is an option of the command line")]
 pub struct CrashTestArguments {
     /// The shell command to test; power fails after each of its steps
@@ -75,7 +76,7 @@ pub struct CrashTestArguments {
     #[arg(long, value_name = "PATTERN", requires = "judge")]
     pub known: Vec<KnownMistake>,
     /// Only list the steps of --run, with their numbers
-    #[arg(long, conflicts_with_all = ["at", "export", "format", "out", "report"])]
+    #[arg(long, conflicts_with_all = ["at", "lose", "recovery_at", "second_at", "export", "format", "out", "report"])]
     pub steps: bool,
     /// Try further states for this time, such as 10m, and then stop
     #[arg(long = "for", value_name = "TIME", value_parser = parse_time)]
@@ -153,8 +154,8 @@ pub struct CaseArguments {
     #[arg(long, requires = "second_at", conflicts_with = "lose")]
     killed: bool,
     /// This step fails, as in 3:EIO, 3:ENOSPC, 3:ENOSPC-once or 3:close
-    #[arg(long, value_name = "STEP:ERROR", requires = "at")]
-    fail: Option<InjectedError>,
+    #[arg(long, value_name = "STEP:ERROR", requires = "one_run")]
+    pub fail: Option<InjectedError>,
 }
 
 impl CrashTestArguments {

@@ -16,7 +16,7 @@ use crate::search::second_crash::{
     add_first_crash, crash_recoveries, fails_without_loss, live_again,
 };
 use crate::search::{CrashOptions, Tally, Trial, visit};
-use crate::step::DiskStep;
+use crate::step::{DiskStep, InjectedError};
 use crate::subject::{StateVerdict, Subject};
 
 /// The number of acknowledgements after an injected error at which power fails, besides the end.
@@ -146,12 +146,17 @@ pub fn printed_path(folder: &Path) -> PathBuf {
     path.into()
 }
 
-/// The steps of the run, each as a clause.
+/// The steps of the run, with this error if there is one, each as a clause.
 ///
 /// # Errors
-/// If this machine cannot run programs, or the set-up or the run fails.
-pub fn list_steps(commands: &Commands, options: &CrashOptions<'_>) -> Result<Vec<String>, String> {
+/// If this machine cannot run programs, the set-up or the run fails, or it cannot have that error.
+pub fn list_steps(
+    commands: &Commands,
+    options: &CrashOptions<'_>,
+    error: Option<InjectedError>,
+) -> Result<Vec<String>, String> {
     let run = RecordedCommand::of_run(commands, options.file_system, options.stop)?;
+    let run = error.map(|error| run.with_error(error)).transpose()?.unwrap_or(run);
     run.check_host()?;
     Ok(run.steps().iter().map(DiskStep::clause).collect())
 }

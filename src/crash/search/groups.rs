@@ -7,6 +7,9 @@
 //! 1. one at the same crash point with the same complaint, which needs only some of its kinds of losses; or else
 //! 2. one at the crash point before, with the same kinds of losses and the same complaint; or else
 //! 3. all others with these kinds of losses and this complaint that begin after the same kind of step.
+//!
+//! That guess must not decide the verdict. So if mistakes are known, each failure is diagnosed, and
+//! accepted only by its own text.
 
 use std::ops::ControlFlow;
 use std::str::FromStr;
@@ -15,7 +18,7 @@ use elara_base::node::unsynced::{Loss, LostPart};
 use elara_base::primitives::sorted::SortedMap;
 use regex_lite::Regex;
 
-use crate::diagnosis::{CrashDiagnosis, diagnose};
+use crate::diagnosis::{CrashDiagnosis, diagnose_command};
 use crate::finding::CrashFinding;
 use crate::report::{ChosenCrash, CrashCase, FailureGroup};
 use crate::search::{CrashOptions, Explain, FailedState, Tally};
@@ -35,7 +38,7 @@ pub struct Explained {
     pub diagnosis: CrashDiagnosis,
     /// Its state.
     pub case: CrashCase,
-    /// Its name, if the subject itself lists it as known.
+    /// The name by which the subject lists it as known, or the pattern that accepts it.
     pub known: Option<String>,
 }
 
@@ -70,6 +73,11 @@ impl KnownMistake {
     }
 }
 
+/// The first pattern that matches a finding.
+fn accepting(known: &[KnownMistake], finding: &CrashFinding) -> Option<String> {
+    known.iter().find(|it| it.matches(finding)).map(|it| it.pattern().to_owned())
+}
+
 /// Diagnoses a case whose last power failure, `crash`, is one of this subject.
 pub(super) fn explain(
     subject: &dyn Subject,
@@ -77,7 +85,8 @@ pub(super) fn explain(
     crash: &ChosenCrash,
     options: &CrashOptions<'_>,
 ) -> Option<Explained> {
-    let diagnosis = diagnose(subject, &options.point(crash.at), &crash.loses)?;
+    let keeps_apart = !options.known.is_empty();
+    let diagnosis = diagnose_command(subject, &options.point(crash.at), &crash.loses, keeps_apart)?;
     let mut case = case.clone();
     let reduced = ChosenCrash { at: diagnosis.point.steps, loses: diagnosis.losses.clone() };
     *case.second_crash.as_mut().map_or(&mut case.crash, |(_, crash)| crash) = reduced;
@@ -139,7 +148,10 @@ impl Tally<'_> {
     pub(super) fn explain(&mut self, explain: Explain<'_>) {
         let mut failed = std::mem::take(&mut self.unexplained);
         failed.sort_by_key(|it| (it.case.position(), it.case.last_crash().loses.len()));
-        let classes = classes(&failed);
+        let classes = match self.options.known {
+            [] => classes(&failed),
+            _ => failed.iter().map(|state| vec![state]).collect(),
+        };
         let mut parts: Vec<&[&FailedState]> = Vec::new();
         for members in &classes {
             let (rest, last) = members.split_at(members.len() - 1);
@@ -165,14 +177,21 @@ impl Tally<'_> {
     }
 
     fn add_to_group(&mut self, explained: Option<Explained>, members: &[&FailedState]) {
-        let Some(explained) = explained else {
+        let Some(mut explained) = explained else {
             let reason = "it failed once, but not when it was repeated".to_owned();
             self.unknown.get_or_insert((0, reason)).0 += members.len() as u64;
             return;
         };
-        let signature = &explained.diagnosis.finding.signature;
+        let (finding, known) = (&explained.diagnosis.finding, self.options.known);
+        explained.known = explained.known.or_else(|| accepting(known, finding));
+        // Otherwise a pattern may still match its places, which are looked up for each group.
+        let is_settled = known.is_empty() || explained.known.is_some();
         let same = self.groups.iter().position(|it| {
-            it.diagnosis.finding.signature == *signature && it.known == explained.known
+            it.diagnosis.finding.signature == finding.signature
+                && it.known == explained.known
+                && (is_settled
+                    || it.case.position() == explained.case.position()
+                        && it.diagnosis.steps == explained.diagnosis.steps)
         });
         let index = same.unwrap_or(self.groups.len());
         match self.groups.get_mut(index) {
@@ -206,9 +225,8 @@ impl Tally<'_> {
         let mut finished = Vec::new();
         _ = pool.in_order(groups.len() as u64, work, |_, group| {
             let finding = group.diagnosis.finding;
-            let pattern = known.iter().find(|it| it.matches(&finding));
             finished.push(FailureGroup {
-                known: group.known.or(pattern.map(|it| it.pattern().to_owned())),
+                known: group.known.or_else(|| accepting(known, &finding)),
                 files: Vec::from_iter(finding.likeness.file.clone()),
                 finding,
                 case: group.case,

@@ -13,6 +13,7 @@ use crate::recording::RecordedCommand;
 use crate::report::{ChosenCrash, Covered, CrashCase, SecondStart};
 use crate::search::points::{FIRST_OF_KIND, ranked_points, test_point};
 use crate::search::{CrashOptions, Tally, Trial};
+use crate::sentences::LOSSES_MAX;
 use crate::step::DiskStep;
 use crate::subject::{StateVerdict, Subject};
 
@@ -110,11 +111,15 @@ pub(super) fn add_first_crash(
 ) {
     let after = run.steps()[..*at].last().map_or_else(|| "started".to_owned(), DiskStep::clause);
     let crash = if start == SecondStart::RunAfterKill || run.is_only_killed() {
-        "It was killed".to_owned()
+        "It was killed, and all its writes survived".to_owned()
     } else {
         let clauses = loss_clauses(&run.unsynced(&run.point(*at)), loses);
-        let lost = clauses.first().map(|clause| format!(", and {clause}"));
-        format!("Power failed for the first time{}", lost.unwrap_or_default())
+        let lost = match clauses.len() {
+            0 => "nothing was lost".to_owned(),
+            1..=LOSSES_MAX => format!("{}. All else survived", clauses.join("; ")),
+            _ => format!("{}; more is lost", clauses[..LOSSES_MAX].join("; ")),
+        };
+        format!("Power failed for the first time, and {lost}")
     };
     let again = if start == SecondStart::Check { "" } else { " Then it ran again." };
     finding.story.insert(0, format!("The program {after}. {crash}.{again}"));

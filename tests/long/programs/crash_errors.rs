@@ -168,3 +168,18 @@ fn a_real_file_that_changes_under_the_run_gives_unknown_even_if_that_fails() {
     assert_unknown(&crash_test(&commands, &options).unwrap(), "real");
     assert_unknown(&replay_case(&commands, &options, &CrashCase::default(), None).unwrap(), "real");
 }
+
+#[test]
+fn the_steps_and_the_story_have_a_short_count_and_the_error_that_follows_it() {
+    let folder = CrashFolder::new();
+    folder.write("text", &"x".repeat(6000));
+    let line =
+        "elara crash-test --run 'dd if=text of=a bs=8K; mv a b' --check '[ ! -e b ] || cmp b text'";
+    let words = ["got a short count", "got ENOSPC", "The check ran on the files as they were"];
+    assert_ignores(&folder, &format!("{line} --fail 2:ENOSPC --at 4"), &words);
+    let steps = folder.expect(0, &format!("{line} --fail 2:ENOSPC --steps"));
+    assert!(steps.contains("2 got a short count") && steps.contains("3 got ENOSPC"), "{steps}");
+    for wrong in ["--fail 9:EIO --steps", "--fail 2:EIO", "--lose 'writes a' --steps"] {
+        folder.expect(2, &format!("{line} {wrong}"));
+    }
+}

@@ -94,7 +94,7 @@ fn a_second_life_must_not_trust_the_page_cache() {
     let finding = only_mistake(&folder, "--second-life");
     assert_eq!(
         finding["story"][0],
-        "The program wrote 2 bytes to blob. It was killed. Then it ran again."
+        "The program wrote 2 bytes to blob. It was killed, and all its writes survived. Then it ran again."
     );
     assert_eq!(finding["conclusion"], "Missing: a sync of blob before that acknowledgement.");
 }
@@ -107,6 +107,8 @@ fn a_second_life_must_not_append_behind_a_torn_record() {
     for faults in ["kill", "power-failure"] {
         let finding = only_mistake(&folder, &format!("--second-life --faults {faults}"));
         assert_eq!(finding["mistake"], "not-recovered");
+        let survivors = if faults == "kill" { "writes survived" } else { "nothing was lost" };
+        assert!(finding["story"][0].to_string().contains(survivors), "{finding:#}");
     }
     folder.write("run", "mkdir lock && rmdir lock");
     assert!(folder.expect(3, &format!("{TEST} --second-life")).contains("The program failed in"));
@@ -191,4 +193,56 @@ fn a_known_gap_between_two_renames_does_not_hide_the_missing_sync() {
     let folder = folder("echo 1 > n", "echo 2 > m; mv n old; mv m n", "[ -s n ]");
     let finding = only_mistake(&folder, "--known 'unrecoverable step'");
     assert_eq!(finding["conclusion"], "Missing: a sync of m before that rename.");
+}
+
+#[test]
+fn a_known_mistake_hides_no_neighbour() {
+    for (run, check, known, new) in [
+        // The names differ only in a number.
+        (
+            "for n in 1 2; do echo 1 > m$n; mv m$n n$n; done",
+            "[ ! -e n1 -o -s n1 ] && [ ! -e n2 -o -s n2 ]",
+            "sync of m1",
+            "a sync of m2 before that rename",
+        ),
+        // The same file lacks a second sync.
+        (
+            "echo 1 > m; mv m n; sync .; echo 2 >> n; echo done",
+            "[ -s n ] && { ! read x || { read x; read x; } < n; }",
+            "before that rename",
+            "a sync of n before that acknowledgement",
+        ),
+        // The step that ends the known failure relies on another file.
+        (
+            "echo 1 > data; mv n old; mv old new",
+            "[ -e n ] || [ -e new -a -s data ]",
+            "unrecoverable step",
+            "a sync of data before that rename",
+        ),
+        // The second failure begins before the first has ended.
+        (
+            "mv n old; mkdir lock; mv old n; rmdir lock",
+            "[ ! -e lock ] || { echo locked; exit 1; }; [ -e n ]",
+            "renamed n to old",
+            "until the removal of lock",
+        ),
+    ] {
+        let folder = folder("echo 0 > n", run, check);
+        let finding = only_mistake(&folder, &format!("--known '{known}'"));
+        assert!(finding["conclusion"].to_string().contains(new), "{finding:#}");
+    }
+}
+
+#[test]
+fn a_renamed_file_and_one_that_it_points_to_are_two_mistakes() {
+    let run = "echo 1 > data; echo 1 > m; mv m index";
+    let folder = folder("", run, "[ ! -e index ] || [ -s index -a -s data ]");
+    assert!(folder.expect(1, TEST).starts_with("Violation: 2 mistakes"));
+}
+
+#[test]
+fn a_replay_loses_no_synced_bytes() {
+    let folder = folder("echo 1 > log", "echo 2 >> log", "! grep -qav '[12]' log");
+    let report = folder.expect(1, TEST);
+    assert!(field(&report, "Replay").ends_with("'bytes:2..4 log'"), "{report}");
 }

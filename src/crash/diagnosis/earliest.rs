@@ -1,0 +1,156 @@
+//! Moves from a failing state to the earliest and simplest one with the same failure.
+
+use elara_base::node::unsynced::{Loss, LostPart, SECTOR};
+use elara_base::primitives::ids::NodeId;
+
+use crate::diagnosis::{Failing, SINGLE_STEPS, complaint, is_aligned, translate};
+use crate::reduction::{ListedLoss, reduce};
+use crate::subject::{CrashPoint, Subject};
+
+/// `None` if the subject does not fail with these losses.
+pub(super) fn earliest_failure<'a>(
+    subject: &'a dyn Subject,
+    point: &CrashPoint,
+    losses: &[Loss],
+    keeps_apart: bool,
+) -> Option<Failing<'a>> {
+    let complaint = complaint(subject, point, losses)?;
+    let losses = subject.unsynced(point).effective(losses);
+    let mut failure = Failing { subject, point: point.clone(), losses, complaint, keeps_apart };
+    failure.reduce_losses();
+    while failure.move_back() || failure.fails_before_without_losses() {
+        failure.reduce_losses();
+    }
+    failure.spare_last_write();
+    Some(failure)
+}
+
+impl Failing<'_> {
+    /// Moves to another state if the subject has this failure there.
+    ///
+    /// One mistake has many symptoms, so the complaint may change. But where the subject fails even without losses, a second
+    /// mistake is at work, and then only the same complaint counts.
+    fn try_state(&mut self, point: CrashPoint, losses: Vec<Loss>) -> bool {
+        let Some(other) = complaint(self.subject, &point, &losses) else { return false };
+        let is_same = self.losses.is_empty() && !self.keeps_apart
+            || self.subject.is_same_failure(&self.complaint, &other)
+            || complaint(self.subject, &point, &[]).is_none();
+        if is_same {
+            (self.point, self.losses, self.complaint) = (point, losses, other);
+        }
+        is_same
+    }
+
+    fn try_losses(&mut self, losses: Vec<Loss>) -> bool {
+        self.try_state(self.point.clone(), losses)
+    }
+
+    fn reduce_losses(&mut self) {
+        let all = self.subject.unsynced(&self.point).effective(&self.losses);
+        let listed = all.iter().cloned().map(|loss| ListedLoss { fault: 0, node: NodeId(0), loss });
+        reduce(listed.collect(), false, &mut |lists| {
+            lists.iter().position(|list| {
+                let losses: Vec<Loss> = list.iter().map(|it| it.loss.clone()).collect();
+                let is_wider = losses.iter().any(|it| !all.contains(it));
+                !(self.keeps_apart && is_wider && self.fails_before(&losses))
+                    && self.try_losses(losses)
+            })
+        });
+    }
+
+    /// Whether the subject fails with these losses before the last step.
+    fn fails_before(&self, losses: &[Loss]) -> bool {
+        let point = CrashPoint { steps: self.point.steps.saturating_sub(1), ..self.point.clone() };
+        let [from, to] = [&self.point, &point].map(|it| self.subject.unsynced(it));
+        complaint(self.subject, &point, &translate(losses, &from, &to)).is_some()
+    }
+
+    /// Whether the failure is to be kept apart from one without losses before the step with this
+    /// index, because it needs the loss of data that this step does not touch.
+    fn is_apart_from(&self, index: usize) -> bool {
+        let path = &self.subject.steps()[index].path;
+        self.keeps_apart
+            && self.losses.iter().any(|it| it.part.bytes().is_some() && it.path != *path)
+    }
+
+    /// Narrows each lost range to its unsynced bytes. The state stays the same.
+    pub(super) fn spare_synced_bytes(&mut self) {
+        let view = self.subject.unsynced(&self.point);
+        let narrow = |loss: &Loss| {
+            let (LostPart::Bytes(lost), file) = (&loss.part, view.file_of(loss)?) else {
+                return None;
+            };
+            let first = file.dirty.iter().find(|run| lost.start < run.end)?;
+            let last = file.dirty.iter().rfind(|run| run.start < lost.end)?;
+            let bytes = lost.start.max(first.start).max(file.first_written)..lost.end.min(last.end);
+            (!bytes.is_empty()).then(|| file.loss(LostPart::Bytes(bytes)))
+        };
+        let losses: Vec<_> =
+            self.losses.iter().map(|it| narrow(it).unwrap_or_else(|| it.clone())).collect();
+        let state = |losses| self.subject.test(&self.point, losses).state;
+        if state(&losses) == state(&self.losses) {
+            self.losses = losses;
+        }
+    }
+
+    /// Moves the power failure back to a point with the same failure, directly after one without it. Returns whether it moved.
+    fn move_back(&mut self) -> bool {
+        let (start, losses) = (self.point.steps, self.losses.clone());
+        let view = self.subject.unsynced(&self.point);
+        let mut fails_at = |steps: usize| {
+            let point = CrashPoint { steps, ..self.point.clone() };
+            let earlier = translate(&losses, &view, &self.subject.unsynced(&point));
+            // Before the rename of a lost file, a failure without any loss is another mistake.
+            let is_renamed = |it: &Loss| it.part.bytes().is_some() && !losses.contains(it);
+            let is_other = (earlier.iter().any(is_renamed) || self.is_apart_from(steps))
+                && complaint(self.subject, &point, &[]).is_some();
+            !is_other && self.try_state(point, earlier)
+        };
+        let (mut failing, mut passing) = (start, None);
+        while failing > passing.map_or(0, |passing| passing + 1) {
+            let next = match passing {
+                Some(passing) => usize::midpoint(passing, failing),
+                None if start - failing < SINGLE_STEPS => failing - 1,
+                None => failing.saturating_sub(start - failing),
+            };
+            if fails_at(next) { failing = next } else { passing = Some(next) }
+        }
+        assert_eq!(self.point.steps, failing, "the last failure is the earliest");
+        failing < start
+    }
+
+    /// Narrows a loss that reaches into the last write to the bytes before or behind that write, if those suffice.
+    fn spare_last_write(&mut self) {
+        let last = self.subject.steps()[..self.point.steps].last();
+        let (Some(write), [loss]) = (last, &self.losses.clone()[..]) else { return };
+        let view = self.subject.unsynced(&self.point);
+        let Some(lost) = loss.part.bytes().filter(|_| write.is_hit_by(loss, &view)) else { return };
+        let file = view.file_of(loss).expect("a write is hit by a loss of data");
+        let before = lost.start..write.bytes.start / SECTOR * SECTOR;
+        let behind = write.bytes.end.next_multiple_of(SECTOR)..lost.end.min(file.len);
+        let parts = [before, behind].map(LostPart::Bytes).into_iter();
+        let mut losses = parts.filter(|part| file.loses(part)).map(|part| file.loss(part));
+        _ = losses.any(|loss| is_aligned(&loss, &view) && self.try_losses(vec![loss]));
+    }
+
+    /// Moves to the step before, if the subject fails there without losses, and only the last step cures that. A sync would
+    /// only swap one failure for another: two writes that must happen together are not cured by an order.
+    fn fails_before_without_losses(&mut self) -> bool {
+        let steps = self.point.steps.checked_sub(1).filter(|_| !self.losses.is_empty());
+        let Some(point) = steps.map(|steps| CrashPoint { steps, ..self.point.clone() }) else {
+            return false;
+        };
+        // A rename of unsynced data is wrong, whatever came before it.
+        let new_path = self.subject.steps()[point.steps].new_path.as_ref();
+        let is_renamed = |it: &Loss| it.part.bytes().is_some() && Some(&it.path) == new_path;
+        if self.losses.iter().any(is_renamed)
+            || self.is_apart_from(point.steps)
+            || complaint(self.subject, &self.point, &[]).is_some()
+        {
+            return false;
+        }
+        let Some(complaint) = complaint(self.subject, &point, &[]) else { return false };
+        (self.point, self.losses, self.complaint) = (point, Vec::new(), complaint);
+        true
+    }
+}
