@@ -83,10 +83,11 @@ fn text_of(output: &Output) -> String {
     String::from_utf8_lossy(&[&output.stdout[..], &output.stderr].concat()).into_owned()
 }
 
-/// The blocks of the guide in this language.
+/// The blocks of the guide in this language, as far as it is about `tickets`.
 fn blocks(language: &str) -> impl Iterator<Item = &'static str> {
     let begin = format!("```{language}\n");
-    let blocks: Vec<&str> = GUIDE.split(&begin).skip(1).collect();
+    let (guide, _) = GUIDE.split_once("\n## An existing crate\n").expect("it has the heading");
+    let blocks: Vec<&str> = guide.split(&begin).skip(1).collect();
     blocks.into_iter().map(|rest| rest.split("```").next().unwrap_or_default())
 }
 

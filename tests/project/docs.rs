@@ -12,19 +12,36 @@ use elara_checkers::registry::{AppliesTo, CheckerEntry, checkers};
 use elara_workloads::{WORKLOADS, Workload};
 use serde_json::{Value, json};
 
+/// The files with this extension in and below a folder, with their texts.
+fn files(folder: impl AsRef<Path>, extension: &str) -> Vec<(PathBuf, String)> {
+    let mut found = Vec::new();
+    for entry in fs::read_dir(folder).expect("there is a folder") {
+        let path = entry.expect("a file").path();
+        if path.is_dir() && !path.ends_with("target") && !path.ends_with("node_modules") {
+            found.extend(files(&path, extension));
+        } else if path.extension().is_some_and(|it| it == extension) {
+            let text = fs::read_to_string(&path).expect("a text");
+            found.push((path, text));
+        }
+    }
+    found.sort_unstable();
+    found
+}
+
 /// All pages, with their texts.
 fn pages() -> Vec<(PathBuf, String)> {
-    let mut pages = vec![PathBuf::from("README.md")];
-    for folder in ["docs", "docs/tutorials", "docs/guides", "docs/reference", "docs/explanation"] {
-        let files = fs::read_dir(folder).expect("a folder").map(|it| it.expect("a file").path());
-        pages.extend(files.filter(|path| path.extension().is_some_and(|ending| ending == "md")));
-    }
-    pages.sort_unstable();
-    let read = |path: PathBuf| {
-        let text = fs::read_to_string(&path).expect("a text");
-        (path, text)
-    };
-    pages.into_iter().map(read).collect()
+    let readme = ("README.md".into(), fs::read_to_string("README.md").expect("a text"));
+    [vec![readme], files("docs", "md")].concat()
+}
+
+/// All files of Rust, with their texts.
+fn sources() -> Vec<(PathBuf, String)> {
+    ["src", "docs/examples", "tests"].map(|folder| files(folder, "rs")).concat()
+}
+
+/// A page without its blocks.
+fn prose(text: &str) -> String {
+    text.split("\n```").step_by(2).collect()
 }
 
 /// The blocks of a page, each with its language.
@@ -40,20 +57,24 @@ fn anchor(heading: &str) -> String {
     kept.map(|c| if c == ' ' { '-' } else { c }).collect()
 }
 
+/// The site has each file and folder that a page links to, so this holds for the site too.
 #[test]
 fn every_link_leads_somewhere() {
     let mut wrong = Vec::new();
-    for (path, text) in pages() {
-        let prose: String = text.split("\n```").step_by(2).collect();
-        let links = prose.split("](").skip(1).filter_map(|rest| rest.split(')').next());
+    for (path, text) in [pages(), files("tests", "md"), files("scenarios", "md")].concat() {
+        let text = prose(&text);
+        let links = text.split("](").skip(1).filter_map(|rest| rest.split(')').next());
         for link in links.filter(|link| !link.starts_with("https://")) {
             let (file, place) = link.split_once('#').unwrap_or((link, ""));
             let folder = path.parent().expect("a file is in a folder");
             let target = if file.is_empty() { path.clone() } else { folder.join(file) };
             let exists = target.exists()
+                && target.is_relative()
                 && (place.is_empty() || {
-                    let target = fs::read_to_string(&target).expect("a text");
-                    target.lines().any(|line| line.starts_with('#') && anchor(line) == place)
+                    target.extension().is_some_and(|it| it == "md")
+                        && prose(&fs::read_to_string(&target).expect("a text"))
+                            .lines()
+                            .any(|line| line.starts_with('#') && anchor(line) == place)
                 });
             if !exists {
                 wrong.push(format!("{}: {link}", path.display()));
@@ -63,13 +84,54 @@ fn every_link_leads_somewhere() {
     assert!(wrong.is_empty(), "{wrong:#?}");
 }
 
-/// The site has only the pages that the index names.
+#[test]
+fn every_page_that_the_code_names_exists() {
+    for (path, text) in [sources(), files("src", "js"), files("scenarios", "json")].concat() {
+        for word in text.split([' ', '\n', '`', '"', '(']).filter(|it| it.starts_with("docs/")) {
+            let Some((page, _)) = word.split_once(".md") else { continue };
+            assert!(Path::new(page).with_extension("md").exists(), "{}: {word}", path.display());
+        }
+    }
+}
+
+/// Phrases that no engineer would search for, each with its replacement.
+const HABITS: &[(&str, &str)] = &[
+    ("after reading", "the subject itself"),
+    ("after this tutorial", "the subject itself"),
+    ("with this guide", "the subject itself"),
+    ("story", "explanation"),
+    ("stories", "explanations"),
+    ("film", "animation"),
+    ("films", "animations"),
+    ("coverage mark", "coverage point"),
+    ("coverage marks", "coverage points"),
+    ("missing sync", "missing fsync"),
+    ("change of key", "CAS"),
+    ("one's own", "your own"),
+];
+
+/// Code and quoted output keep their names, and so does the past in the changelog.
+#[test]
+fn pages_use_the_words_of_the_field() {
+    let mut wrong = Vec::new();
+    for (path, text) in pages().iter().filter(|(path, _)| !path.ends_with("changelog.md")) {
+        let text: String = prose(text).to_lowercase().split('`').step_by(2).collect();
+        let words = text.split(|c: char| !c.is_alphanumeric() && !"/_'".contains(c));
+        let text = words.filter(|it| !it.is_empty()).collect::<Vec<_>>().join(" ") + " ";
+        for (habit, cure) in HABITS.iter().filter(|(it, _)| text.contains(&format!(" {it} "))) {
+            wrong.push(format!("{}: for `{habit}`, write {cure}", path.display()));
+        }
+    }
+    assert!(wrong.is_empty(), "{wrong:#?}");
+}
+
+/// The index is the site's table of contents.
 #[test]
 fn the_index_names_every_page() {
     let index = fs::read_to_string("docs/README.md").expect("there is an index");
     for (path, _) in pages() {
         let Ok(page) = path.strip_prefix("docs") else { continue };
-        let is_named = index.contains(&format!("]({})", page.display()));
+        let is_named = index.contains(&format!("]({})", page.display()).replace('\\', "/"));
         assert!(is_named || page == Path::new("README.md"), "add {} to the index", path.display());
     }
 }
@@ -181,7 +243,7 @@ fn claims() -> String {
          checkers read both. A node that claims nothing is checked by its answers only. Each claim is described where it is\n\
          declared, in and below [`src/base/claim.rs`](../../src/base/claim.rs).\n\
          [`docs/examples/replicated-log`](../examples/replicated-log/src/main.rs) makes the claims of a log.\n\
-         [Stories](../explanation/root-causes.md) derive root causes from the same claims.\n\n\
+         [Explanations](../explanation/root-causes.md) derive root causes from the same claims.\n\n\
          The third column says when a checker runs by default: *always*; *if promised* in the system's `Description`; or\n\
          *unless others are promised*: also if the `Description` has no promises. A scenario can name any checker\n\
          (`checks`). `elara explain` has the sources.\n\n\
@@ -294,29 +356,14 @@ fn the_table_of_system_calls_is_fresh() {
     );
 }
 
-/// All files of Rust in these folders.
-fn sources(folder: &Path, found: &mut Vec<String>) {
-    for entry in fs::read_dir(folder).expect("there is a folder") {
-        let path = entry.expect("a file").path();
-        if path.is_dir() && !path.ends_with("target") {
-            sources(&path, found);
-        } else if path.extension().is_some_and(|ending| ending == "rs") {
-            found.push(fs::read_to_string(&path).expect("a text"));
-        }
-    }
-}
-
 #[test]
 fn every_piece_of_rust_is_built_somewhere() {
-    let mut files = Vec::new();
-    for folder in ["src", "docs/examples", "tests"] {
-        sources(Path::new(folder), &mut files);
-    }
+    let files = sources();
     let mut wrong = Vec::new();
     for (path, text) in pages() {
         for (_, block) in blocks(&text).filter(|(language, _)| *language == "rust") {
             let lines = block.lines().map(str::trim).filter(|line| !line.is_empty());
-            let stands_in = |file: &String| {
+            let stands_in = |(_, file): &(_, String)| {
                 let mut rest = file.lines().map(str::trim);
                 lines.clone().all(|line| rest.any(|other| other == line))
             };
