@@ -1,4 +1,5 @@
 //! The commands of `docs/tutorials/lock-service.md` print the output that the tutorial shows.
+//! `tests/readme/run` runs them through cargo each night; this test needs no further build.
 
 use std::fs;
 use std::path::Path;
@@ -17,13 +18,16 @@ fn lines(language: &str) -> impl Iterator<Item = &'static str> {
 fn the_commands_of_the_tutorial_print_what_it_shows() {
     let mut printed = String::new();
     for line in lines("sh") {
-        let Some(arguments) = line.strip_prefix("cargo run -- ") else { continue };
+        let (command, code) = line.split_once("  # exits with ").unwrap_or((line, "0"));
+        let Some(arguments) = command.strip_prefix("cargo run -- ") else {
+            assert_eq!(command, "cd docs/examples/lock-service", "this test cannot run it");
+            continue;
+        };
         let program = env!("CARGO_BIN_EXE_lock-service");
         let output = Command::new(program).args(arguments.split(' ')).output();
         let output = output.expect("the program starts");
-        let expected = i32::from(arguments.starts_with("replay"));
         let text = String::from_utf8_lossy(&output.stdout).into_owned();
-        assert_eq!(output.status.code(), Some(expected), "{line}\n{text}");
+        assert_eq!(output.status.code(), code.parse().ok(), "{line}\n{text}");
         printed += &text;
     }
     for file in ["fencing.json", "fencing.html", "synced.json"] {
