@@ -7,17 +7,17 @@ use std::process::Command;
 
 const TUTORIAL: &str = include_str!("../../../tutorials/lock-service.md");
 
-/// The lines of the code blocks in this language.
-fn lines(language: &str) -> impl Iterator<Item = &'static str> {
+/// The code blocks in this language.
+fn blocks(language: &str) -> impl Iterator<Item = &'static str> {
     let begin = format!("```{language}\n");
     let blocks: Vec<&str> = TUTORIAL.split(&begin).skip(1).collect();
-    blocks.into_iter().flat_map(|rest| rest.split("```").next().unwrap_or_default().lines())
+    blocks.into_iter().map(|rest| rest.split("```").next().unwrap_or_default())
 }
 
 #[test]
 fn the_commands_of_the_tutorial_print_what_it_shows() {
     let mut printed = String::new();
-    for line in lines("sh") {
+    for line in blocks("sh").flat_map(str::lines) {
         let (command, code) = line.split_once("  # exits with ").unwrap_or((line, "0"));
         let Some(arguments) = command.strip_prefix("cargo run -- ") else {
             assert_eq!(command, "cd docs/examples/lock-service", "this test cannot run it");
@@ -33,10 +33,10 @@ fn the_commands_of_the_tutorial_print_what_it_shows() {
     for file in ["fencing.json", "fencing.html", "synced.json"] {
         fs::remove_file(Path::new(file)).expect("the tutorial has it written");
     }
-    for line in lines("text") {
+    for quote in blocks("text").flat_map(|block| block.split("...\n")) {
         assert!(
-            printed.contains(line),
-            "the tutorial shows, and nothing prints: {line}\n{printed}"
+            printed.contains(quote.trim_end()),
+            "the tutorial shows, and nothing prints: {quote}\n{printed}"
         );
     }
 }
