@@ -40,7 +40,7 @@ const LABELS: Codec<LabelRules> = Codec::new(
 );
 
 const EVENTS: Codec<Vec<EventPattern>> = Codec::new(
-    || schema::non_empty_list(&schema::map(None, &json!({ "type": ["string", "number"] }))),
+    || schema::non_empty_list(&schema::map(None, &field_schema())),
     |json, _| non_empty_list_of(read_event)(json),
     |events, _| events.iter().map(|fields| write_pairs(fields)).collect::<Value>(),
 );
@@ -48,6 +48,10 @@ const EVENTS: Codec<Vec<EventPattern>> = Codec::new(
 /// Whether a run with this override is still one of the two that a lesson was written for.
 pub fn keeps_captions(change: &str) -> bool {
     ["without=[]", "expect=ok"].contains(&change)
+}
+
+fn field_schema() -> Value {
+    schema::any_of([schema::text(), json!({ "type": "number" })])
 }
 
 fn read_label(entry: &JsonEntry) -> Decoded<String> {
