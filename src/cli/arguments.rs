@@ -28,6 +28,7 @@ use crate::arguments::sweep::{MergeArguments, SweepArguments};
 use crate::browser::{BrowserArguments, Open};
 use crate::completions::CompletionsArguments;
 use crate::new::NewArguments;
+use crate::playground::PlaygroundArguments;
 use crate::registry::EntryKind;
 use crate::tap::ALL_NODES;
 use crate::watch::WatchArguments;
@@ -37,6 +38,7 @@ Examples:
   elara run west-coast-partition             run a shipped scenario
   elara new my                               write my.json, a scenario to start from
   elara run my.json --seed 7                 run your own, with another seed
+  elara playground my.json                   ... as an animation in the browser
   elara watch my.json                        ... and again after each change
   elara run my.json --without pre-vote       ... with one pattern off
   elara run my.json --set network.loss=0.05  ... with one field changed
@@ -96,6 +98,8 @@ pub struct Arguments {
 pub enum Command {
     /// Run scenarios, once each
     Run(RunArguments),
+    /// Open lessons and scenarios as animations in the browser, and inject faults with a click
+    Playground(PlaygroundArguments),
     /// Run scenarios, and again whenever a scenario or a program has changed
     Watch(WatchArguments),
     /// Run a failing seed or a recorded failure again, and check that it is the same run
@@ -331,9 +335,10 @@ pub struct ListArguments {
 }
 
 /// The format of a command that has no `JUnit` output.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub enum TextOrJson {
     /// For people.
+    #[default]
     Text,
     /// One JSON document.
     Json,

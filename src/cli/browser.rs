@@ -1,5 +1,6 @@
 //! `--open`: shows a page in the browser.
 
+use std::ffi::OsStr;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::thread::sleep;
@@ -18,7 +19,7 @@ pub enum Open {
 }
 
 /// The option `--open` of all commands that write a page.
-#[derive(Args, Clone, Copy, Debug)]
+#[derive(Args, Clone, Copy, Debug, Default)]
 pub struct BrowserArguments {
     /// Open the page in the browser; in CI, or if the output is not a terminal, only with --open=always
     #[arg(long, value_enum, value_name = "WHEN", requires = "report")]
@@ -44,26 +45,40 @@ const POLLS_MAX: u32 = 40;
 pub fn open(page: &Path, when: Open, terminal: &Terminal) {
     let path = page.canonicalize().unwrap_or_else(|_| page.to_owned());
     let path_text = path.display();
-    let reason_to_skip = if is_ci() {
-        Some("this is CI")
-    } else {
-        (!Terminal::is_interactive()).then_some("the output is not a terminal")
-    };
-    if let Some(reason) = reason_to_skip.filter(|_| when == Open::Auto) {
+    if let Some(reason) = reason_to_skip().filter(|_| when == Open::Auto) {
         let hint = "use `--open=always` to open it anyway";
         return terminal.notice(&format!("{path_text} is not opened, because {reason}; {hint}"));
     }
-    if let Err(reason) = spawn_opener(&path) {
-        terminal.notice(&format!(
-            "cannot open a browser ({reason}); open this page yourself: {path_text}"
-        ));
+    show(path.as_os_str(), terminal);
+}
+
+/// Opens an address that was printed, if a user is watching.
+#[cfg(not(target_family = "wasm"))]
+pub fn open_url(url: &str, terminal: &Terminal) {
+    if reason_to_skip().is_none() {
+        show(url.as_ref(), terminal);
     }
 }
 
-fn spawn_opener(path: &Path) -> Result<(), String> {
+fn reason_to_skip() -> Option<&'static str> {
+    if is_ci() {
+        return Some("this is CI");
+    }
+    (!Terminal::is_interactive()).then_some("the output is not a terminal")
+}
+
+fn show(page: &OsStr, terminal: &Terminal) {
+    if let Err(reason) = spawn_opener(page) {
+        let page = page.display();
+        terminal
+            .notice(&format!("cannot open a browser ({reason}); open this page yourself: {page}"));
+    }
+}
+
+fn spawn_opener(page: &OsStr) -> Result<(), String> {
     let (opener, arguments) = OPENER;
     let mut command = Command::new(opener);
-    command.args(arguments).arg(path);
+    command.args(arguments).arg(page);
     command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
     // Ctrl-C in this terminal must not end the browser.
     #[cfg(unix)]

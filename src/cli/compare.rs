@@ -4,13 +4,13 @@ use elara_report::compare::{ComparedRun, Comparison, text};
 use elara_report::page::{ComparePage, RunPage};
 use elara_report::scene::Scene;
 use elara_report::text::Detail;
-use elara_report::{Exit, json};
+use elara_report::{Exit, json, page};
 use elara_run::options::RunOptions;
 use elara_run::report::RunReport;
 use elara_run::run_until;
 use elara_run::systems::System;
 use elara_scenario::Scenario;
-use elara_story::side_by_side;
+use elara_story::{Story, side_by_side};
 
 use crate::arguments::TextOrJson;
 use crate::arguments::compare::CompareArguments;
@@ -39,32 +39,14 @@ pub fn compare(arguments: &CompareArguments, program: &Program<'_>) -> Result<Ex
     if let Some(page) = &arguments.report {
         files::check_writable(page)?;
     }
-    let variants = select_variants(arguments, program)?;
-    // Each may have another command, and neither runs unless both may.
-    let (one, other) = (load_variant(&variants[0], program)?, load_variant(&variants[1], program)?);
-    interrupt::catch_interrupts();
-    let [(first_scenario, first), (second_scenario, second)] =
-        [run_variant(&variants[0], one, program)?, run_variant(&variants[1], other, program)?];
-    let stories = side_by_side([(&first_scenario, &first), (&second_scenario, &second)]);
-    let runs = [&first, &second];
-    let compared_run = |side: usize| {
-        let label = &variants[side].label;
-        ComparedRun { label, run: runs[side], story: &stories[side] }
-    };
-    let comparison = Comparison::of([compared_run(0), compared_run(1)]);
-    if let Some(page) = &arguments.report {
-        let scenes = [0, 1].map(|side| Scene {
-            title: variants[side].label.clone(),
-            views: [&first.overview.views[..], &second.overview.views].concat(),
-            ..Scene::of(runs[side], Some(&stories[side]))
-        });
-        let texts = [first_scenario.to_json(), second_scenario.to_json()];
-        let run = |side: usize| {
-            let (run, scene, scenario) = (runs[side], &scenes[side], &*texts[side]);
-            RunPage { run, scene, scenario }
-        };
-        let runs = [run(0), run(1)];
-        write_page(page, &ComparePage { compare: &comparison, runs })?;
+    if arguments.seeds.len() > 2 {
+        return Err(Failure::Other("two runs have at most two seeds".into()));
+    }
+    let text = files::read_scenario(&arguments.first, &program.shipped)?;
+    let pair = Pair::run(select_variants(arguments, text, program)?, program)?;
+    let comparison = pair.comparison();
+    if let Some(path) = &arguments.report {
+        pair.with_page(&comparison, |page| write_page(path, page))?;
     }
     let detail = if arguments.quiet { Detail::Quiet } else { Detail::Normal };
     Terminal::print(&match arguments.format {
@@ -74,16 +56,66 @@ pub fn compare(arguments: &CompareArguments, program: &Program<'_>) -> Result<Ex
     Ok(Exit::AsExpected)
 }
 
+/// The data of the page for a scenario that was read already, as `--report` writes it.
+pub fn page_data(
+    name: &str,
+    text: &[u8],
+    set: &[String],
+    program: &Program<'_>,
+) -> Result<String, Failure> {
+    let (first, set) = (name.to_owned(), set.to_vec());
+    let arguments = CompareArguments { first, set, ..CompareArguments::default() };
+    let pair = Pair::run(select_variants(&arguments, text.to_vec(), program)?, program)?;
+    Ok(pair.with_page(&pair.comparison(), |content| page::data(content)))
+}
+
+/// Both runs, after they were made.
+struct Pair {
+    variants: [Variant; 2],
+    runs: [(Scenario, RunReport); 2],
+    stories: [Story; 2],
+}
+
+impl Pair {
+    fn run(variants: [Variant; 2], program: &Program<'_>) -> Result<Self, Failure> {
+        let [first, second] = &variants;
+        // Each may have another command, and neither runs unless both may.
+        let (one, other) = (load_variant(first, program)?, load_variant(second, program)?);
+        interrupt::catch_interrupts();
+        let runs = [run_variant(first, one, program)?, run_variant(second, other, program)?];
+        let stories = side_by_side(runs.each_ref().map(|(scenario, run)| (scenario, run)));
+        Ok(Self { variants, runs, stories })
+    }
+
+    fn comparison(&self) -> Comparison<'_> {
+        Comparison::of([0, 1].map(|side| ComparedRun {
+            label: &self.variants[side].label,
+            run: &self.runs[side].1,
+            story: &self.stories[side],
+        }))
+    }
+
+    fn with_page<T>(&self, compare: &Comparison<'_>, then: impl Fn(&ComparePage<'_>) -> T) -> T {
+        let runs = self.runs.each_ref().map(|(_, run)| run);
+        let scenes = [0, 1].map(|side| Scene {
+            title: self.variants[side].label.clone(),
+            views: [&runs[0].overview.views[..], &runs[1].overview.views].concat(),
+            ..Scene::of(runs[side], Some(&self.stories[side]))
+        });
+        let texts = self.runs.each_ref().map(|(scenario, _)| scenario.to_json());
+        let page =
+            |side: usize| RunPage { run: runs[side], scene: &scenes[side], scenario: &texts[side] };
+        then(&ComparePage { compare, runs: [page(0), page(1)] })
+    }
+}
+
 /// The two runs. They differ in the first option that applies; all other options apply to both.
 fn select_variants(
     arguments: &CompareArguments,
+    text: Vec<u8>,
     program: &Program<'_>,
 ) -> Result<[Variant; 2], Failure> {
     let CompareArguments { first, second, seeds, without, set, .. } = arguments;
-    if seeds.len() > 2 {
-        return Err(Failure::Other("two runs have at most two seeds".into()));
-    }
-    let text = files::read_scenario(first, &program.shipped)?;
     let scenario = program.parse_and_warn(first, &text, set)?;
     let base = Variant {
         label: String::new(),

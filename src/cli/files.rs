@@ -64,7 +64,7 @@ pub fn read_text(path: &Path) -> Result<String, Failure> {
     fs::read_to_string(path).map_err(|error| cannot_read(path.display(), &error))
 }
 
-fn cannot_read(name: impl Display, error: &io::Error) -> Failure {
+pub fn cannot_read(name: impl Display, error: &io::Error) -> Failure {
     Failure::Other(format!("cannot read {name}: {error}"))
 }
 

@@ -30,6 +30,7 @@ mod node;
 mod other_program;
 mod program;
 pub mod patterns;
+mod playground;
 mod progress;
 mod registry;
 mod run;
@@ -205,6 +206,7 @@ fn execute(command: Command, program: &Program<'_>) -> Result<Exit, Failure> {
     trust::check_options_are_typed()?;
     match command {
         Command::Run(arguments) => run::run(&arguments, program),
+        Command::Playground(arguments) => playground::playground(&arguments, program),
         Command::Watch(arguments) => watch::watch(&arguments.run, program),
         Command::Replay(arguments) => run::replay(&arguments, program),
         Command::Sweep(arguments) => sweep::sweep(&arguments, program),

@@ -4,7 +4,7 @@
 //! commands must take all names from here.
 //!
 //! A command gets the system that runs a scenario only from [`Program::admit`], so none can skip the question about the
-//! commands in a file.
+//! commands in a file. The playground has no question: it refuses all commands.
 
 use std::env;
 use std::path::Path;

@@ -387,6 +387,28 @@ fn write_pictures(
     Ok(())
 }
 
+/// The data of the page of a run, as `--report` writes it.
+pub fn page_data(
+    name: &str,
+    (scenario, system): (Scenario, &dyn System),
+    set: &[String],
+    program: &Program<'_>,
+) -> Result<String, Failure> {
+    let job = Job {
+        name: name.to_owned(),
+        command: format!("{} --seed {}", program.run_command(name, &[], set), scenario.seed),
+        system,
+        scenario,
+        options: RunOptions { keep_trace: true, ..RunOptions::default() },
+        origin: ScenarioSource::Scenario { name, without: &[], set },
+        check_determinism: false,
+    };
+    let mut run = RunReport { replay: job.command.clone(), ..run_job(&job, &job.options)? };
+    let story = build_story(&job, &mut run, program);
+    let scene = Scene::of(&run, story.as_ref());
+    Ok(page::data(&RunPage { run: &run, scene: &scene, scenario: &job.scenario.to_json() }))
+}
+
 /// Writes a page, or only its data if the name of the file ends in `.json`.
 pub fn write_page(path: &Path, content: &impl Serialize) -> Result<(), Failure> {
     let render = if has_extension(path, "json") { page::data } else { page::render };

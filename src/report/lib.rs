@@ -23,6 +23,7 @@ mod operations;
 pub mod page;
 pub mod pcap;
 pub mod perfetto;
+pub mod playground;
 #[cfg(test)]
 mod sample;
 pub mod scene;

@@ -22,7 +22,7 @@ const TEMPLATE: &str = include_str!("page/page.html");
 pub(crate) const STYLE: &str = include_str!("page/style.css");
 
 /// The modules of the script, each after those that it imports.
-const MODULES: [&str; 16] = [
+pub(crate) const MODULES: [&str; 16] = [
     include_str!("page/dom.js"),
     include_str!("page/data.js"),
     include_str!("page/layout.js"),
@@ -189,12 +189,27 @@ pub fn data(page: &impl Serialize) -> String {
 /// The page of a [`RunPage`], a [`ComparePage`], a [`SweepPage`] or a [`CheckPage`].
 #[must_use]
 pub fn render(page: &impl Serialize) -> String {
-    let lines = MODULES.iter().flat_map(|module| module.lines());
-    let script: String = lines.filter_map(strip_module_syntax).collect();
-    let data =
-        BASE64_STANDARD.encode(compress_to_vec_zlib(data(page).as_bytes(), COMPRESSION_LEVEL));
-    let style = format!("{STYLE}.elara .panel svg {{\n{}}}\n", diagram::style::STYLE);
-    TEMPLATE.replace("{{style}}", &style).replace("{{script}}", &script).replace("{{data}}", &data)
+    let data = pack(data(page).as_bytes());
+    fill(TEMPLATE, &[("{{style}}", style()), ("{{script}}", script(&MODULES)), ("{{data}}", data)])
+}
+
+/// Replaces each placeholder of a template by its part.
+pub(crate) fn fill(template: &str, parts: &[(&str, String)]) -> String {
+    parts.iter().fold(template.to_owned(), |page, (name, part)| page.replace(name, part))
+}
+
+/// The style of a page. The shapes of a film have that of diagrams.
+pub(crate) fn style() -> String {
+    format!("{STYLE}.elara .panel svg {{\n{}}}\n", diagram::style::STYLE)
+}
+
+pub(crate) fn script(modules: &[&str]) -> String {
+    modules.iter().flat_map(|module| module.lines()).filter_map(strip_module_syntax).collect()
+}
+
+/// Compresses bytes, into a text that is safe anywhere in a page.
+pub(crate) fn pack(bytes: &[u8]) -> String {
+    BASE64_STANDARD.encode(compress_to_vec_zlib(bytes, COMPRESSION_LEVEL))
 }
 
 /// Removes imports and exports, because all modules become one script.

@@ -16,6 +16,7 @@ mod maintenance;
 #[cfg(target_os = "linux")]
 mod new_server;
 mod other_program;
+mod playground;
 mod sweep_cli;
 #[cfg(target_os = "linux")]
 mod trust;

@@ -5,6 +5,7 @@ pub mod crash_test;
 pub mod judge;
 pub mod needs;
 pub mod place;
+pub mod playground;
 pub mod program;
 pub mod proof;
 pub mod schema;

@@ -4,12 +4,17 @@
 //! The crate that is written would have all of elara built again, for a workspace of its own. So its code is also the program of
 //! this package, and cargo only resolves the crate.
 
+#[path = "../common/playground.rs"]
+mod playground;
+
 use std::ffi::OsString;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
 use temp_dir::TempDir;
+
+use crate::playground::{Playground, expect_response};
 
 const GUIDE: &str = include_str!("../../docs/guides/rust-nodes.md");
 
@@ -157,12 +162,29 @@ fn a_program_of_ones_own_has_the_whole_command_line() {
     assert!(own.expect("schema", 0).contains("\"never-twice\""));
 }
 
+const FLAKY: &str = r#"{ "elara": 1, "name": "s", "system": { "kind": "own" },
+    "cluster": { "nodes": 1 }, "workload": { "clients": [] }, "duration": "1s" }"#;
+
+#[test]
+fn the_playground_has_only_its_systems_and_shows_the_panic_of_a_node() {
+    let place = TempDir::new().expect("there is room");
+    fs::write(place.child("s.json"), FLAKY).expect("there is room");
+    let mut command = Command::new(env!("CARGO_BIN_EXE_flaky"));
+    command.arg("playground").env("FAILS_IN", "1").current_dir(place.path());
+    let output = command.output().expect("the program starts");
+    assert_eq!(output.status.code(), Some(2));
+    assert!(text_of(&output).contains("`flaky playground my.json`"), "{}", text_of(&output));
+    let playground = Playground::start(command.arg("s.json"));
+    let run =
+        |text: &str| playground.post(&format!(r#"{{"want":"run","name":"s","text":{text:?}}}"#));
+    assert!(expect_response(run(FLAKY), "bad luck").contains(r#""verdict":"violation""#));
+    expect_response(run(&FLAKY.replace("own", "raft-kv")), r#"{"error":"s:1:"#);
+}
+
 #[test]
 fn no_command_loses_a_violation_that_does_not_repeat() {
     let place = TempDir::new().expect("there is room");
-    let scenario = r#"{ "elara": 1, "name": "s", "system": { "kind": "own" },
-        "cluster": { "nodes": 1 }, "workload": { "clients": [] }, "duration": "1s" }"#;
-    fs::write(place.child("s.json"), scenario).expect("there is room");
+    fs::write(place.child("s.json"), FLAKY).expect("there is room");
     let run = |arguments: &str, fails_in: &str| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_flaky"));
         command.args(arguments.split(' ')).env("FAILS_IN", fails_in).current_dir(place.path());

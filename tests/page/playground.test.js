@@ -1,15 +1,29 @@
-// Browser tests of the playground. `run` starts this; `src/report/playground/build` makes the file.
+// Browser tests of the playground. `run` starts this. They test the page that the program serves, or the file $PLAYGROUND.
 
 import assert from "node:assert/strict";
-import { spawnSync } from "node:child_process";
-import { readFileSync, statSync } from "node:fs";
+import { spawn, spawnSync } from "node:child_process";
+import { once } from "node:events";
+import { copyFileSync, mkdtempSync, rmSync, statSync } from "node:fs";
+import { tmpdir } from "node:os";
 import { after, before, test } from "node:test";
 import { pathToFileURL } from "node:url";
-import { gunzipSync } from "node:zlib";
+import { inflateSync } from "node:zlib";
 import { chromium } from "playwright-core";
 
 const file = process.env.PLAYGROUND;
-const address = pathToFileURL(file).href;
+const servers = [];
+const address = file ? pathToFileURL(file).href : await serve([]);
+
+/** Starts `elara playground`, and returns its address. */
+async function serve(args, cwd) {
+  servers.push(spawn(process.env.ELARA, ["playground", ...args], { cwd, stdio: ["ignore", "pipe", "inherit"] }));
+  const [line] = await once(servers.at(-1).stdout, "data");
+  // It must not keep this process alive.
+  servers.at(-1).stdout.destroy();
+  servers.at(-1).unref();
+  return /http:\S+/.exec(line)[0];
+}
+process.on("exit", () => servers.forEach((server) => server.kill()));
 
 /** @type {import("playwright-core").Browser} */
 let browser;
@@ -20,19 +34,19 @@ before(async () => {
 after(() => browser?.close());
 
 /** Opens the playground, and sees at the end that it asked for nothing and complained of nothing. */
-async function open(context, place = "", width = 1280, options = {}) {
+async function open(context, place = "", width = 1280, { site = address, ...options } = {}) {
   const page = await browser.newPage({ viewport: { width, height: 800 }, acceptDownloads: true, ...options });
   const trouble = [];
   page.on("console", (message) => trouble.push(message.text()));
   page.on("pageerror", (error) => trouble.push(error.stack));
   page.on("request", (request) => {
-    if (!request.url().startsWith(address) && !request.url().startsWith("blob:")) trouble.push(`asks for ${request.url()}`);
+    if (!request.url().startsWith(site) && !request.url().startsWith("blob:")) trouble.push(`asks for ${request.url()}`);
   });
   context.after(async () => {
     await page.close();
     assert.deepEqual(trouble, []);
   });
-  await page.goto(address + place);
+  await page.goto(site + place);
   await settled(page);
   return page;
 }
@@ -48,13 +62,14 @@ const drag = (page, share) => page.locator("#stage .track input").evaluate((slid
 }, share);
 const openDetails = (page) => page.getByRole("heading", { name: "Every step of the run" }).click();
 
-/** The digests of runs in the browser, and natively. */
+/** The digests of runs in the page, and on the command line. A run is a name and overrides. */
 const inBrowser = (page, runs) => page.evaluate(async (runs) => {
   const digests = [];
-  for (const run of runs) digests.push(JSON.parse((await elara(...run, "--format", "json")).out).digest);
+  for (const [name, ...set] of runs) digests.push((await simulate({ want: "verdict", name, set })).digest);
   return digests;
 }, runs);
-const natively = (runs) => runs.map((run) => {
+const natively = (runs) => runs.map(([name, ...set]) => {
+  const run = ["run", name, ...set.flatMap((option) => ["--set", option])];
   const { stdout } = spawnSync(process.env.ELARA, [...run, "--format", "json"], { maxBuffer: 1e9 });
   return JSON.parse(String(stdout)).digest;
 });
@@ -69,7 +84,7 @@ for (const width of [1280, 400]) {
       const { y, height } = await page.locator(`#stage ${place}`).boundingBox();
       assert.ok(y + height <= 800, `${place} ends at ${y + height}`);
     }
-    assert.ok(statSync(file).size < 4e6);
+    assert.ok(!file || statSync(file).size < 4e6);
   });
 
   test(`a message flies within a second, and the switch answers within another, at ${width} pixels`, async (context) => {
@@ -118,7 +133,6 @@ test("a click on a link, a node or the plug is a fault of the scenario, and the 
   ];
   for (const [name, fault, shown] of clicks) {
     await page.goto(`${address}#west-coast~on`);
-    await page.reload();
     await settled(page);
     await drag(page, 0.12);
     await page.getByRole("button", { name }).click();
@@ -136,13 +150,14 @@ test("a click on a link, a node or the plug is a fault of the scenario, and the 
 });
 
 test("a fault in the quiet phase leaves the earlier ones as long as they were", async (context) => {
-  const page = await open(context, "#heartbeat");
+  const page = await open(context, "#without/heartbeat");
   await drag(page, 0.9);
   await page.getByRole("button", { name: "Crash n1" }).click();
   await page.waitForFunction(() => location.hash.includes("="));
   await settled(page);
   assert.match((await page.locator(".trouble").allInnerTexts()).join("; "), /; 1s: heal all; [\d.]+s: crash n1$/);
-  await lever(page).click();
+  await page.getByRole("switch", { name: "heartbeat" }).click();
+  await settled(page);
   assert.equal(await verdict(page), "ok");
 });
 
@@ -159,11 +174,18 @@ test("the switch keeps the time, and a film that is paused stays so", async (con
 });
 
 test("a run that ends while the visitor types takes no letter away", async (context) => {
-  const page = await open(context, "#west-coast-partition");
+  const page = await open(context, "#without/majority-quorum");
   await page.getByRole("button", { name: "Edit as text" }).click();
   await page.locator("textarea").evaluate((input) => {
     input.focus();
     input.selectionStart = input.selectionEnd = input.value.indexOf('"about": "') + '"about": "'.length;
+  });
+  // A short run could end before the next letter, so it starts with that letter.
+  await page.evaluate(() => {
+    const [{ postMessage }, { fetch }] = [Worker.prototype, window];
+    const typed = new Promise((resolve) => addEventListener("input", ({ data }) => data === "b" && resolve()));
+    Worker.prototype.postMessage = function (message) { typed.then(() => postMessage.call(this, message)); };
+    window.fetch = (...args) => typed.then(() => fetch(...args));
   });
   await page.keyboard.type("A");
   await page.waitForSelector("body.running");
@@ -173,45 +195,62 @@ test("a run that ends while the visitor types takes no letter away", async (cont
 });
 
 test("with reduced motion nothing moves by itself, and the film shows its end", async (context) => {
-  const page = await open(context, "#write-ahead-log", 400, { reducedMotion: "reduce" });
+  const page = await open(context, "#write-ahead-log~off", 400, { reducedMotion: "reduce" });
   assert.ok(await page.getByRole("button", { name: "Play" }).isVisible());
   assert.match(await page.locator("[data-name=answers]").textContent(), /acknowledged, but lost/);
 });
 
-/** What the page shows before the simulator has started. */
-function lessons() {
-  const packed = /id="lessons">([^<]*)</.exec(readFileSync(file, "utf8"))[1];
-  return JSON.parse(gunzipSync(Buffer.from(packed, "base64")));
-}
-
-test("the book has 30 patterns, and their films are those of the program's runs", () => {
-  const all = lessons();
-  assert.equal(all.filter(({ chapter }) => chapter).length, 30);
-  assert.deepEqual(all.map(({ digests }) => digests[1]), natively(all.map(({ scenario }) => ["run", scenario])));
-  for (const { name, problem, effect, naive, rule, films } of all.filter(({ chapter }) => chapter)) {
-    assert.deepEqual(films.map(({ verdict }) => verdict), ["ok", "violation"], name);
-    assert.ok([problem, effect, naive, rule].every((text) => text.length > 20), name);
-    assert.doesNotMatch(JSON.stringify(films), /Some\(|None\b|\.\.=|::/, `${name} shows Rust`);
+test("the book has 30 patterns, and each lesson passes with its pattern and fails without it", async (context) => {
+  const page = await open(context, "#heartbeat", 1280, { reducedMotion: "reduce" });
+  const { lessons } = JSON.parse(inflateSync(Buffer.from(await page.locator("#catalog").textContent(), "base64")));
+  assert.equal(await page.locator("#book a").count(), 30);
+  for (const { name, scenario, title, intro, naive, rule } of lessons.filter(({ publication }) => !publication)) {
+    const films = await page.evaluate(async (name) => {
+      const { runs } = await simulate({ want: "comparison", name });
+      return JSON.stringify(runs.map(({ film }) => film));
+    }, scenario);
+    assert.deepEqual(JSON.parse(films).map(({ verdict }) => verdict), ["ok", "violation"], name);
+    assert.ok(title && [intro, naive, rule].every((text) => text.length > 20), name);
+    assert.doesNotMatch(films, /Some\(|None\b|\.\.=|::/, `${name} shows Rust`);
   }
 });
 
-test("the scenarios are listed though the visitor leaves the first lesson at once", async (context) => {
+test("a lesson opens with its pattern at work, though the visitor leaves the first one at once", async (context) => {
   const page = await browser.newPage();
   context.after(() => page.close());
   await page.goto(address);
-  await page.getByRole("link", { name: "Lease", exact: true }).click();
-  await page.waitForSelector("#scenario optgroup", { state: "attached" });
+  await page.getByRole("link", { name: "pre-vote", exact: true }).click();
+  await page.getByRole("heading", { name: "pre-vote" }).waitFor();
+  await settled(page);
+  assert.equal(await verdict(page), "ok");
+  await lever(page).click();
+  assert.equal(await verdict(page), "violation");
 });
 
-test("a further pattern gets its films from the simulator", async (context) => {
-  const page = await open(context, "#pre-vote");
+test("a user's file opens and can be changed, and the page tells when the server is gone", async (context) => {
+  const [folder, name] = [mkdtempSync(`${tmpdir()}/elara-`), "my 100%=~.json"];
+  copyFileSync("../../scenarios/without/durable-vote.json", `${folder}/${name}`);
+  context.after(() => rmSync(folder, { recursive: true }));
+  const page = await open(context, "", 1280, { site: await serve([name], folder) });
   assert.equal(await verdict(page), "violation");
-  await lever(page).click();
+  await page.getByRole("switch", { name: "durable-vote" }).click();
+  await settled(page);
+  await page.reload();
+  await settled(page);
   assert.equal(await verdict(page), "ok");
+  await page.getByRole("button", { name: "Start over" }).click();
+  await settled(page);
+  assert.deepEqual([await verdict(page), await page.locator("#scenario").inputValue()], ["violation", name]);
+  // The browser logs the request that fails.
+  page.removeAllListeners("console");
+  servers.at(-1).kill();
+  await once(servers.at(-1), "exit");
+  await page.getByRole("button", { name: "the next seed" }).click();
+  await page.getByText("The simulator does not answer").waitFor();
 });
 
 test("without its fault, a pattern is not needed, and both runs say so", async (context) => {
-  const page = await open(context, "#majority-quorum");
+  const page = await open(context, "#majority-quorum~off");
   await page.locator(".trouble").first().click();
   await page.waitForSelector("#stage .player[data-verdict=ok]");
   await settled(page);
@@ -261,7 +300,7 @@ test("the saved scenario is the same run for the program", async (context) => {
   const download = page.waitForEvent("download");
   await page.getByRole("button", { name: "Save scenario" }).click();
   const saved = await (await download).path();
-  assert.deepEqual(natively([["run", saved]]), await inBrowser(page, [["run", "patterns/08-majority-quorum", "--seed", "2"]]));
+  assert.deepEqual(natively([[saved]]), await inBrowser(page, [["patterns/08-majority-quorum", "seed=2"]]));
 });
 
 test("a lesson whose text has the pattern on again shows one run, with all that can be changed", async (context) => {
@@ -279,20 +318,21 @@ test("a lesson whose text has the pattern on again shows one run, with all that 
 });
 
 test("what is wrong with the text is shown under its line", async (context) => {
-  const page = await open(context);
+  const page = await open(context, "#heartbeat");
   await page.getByRole("button", { name: "Edit as text" }).click();
   const text = await page.locator("textarea").inputValue();
   await page.locator("textarea").fill(text.replace('"duration"', '"duratoin"'));
   await page.waitForSelector("#mistake:visible");
   assert.match(await page.locator("#mistake").innerText(), /^ {2}▲ .*did you mean `duration`/);
-  await page.locator("textarea").fill(text.replace('"seed": 1', '"seed": 5'));
+  await page.locator("textarea").fill(text.replace(/"seed": \d+/, '"seed": 5'));
   await page.waitForSelector("#mistake", { state: "hidden" });
   await settled(page);
   assert.equal(await page.locator("#seed").inputValue(), "5");
 });
 
-test("a hundred seeds give the digests that the program gives", async (context) => {
-  const page = await open(context);
-  const runs = Array.from({ length: 100 }, (_, seed) => ["run", "patterns/11-paxos", "--seed", String(seed)]);
+test("many seeds give the digests that the program gives", async (context) => {
+  const page = await open(context, "#heartbeat", 1280, { reducedMotion: "reduce" });
+  // WebAssembly is another platform, while the server is the program itself.
+  const runs = Array.from({ length: file ? 100 : 2 }, (_, seed) => ["patterns/11-paxos", `seed=${seed}`]);
   assert.deepEqual(await inBrowser(page, runs), natively(runs));
 });

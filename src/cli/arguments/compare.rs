@@ -16,7 +16,7 @@ Examples:
   elara compare my.json --set network.loss=0.05 --report page.html
 ";
 
-#[derive(Args, Debug)]
+#[derive(Args, Debug, Default)]
 #[command(before_help = EXAMPLES, after_help = "The two runs differ in one thing, the first in this list that applies: a second \
     scenario; a second --seed; --without; the patterns that a recorded failure has switched off; --set; --seed. All other \
     options apply to both runs.")]

@@ -11,10 +11,12 @@ const SIDES = ["on", "off"];
  */
 export async function addressOf({ name, text, side }) {
   const state = side === undefined ? "" : `~${SIDES[side]}`;
-  if (text === undefined) return `#${name}${state}`;
+  // The name of a user's file may have any character.
+  const escaped = encodeURIComponent(name).replaceAll("%2F", "/").replaceAll("~", "%7E");
+  if (text === undefined) return `#${escaped}${state}`;
   const packed = new Uint8Array(await passed(text, new CompressionStream("deflate-raw")).arrayBuffer());
   const base64 = btoa(Array.from(packed, (byte) => String.fromCharCode(byte)).join(""));
-  return `#${name}=${base64.replaceAll("+", "-").replaceAll("/", "_").replaceAll("=", "")}${state}`;
+  return `#${escaped}=${base64.replaceAll("+", "-").replaceAll("/", "_").replaceAll("=", "")}${state}`;
 }
 
 /**
@@ -24,8 +26,9 @@ export async function addressOf({ name, text, side }) {
  * @returns {Promise<{ name: string, text?: string, side?: number }>}
  */
 export async function placeAt(address) {
-  const [place, state] = decodeURIComponent(address.replace(/^#/, "")).split("~");
-  const [[name, packed], side] = [place.split("="), SIDES.includes(state) ? SIDES.indexOf(state) : undefined];
+  const [place, state] = address.replace(/^#/, "").split("~");
+  const [[escaped, packed], side] = [place.split("="), SIDES.includes(state) ? SIDES.indexOf(state) : undefined];
+  const name = decodeURIComponent(escaped);
   if (packed === undefined) return { name, side };
   const binary = atob(packed.replaceAll("-", "+").replaceAll("_", "/"));
   const bytes = Uint8Array.from(binary, (character) => character.charCodeAt(0));

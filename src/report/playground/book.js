@@ -4,11 +4,23 @@ import { make } from "../page/dom.js";
 import { marked } from "../page/head.js";
 
 /**
- * A pattern, with the films of a run with it and of one without it. `lessons.mjs` writes them.
+ * A scenario that is shown with a pattern, its `subject`, and without it. `part` is its list in the contents.
  *
- * @typedef {{ name: string, title: string, subject: string, about: string, problem: string, effect: string, naive: string,
- *   rule: string, file: string | null, chapter?: number, publication?: string, scenario: string, digests: string[],
- *   films: import("../page/player.js").Film[] }} Lesson
+ * @typedef {{ name: string, part: string, scenario: string, title: string, subject: string, about: string, intro: string,
+ *   effect: string, naive: string, rule: string, file: string | null, chapter: number | null, publication: string | null }} Lesson
+ */
+/** @typedef {{ pattern: string, about: string }} Ablation */
+/**
+ * `src/cli/playground/catalog.rs` writes it.
+ *
+ * @typedef {object} Catalog
+ * @property {string} program the name of the program in commands
+ * @property {string} first the lesson or scenario of the first screen
+ * @property {string | null} own its text, if it is a user's file
+ * @property {string | null} prepared the simulator's answer for it, on the static site
+ * @property {Lesson[]} lessons
+ * @property {{ name: string, about: string }[]} scenarios
+ * @property {{ name: string, ablations: Ablation[] }[]} systems
  */
 
 /** @param {string} id */
@@ -16,12 +28,10 @@ const piece = (id) => /** @type {any} */ (document.getElementById(id));
 
 /** Lists the lessons: those of the book with their chapters. @param {Lesson[]} lessons */
 export function contents(lessons) {
-  /** @param {Lesson} lesson @param {string} number */
-  const line = ({ name, title, about }, number) =>
-    make("li", {}, make("small", {}, number), make("a", { href: `#${name}`, title: about }, title));
-  const [book, others] = [lessons.filter((it) => it.chapter), lessons.filter((it) => it.publication)];
-  piece("book").replaceChildren(...book.map((lesson) => line(lesson, String(lesson.chapter))));
-  piece("others").replaceChildren(...others.map((lesson) => line(lesson, "")));
+  for (const { name, part, title, about, chapter } of lessons) {
+    piece(part).append(make("li", {}, make("small", {}, String(chapter ?? "")), make("a", { href: `#${name}`, title: about }, title)));
+  }
+  piece("contents").hidden = lessons.length === 0;
   // A narrow window has no room for them beside the lesson.
   piece("contents").open = matchMedia("(min-width: 1000px)").matches;
 }
@@ -30,15 +40,15 @@ export function contents(lessons) {
  * Shows the text of a lesson, and the way to the next one. Without a lesson it shows nothing.
  *
  * @param {Lesson | undefined} lesson
- * @param {Lesson[]} all
+ * @param {Catalog} catalog
  */
-export function introduce(lesson, all) {
+export function introduce(lesson, { lessons: all, program }) {
   document.body.classList.toggle("lesson", Boolean(lesson));
   piece("lesson").hidden = piece("moral").hidden = !lesson;
   for (const link of piece("contents").querySelectorAll("a")) {
     link.ariaCurrent = link.getAttribute("href") === `#${lesson?.name}` ? "page" : null;
   }
-  document.title = lesson ? `${lesson.title} · Patterns of Distributed Systems · elara` : "elara playground";
+  document.title = lesson ? `${lesson.title} · Patterns of Distributed Systems · elara` : `${program} playground`;
   if (!lesson) return;
   const at = all.indexOf(lesson);
   piece("name").textContent = lesson.title;
@@ -47,14 +57,14 @@ export function introduce(lesson, all) {
     const parts = text.split(/\*(\w[\w -]*)\*/).flatMap((part, index) => (index % 2 === 1 ? make("em", {}, part) : marked(part)));
     piece(id).replaceChildren(...(text ? [make("b", {}, lead), ...parts] : []));
   };
-  write("problem", "", lesson.problem || lesson.about);
+  write("problem", "", lesson.intro || lesson.about);
   write("effect", `With ${lesson.subject}: `, lesson.effect);
   write("naive", "Without it: ", lesson.naive);
   write("rule", "The rule: ", lesson.rule);
   const chapter = `Chapter ${lesson.chapter} of Unmesh Joshi, Patterns of Distributed Systems. `;
   const source = lesson.chapter ? chapter : lesson.publication ? `Source: ${lesson.publication}. ` : "";
   const file = lesson.file ? `The pattern is the file \`${lesson.file}\`. ` : "";
-  write("sources", "", `${source}${file}This run on your machine: \`elara compare ${lesson.scenario}\``);
+  write("sources", "", `${source}${file}This run on your machine: \`${program} compare ${lesson.scenario}\``);
   /** @param {string} id @param {Lesson | undefined} other @param {(title: Node) => (string | Node)[]} content */
   const link = (id, other, content) => {
     piece(id).replaceChildren(...(other ? content(make("span", {}, other.title)) : []));

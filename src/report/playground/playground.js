@@ -12,21 +12,16 @@ import { Editor } from "./editor.js";
 import { Engine, unpacked } from "./engine.js";
 import { contents, introduce } from "./book.js";
 
-const FIRST = "west-coast";
-const PAGE = "dev/page.json";
 /** How many seeds are tried in search of one that fails. */
 const SEEDS = 50n;
 const NOTICE_MS = 10_000;
+const WAITING = "Simulating …";
 
 /** @param {string} id */
 const byId = (id) => /** @type {any} */ (document.getElementById(id));
-/** @typedef {import("./book.js").Lesson} Lesson */
-/** The lessons, by their patterns. @type {Map<string, Lesson>} */
-const lessons = new Map((await new Response(unpacked(byId("lessons").textContent)).json()).map(named));
-/** @param {Lesson} lesson @returns {[string, Lesson]} */
-function named(lesson) {
-  return [lesson.name, lesson];
-}
+/** @type {import("./book.js").Catalog} */
+const catalog = await new Response(unpacked(byId("catalog").textContent)).json();
+const lessons = new Map(catalog.lessons.map((lesson) => [lesson.name, lesson]));
 const engine = new Engine(byId("program").textContent, byId("worker").textContent);
 const editor = new Editor(byId("json"), byId("mistake"), (text) => go({ ...current, text }));
 
@@ -35,16 +30,14 @@ const editor = new Editor(byId("json"), byId("mistake"), (text) => go({ ...curre
  *   in a lesson the run that the switch selects
  */
 /** @typedef {import("./changes.js").Scenario} Scenario */
-/** @typedef {{ pattern: string, about: string }} Ablation */
+/** @typedef {import("./book.js").Ablation} Ablation */
 
 /** @typedef {import("../page/data.js").RunPage} RunPage */
 /**
  * What the visitor sees: the run, which in a lesson is the one without the pattern, and all that is shown.
  * @type {Place & { data?: RunPage, runs?: RunPage[], shown?: import("../page/data.js").Page, scenario?: Scenario }}
  */
-let current = { name: FIRST };
-/** What comes with elara. @type {{ kind: string, name: string, about: string, ablations?: Ablation[] }[]} */
-let listed = [];
+let current = { name: catalog.first };
 /** The patterns that were off since this scenario was chosen: their switches stay where they are. @type {Set<string>} */
 const touched = new Set();
 let running = new AbortController();
@@ -65,36 +58,40 @@ async function go({ name, text, side }, { set = [], keep = true, from = 0, deed 
   const { signal } = (running = new AbortController());
   document.body.classList.add("running");
   document.body.classList.toggle("changing", keep);
-  const file = fileOf(name);
-  const files = text === undefined ? {} : { [file]: text };
-  const changes = set.flatMap((option) => ["--set", option]);
+  if (name !== current.name || !current.data) tell(WAITING);
   // With all patterns on, there is nothing to compare a lesson's scenario with.
   const without = set.findLast((option) => option.startsWith("without="));
   const hasAll = without ? without === "without=[]" : text !== undefined && hasAllPatterns(text);
   const lesson = hasAll ? undefined : lessons.get(name);
-  const run = [lesson ? "compare" : "run", text === undefined ? (lessons.get(name)?.scenario ?? name) : file, "--quiet", "--report", PAGE];
-  const ended = await engine.run([...run, ...changes], files, signal);
-  if (!ended.written[PAGE]) return refuse(ended, text);
-  const shown = JSON.parse(new TextDecoder().decode(ended.written[PAGE]));
+  const prepared = name === catalog.first && text === undefined && set.length === 0 && catalog.prepared;
+  const want = lesson ? "comparison" : "run";
+  const shown = prepared ? JSON.parse(prepared) : await engine.ask({ want, ...sourceOf({ name, text }), set }, signal);
+  if (shown.error) return refuse(shown.error, text);
   /** @type {RunPage[]} */
   const runs = lesson ? shown.runs : [shown];
   const data = runs[runs.length - 1];
   if (set.length > 0) text = data.scenario;
-  if (text !== undefined) for (const { run } of runs) run.replay = `elara run ${file}`;
+  if (text !== undefined) for (const { run } of runs) run.replay = `${catalog.program} run ${fileOf(name)}`;
   const before = selected()?.run.verdict ?? "";
   if (name !== current.name) touched.clear();
   // The switch may have moved while the simulator ran.
-  if (name === current.name && (keep || text === current.text)) side = current.side;
+  if (name === current.name && keep) side = current.side;
   current = { name, text, side: lesson && side, data, runs, shown, scenario: JSON.parse(data.scenario ?? "") };
   if (keep) await remember(signal);
   if (signal.aborted) return;
   editor.show(text ?? data.scenario ?? "");
-  introduce(lesson, [...lessons.values()]);
+  introduce(lesson, catalog);
   stage(runs.map(({ film }) => film), runs.map(({ run }) => run.digest), from);
   controls();
   redraw();
   tell(set.length > 0 ? [deed, ...difference(before, selected()?.run.verdict ?? "")] : "");
   settle();
+}
+
+/** The scenario of a place, for a request. @param {Place} place */
+function sourceOf({ name, text }) {
+  if (text !== undefined) return { name: fileOf(name), text };
+  return name === catalog.first && catalog.own ? { name, text: catalog.own } : { name: lessons.get(name)?.scenario ?? name };
 }
 
 /** Nothing runs any more, so the page takes changes again. */
@@ -103,8 +100,8 @@ function settle() {
   byId("controls").inert = byId("stage").inert = false;
 }
 
-/** The side of a lesson that is shown. The first screen opens with its pattern, and the others with their problem. */
-const sideNow = () => current.side ?? (current.name === FIRST ? 0 : 1);
+/** The side of a lesson that is shown. It opens with its pattern at work. */
+const sideNow = () => current.side ?? 0;
 /** The run that the film shows. */
 const selected = () => current.runs?.[current.runs.length > 1 ? sideNow() : 0];
 
@@ -144,9 +141,7 @@ function stage(films, digests, from) {
 async function onMischief(mischief, ns) {
   // A second fault would replace the first one, whose run is not there yet.
   if (document.body.classList.contains("changing")) return;
-  tell("Simulating …");
-  // A lesson plays before the simulator has read its scenario.
-  if (!current.scenario) await visited;
+  tell(WAITING);
   if (!current.scenario) return;
   const { words, set } = mischiefAt(current.scenario, mischief, ns);
   await change(set, { from: ns, deed: `${words} at ${moment(ns)} s. ` });
@@ -180,43 +175,31 @@ const link = (text, click) => make("button", { type: "button", class: "link", cl
 
 /** Runs one seed after the other until a claim is violated. */
 async function hunt() {
-  const file = fileOf(current.name);
-  const files = { [file]: current.data?.scenario ?? "" };
   const first = BigInt(byId("seed").value);
   running.abort();
   const { signal } = running = new AbortController();
   for (let seed = first + 1n; seed <= first + SEEDS; seed += 1n) {
     tell(`Seed ${seed} …`);
-    const { out } = await engine.run(["run", file, "--seed", String(seed), "--format", "json"], files, signal);
-    if (out && JSON.parse(out).verdict === "violation") return change([`seed=${seed}`]);
+    const { verdict, error } = await engine.ask({ want: "verdict", ...sourceOf(current), set: [`seed=${seed}`] }, signal);
+    if (error) return refuse(error);
+    if (verdict === "violation") return change([`seed=${seed}`]);
   }
   settle();
   tell(`No claim was violated with any of ${SEEDS} seeds. Perhaps this scenario does not need the pattern.`);
 }
 
-/** Says why there is no run. The last one stays. @param {import("./engine.js").Ended} ended @param {string} [text] */
-function refuse({ exit, err }, text) {
-  // Warnings may come first.
-  const problem = /^error: (.*)/m.exec(err)?.[1] ?? err;
+/** Says why there is no run. The last one stays. @param {string} problem @param {string} [text] */
+function refuse(problem, text) {
   const [, line, column, message] = /^.*?:(\d+):(\d+): (.*)/.exec(problem) ?? [];
   if (line && text !== undefined) {
     unfold(true);
     editor.show(text);
     editor.blame({ line: Number(line), column: Number(column), message });
   }
-  tell(exit < 0 ? brokenDown(err) : problem, true);
+  tell(problem, true);
   // A seed that is no number would disable the buttons beside it.
   controls();
   settle();
-}
-
-/** In WebAssembly nobody can catch a panic. @param {string} err */
-function brokenDown(err) {
-  const panic = /panicked at [^\n]*\n([^\n]*)/.exec(err)?.[1];
-  const what = panic
-    ? `The code of a node panicked (“${panic}”), which ends a run in the browser.`
-    : `The browser ended this run: ${err.trim()}.`;
-  return `${what} The program elara would go on and give a verdict: save the scenario and run it there.`;
 }
 
 /** @param {boolean} open */
@@ -231,11 +214,11 @@ function tell(text, wrong = false) {
   byId("notice").classList.toggle("wrong", wrong);
   // It covers a part of the page, so it goes when it has been read, unless it asks for something.
   clearTimeout(notice);
-  if (!wrong && !byId("notice").querySelector("button")) notice = setTimeout(() => byId("notice").replaceChildren(), NOTICE_MS);
+  if (!wrong && text !== WAITING && !byId("notice").querySelector("button")) notice = setTimeout(() => byId("notice").replaceChildren(), NOTICE_MS);
 }
 
 /** A name that files can have. @param {string} name */
-const fileOf = (name) => `${name.replace(/[^\w.-]+/g, "-") || "scenario"}.json`;
+const fileOf = (name) => `${name.replace(/\.json$/, "").replace(/[^\w.-]+/g, "-") || "scenario"}.json`;
 
 /** Puts what is shown into the address, as a step that can be undone. @param {AbortSignal} signal */
 async function remember(signal) {
@@ -262,7 +245,7 @@ function controls() {
   const focused = document.activeElement;
   const group = focused?.closest("#patterns, #troubles");
   byId("scenario").value = name;
-  // Not listed yet, or somebody's own.
+  // Somebody's own.
   if (byId("scenario").value !== name && !lessons.has(name)) byId("scenario").append(make("option", { value: name, selected: true }, name));
   // The picture explains a recorded failure.
   byId("about").textContent = scenario.failure ? "" : scenario.about;
@@ -273,7 +256,7 @@ function controls() {
   byId("troubles").replaceChildren(
     ...troubles(scenario).map(({ text, omit }) =>
       make("button", { type: "button", class: "trouble", title: "Leave it out", click: () => change(omit) }, text)),
-    make("small", {}, "Click a node, a link or the plug in the film. To lose one message, select it among the steps below."));
+    make("small", {}, "Click a node, a link or the plug in the animation. To lose one message, select it among the steps below."));
   const buttons = [...(group?.querySelectorAll("button") ?? [])];
   if (group) (buttons.find((it) => it.textContent === focused?.textContent) ?? buttons[0] ?? byId("undo")).focus();
 }
@@ -284,7 +267,7 @@ function controls() {
  * @param {Scenario} scenario
  */
 function patterns(scenario) {
-  const { ablations = [] } = listed.find(({ kind, name }) => kind === "system" && name === scenario.system.kind) ?? {};
+  const { ablations = [] } = catalog.systems.find(({ name }) => name === scenario.system.kind) ?? {};
   const off = ablations.filter(({ pattern }) => scenario.without.includes(pattern));
   off.forEach(({ pattern }) => touched.add(pattern));
   const near = new Set([...touched, ...scenario.ablations.flatMap((pair) => pair.off)]);
@@ -321,15 +304,12 @@ function change(set, how = {}) {
 function choices() {
   /** @type {Record<string, HTMLElement[]>} */
   const folders = { "": [] };
-  for (const { name, about } of listed.filter(({ kind }) => kind === "scenario")) {
+  for (const { name, about } of catalog.scenarios) {
     (folders[name.split("/").slice(0, -1).join("/")] ??= []).push(make("option", { value: name, title: about }, name));
   }
   const { "": top, ...others } = folders;
   return [...top, ...Object.entries(others).map(([label, options]) => make("optgroup", { label }, ...options))];
 }
-
-/** A page in the background is never painted. @param {number} ms */
-const wait = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
 
 /** Shows what the address says. */
 async function visit() {
@@ -339,21 +319,15 @@ async function visit() {
   document.body.classList.remove("changing");
   byId("controls").inert = byId("stage").inert = true;
   const { signal } = (running = new AbortController());
-  const place = await placeAt(location.hash || `#${FIRST}`).catch(() => undefined);
-  const lesson = place?.text === undefined && lessons.get(place?.name ?? "");
-  if (lesson) {
-    // The films of the book are known before the simulator has started.
-    current = { name: lesson.name, side: place?.side };
-    introduce(lesson, [...lessons.values()]);
-    stage(lesson.films, lesson.digests, 0);
-    byId("stage").inert = false;
-    tell(lesson.films.length > 0 ? "" : "Simulating …");
-    await Promise.race([new Promise((painted) => requestAnimationFrame(() => setTimeout(painted))), wait(200)]);
-  }
+  const place = await placeAt(location.hash || await addressOf({ name: catalog.first })).catch(() => undefined);
   if (signal.aborted) return;
-  // A run that is stopped never ends.
-  const stopped = new Promise((resolve) => signal.addEventListener("abort", resolve));
-  if (place) return Promise.race([go(lesson ? current : place, { keep: false }), stopped]);
+  if (place && (place.name !== current.name || !current.data)) {
+    // The text of a lesson can be read while the simulator runs.
+    current = { name: place.name };
+    introduce(lessons.get(place.name), catalog);
+    stage([], [], 0);
+  }
+  if (place) return go(place, { keep: false });
   tell("A part of this address was lost on its way. Ask for it again, or choose a scenario.", true);
   settle();
 }
@@ -362,12 +336,13 @@ function save() {
   const file = fileOf(current.name);
   const url = URL.createObjectURL(new Blob([selected()?.scenario ?? ""], { type: "application/json" }));
   make("a", { href: url, download: file }).click();
-  tell(`The same run on your machine: elara run ${file}`);
+  tell(`The same run on your machine: ${catalog.program} run ${file}`);
 }
 
 async function share() {
   const copied = navigator.clipboard?.writeText(location.href).then(() => true, () => false);
-  const place = location.protocol === "file:" ? "Whoever has this file too" : "Whoever opens it";
+  const place = !engine.packed ? "While this playground runs, a browser on this machine"
+    : location.protocol === "file:" ? "Whoever has this file too" : "Whoever opens it";
   tell(await copied ? `The address is copied. ${place} sees this run.` : "The link is the address of this page: copy it there.");
 }
 
@@ -384,13 +359,10 @@ byId("edit").onclick = () => unfold(byId("editor").hidden);
 byId("share").onclick = share;
 byId("save").onclick = save;
 byId("details").ontoggle = redraw;
-window.onpopstate = () => (visited = visit());
-// The whole command line, for the browser's console: (await elara("explain", "raft-kv")).out
-Object.assign(window, { elara: (/** @type {string[]} */ ...args) => engine.run(args) });
+window.onpopstate = visit;
+// For the browser's console: await simulate({ want: "verdict", name: "patterns/11-paxos", set: ["seed=7"] })
+Object.assign(window, { simulate: engine.ask.bind(engine) });
 
-contents([...lessons.values()]);
-let visited = visit();
-await visited;
-listed = JSON.parse((await engine.run(["list", "--format", "json"])).out);
+contents(catalog.lessons);
 byId("scenario").replaceChildren(...choices());
-controls();
+await visit();

@@ -1,21 +1,14 @@
-// What the program elara, compiled for wasm32-wasip1, needs of the machine that it runs on: arguments, a clock, files.
+// What the program elara, compiled for wasm32-wasip1, needs of the machine that it runs on: arguments, a clock, and the
+// standard streams. It has no files.
 //
 // Nothing here can change a run, which depends on its scenario and its seed only. What the program asks for beyond this gets
 // the answer "not supported".
 
 const SUCCESS = 0;
 const BAD_DESCRIPTOR = 8;
-const MISSING = 44;
 const NOT_SUPPORTED = 52;
 
-const CHARACTER_DEVICE = 2;
-const DIRECTORY = 3;
 const REGULAR_FILE = 4;
-
-/** The descriptor of the one directory. */
-const ROOT = 3;
-/** What is written under this is for the page. */
-const DEVICES = "dev/";
 
 /** How the program ends itself. */
 class Exit extends Error {
@@ -31,17 +24,15 @@ class Exit extends Error {
  *
  * @param {WebAssembly.Module} program
  * @param {string[]} args its arguments, without its name
- * @param {Record<string, string>} files what it can read, by name
- * @returns {{ exit: number, out: string, err: string, written: Record<string, Uint8Array<ArrayBuffer>> }} how it ended, what it
- *   printed, and the devices that it wrote to. The exit is -1 if it broke down: nobody can catch a panic in WebAssembly.
+ * @param {string} input its standard input
+ * @returns {{ exit: number, out: string, err: string }} how it ended, and what it printed. The exit is -1 if it broke down:
+ *   nobody can catch a panic in WebAssembly.
  */
-export function run(program, args, files) {
+export function run(program, args, input) {
   const [out, err] = [stream(), stream()];
-  /** @type {Map<string, ReturnType<typeof stream>>} */
-  const devices = new Map();
   /** @type {{ memory?: WebAssembly.Memory }} */
   const machine = {};
-  const known = calls(machine, ["elara", ...args], files, [stream(), out, err], devices);
+  const known = calls(machine, ["elara", ...args], [stream(encode(input)), out, err]);
   /** @type {WebAssembly.ModuleImports} */
   const imports = {};
   for (const { name } of WebAssembly.Module.imports(program)) imports[name] = known[name] ?? (() => NOT_SUPPORTED);
@@ -54,8 +45,7 @@ export function run(program, args, files) {
     exit = error instanceof Exit ? error.code : -1;
     if (exit < 0) err.chunks.push(encode(String(error)));
   }
-  const written = Object.fromEntries([...devices].map(([name, { chunks }]) => [name, joined(chunks)]));
-  return { exit, out: decode(joined(out.chunks)), err: decode(joined(err.chunks)), written };
+  return { exit, out: decode(joined(out.chunks)), err: decode(joined(err.chunks)) };
 }
 
 /** An open file: the bytes that can be read from it, and what was written to it. */
@@ -83,13 +73,11 @@ function joined(chunks) {
  *
  * @param {{ memory?: WebAssembly.Memory }} machine
  * @param {string[]} args
- * @param {Record<string, string>} files
  * @param {ReturnType<typeof stream>[]} standard
- * @param {Map<string, ReturnType<typeof stream>>} devices
  * @returns {Record<string, (...args: any[]) => number>}
  */
-function calls(machine, args, files, standard, devices) {
-  const open = new Map([...standard, stream()].entries());
+function calls(machine, args, standard) {
+  const open = new Map(standard.entries());
   const words = args.map((word) => encode(`${word}\0`));
   // The memory may have grown since the last call.
   const buffer = () => /** @type {WebAssembly.Memory} */ (machine.memory).buffer;
@@ -157,40 +145,12 @@ function calls(machine, args, files, standard, devices) {
     },
     fd_close: (fd) => (open.delete(fd) ? SUCCESS : BAD_DESCRIPTOR),
     /** The program asks which directories there are, until there are no more. */
-    fd_prestat_get(fd, about) {
-      if (fd !== ROOT) return BAD_DESCRIPTOR;
-      put(about, 0);
-      put(about + 4, 1);
-      return SUCCESS;
-    },
-    fd_prestat_dir_name(_fd, at) {
-      bytes(at, 1).set(encode("/"));
-      return SUCCESS;
-    },
+    fd_prestat_get: () => BAD_DESCRIPTOR,
     /** Everything may be done with everything; and nothing is a terminal. */
     fd_fdstat_get(fd, about) {
       if (!open.has(fd)) return BAD_DESCRIPTOR;
       bytes(about, 24).fill(0xff);
-      put(about, fd === ROOT ? DIRECTORY : REGULAR_FILE);
-      return SUCCESS;
-    },
-    path_open(_directory, _lookup, path, length, _how, _rights, _inherited, _flags, opened) {
-      const name = decode(bytes(path, length));
-      const file = stream(name in files ? encode(files[name]) : undefined);
-      if (name.startsWith(DEVICES)) devices.set(name, file);
-      else if (!(name in files)) return MISSING;
-      const fd = Math.max(...open.keys()) + 1;
-      open.set(fd, file);
-      put(opened, fd);
-      return SUCCESS;
-    },
-    /** elara writes to a device directly, without a draft that it would have to rename. */
-    path_filestat_get(_directory, _lookup, path, length, about) {
-      const name = decode(bytes(path, length));
-      if (!(name in files) && !name.startsWith(DEVICES)) return MISSING;
-      bytes(about, 64).fill(0);
-      view().setUint8(about + 16, name in files ? REGULAR_FILE : CHARACTER_DEVICE);
-      view().setBigUint64(about + 32, BigInt(encode(files[name] ?? "").length), true);
+      put(about, REGULAR_FILE);
       return SUCCESS;
     },
   };

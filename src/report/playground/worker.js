@@ -1,8 +1,5 @@
-// A worker runs one command line and ends.
+// A worker answers one request and ends.
 
 import { run } from "./wasi.js";
 
-onmessage = ({ data: { program, args, files } }) => {
-  const ended = run(program, args, files);
-  postMessage(ended, { transfer: Object.values(ended.written).map((bytes) => bytes.buffer) });
-};
+onmessage = ({ data: { program, input } }) => postMessage(run(program, ["playground", "--worker"], input));

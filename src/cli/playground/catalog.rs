@@ -1,0 +1,161 @@
+//! All that the page knows before its first run: the lessons, the scenarios and the systems.
+
+use std::path::Path;
+
+use elara_base::book::{Pattern, PatternOrigin};
+use elara_base::system::{Ablation, Description};
+use elara_scenario::Scenario;
+use elara_scenario::book::PATTERNS;
+use serde::Serialize;
+use serde_json::{Value, json};
+
+use crate::patterns::{self, WITHOUT};
+use crate::playground::request::{PageRequest, Wanted, admit};
+use crate::program::Program;
+use crate::{Failure, files};
+
+/// The folder in `scenarios/` with the lessons that are written by hand.
+const LESSONS: &str = "lessons";
+/// The lessons before those of the book's patterns.
+const STORIES: [&str; 2] = ["west-coast", "power-failure"];
+/// The lesson before those of the further patterns.
+const FIRST_FURTHER: &str = "lsm-tree";
+
+/// `book.js` describes the fields.
+#[derive(Serialize)]
+pub struct Catalog {
+    program: &'static str,
+    first: String,
+    own: Option<String>,
+    prepared: Option<String>,
+    lessons: Vec<Entry>,
+    scenarios: Vec<Value>,
+    systems: Vec<Value>,
+}
+
+/// A lesson in the table of contents, with the text around its animation.
+#[derive(Serialize)]
+struct Entry {
+    name: &'static str,
+    part: &'static str,
+    scenario: String,
+    title: String,
+    subject: String,
+    about: String,
+    intro: String,
+    effect: &'static str,
+    naive: &'static str,
+    rule: String,
+    file: Option<String>,
+    chapter: Option<u8>,
+    publication: Option<&'static str>,
+}
+
+impl Catalog {
+    /// The catalog of a page that opens with `wanted`.
+    pub fn new(wanted: Option<&str>, program: &Program<'_>) -> Result<Self, Failure> {
+        let mut scenarios = program.shipped.scenarios();
+        scenarios.retain(|(name, scenario)| admit(name, scenario, program).is_ok());
+        let lessons = lessons(&scenarios);
+        let names = scenarios.iter().map(|(name, _)| name.as_str());
+        let (first, own) = match (wanted, lessons.iter().map(|it| it.name).chain(names).next()) {
+            (Some(name), _) => select(name, &lessons, program)?,
+            (None, Some(name)) => (name.to_owned(), None),
+            (None, None) => {
+                let message = "this program has no lessons; name a scenario, as in \
+                    `elara playground my.json`, which `elara new my` writes";
+                return Err(Failure::Other(message.into()));
+            }
+        };
+        let scenarios =
+            scenarios.iter().map(|(name, it)| json!({ "name": name, "about": it.about })).collect();
+        let systems = program.descriptions().into_iter().map(system).collect();
+        Ok(Self { program: program.name, first, own, prepared: None, lessons, scenarios, systems })
+    }
+
+    /// Adds the runs of the first screen, so that it need not wait for WebAssembly to compile.
+    pub fn prepare_first_lesson(&mut self, program: &Program<'_>) -> Result<(), Failure> {
+        if let Some(lesson) = self.lessons.iter().find(|it| it.name == self.first) {
+            let (want, name) = (Wanted::Comparison, lesson.scenario.clone());
+            let request = PageRequest { want, name, text: None, set: Vec::new() };
+            self.prepared = Some(request.answer(program)?);
+        }
+        Ok(())
+    }
+}
+
+/// The page's name for the scenario of the command line, and its text unless it is shipped.
+fn select(
+    name: &str,
+    lessons: &[Entry],
+    program: &Program<'_>,
+) -> Result<(String, Option<String>), Failure> {
+    let is_own = name == files::STANDARD_INPUT || Path::new(name).exists();
+    let pattern = program.resolve_pattern(name);
+    let lesson = lessons.iter().find(|it| it.name == name || it.scenario == name);
+    let lesson = lesson.or_else(|| lessons.iter().find(|it| it.name == pattern));
+    if let Some(lesson) = lesson.filter(|_| !is_own) {
+        return Ok((lesson.name.to_owned(), None));
+    }
+    let text = files::read_scenario(name, &program.shipped)?;
+    admit(name, &program.parse_and_warn(name, &text, &[])?, program)?;
+    let name = if lesson.is_some() { format!("./{name}") } else { name.to_owned() };
+    Ok((name, is_own.then(|| String::from_utf8_lossy(&text).into_owned())))
+}
+
+fn system(system: &Description) -> Value {
+    let ablation = |it: &Ablation| json!({ "pattern": it.name, "about": it.about });
+    let ablations: Value = system.ablations.iter().map(ablation).collect();
+    json!({ "name": system.name, "ablations": ablations })
+}
+
+/// The lessons whose scenarios this program has, in the order of the contents.
+fn lessons(scenarios: &[(String, Scenario)]) -> Vec<Entry> {
+    let (book, further): (Vec<&Pattern>, Vec<&Pattern>) =
+        PATTERNS.iter().partition(|it| matches!(it.origin, PatternOrigin::Chapter(_)));
+    let names = (STORIES.iter().map(|name| (*name, "stories")))
+        .chain(book.iter().map(|it| (it.name, "book")))
+        .chain([(FIRST_FURTHER, "further")])
+        .chain(further.iter().map(|it| (it.name, "further")));
+    names.filter_map(|(name, part)| entry(name, part, scenarios)).collect()
+}
+
+fn entry(
+    name: &'static str,
+    part: &'static str,
+    scenarios: &[(String, Scenario)],
+) -> Option<Entry> {
+    let find = |wanted: String| scenarios.iter().find(|(path, _)| *path == wanted);
+    let written = find(format!("{LESSONS}/{name}"));
+    let written = written.or_else(|| find(format!("{name}/9-short-split-brain")));
+    let (path, scenario) = written.or_else(|| find(format!("{WITHOUT}/{name}")))?;
+    let own = PATTERNS.iter().find(|it| it.name == name);
+    let is_off = |pattern: &&Pattern| scenario.without.iter().any(|off| off == pattern.name);
+    let pattern = own.or_else(|| PATTERNS.iter().find(is_off))?;
+    let ablations = scenario.system.description.ablations;
+    let (chapter, publication) = match own.map(|it| it.origin) {
+        Some(PatternOrigin::Chapter(chapter)) => (Some(chapter), None),
+        Some(PatternOrigin::Publication(publication)) => (None, Some(publication)),
+        None => (None, None),
+    };
+    let (intro, effect) = match written {
+        Some(_) => (scenario.about.clone(), ""),
+        None => (patterns::part(pattern, "Problem"), pattern.effect),
+    };
+    let title = scenario.lesson.as_ref().map(|it| it.title.clone()).filter(|it| !it.is_empty());
+    Some(Entry {
+        name,
+        part,
+        scenario: path.clone(),
+        title: title.unwrap_or_else(|| patterns::title(pattern)),
+        subject: patterns::title(pattern),
+        about: own.map_or(&*scenario.about, |it| it.about).to_owned(),
+        intro,
+        effect,
+        naive: ablations.iter().find(|it| it.name == pattern.name)?.about,
+        rule: patterns::part(pattern, "Rule"),
+        file: patterns::file(pattern),
+        chapter,
+        publication,
+    })
+}

@@ -1,0 +1,86 @@
+//! HTTP for a page on this machine: one request for each connection, and none from other sites.
+
+use std::io::{self, BufRead, BufReader, Read, Write};
+
+use elara_scenario::SIZE_MAX;
+
+/// A browser sends the cookies of all servers on this machine, whatever their ports.
+const HEAD_BYTES_MAX: u64 = 64 << 10;
+const HEADERS_MAX: usize = 64;
+
+/// The status of a response, and its text.
+pub type Rejection = (&'static str, &'static str);
+
+pub const MALFORMED: Rejection = ("400 Bad Request", "this is no request of the playground");
+const FOREIGN: Rejection =
+    ("403 Forbidden", "paste the address that the playground has printed into the address bar");
+const NOT_FOUND: Rejection = ("404 Not Found", "the playground has only one page");
+const TOO_LARGE: Rejection = ("413 Content Too Large", "the scenario is too large");
+
+pub enum HttpRequest {
+    /// `GET /`
+    Page,
+    /// `POST /run`, with its body.
+    Run(Vec<u8>),
+}
+
+pub fn read(stream: impl Read) -> Result<HttpRequest, Rejection> {
+    let mut stream = BufReader::new(stream).take(HEAD_BYTES_MAX);
+    let mut head = Vec::new();
+    while stream.read_until(b'\n', &mut head).map_err(|_| MALFORMED)? > "\r\n".len() {}
+    let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];
+    let mut request = httparse::Request::new(&mut headers);
+    if !request.parse(&head).is_ok_and(|status| status.is_complete()) {
+        return Err(MALFORMED);
+    }
+    if !is_from_own_page(request.headers) {
+        return Err(FOREIGN);
+    }
+    match (request.method, request.path.and_then(|path| path.split('?').next())) {
+        (Some("GET"), Some("/")) => Ok(HttpRequest::Page),
+        (Some("POST"), Some("/run")) => {
+            let [length] = values(request.headers, "content-length")[..] else {
+                return Err(MALFORMED);
+            };
+            let length: u64 = length.parse().map_err(|_| MALFORMED)?;
+            if length > SIZE_MAX {
+                return Err(TOO_LARGE);
+            }
+            stream.set_limit(length);
+            let mut body = Vec::new();
+            stream.read_to_end(&mut body).map_err(|_| MALFORMED)?;
+            Ok(HttpRequest::Run(body))
+        }
+        _ => Err(NOT_FOUND),
+    }
+}
+
+/// Another site can point its own name at this machine (DNS rebinding), or send to our address.
+/// The browser reveals both. The port is not checked, because a tunnel may have another one.
+fn is_from_own_page(headers: &[httparse::Header<'_>]) -> bool {
+    let [host] = values(headers, "host")[..] else { return false };
+    let (name, port) = host.split_once(':').unwrap_or((host, "80"));
+    matches!(name, "127.0.0.1" | "localhost")
+        && port.parse::<u16>().is_ok()
+        && values(headers, "origin").iter().all(|it| it.strip_prefix("http://") == Some(host))
+        && values(headers, "sec-fetch-site").iter().all(|it| matches!(*it, "same-origin" | "none"))
+}
+
+fn values<'a>(headers: &[httparse::Header<'a>], name: &str) -> Vec<&'a str> {
+    let named = headers.iter().filter(|header| header.name.eq_ignore_ascii_case(name));
+    named.map(|header| str::from_utf8(header.value).unwrap_or_default()).collect()
+}
+
+pub fn respond(mut stream: impl Write, status: &str, kind: &str, body: &str) -> io::Result<()> {
+    let response = format!(
+        "HTTP/1.1 {status}\r\n\
+         Content-Type: {kind}; charset=utf-8\r\n\
+         Content-Length: {}\r\n\
+         Content-Security-Policy: frame-ancestors 'none'\r\n\
+         X-Content-Type-Options: nosniff\r\n\
+         Cache-Control: no-store\r\n\
+         Connection: close\r\n\r\n{body}",
+        body.len()
+    );
+    stream.write_all(response.as_bytes())
+}
