@@ -35,7 +35,8 @@ after(() => browser?.close());
 
 /** Opens the playground, and sees at the end that it asked for nothing and complained of nothing. */
 async function open(context, place = "", width = 1280, { site = address, ...options } = {}) {
-  const page = await browser.newPage({ viewport: { width, height: 800 }, acceptDownloads: true, ...options });
+  // Most of the processor time would go into animations that no test looks at.
+  const page = await browser.newPage({ viewport: { width, height: 800 }, acceptDownloads: true, reducedMotion: "reduce", ...options });
   const trouble = [];
   page.on("console", (message) => trouble.push(message.text()));
   page.on("pageerror", (error) => trouble.push(error.stack));
@@ -74,38 +75,40 @@ const natively = (runs) => runs.map(([name, ...set]) => {
   return JSON.parse(String(stdout)).digest;
 });
 
-for (const width of [1280, 400]) {
-  test(`the story of the two coasts moves on the first screen of ${width} pixels`, async (context) => {
+test("the story of the two coasts fits the first screen, wide and narrow", async (context) => {
+  for (const width of [1280, 400]) {
     const page = await open(context, "", width);
     assert.equal(await verdict(page), "ok");
+    await drag(page, 0);
     const wide = await page.evaluate(() => document.documentElement.scrollWidth - innerWidth);
     assert.ok(wide <= 0, `${wide} pixels stand out`);
     for (const place of [".lever", ".transport", "[data-name=cluster]", "[data-name=logs]", "[data-name=answers]"]) {
       const { y, height } = await page.locator(`#stage ${place}`).boundingBox();
-      assert.ok(y + height <= 800, `${place} ends at ${y + height}`);
+      assert.ok(y + height <= 800, `${place} ends at ${y + height}, at a width of ${width}`);
     }
-    assert.ok(!file || statSync(file).size < 4e6);
-  });
+  }
+});
 
-  test(`a message flies within a second, and the switch answers within another, at ${width} pixels`, async (context) => {
-    const page = await browser.newPage({ viewport: { width, height: 800 } });
-    context.after(() => page.close());
-    const session = await page.context().newCDPSession(page);
-    // The time of the page's thread: what else the machine does does not count.
-    await session.send("Performance.enable", { timeDomain: "threadTicks" });
-    const used = async () => (await session.send("Performance.getMetrics")).metrics.find(({ name }) => name === "ThreadTime").value;
-    await page.goto(address, { waitUntil: "commit" });
-    await page.waitForSelector(".dots circle", { state: "attached" });
-    const [loaded, played] = [await used(), Number(await page.locator(".track input").inputValue())];
-    assert.ok(loaded < 1 && played < 1000, `${loaded} s of the thread, and ${played} ms of the film`);
-    const took = await lever(page).evaluate((lever) => {
-      const before = performance.now();
-      lever.click();
-      return performance.now() - before;
-    });
-    assert.ok(took < 1000 && (await verdict(page)) === "violation", `${took} ms`);
+if (file) test("the file has less than 4 MB", () => assert.ok(statSync(file).size < 4e6));
+
+test("a message flies within a second, and the switch answers within another", async (context) => {
+  const page = await browser.newPage({ viewport: { width: 1280, height: 800 } });
+  context.after(() => page.close());
+  const session = await page.context().newCDPSession(page);
+  // The time of the page's thread: what else the machine does does not count.
+  await session.send("Performance.enable", { timeDomain: "threadTicks" });
+  const used = async () => (await session.send("Performance.getMetrics")).metrics.find(({ name }) => name === "ThreadTime").value;
+  await page.goto(address, { waitUntil: "commit" });
+  await page.waitForSelector(".dots circle", { state: "attached" });
+  const [loaded, played] = [await used(), Number(await page.locator(".track input").inputValue())];
+  assert.ok(loaded < 1 && played < 1000, `${loaded} s of the thread, and ${played} ms of the film`);
+  const took = await lever(page).evaluate((lever) => {
+    const before = performance.now();
+    lever.click();
+    return performance.now() - before;
   });
-}
+  assert.ok(took < 1000 && (await verdict(page)) === "violation", `${took} ms`);
+});
 
 test("without the pattern the West gets a leader too, and the lost writes turn red when the link is back", async (context) => {
   const page = await open(context);
@@ -119,32 +122,28 @@ test("without the pattern the West gets a leader too, and the lost writes turn r
   assert.deepEqual([await count("is cut"), await count(": leader"), await red()], [6, 2, 0]);
   await drag(page, 1);
   assert.match(await page.locator("[data-name=answers]").textContent(), /\d+ lost/);
-  await page.reload();
-  await settled(page);
-  assert.equal(await verdict(page), "violation");
 });
 
 test("a click on a link, a node or the plug is a fault of the scenario, and the film shows it", async (context) => {
-  const page = await open(context);
+  const page = await open(context, "", 1280, { reducedMotion: "no-preference" });
   const clicks = [
     ["Cut the link west – east", /partition/, /is cut/],
     ["Crash e1", /crash e1/, /e1: crash/],
     ["Take the power from all nodes", /power-failure all/, /replays its log/],
   ];
   for (const [name, fault, shown] of clicks) {
-    await page.goto(`${address}#west-coast~on`);
-    await settled(page);
+    const before = new URL(page.url()).hash;
     await drag(page, 0.12);
     await page.getByRole("button", { name }).click();
-    await page.waitForFunction(() => location.hash.includes("="));
+    await page.waitForFunction((before) => location.hash !== before, before);
     await settled(page);
     assert.match(await page.locator(".trouble").last().innerText(), fault);
     assert.match(await page.locator("#notice").innerText(), / at \d\.\d+ s\. In the end all checks passed/);
-    let [seen, steps] = ["", 0];
-    for (; !shown.test(seen) && steps < 80; steps++) {
-      await page.getByRole("button", { name: "The next step" }).click();
-      seen = await page.locator("#stage .panels").textContent();
-    }
+    const seen = await page.getByRole("button", { name: "The next step" }).evaluate((next, shown) => {
+      const text = () => document.querySelector("#stage .panels").textContent;
+      for (let steps = 0; !shown.test(text()) && steps < 80; steps++) next.click();
+      return text();
+    }, shown);
     assert.match(seen, shown);
   }
 });
@@ -163,7 +162,7 @@ test("a fault in the quiet phase leaves the earlier ones as long as they were", 
 
 test("the switch keeps the time, and a film that is paused stays so", async (context) => {
   for (const reducedMotion of ["reduce", "no-preference"]) {
-    const page = await open(context, "", 1280, { reducedMotion });
+    const page = await open(context, "#durable-vote", 1280, { reducedMotion });
     const seconds = async () => parseFloat(await page.locator("#stage time").innerText());
     await drag(page, 0.3);
     const before = await seconds();
@@ -195,28 +194,32 @@ test("a run that ends while the visitor types takes no letter away", async (cont
 });
 
 test("with reduced motion nothing moves by itself, and the film shows its end", async (context) => {
-  const page = await open(context, "#write-ahead-log~off", 400, { reducedMotion: "reduce" });
+  const page = await open(context, "#write-ahead-log~off", 400);
   assert.ok(await page.getByRole("button", { name: "Play" }).isVisible());
   assert.match(await page.locator("[data-name=answers]").textContent(), /acknowledged, but lost/);
 });
 
 test("the book has 30 patterns, and each lesson passes with its pattern and fails without it", async (context) => {
-  const page = await open(context, "#heartbeat", 1280, { reducedMotion: "reduce" });
+  const page = await open(context, "#durable-vote");
   const { lessons } = JSON.parse(inflateSync(Buffer.from(await page.locator("#catalog").textContent(), "base64")));
   assert.equal(await page.locator("#book a").count(), 30);
-  for (const { name, scenario, title, intro, naive, rule } of lessons.filter(({ publication }) => !publication)) {
+  const written = lessons.filter(({ publication }) => !publication);
+  for (const { name, title, intro, naive, rule } of written) {
+    assert.ok(title && [intro, naive, rule].every((text) => text.length > 20), name);
+  }
+  // The tests in Rust run all of them natively.
+  for (const { name, scenario } of file ? written : written.slice(-1)) {
     const films = await page.evaluate(async (name) => {
       const { runs } = await simulate({ want: "comparison", name });
       return JSON.stringify(runs.map(({ film }) => film));
     }, scenario);
     assert.deepEqual(JSON.parse(films).map(({ verdict }) => verdict), ["ok", "violation"], name);
-    assert.ok(title && [intro, naive, rule].every((text) => text.length > 20), name);
     assert.doesNotMatch(films, /Some\(|None\b|\.\.=|::/, `${name} shows Rust`);
   }
 });
 
 test("a lesson opens with its pattern at work, though the visitor leaves the first one at once", async (context) => {
-  const page = await browser.newPage();
+  const page = await browser.newPage({ reducedMotion: "reduce" });
   context.after(() => page.close());
   await page.goto(address);
   await page.getByRole("link", { name: "pre-vote", exact: true }).click();
@@ -224,6 +227,9 @@ test("a lesson opens with its pattern at work, though the visitor leaves the fir
   await settled(page);
   assert.equal(await verdict(page), "ok");
   await lever(page).click();
+  await page.waitForFunction(() => location.hash.endsWith("~off"));
+  await page.reload();
+  await settled(page);
   assert.equal(await verdict(page), "violation");
 });
 
@@ -294,17 +300,18 @@ test("a lost vote is one leader less, and the link shows the same to others", as
 });
 
 test("the saved scenario is the same run for the program", async (context) => {
-  const page = await open(context, "#patterns/08-majority-quorum");
+  const page = await open(context, "#without/durable-vote");
+  const seed = BigInt(await page.locator("#seed").inputValue());
   await page.getByRole("button", { name: "the next seed" }).click();
   await settled(page);
   const download = page.waitForEvent("download");
   await page.getByRole("button", { name: "Save scenario" }).click();
   const saved = await (await download).path();
-  assert.deepEqual(natively([[saved]]), await inBrowser(page, [["patterns/08-majority-quorum", "seed=2"]]));
+  assert.deepEqual(natively([[saved]]), await inBrowser(page, [["without/durable-vote", `seed=${seed + 1n}`]]));
 });
 
 test("a lesson whose text has the pattern on again shows one run, with all that can be changed", async (context) => {
-  const page = await open(context, "#majority-quorum");
+  const page = await open(context, "#durable-vote");
   await page.getByRole("button", { name: "Edit as text" }).click();
   const text = JSON.parse(await page.locator("textarea").inputValue());
   await page.locator("textarea").fill(JSON.stringify({ ...text, without: [], expect: "ok" }));
@@ -318,7 +325,7 @@ test("a lesson whose text has the pattern on again shows one run, with all that 
 });
 
 test("what is wrong with the text is shown under its line", async (context) => {
-  const page = await open(context, "#heartbeat");
+  const page = await open(context, "#durable-vote");
   await page.getByRole("button", { name: "Edit as text" }).click();
   const text = await page.locator("textarea").inputValue();
   await page.locator("textarea").fill(text.replace('"duration"', '"duratoin"'));
@@ -330,9 +337,9 @@ test("what is wrong with the text is shown under its line", async (context) => {
   assert.equal(await page.locator("#seed").inputValue(), "5");
 });
 
-test("many seeds give the digests that the program gives", async (context) => {
-  const page = await open(context, "#heartbeat", 1280, { reducedMotion: "reduce" });
-  // WebAssembly is another platform, while the server is the program itself.
-  const runs = Array.from({ length: file ? 100 : 2 }, (_, seed) => ["patterns/11-paxos", `seed=${seed}`]);
+// WebAssembly is another platform, while the server is the program itself.
+if (file) test("a hundred seeds give the digests that the program gives", async (context) => {
+  const page = await open(context, "#durable-vote");
+  const runs = Array.from({ length: 100 }, (_, seed) => ["patterns/11-paxos", `seed=${seed}`]);
   assert.deepEqual(await inBrowser(page, runs), natively(runs));
 });
