@@ -59,7 +59,7 @@ export function introduce(lesson, { lessons: all, program }) {
   };
   write("problem", "", lesson.intro || lesson.about);
   write("effect", `With ${lesson.subject}: `, lesson.effect);
-  write("naive", "Without it: ", lesson.naive);
+  write("naive", `Without ${lesson.subject}: `, lesson.naive);
   write("rule", "The rule: ", lesson.rule);
   const chapter = `Chapter ${lesson.chapter} of Unmesh Joshi, Patterns of Distributed Systems. `;
   const source = lesson.chapter ? chapter : lesson.publication ? `Source: ${lesson.publication}. ` : "";
