@@ -29,7 +29,7 @@ const NANOS_PER_MILLI: u64 = 1_000_000;
 const RESERVED_AHEAD: Duration = Duration::from_millis(100);
 
 /// A timestamp. It is one number, so it is compared and stored like one.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct HybridTime(pub u64);
 
 impl HybridTime {
@@ -80,6 +80,12 @@ impl fmt::Display for HybridTime {
         let millis = self.0 >> COUNTER_BITS;
         write!(f, "{}.{:03} s", millis / 1_000, millis % 1_000)?;
         if self.counter() > 0 { write!(f, " + {}", self.counter()) } else { Ok(()) }
+    }
+}
+
+impl fmt::Debug for HybridTime {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, f)
     }
 }
 

@@ -49,6 +49,12 @@ impl LamportClock {
     /// The timestamp of the next event at this node.
     pub const fn tick(&mut self) -> Timestamp {
         self.counter += 1;
+        self.last()
+    }
+
+    /// The present value of the clock.
+    #[must_use]
+    pub const fn last(&self) -> Timestamp {
         Timestamp { counter: self.counter, node: self.node }
     }
 }

@@ -31,6 +31,7 @@ use elara_base::node::disk::{DiskResult, DiskTicket};
 use elara_base::node::{self, Node, Reply, Request};
 use elara_base::primitives::digest::Digest;
 use elara_base::primitives::ids::{GroupId, NodeId};
+use elara_base::primitives::text::Text;
 use elara_base::primitives::time::LocalTime;
 use elara_patterns::consistent_core::OwnerChange;
 use elara_patterns::emergent_leader::Member;
@@ -367,12 +368,21 @@ impl Node for ConsistentCoreNode {
         }
     }
 
+    fn variables(&self) -> Vec<(&'static str, Vec<Text>)> {
+        let core = self.core.iter().flat_map(CoreMember::variables);
+        core.chain(self.data.iter().flat_map(DataNode::variables)).collect()
+    }
+
     fn waits_for(&self) -> String {
         let core = self.core.as_ref().map(CoreMember::waits_for);
         let data = self.data.as_ref().map(DataNode::waits_for);
         let all: Vec<String> = data.into_iter().chain(core).collect();
         if all.is_empty() { "requests".to_owned() } else { all.join("; ") }
     }
+}
+
+fn shown_owners(owners: &Owners) -> Vec<Text> {
+    owners.iter().map(|(at, grant)| format!("p{at}\u{2192}{}", grant.holder.node).into()).collect()
 }
 
 fn partition_of(request: &Request, partitions: u64) -> u64 {

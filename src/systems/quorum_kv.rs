@@ -35,6 +35,7 @@ use elara_base::node::disk::DiskResult;
 use elara_base::node::{Message, Node, Reply, Request};
 use elara_base::primitives::ids::{LogIndex, NodeId};
 use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::text::Text;
 use elara_base::primitives::time::{WallReading, WallTime};
 use elara_patterns::lamport_clock::{LamportClock, Timestamp};
 use elara_patterns::majority_quorum::majority;
@@ -247,6 +248,29 @@ impl Node for QuorumKv {
         }
         let result = self.coordinate(request, key, ctx);
         stop_on_failure(result, ctx.machine());
+    }
+
+    fn variables(&self) -> Vec<(&'static str, Vec<Text>)> {
+        let stamp = self.parts.stamp;
+        let objects = self.replica.iter().flat_map(Replica::objects).map(|(key, it)| {
+            let (Key::Register(key) | Key::Cart(key)) = key;
+            let (value, at) = (object::contents(Some(it)), stamp(it.timestamp()));
+            Text::from(format!("k{key} = {value}, timestamp {at}"))
+        });
+        let mut variables = vec![("objects", objects.collect())];
+        for (_, object) in self.replica.iter().flat_map(Replica::objects) {
+            if let Object::Siblings(siblings, _) = object {
+                let counters = siblings.vector().counters();
+                let counters = counters.map(|it| format!("{}: {}", it.node, it.number).into());
+                variables.push(("vector", counters.collect()));
+            }
+        }
+        // The counter is unused if timestamps come from the wall clock.
+        let clock = stamp(self.clock.last());
+        if clock.wall == WallTime::ZERO {
+            variables.push(("clock", vec![Text::from(clock.to_string())]));
+        }
+        variables
     }
 
     fn waits_for(&self) -> String {

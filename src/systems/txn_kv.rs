@@ -20,6 +20,7 @@ pub mod ownership;
 mod routing;
 pub mod store;
 pub mod transaction;
+mod variables;
 
 use std::time::Duration;
 
@@ -30,6 +31,7 @@ use elara_base::node::note::{Note, NoteKind};
 use elara_base::node::{Message, Node, Reply, Request};
 use elara_base::primitives::ids::{Generation, GroupId, NodeId};
 use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::text::Text;
 use elara_base::primitives::time::{LocalTime, WallTime};
 use elara_patterns::clock_bound_wait::ClockBoundWait;
 use elara_patterns::fixed_partitions::FixedPartitions;
@@ -200,6 +202,8 @@ type TxnGroup = Group<Raft<TxnCommand>, Store, Waiter>;
 
 /// A node of txn-kv.
 pub struct TxnKv {
+    /// This node, once it has started.
+    id: NodeId,
     settings: Settings,
     parts: Parts,
     groups: Vec<TxnGroup>,
@@ -222,6 +226,7 @@ impl TxnKv {
     #[must_use]
     pub fn new(settings: Settings, parts: Parts) -> Self {
         Self {
+            id: NodeId::default(),
             settings,
             parts,
             groups: Vec::new(),
@@ -314,6 +319,7 @@ impl Node for TxnKv {
     type Timer = Timer;
 
     fn on_start(&mut self, ctx: &mut Ctx<'_>) {
+        self.id = ctx.id();
         let (parts, partitioning) = (self.parts, self.partitioning());
         let nodes = ctx.cluster_size() as u32;
         let initial = self.settings.initial_groups.min(self.settings.groups);
@@ -371,6 +377,10 @@ impl Node for TxnKv {
     fn on_disk(&mut self, ticket: DiskTicket, result: DiskResult, ctx: &mut Ctx<'_>) {
         let result = self.handle_group(ticket.group, GroupInput::Disk(ticket, result), ctx);
         stop_on_failure(result, ctx.machine());
+    }
+
+    fn variables(&self) -> Vec<(&'static str, Vec<Text>)> {
+        self.shown_variables()
     }
 
     fn waits_for(&self) -> String {

@@ -5,6 +5,7 @@
 //! had ended before its own began.
 
 use elara_base::primitives::sorted::SortedSet;
+use elara_base::primitives::time::WallTime;
 use elara_base::words::operations;
 use elara_run::report::{Claim, Event, Fact, ShownState, Stamp, StateView, TracedOperation};
 
@@ -12,8 +13,8 @@ use crate::diagram::canvas::{Anchor, Canvas, truncate_to};
 use crate::film::keys::shown_state;
 use crate::film::{Painter, Script, TITLE_HEIGHT, WIDTH, scaled};
 
-const ROW: i32 = 20;
-const INTERVAL_ROW: i32 = 24;
+const ROW: i32 = 26;
+const INTERVAL_ROW: i32 = 30;
 const STAMPS_MAX: usize = 5;
 /// The number of causes through which a timestamp is traced to its request.
 const CAUSES_MAX: usize = 64;
@@ -37,6 +38,12 @@ impl Issued<'_> {
             ended.zip(self.operation).is_some_and(|(ended, own)| ended.at <= own.begin.at);
         self.stamp < earlier.stamp && (is_later || earlier.stamp <= self.after)
     }
+}
+
+/// A time, rounded up to the millisecond as timestamps are.
+fn seconds(ns: u64) -> String {
+    Stamp { wall: WallTime::from_nanos(ns.next_multiple_of(1_000_000).cast_signed()), counter: 0 }
+        .to_string()
 }
 
 pub(super) struct Clocks<'a> {
@@ -106,9 +113,9 @@ impl<'a> Clocks<'a> {
     fn intervals(&self) -> impl Iterator<Item = (&Issued<'a>, (u64, u64))> + Clone {
         let limit = self.stamps[0].event.at.as_nanos() + INTERVALS_SPAN_NS;
         let early = self.stamps.iter().filter(move |it| it.event.at.as_nanos() <= limit);
-        early
-            .filter_map(|it| Some((it, it.interval?)))
-            .filter(|_| self.script.scene.views == [StateView::Clocks])
+        let views = self.script.lesson().map_or(&self.script.scene.views[..], |it| &it.views[..]);
+        let is_alone = views == [StateView::Clocks];
+        early.filter_map(|it| Some((it, it.interval?))).filter(move |_| is_alone)
     }
 
     fn draw_orders(&self, canvas: &mut Canvas) {
@@ -130,6 +137,11 @@ impl<'a> Clocks<'a> {
                 Anchor::End,
                 &truncate_to(&self.name(it), 11, 165),
             );
+            if let Some((earliest, latest)) = it.interval {
+                let limit = if earliest < latest { "up to " } else { "" };
+                let text = format!("wall clock: {limit}{}", seconds(latest));
+                canvas.text((152, y(row) + 14), ("tiny", 9), Anchor::End, &text);
+            }
             let title = format!("{} has the timestamp {}", self.name(it), it.stamp);
             canvas.path(
                 &format!("M160 {}L210 {}", y(row), y(rank)),
@@ -143,7 +155,7 @@ impl<'a> Clocks<'a> {
                 (218, y(rank) + 4),
                 if is_wrong { "small bad" } else { "small" },
                 text.trim_end(),
-                WIDTH - 205,
+                WIDTH - 235,
             );
         }
     }
@@ -154,21 +166,28 @@ impl<'a> Clocks<'a> {
                 it.operation.and_then(TracedOperation::ended).map_or(it.event.at, |ended| ended.at);
             (it.operation.map_or(it.event.at, |it| it.begin.at).as_nanos(), end.as_nanos())
         };
+        // An interval moves on with its clock until the operation ends. Drift is not drawn.
+        let moved =
+            |it: &Issued<'_>, now: u64| span(it).1.min(now).saturating_sub(it.event.at.as_nanos());
         let ends = self
             .intervals()
-            .flat_map(|(it, interval)| [interval.0, interval.1, span(it).0, span(it).1]);
+            .flat_map(|(it, (from, to))| [from, to + moved(it, u64::MAX), span(it).0, span(it).1]);
         let (Some(first), Some(last)) = (ends.clone().min(), ends.max()) else { return };
-        let x = |ns: u64| 136 + scaled(ns.saturating_sub(first), last - first, WIDTH - 150);
+        let x = |ns: u64| 136 + scaled(ns.saturating_sub(first), last - first, WIDTH - 160);
         let top = TITLE_HEIGHT + 34 + ROW * self.stamps.len() as i32;
         canvas.label(
             (8, top),
             "small dim",
-            "Real time (bar), the clock's uncertainty (line), timestamp (\u{25c6})",
+            "Operation (bar), the clock's uncertainty (line), timestamp (\u{25c6})",
         );
         for (row, (it, (earliest, latest))) in
             (0..).zip(self.intervals()).filter(|(_, it)| it.0.event.number <= self.seen)
         {
             let (y, (from, to)) = (top + 18 + INTERVAL_ROW * row, span(it));
+            let [earliest, latest] = [earliest, latest].map(|end| end + moved(it, now));
+            for end in [earliest, latest].into_iter().filter(|_| x(latest) - x(earliest) > 40) {
+                canvas.centred((x(end), y + 17), "tiny", &seconds(end));
+            }
             let stamp = it.stamp.wall.as_nanos().max(0).unsigned_abs();
             canvas.clipped((8, y + 4), "small", &self.name(it), 140);
             canvas.rect(
@@ -201,7 +220,7 @@ impl Painter for Clocks<'_> {
         let intervals = self.intervals().count() as i32;
         (
             "clocks",
-            "Two orders",
+            "The order of operations",
             22 + ROW * self.stamps.len() as i32 + INTERVAL_ROW * (intervals + intervals.min(1)),
         )
     }

@@ -1,5 +1,6 @@
 //! The view of keys: the values that each partition or replica stores, committed or prepared, and what reads find there.
 
+use elara_base::history::Value;
 use elara_base::primitives::ids::{GroupId, NodeId};
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_run::report::{Event, Fact, Role, ShownState, StoredKey};
@@ -14,6 +15,8 @@ const LEFT: i32 = 112;
 /// The width of the name of a key, and of a version.
 const KEY_WIDTH: i32 = 22;
 const VERSION_WIDTH: i32 = 70;
+/// The least width of a value without its version.
+const VALUE_WIDTH: i32 = 24;
 
 /// A row: a group that stores a share of the keys, or a node that stores all of them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -34,6 +37,10 @@ pub(super) struct Keys<'a> {
 pub(super) fn shown_state(event: &Event) -> Option<(NodeId, &ShownState)> {
     let Fact::Note(note) = &event.fact else { return None };
     event.node.zip(note.state.as_ref())
+}
+
+fn is_one_number(key: &StoredKey) -> bool {
+    matches!(&key.versions[..], [only] if only.value.as_int().is_some())
 }
 
 impl<'a> Keys<'a> {
@@ -86,9 +93,18 @@ impl<'a> Keys<'a> {
     }
 
     fn draw_keys(&self, canvas: &mut Canvas, (name, y): (&str, i32), keys: &[StoredKey]) {
+        let room = WIDTH - 8 - LEFT - KEY_WIDTH * keys.len() as i32;
+        let count = keys.iter().map(|it| it.versions.len() as i32).sum::<i32>().max(1);
+        // Numbers that have no room for their versions are drawn without them.
+        let is_tight = VERSION_WIDTH * count > room && keys.iter().all(is_one_number);
+        let width = if is_tight { (room / count).max(VALUE_WIDTH) } else { VERSION_WIDTH };
+        // A single list, such as a cart, gets the room of two versions.
+        let is_list =
+            |key: &StoredKey| key.versions.iter().any(|it| matches!(it.value, Value::List(_)));
+        let width = if count == 1 && keys.iter().any(is_list) { 2 * width } else { width };
         let mut x = LEFT;
         for StoredKey { key, versions } in keys {
-            if x + KEY_WIDTH + VERSION_WIDTH * versions.len() as i32 > WIDTH - 8 {
+            if x + KEY_WIDTH + width * versions.len() as i32 > WIDTH - 8 {
                 canvas.label((x, y + 22), "small dim", "\u{2026}");
                 return;
             }
@@ -106,23 +122,23 @@ impl<'a> Keys<'a> {
                     .map_or_else(|| "prepared".into(), |it| self.script.words.resolve(&it.into()));
                 let class = if it.version.is_some() { "ok" } else { "info" };
                 canvas.rect(
-                    [x, y + 4, VERSION_WIDTH - 3, 30],
+                    [x, y + 4, width - 3, 30],
                     class,
                     &format!("{name}, key {key}: {} ({version})", it.value),
                 );
                 canvas.fitted(
-                    (x + VERSION_WIDTH / 2 - 1, y + 18),
+                    (x + width / 2 - 1, y + if is_tight { 23 } else { 18 }),
                     "name",
                     &it.value.to_string(),
-                    VERSION_WIDTH - 10,
+                    width - if is_tight { 0 } else { 10 },
                 );
                 canvas.fitted(
-                    (x + VERSION_WIDTH / 2 - 1, y + 30),
+                    (x + width / 2 - 1, y + 30),
                     "tiny",
-                    &version,
+                    if is_tight { "" } else { &version },
                     VERSION_WIDTH + 18,
                 );
-                x += VERSION_WIDTH;
+                x += width;
             }
         }
     }
@@ -182,11 +198,14 @@ impl Painter for Keys<'_> {
                     .any(|it| it.lane == node.index() && (it.from_ns..it.to_ns).contains(&now))
             });
             canvas.rect([4, y, WIDTH - 8, ROW - 4], if is_down { "fail" } else { "region" }, "");
-            canvas.clipped((10, y + 16), "small", &name, LEFT);
+            // A lesson leaves replication out, and calls a group by its leader.
+            let leader = speaker.filter(|_| self.script.lesson().is_some());
+            let label = leader.map_or_else(|| name.clone(), |node| self.script.words.node(node));
+            canvas.clipped((10, y + 16), "small", &label, LEFT);
             if let Some(ShownState::Stores { share, keys }) =
                 replica.and_then(|it| self.stores.get(&it))
             {
-                canvas.clipped((10, y + 30), "tiny", share, LEFT + 22);
+                canvas.clipped((10, y + 30), "tiny", share, LEFT + 10);
                 self.draw_keys(canvas, (&name, y), keys);
             }
             canvas.label((10, y + 45), "small warm", if is_down { "down" } else { "" });
@@ -199,7 +218,7 @@ impl Painter for Keys<'_> {
                 canvas.clipped(
                     (LEFT, y + 47),
                     class,
-                    &format!("read ({snapshot}): {}", found.join(", ")),
+                    &format!("last read ({snapshot}): {}", found.join(", ")),
                     WIDTH - LEFT,
                 );
             }

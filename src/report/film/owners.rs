@@ -6,16 +6,20 @@
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_base::primitives::time::nanos;
-use elara_run::report::{Claim, Event, Fact, KeyRange, Ownership, ShownState};
+use elara_run::report::{Claim, Event, Fact, KeyRange, Ownership, Role, ShownState};
 
 use crate::diagram::canvas::Canvas;
 use crate::film::keys::shown_state;
-use crate::film::{Painter, Script, TITLE_HEIGHT, WIDTH, scaled};
+use crate::film::{Painter, Script, TITLE_HEIGHT, WIDTH, lesson, scaled};
 use crate::scene::COLOURS;
 
 const LEFT: i32 = 112;
 /// The height of the lane of one owner in the row of a partition.
-const LANE: i32 = 11;
+const LANE: i32 = 13;
+/// The end of the scale. The time that a lease has left stands beside it.
+const RIGHT: i32 = WIDTH - 64;
+/// A lease that ends later than this, a year, never expires.
+const FOR_EVER_NS: u64 = 365 * 24 * 60 * 60 * 1_000_000_000;
 const RANGES_MAX: usize = 4;
 const OWNERS_MAX: usize = 5;
 
@@ -34,7 +38,7 @@ pub(super) struct Owners<'a> {
     ranges: Vec<KeyRange>,
     nodes: Vec<NodeId>,
     has_leases: bool,
-    /// The time at the end of the scale: a little after the violation, or after the last operation.
+    /// The time at the end of the scale: a little after the lesson, the violation, or the last operation.
     end: u64,
     owned: SortedMap<(KeyRange, NodeId), Spans>,
     /// The lease of each holder by the grantor's clock (`false`), and by its own.
@@ -63,6 +67,8 @@ impl<'a> Owners<'a> {
         let scene = script.scene;
         let last = scene.operations.iter().map(|it| it.to_ns).max().unwrap_or(scene.length_ns);
         let end = if scene.violation.is_empty() { last } else { scene.focus_ns };
+        let steps = script.lesson().and_then(|it| lesson::captions(script, it).ok());
+        let end = steps.and_then(|it| Some(it.last()?.moment.1)).unwrap_or(end);
         let (ranges, owners) =
             (ranges.into_iter().take(RANGES_MAX).collect(), owners.into_iter().collect());
         let view = Self {
@@ -77,9 +83,16 @@ impl<'a> Owners<'a> {
         (!view.ranges.is_empty()).then_some(view)
     }
 
+    /// A lease by its holder's own clock or by the grantor's. One without an end has none on both.
+    fn lease(&self, holder: NodeId, is_own: bool) -> Option<&Spans> {
+        let granted = self.leases.get(&(holder, false));
+        let endless = granted.filter(|spans| spans.iter().any(|(_, to)| *to > FOR_EVER_NS));
+        self.leases.get(&(holder, is_own)).map(|spans| endless.unwrap_or(spans))
+    }
+
     /// The position of a time.
     fn x(&self, ns: u64) -> i32 {
-        LEFT + scaled(ns, self.end, WIDTH - LEFT - 8)
+        LEFT + scaled(ns, self.end, RIGHT - LEFT)
     }
 
     fn bars(
@@ -89,7 +102,7 @@ impl<'a> Owners<'a> {
         (y, height): (i32, i32),
         (class, title): (&str, &str),
     ) {
-        for &(from, to) in spans.iter().filter(|(from, _)| self.x(*from) < WIDTH - 8) {
+        for &(from, to) in spans.iter().filter(|(from, _)| self.x(*from) < RIGHT) {
             canvas.rect(
                 [self.x(from), y, (self.x(to) - self.x(from)).max(1), height],
                 class,
@@ -106,7 +119,7 @@ impl<'a> Owners<'a> {
         };
         let height = LANE * self.nodes.len() as i32;
         canvas.clipped((8, top + height / 2 + 4), "small", &name, LEFT);
-        canvas.rect([LEFT, top, WIDTH - LEFT - 8, height], "region", "");
+        canvas.rect([LEFT, top, RIGHT - LEFT, height], "region", "");
         let mut valid: Vec<Spans> = Vec::new();
         for (lane, owner) in self.nodes.iter().enumerate() {
             let owned =
@@ -115,16 +128,17 @@ impl<'a> Owners<'a> {
             let title = format!("{} owns {name}", self.script.words.node(*owner));
             self.bars(canvas, &owned, (y, LANE), (&format!("{colour} f"), &title));
             valid.push(
-                self.leases
-                    .get(&(*owner, true))
+                self.lease(*owner, true)
                     .map_or_else(|| owned.clone(), |lease| overlaps(&owned, lease)),
             );
             self.bars(canvas, &valid[lane], (y, LANE), (&colour, &title));
-            if let Some((from, _)) =
-                valid[lane].iter().find(|(from, to)| self.x(*to) - self.x(*from) > 48)
+            let name_length = self.script.words.node(*owner).len() as i32;
+            if let Some((from, _)) = valid[lane]
+                .iter()
+                .find(|(from, to)| self.x(*to) - self.x(*from) > 6 * name_length + 6)
             {
                 canvas.label(
-                    (self.x(*from) + 3, y + 9),
+                    (self.x(*from) + 3, y + 10),
                     "on tiny",
                     &self.script.words.node(*owner),
                 );
@@ -167,8 +181,12 @@ impl Painter for Owners<'_> {
         let leases = if self.has_leases { 8 + (2 * LANE + 8) * owners } else { 0 };
         (
             "owners",
-            "Owners over time (pale: its lease is over)",
-            (LANE * owners + 5) * self.ranges.len() as i32 + leases + 4,
+            if self.has_leases {
+                "Owners over time (pale: its lease is over)"
+            } else {
+                "Owners over time"
+            },
+            (LANE * owners + 5) * self.ranges.len() as i32 + leases + 14,
         )
     }
 
@@ -191,6 +209,12 @@ impl Painter for Owners<'_> {
             }
             (Fact::Stopped(_), _) => end(&|_| true),
             (_, Some((_, ShownState::Lease { holder, remaining }))) => {
+                // A follower of the grantor applies a renewal late, which does not prolong the lease.
+                let mut roles = self.script.scene.roles.iter();
+                let role = roles.rfind(|it| it.lane == node.index() && it.from_ns <= now);
+                if *holder != node && role.is_some_and(|it| it.role != Role::Leader) {
+                    return false;
+                }
                 let (spans, until) = (
                     self.leases.entry((*holder, *holder == node)).or_default(),
                     now.saturating_add(nanos(*remaining)),
@@ -224,7 +248,7 @@ impl Painter for Owners<'_> {
                     &label,
                     LEFT + if is_own { 6 } else { 30 },
                 );
-                let spans = self.leases.get(&(*owner, is_own)).map_or(&[][..], |it| it);
+                let spans = self.lease(*owner, is_own).map_or(&[][..], |it| it);
                 let title = format!(
                     "the lease of {name} by {} clock",
                     if is_own { "its own" } else { "the grantor's" }
@@ -235,10 +259,19 @@ impl Painter for Owners<'_> {
                     (y + 2, 6),
                     (&format!("g{}", (lane + 1) % COLOURS), &title),
                 );
+                let left = match spans.last() {
+                    None => String::new(),
+                    Some(&(_, to)) if to > FOR_EVER_NS => "no expiry".to_owned(),
+                    Some(&(_, to)) if to <= now => "expired".to_owned(),
+                    Some((_, to)) => format!("{} ms left", (to - now) / 1_000_000),
+                };
+                canvas.label((RIGHT + 3, y + 8), "tiny", &left);
                 y += LANE;
             }
         }
-        let is_late = self.script.scene.root_cause_ns.filter(|at| *at <= now);
+        canvas.centred((self.x(now), y + 10), "tiny", "now");
+        let cause = self.script.scene.root_cause_ns.filter(|_| self.script.lesson().is_none());
+        let is_late = cause.filter(|at| *at <= now);
         for (at, class) in [(now, "stop")].into_iter().chain(is_late.map(|at| (at, "edge-bad"))) {
             canvas.path(&format!("M{} {}V{y}", self.x(at), TITLE_HEIGHT - 3), class, "");
         }

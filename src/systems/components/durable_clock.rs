@@ -79,6 +79,12 @@ impl DurableClock {
         Ok(now)
     }
 
+    /// The greatest timestamp that it has issued or seen.
+    #[must_use]
+    pub const fn last(&self) -> HybridTime {
+        self.clock.last()
+    }
+
     /// Observes a timestamp of another node. Returns `false` if the timestamp is further ahead than two clocks can differ: then
     /// ignore the message.
     #[must_use]

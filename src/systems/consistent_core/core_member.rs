@@ -10,6 +10,7 @@ use elara_base::node::disk::DiskResult;
 use elara_base::node::note::Note;
 use elara_base::primitives::ids::{GroupId, NodeId};
 use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::text::Text;
 use elara_base::primitives::time::LocalTime;
 use elara_base::words::format_duration;
 use elara_patterns::consistent_core::ConsistentCore;
@@ -20,7 +21,7 @@ use crate::components::core_state::{CoreState, MemberReport, StampedReport};
 use crate::components::group::{Group, GroupInput};
 use crate::components::raft::{Raft, RaftSettings};
 use crate::consistent_core::{
-    CoreUpdate, Ctx, Message, OwnerUpdate, Roles, Settings, Subscription,
+    CoreUpdate, Ctx, Message, OwnerUpdate, Roles, Settings, Subscription, shown_owners,
 };
 
 /// A data node that reports to this node.
@@ -131,6 +132,20 @@ impl CoreMember {
     pub(super) fn owner_of(&self, partition: u64) -> Option<NodeId> {
         let grants = &self.group.state()?.facts().owners.grants;
         grants.get(&partition).map(|grant| grant.holder.node)
+    }
+
+    pub(super) fn variables(&self) -> Vec<(&'static str, Vec<Text>)> {
+        let Some(facts) = self.group.state().map(CoreState::facts) else { return Vec::new() };
+        let history = &facts.changes;
+        let first = history.revision + 1 - history.changes.len() as u64;
+        let changes = (first..).zip(&history.changes).map(|(revision, it)| match it.owner {
+            Some(grant) => format!("#{revision} p{}\u{2192}{}", it.partition, grant.holder.node),
+            None => format!("#{revision} p{} free", it.partition),
+        });
+        vec![
+            ("grants", shown_owners(&facts.owners.grants)),
+            ("changes", changes.map(Text::from).collect()),
+        ]
     }
 
     pub(super) fn waits_for(&self) -> String {

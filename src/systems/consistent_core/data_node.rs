@@ -11,6 +11,7 @@ use std::time::Duration;
 use elara_base::claim::delivery::Delivery;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::text::Text;
 use elara_base::primitives::time::LocalTime;
 use elara_patterns::emergent_leader::Member;
 use elara_patterns::lease::{Grant, HeldLease};
@@ -22,6 +23,7 @@ use crate::consistent_core::each_node_decides::LocalView;
 use crate::consistent_core::serving::Partition;
 use crate::consistent_core::{
     Assigner, CoreUpdate, Ctx, Message, OnTable, OwnerUpdate, Roles, Settings, Subscription, Timer,
+    shown_owners,
 };
 
 /// The coverage marks of a data node.
@@ -223,6 +225,18 @@ impl DataNode {
         ctx.mark("data.gives-back");
         self.released = self.owners.get(&partition).map(|grant| (partition, grant.token));
         self.close(partition, ctx);
+    }
+
+    pub(super) fn variables(&self) -> Vec<(&'static str, Vec<Text>)> {
+        let cache = self.open.values().filter_map(|it| it.objects.as_ref()).flatten();
+        let position = self.position.iter().map(|it| format!("#{}", it.through).into());
+        vec![
+            ("position", position.collect()),
+            ("owners", shown_owners(&self.owners)),
+            ("cache", cache.map(|(key, value)| format!("k{key} = {value}").into()).collect()),
+            ("running", self.open.values().flat_map(Partition::shown_writes).collect()),
+            ("queue", self.open.values().flat_map(Partition::shown_queue).collect()),
+        ]
     }
 
     pub(super) fn waits_for(&self) -> String {

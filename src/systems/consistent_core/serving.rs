@@ -7,6 +7,7 @@ use elara_base::node::note::{Note, NoteKind};
 use elara_base::node::{Reply, ReplyToken, Request};
 use elara_base::primitives::ids::{Generation, NodeId};
 use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::text::Text;
 use elara_patterns::singular_update_queue::UpdateQueue;
 
 use crate::components::fenced_store::{Objects, StoreAction, StoreOutcome, StoreRequest};
@@ -31,7 +32,7 @@ struct PendingStoreRequest {
 #[derive(Default)]
 pub(super) struct Partition {
     /// Its objects; `None` until the store has sent them.
-    objects: Option<Objects>,
+    pub(super) objects: Option<Objects>,
     queues: SortedMap<u64, UpdateQueue<PendingStoreRequest, Request>>,
 }
 
@@ -48,6 +49,20 @@ impl Partition {
     /// The unanswered store requests, each with the number of its queue.
     fn pending(&self) -> impl Iterator<Item = (u64, &StoreRequest)> {
         self.queues.iter().filter_map(|(number, queue)| Some((*number, &queue.running()?.request)))
+    }
+
+    /// The writes of the running updates, in words.
+    pub(super) fn shown_writes(&self) -> impl Iterator<Item = Text> {
+        self.pending().filter_map(|(_, request)| {
+            let StoreAction::Put(key, value) = &request.action else { return None };
+            Some(Text::quotation(format!("put k{key} = {value}")))
+        })
+    }
+
+    /// The queued requests, in words.
+    pub(super) fn shown_queue(&self) -> impl Iterator<Item = Text> {
+        let waiting = self.queues.values().flat_map(UpdateQueue::waiting);
+        waiting.map(|it| Text::quotation(it.operation.to_string()))
     }
 
     /// A note if an update of this key begins while another one is running.

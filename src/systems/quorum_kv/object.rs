@@ -106,6 +106,13 @@ impl Object {
         match self {
             Self::Tombstone(..) => vec![shown(&Value::Nil, "a tombstone".into())],
             Self::LastWriteWins(at, value) => vec![shown(value, format!("by {}", at.node))],
+            // A version without siblings has seen all writes of the vector.
+            Self::Siblings(siblings, _) if siblings.values().count() == 1 => {
+                let counters = siblings.vector().counters();
+                let counters: Vec<_> =
+                    counters.map(|it| format!("{}: {}", it.node, it.number)).collect();
+                vec![shown(&contents(Some(self)), format!("{{{}}}", counters.join(", ")))]
+            }
             Self::Siblings(siblings, _) => siblings
                 .values()
                 .map(|(dot, value)| shown(value, format!("{{{}: {}}}", dot.node, dot.number)))

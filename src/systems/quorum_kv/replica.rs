@@ -76,6 +76,11 @@ impl Replica {
         self.objects.get(key)
     }
 
+    /// All objects.
+    pub fn objects(&self) -> impl Iterator<Item = (&Key, &Object)> {
+        self.objects.iter()
+    }
+
     /// All timestamps of the objects.
     pub fn timestamps(&self) -> impl Iterator<Item = Timestamp> + '_ {
         self.objects.values().map(Object::timestamp)

@@ -3,10 +3,11 @@
 use elara_base::history::Value;
 use elara_base::node::note::Note;
 use elara_base::node::state::{SHOWN_KEYS_MAX, ShownState, StoredKey, StoredVersion};
-use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_patterns::hybrid_clock::HybridTime;
 use elara_patterns::key_range_partitions::KeyInterval;
 
+use crate::txn_kv::command::RoutedKey;
 use crate::txn_kv::store::Store;
 
 /// The number of versions of a key that are shown.
@@ -41,9 +42,37 @@ impl Store {
             .showing(ShownState::Stores { share, keys: keys.collect() })
     }
 
-    /// A timestamp, after the number of its key's partition if partitions are fixed.
+    /// The keys that have a committed version.
+    pub(crate) fn keys(&self) -> SortedSet<&RoutedKey> {
+        self.values.versions.keys().map(|(key, _)| key).collect()
+    }
+
+    /// The group's part of the [variables](elara_base::node::Node::variables) of its leader.
+    pub(crate) fn variables(&self) -> [(&'static str, Vec<String>); 5] {
+        let locked = self.transactions.prepared.values().flat_map(|it| it.locked.iter());
+        let versions = self.values.versions.iter().map(|(((_, key), at), value)| {
+            format!("k{key} = {} at {at}", value.clone().unwrap_or_default())
+        });
+        let partitions = self.ownership.owned.ranges.values().map(|range| {
+            let is_fixed = self.ownership.table.is_some();
+            let name = if is_fixed { format!("p{}", range.first) } else { bounds(range) };
+            let keys = self.keys().into_iter().filter(|(point, _)| range.contains(*point));
+            let keys: Vec<String> = keys.map(|(_, key)| format!("k{key}")).collect();
+            if keys.is_empty() { name } else { format!("{name}: {}", keys.join(" ")) }
+        });
+        [
+            ("locks", locked.map(|(_, key)| format!("k{key}")).collect()),
+            ("decisions", vec!["commit".to_owned(); self.transactions.decided.len()]),
+            ("versions", versions.collect()),
+            ("partitions", partitions.collect()),
+            ("group-clock", vec![self.clock.last().to_string()]),
+        ]
+    }
+
+    /// A timestamp, after the number of its key's partition if the group has several fixed ones.
     pub(super) fn placed(&self, point: u64, at: HybridTime) -> String {
-        if self.ownership.table.is_some() { format!("p{point}, {at}") } else { at.to_string() }
+        let has_several = self.ownership.table.is_some() && self.ownership.owned.ranges.len() > 1;
+        if has_several { format!("p{point}, {at}") } else { at.to_string() }
     }
 
     fn share(&self) -> String {
@@ -52,7 +81,11 @@ impl Store {
             Some(_) => ("partitions", ranges.map(|range| range.first.to_string()).collect()),
             None => ("keys", ranges.map(bounds).collect()),
         };
-        if parts.is_empty() { format!("no {noun}") } else { format!("{noun} {}", parts.join(", ")) }
+        match &parts[..] {
+            [] => format!("no {noun}"),
+            [only] if self.ownership.table.is_some() => format!("partition {only}"),
+            _ => format!("{noun} {}", parts.join(", ")),
+        }
     }
 }
 
@@ -60,7 +93,7 @@ impl Store {
 fn bounds(range: &KeyInterval) -> String {
     let key = |point: u64| (point ^ (1 << 63)).cast_signed();
     match (range.first, range.last) {
-        (0, u64::MAX) => "of any size".into(),
+        (0, u64::MAX) => "min to max".into(),
         (0, last) => format!("up to {}", key(last)),
         (first, u64::MAX) => format!("from {}", key(first)),
         (first, last) if first == last => key(first).to_string(),
