@@ -105,6 +105,11 @@ impl<T> ChannelReceiver<T> {
         self.epoch
     }
 
+    /// The numbers of the frames that wait for an earlier one.
+    pub fn buffered(&self) -> impl Iterator<Item = u64> {
+        self.out_of_order.keys().copied()
+    }
+
     /// Buffers a frame, and returns those that can now be delivered, in order.
     pub fn receive(&mut self, frame: Frame<T>) -> Vec<Frame<T>> {
         if frame.epoch > self.epoch {

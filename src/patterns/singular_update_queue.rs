@@ -65,6 +65,11 @@ impl<U, R> UpdateQueue<U, R> {
         if self.running.is_some() { None } else { self.waiting.pop_front() }
     }
 
+    /// The requests in the queue, the next one first.
+    pub fn waiting(&self) -> impl Iterator<Item = &R> {
+        self.waiting.iter()
+    }
+
     /// Whether nothing is running or waiting.
     #[must_use]
     pub fn is_idle(&self) -> bool {

@@ -23,6 +23,7 @@ mod memory;
 mod messages;
 mod owners;
 mod pace;
+mod records;
 
 use elara_base::primitives::ids::{GroupId, RequestId};
 use elara_base::primitives::sorted::SortedMap;
@@ -138,7 +139,10 @@ impl Script<'_> {
             StateView::Owners => Box::new(owners::Owners::new(self)?),
             StateView::Logs => Box::new(logs::Logs::new(self)?),
             StateView::Beliefs => Box::new(beliefs::Beliefs::new(self)?),
-            StateView::Files => Box::new(files::Files::new(self)?),
+            StateView::Files => match records::FileRecords::new(self) {
+                Some(records) => Box::new(records),
+                None => Box::new(files::Files::new(self)?),
+            },
             StateView::Clocks => Box::new(clocks::Clocks::new(self)?),
             StateView::Latency => Box::new(latency::Latency::new(self)?),
         })

@@ -9,6 +9,7 @@ pub mod description;
 use elara_base::node::context::Context;
 use elara_base::node::{Node, Request};
 use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::text::Text;
 
 use crate::components::membership::Membership;
 use crate::components::membership::messages::{MembershipMessage, Timer};
@@ -63,6 +64,10 @@ impl Node for GossipMembership {
 
     fn on_request(&mut self, request: Request, ctx: &mut Context<'_, Self>) {
         self.membership().on_request(request, ctx);
+    }
+
+    fn variables(&self) -> Vec<(&'static str, Vec<Text>)> {
+        self.membership.as_ref().map(Membership::variables).unwrap_or_default()
     }
 
     fn waits_for(&self) -> String {

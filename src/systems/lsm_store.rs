@@ -19,6 +19,7 @@ use elara_base::node::disk::{DiskError, DiskResult, DiskTicket};
 use elara_base::node::{Node, Reply, ReplyToken, Request};
 use elara_base::primitives::digest::Digest;
 use elara_base::primitives::ids::{Generation, LogIndex, NodeId, RequestId};
+use elara_base::primitives::text::Text;
 use elara_patterns::follower_reads::WaitForIndex;
 
 use crate::components::key_value::Update;
@@ -181,6 +182,10 @@ impl Node for LsmStoreNode {
             server.is_syncing = false;
             server.store.sync_ended(ticket, result)
         });
+    }
+
+    fn variables(&self) -> Vec<(&'static str, Vec<Text>)> {
+        self.server.as_ref().map(|it| it.store.variables()).unwrap_or_default()
     }
 
     fn waits_for(&self) -> String {

@@ -48,6 +48,7 @@ use elara_base::node::disk::{DiskResult, DiskTicket};
 use elara_base::node::{Message, Node, Reply, Request};
 use elara_base::primitives::ids::{GroupId, LogIndex, NodeId, RequestId};
 use elara_base::primitives::sorted::SortedSet;
+use elara_base::primitives::text::Text;
 use elara_base::primitives::time::LocalTime;
 use elara_patterns::idempotent_receiver::{RequestStatus, SessionTable};
 use elara_patterns::majority_quorum::{Voters, majority};
@@ -351,6 +352,15 @@ impl Node for PartitionLog {
             }
             broker.on_sync_ended(ticket, result, ctx)
         });
+    }
+
+    fn variables(&self) -> Vec<(&'static str, Vec<Text>)> {
+        let Some(broker) = &self.broker else { return Vec::new() };
+        let frame = |sequence: u64| format!("frame {sequence}").into();
+        vec![
+            ("delivered", vec![frame(broker.last_sequence)]),
+            ("buffered", broker.channel.buffered().map(frame).collect()),
+        ]
     }
 
     fn waits_for(&self) -> String {

@@ -26,6 +26,7 @@ pub struct Lesson {
     /// The labels of timers, by texts such as `n1: election`.
     pub timers: LabelRules,
     /// The labels of [variables](crate::node::Node::variables), by texts such as `n1: memtable`.
+    /// Also those of the files whose records the view of files draws, by `n1: PATH`.
     pub variables: LabelRules,
     /// The steps of the run with all patterns.
     pub with: Vec<LessonStep>,

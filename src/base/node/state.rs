@@ -30,6 +30,11 @@ pub enum ShownState {
         /// The keys, and the values that it finds.
         found: Vec<(Value, Value)>,
     },
+    /// Its latest write to the disk has added records to a file.
+    Wrote {
+        /// The first records, each in a few characters.
+        records: Vec<String>,
+    },
     /// By this node's clock, a lease ends after this time, unless it is renewed.
     Lease {
         /// The node that holds the lease: this node, or one that it has granted the lease to.

@@ -29,6 +29,7 @@ use std::rc::Rc;
 use elara_base::node::context::Disk;
 use elara_base::node::disk::{DiskError, DiskTicket};
 use elara_base::primitives::ids::{Generation, LogIndex};
+use elara_base::primitives::text::Text;
 use elara_patterns::bloom_filter::{BloomFilter, KeyHash};
 use elara_patterns::manifest::{FileNumber, LiveFiles};
 use elara_patterns::sequence_numbers::KeyVersion;
@@ -37,7 +38,8 @@ use elara_patterns::tombstone_retention::MergedVersion;
 use crate::components::codec::{Reader, Writer};
 use crate::components::lsm::tree::{CompactionStep, LsmTree};
 use crate::components::storage::{
-    LogRecord, LogRules, OpenedStorage, Snapshot, Storage, StorageCondition, StorageStart,
+    DiscardRule, LogRecord, LogRules, OpenedStorage, Snapshot, Storage, StorageCondition,
+    StorageStart,
 };
 
 /// The coverage marks of the engine.
@@ -185,6 +187,10 @@ impl LsmStore {
         let (generation, index) = (Generation(1), self.log.last_index().next());
         let payload = Rc::from(encode(changes));
         self.log.append(disk, &[LogRecord { kind: 0, generation, index, payload }])?;
+        disk.note(|| {
+            let texts = changes.iter().map(|(key, it)| notes::format_change(key, it.as_deref()));
+            notes::wrote(texts.map(|text| format!("#{} {text}", index.0)))
+        });
         insert(&mut self.tree, index, changes);
         Ok(index)
     }
@@ -241,6 +247,20 @@ impl LsmStore {
     #[must_use]
     pub const fn is_full(&self) -> bool {
         self.tree.is_full()
+    }
+
+    /// See [`Node::variables`](elara_base::node::Node::variables).
+    #[must_use]
+    pub fn variables(&self) -> Vec<(&'static str, Vec<Text>)> {
+        let mut newest: Vec<_> = self.tree.memtable.versions_from(b"").collect();
+        newest.dedup_by_key(|it| it.key);
+        let changes = newest.iter().map(|it| notes::format_change(it.key, it.value));
+        let mut variables = vec![("memtable", changes.map(Text::quotation).collect())];
+        if self.tree.rules.log.discards == DiscardRule::LowWaterMark {
+            let mark = Text::quotation(format!("#{}", self.tree.flushed().0));
+            variables.push(("low-water-mark", vec![mark]));
+        }
+        variables
     }
 
     /// The tree, for reads and snapshots.

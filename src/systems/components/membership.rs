@@ -30,6 +30,7 @@ use elara_base::node::note::Note;
 use elara_base::node::{Reply, Request};
 use elara_base::primitives::digest::Digest;
 use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::text::Text;
 use elara_patterns::emergent_leader::{Member, SplitRule};
 use elara_patterns::gossip_dissemination::Records;
 use elara_patterns::swim::refute;
@@ -184,6 +185,16 @@ impl Membership {
             _ => Reply::Fail("members take announcements and list them, and do nothing else"),
         };
         ctx.reply(request.token, reply);
+    }
+
+    /// See [`Node::variables`](elara_base::node::Node::variables).
+    #[must_use]
+    pub fn variables(&self) -> Vec<(&'static str, Vec<Text>)> {
+        let records = (0..self.peers.len() as u32).filter_map(|it| self.records.get(NodeId(it)));
+        let versions = records.map(|it| format!("{} v{}", it.node, it.version.change).into());
+        let members = self.announcement().view.iter().flat_map(|view| &view.members);
+        let members = members.map(|it| it.node.to_string().into());
+        vec![("versions", versions.collect()), ("members", members.collect())]
     }
 
     /// Describes the event that this member waits for.

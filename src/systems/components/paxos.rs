@@ -47,8 +47,9 @@ use std::rc::Rc;
 
 use elara_base::claim::{Role, RoleEvent};
 use elara_base::node::disk::{DiskError, DiskResult, DiskTicket};
-use elara_base::primitives::ids::{Generation, NodeId};
+use elara_base::primitives::ids::{Generation, LogIndex, NodeId};
 use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::text::Text;
 use elara_patterns::high_water_mark::HighWaterMark;
 use elara_patterns::majority_quorum::{Voters, majority};
 use elara_patterns::paxos::BallotNumber;
@@ -257,6 +258,18 @@ impl<C: Command> Engine for Paxos<C> {
 
     fn save_snapshot(&mut self, state: &[u8], ctx: &mut Ctx<'_, C>) -> DiskResult {
         self.take_snapshot(state.into(), ctx)
+    }
+
+    fn variables(&self) -> Vec<(&'static str, Vec<Text>)> {
+        let ballot = |it| format!("ballot {}", self.acceptors.generation(it).0);
+        let accepted = self.acceptors.accepted_from(LogIndex(1));
+        let last = accepted.iter().next_back().into_iter().flat_map(|(slot, it)| {
+            [format!("slot {}", slot.0), ballot(it.ballot), format!("{:#018x}", it.value.digest())]
+        });
+        vec![
+            ("promised", vec![ballot(self.acceptors.promised()).into()]),
+            ("accepted", last.map(Text::from).collect()),
+        ]
     }
 
     fn waits_for(&self) -> String {

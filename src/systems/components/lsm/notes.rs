@@ -5,7 +5,9 @@ use std::rc::Rc;
 
 use elara_base::history::Value;
 use elara_base::node::note::{Note, NoteKind};
+use elara_base::node::state::{SHOWN_KEYS_MAX, ShownState};
 use elara_base::primitives::sorted::SortedSet;
+use elara_base::primitives::text::Text;
 use elara_patterns::bloom_filter::KeyHash;
 use elara_patterns::manifest::FileNumber;
 use elara_patterns::sequence_numbers::KeyVersion;
@@ -28,9 +30,22 @@ fn file_numbers<'a>(runs: impl IntoIterator<Item = &'a Rc<Run>>) -> Vec<u64> {
     runs.into_iter().map(|run| run.number.0).collect()
 }
 
-fn decode_key(bytes: &[u8]) -> Value {
+fn decode(bytes: &[u8]) -> Value {
     let value = Reader::new(bytes).value();
     value.unwrap_or_else(|| String::from_utf8_lossy(bytes).as_ref().into())
+}
+
+/// A change of a key, in a few characters.
+pub(super) fn format_change(key: &[u8], value: Option<&[u8]>) -> String {
+    let key = decode(key);
+    value.map_or_else(|| format!("k{key} tombstone"), |it| format!("k{key}={}", decode(it)))
+}
+
+/// Shows the records of the latest write to the disk.
+pub(super) fn wrote(records: impl Iterator<Item = String>) -> Note {
+    let records: Vec<String> = records.take(SHOWN_KEYS_MAX).collect();
+    let text = Text::from("writes records, starting with ").quote(records.join(", "));
+    Note::from(text).showing(ShownState::Wrote { records })
 }
 
 /// A note about a key. `contradicted_by` is shown only if there are `files` that contradict the decision.
@@ -69,7 +84,7 @@ pub(super) fn dropped<'a>(
     older: impl Iterator<Item = &'a Rc<Run>>,
 ) -> Note {
     let kind = if version.value.is_none() { "deletion" } else { "newest value" };
-    let key = decode_key(version.key);
+    let key = decode(version.key);
     let older = file_numbers(older.filter(|run| may_have(run, version.key)));
     let contradicted_by = format!("{} may have an older value of it", format_runs(&older));
     key_note(format!("drops the {kind} of key {key}"), key, older, contradicted_by)
@@ -81,7 +96,7 @@ fn may_have(run: &Run, key: &[u8]) -> bool {
 
 /// The runs that were read for a key. A correct search finds the newest value, and skips the runs that a filter rules out.
 pub(super) fn lookup(wanted: &[u8], all: &[Rc<Run>], read: &[&Rc<Run>], is_found: bool) -> Note {
-    let name = decode_key(wanted);
+    let name = decode(wanted);
     let needlessly_read = file_numbers(read.iter().copied().filter(|run| !may_have(run, wanted)));
     let Some(last) = read.last().filter(|_| is_found && needlessly_read.is_empty()) else {
         let contradicted_by =

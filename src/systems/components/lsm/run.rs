@@ -19,6 +19,7 @@ use elara_patterns::manifest::FileNumber;
 use elara_patterns::sequence_numbers::KeyVersion;
 
 use crate::components::codec::{Reader, Writer};
+use crate::components::lsm::notes;
 
 const MAGIC: &[u8; 8] = b"elararun";
 const FOOTER_BYTES: usize = 16;
@@ -313,6 +314,11 @@ impl RunBuilder {
         bytes.extend_from_slice(MAGIC);
         let file = disk.open(path, OpenMode::New)?;
         disk.write(file, 0, &bytes)?;
+        disk.note(|| {
+            let block = &bytes[..index.blocks[0].end as usize - CHECKSUM_BYTES];
+            let versions = std::iter::successors(decode(block, 0), |(_, at)| decode(block, *at));
+            notes::wrote(versions.map(|(it, _)| notes::format_change(it.key, it.value)))
+        });
         disk.sync(file)?;
         Ok(Run { number, file, index })
     }

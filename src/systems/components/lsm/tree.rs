@@ -67,9 +67,9 @@ struct Compaction {
 #[derive(Debug)]
 pub struct LsmTree {
     options: LsmOptions,
-    rules: LsmRules,
+    pub(super) rules: LsmRules,
     manifest: ManifestLog,
-    memtable: Memtable,
+    pub(super) memtable: Memtable,
     /// The live runs, in search order.
     runs: Vec<Rc<Run>>,
     last_file_number: FileNumber,
