@@ -75,6 +75,11 @@ impl<T> RequestBatch<T> {
         std::mem::take(&mut self.items)
     }
 
+    /// The items that wait.
+    pub fn items(&self) -> impl Iterator<Item = &T> {
+        self.items.iter()
+    }
+
     /// Whether the batch is empty.
     #[must_use]
     pub fn is_empty(&self) -> bool {

@@ -56,6 +56,15 @@ impl RequestPipeline {
         matches!(self.mode, Mode::Streaming(_))
     }
 
+    /// The last index of each message in the window.
+    #[must_use]
+    pub fn in_flight(&self) -> Vec<LogIndex> {
+        match &self.mode {
+            Mode::Probing { .. } => Vec::new(),
+            Mode::Streaming(in_flight) => in_flight.iter().copied().collect(),
+        }
+    }
+
     /// A request was sent, whose last entry is `last`.
     pub fn on_sent(&mut self, last: LogIndex) {
         match &mut self.mode {

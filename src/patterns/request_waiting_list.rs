@@ -60,6 +60,11 @@ impl<K: Ord + Copy, T> RequestWaitingList<K, T> {
         std::mem::take(&mut self.pending).into_values().map(|(_, item)| item).collect()
     }
 
+    /// The keys for which requests wait.
+    pub fn keys(&self) -> impl Iterator<Item = &K> {
+        self.pending.keys()
+    }
+
     /// The number of pending requests.
     #[must_use]
     pub fn len(&self) -> usize {

@@ -1,5 +1,6 @@
 //! The panel of the clients: each operation with its answer, or the counts of each group if there are many. Harm is red.
 
+use elara_base::primitives::time::nanos;
 use elara_base::words::{format_duration, operations, pictures, with_thousands_separators};
 use elara_run::report::{Event, Fact, Phase, StateView, TracedOperation, functions};
 
@@ -27,7 +28,11 @@ impl<'a> Answers<'a> {
     /// `None` if there is no operation, or if a view of latency shows the many that there are.
     pub fn new(script: &'a Script<'a>, views: &[StateView]) -> Option<Self> {
         let groups = &script.run.overview.clients;
-        let all = script.words.index().operations().iter();
+        // A lesson about latency leaves out its warm-up.
+        let timed = script.lesson().filter(|_| script.run.overview.answer_within.is_some());
+        let from = timed.map_or(0, |lesson| nanos(lesson.from));
+        let all =
+            script.words.index().operations().iter().filter(|it| it.begin.at.as_nanos() >= from);
         let all: Vec<_> =
             all.filter_map(|it| Some((*groups.get(it.invoked.client.index())?, it))).collect();
         let is_charted = all.len() > LISTED_MAX && views.contains(&StateView::Latency);
@@ -70,6 +75,12 @@ impl<'a> Answers<'a> {
             self.script.words.client(it.invoked.client),
             operations::clause(&it.invoked.operation)
         );
+        if let Some(limit) = self.script.run.overview.answer_within {
+            let waited =
+                ended.map_or(now, |end| end.at.as_nanos()).saturating_sub(it.begin.at.as_nanos());
+            let length = scaled(waited, nanos(limit).saturating_mul(3), 226).max(1);
+            canvas.rect([8, y + 17, length, 3], "warm", "the time that the client has waited");
+        }
         canvas.clipped((8, y + 14), "small", &asked, 248);
         canvas.rect([242, y, WIDTH - 250, ROW - 4], class, &format!("{asked}: {result}"));
         canvas.fitted(
@@ -98,7 +109,8 @@ impl<'a> Answers<'a> {
             }
             // An answer after a lost write or a wrong answer may be wrong too, so it is not called ok.
             _ if has_answer && follows_harm => ("box", operations::short_answer(&ended.operation)),
-            _ => ("ok", result),
+            Some(_) => ("ok", format!("{result}, in {}", format_duration(took))),
+            None => ("ok", result),
         }
     }
 

@@ -3,14 +3,18 @@
 //! Red are the entries that are applied in contradiction to another node or to an earlier entry, those that a reader has seen too
 //! early, and in a row of their own the acknowledged writes that are lost.
 
+mod claimed;
+
 use elara_base::primitives::ids::{GroupId, NodeId, RequestId};
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
+use elara_base::primitives::time::Instant;
 use elara_base::words::count_of;
 use elara_run::report::{
     Agreement, Claim, EntryOrigin, Event, Fact, RunReport, StateView, TraceIndex, Value,
 };
 
 use crate::diagram::canvas::{Canvas, width};
+use crate::film::logs::claimed::{DOWN, Entry, Log};
 use crate::film::{Painter, Script, TITLE_HEIGHT, WIDTH, scaled};
 use crate::scene::{COLOURS, Harm, harms};
 
@@ -20,114 +24,6 @@ const NODES_MAX: usize = 7;
 /// Up to this length of the logs each entry has its content, and up to that one its own cell.
 const LABELLED_MAX: u64 = 9;
 const CELLS_MAX: u64 = 70;
-
-#[derive(Clone, Copy, Debug, Default)]
-struct Entry {
-    generation: u64,
-    digest: u64,
-    is_synced: bool,
-    is_applied: bool,
-    /// It executed a request for the second time, or a reader saw it before it was committed.
-    is_wrong: bool,
-}
-
-/// A log, as its node has claimed it.
-#[derive(Clone, Debug, Default)]
-struct Log {
-    entries: SortedMap<u64, Entry>,
-    snapshot: u64,
-    commit: u64,
-    durable: u64,
-    /// The entries before a restart, while the node replays its log.
-    before: Option<SortedMap<u64, Entry>>,
-    /// The index at which the node has executed each request.
-    executed: SortedMap<RequestId, u64>,
-}
-
-impl Log {
-    /// Follows a claim. Returns `None` if it is about something else, and otherwise the digests of the entries that it drops.
-    fn follow(&mut self, claim: &Claim) -> Option<Vec<u64>> {
-        let mut dropped = Vec::new();
-        match *claim {
-            Claim::Append { index, generation, digest } => {
-                self.entries.insert(
-                    index.0,
-                    Entry { generation: generation.0, digest, ..Entry::default() },
-                );
-            }
-            Claim::Agreement(Agreement::Accepted { instance, generation, value }) => {
-                let entry = Entry {
-                    generation: generation.0,
-                    digest: value,
-                    is_synced: true,
-                    ..Entry::default()
-                };
-                dropped.extend(
-                    self.entries
-                        .insert(instance, entry)
-                        .map(|old| old.digest)
-                        .filter(|old| *old != value),
-                );
-            }
-            Claim::Apply { index, digest, request } => {
-                // A node may apply what it has never claimed to append.
-                let fresh = Entry { digest, is_synced: true, ..Entry::default() };
-                let entry = self.entries.entry(index.0).or_insert(fresh);
-                if entry.digest != digest {
-                    dropped.push(std::mem::replace(entry, fresh).digest);
-                }
-                entry.is_applied = true;
-                entry.is_wrong |= request
-                    .is_some_and(|it| *self.executed.entry(it).or_insert(index.0) != index.0);
-            }
-            Claim::Shown { index, .. } => {
-                self.entries.get_mut(&index.0)?.is_wrong |= index.0 > self.commit;
-            }
-            Claim::Truncate { from } => {
-                dropped.extend(self.entries.range(from.0..).map(|(_, entry)| entry.digest));
-                self.entries.retain(|index, _| *index < from.0);
-                self.executed.retain(|_, index| *index < from.0);
-                let last = from.0.saturating_sub(1);
-                (self.commit, self.durable) = (self.commit.min(last), self.durable.min(last));
-            }
-            Claim::Durable { index } => {
-                let newer = self.entries.range(self.durable.saturating_add(1)..).map(|(at, _)| *at);
-                for at in newer.take_while(|at| *at <= index.0).collect::<Vec<u64>>() {
-                    self.entries.get_mut(&at).expect("it was just found").is_synced = true;
-                }
-                self.durable = index.0;
-            }
-            Claim::Commit { index } => self.commit = index.0,
-            Claim::Snapshot { index, .. } => {
-                self.snapshot = index.0;
-                self.entries.retain(|at, _| *at > index.0);
-            }
-            Claim::Recovering => {
-                let before =
-                    self.before.take().unwrap_or_else(|| std::mem::take(&mut self.entries));
-                *self = Self { before: Some(before), ..Self::default() };
-            }
-            Claim::Recovered { .. } => {
-                let before = self.before.take()?;
-                let is_gone = |(index, old): &(&u64, &Entry)| {
-                    self.entries.get(*index).is_none_or(|new| new.digest != old.digest)
-                };
-                dropped.extend(
-                    before
-                        .range(self.snapshot.saturating_add(1)..)
-                        .filter(is_gone)
-                        .map(|(_, old)| old.digest),
-                );
-            }
-            _ => return None,
-        }
-        Some(dropped)
-    }
-
-    fn last(&self) -> u64 {
-        self.entries.keys().next_back().copied().unwrap_or(0).max(self.snapshot)
-    }
-}
 
 /// The claims of a group's nodes.
 fn claims(trace: &[Event], group: GroupId) -> impl Iterator<Item = (&Event, NodeId, &Claim)> {
@@ -190,10 +86,32 @@ pub(super) fn dated_harms(
     harms
 }
 
+/// The number of no-ops and openings of sessions with which the logs start before a lesson does.
+/// A lesson about latency leaves out its whole warm-up.
+fn preamble(script: &Script<'_>) -> u64 {
+    let Some(lesson) = script.lesson() else { return 0 };
+    let known = script.words.index();
+    let is_routine = |digest| match known.origin_of(digest) {
+        _ if script.run.overview.answer_within.is_some() => true,
+        Some(EntryOrigin::Request(request)) => known.operation(request).is_none(),
+        origin => origin.is_some(),
+    };
+    claims(script.trace(), script.group)
+        .take_while(|(event, ..)| event.at < Instant::ZERO + lesson.from)
+        .fold(0, |count, (.., claim)| match *claim {
+            Claim::Apply { index, digest, .. } if index.0 == count + 1 && is_routine(digest) => {
+                index.0
+            }
+            _ => count,
+        })
+}
+
 pub(super) struct Logs<'a> {
     script: &'a Script<'a>,
     nodes: SortedMap<NodeId, Log>,
-    /// The greatest index of the run, and its generations in order.
+    /// The number of entries at the start that are not drawn.
+    skipped: u64,
+    /// The greatest number of entries after these, and the generations of the run in order.
     length: u64,
     generations: Vec<u64>,
     /// The lost writes of this group, each with its index and its digest.
@@ -224,7 +142,7 @@ impl<'a> Logs<'a> {
                 (group == script.group).then_some((*request, (index, digest)))
             },
         );
-        let lost = lost.collect();
+        let (lost, skipped) = (lost.collect(), preamble(script));
         let generations =
             script.scene.roles.iter().map(|role| role.generation.0).filter(|it| *it > 0);
         let generations = generations.collect::<SortedSet<u64>>().into_iter().collect();
@@ -233,7 +151,8 @@ impl<'a> Logs<'a> {
         (length > 0 || is_asked_for).then_some(Self {
             script,
             nodes: logs,
-            length: length.max(5),
+            skipped,
+            length: length.saturating_sub(skipped).max(5),
             generations,
             lost,
         })
@@ -241,7 +160,7 @@ impl<'a> Logs<'a> {
 
     /// The position of the end of an entry.
     fn x(&self, index: u64) -> i32 {
-        LEFT + scaled(index, self.length, WIDTH - LEFT - 8)
+        LEFT + scaled(index.saturating_sub(self.skipped), self.length, WIDTH - LEFT - 8)
     }
 
     /// Draws entries, each with its index, its digest and its class. In a long log, neighbours of one class are one bar.
@@ -335,28 +254,29 @@ impl<'a> Logs<'a> {
             .iter()
             .step_by(stride)
             .chain(log.entries.iter().next_back().filter(|_| stride > 1));
-        let entries = shown.map(|(index, entry)| {
-            let colour = self.generations.partition_point(|it| *it <= entry.generation) % COLOURS;
-            let look =
-                if entry.is_wrong || is_contradicted(index, entry) { " edge-bad" } else { "" };
-            let fill = match (entry.is_synced, self.length <= LABELLED_MAX) {
-                (false, _) => "info".to_owned(),
-                (true, true) => format!("g{colour} f"),
-                (true, false) => format!("g{colour}"),
-            };
-            (*index, entry.digest, fill + look)
-        });
+        let entries = shown.filter(|(index, _)| !(1..=self.skipped).contains(*index)).map(
+            |(index, entry)| {
+                let colour =
+                    self.generations.partition_point(|it| *it <= entry.generation) % COLOURS;
+                let look =
+                    if entry.is_wrong || is_contradicted(index, entry) { " edge-bad" } else { "" };
+                let fill = match (entry.is_synced, self.length <= LABELLED_MAX) {
+                    (false, _) => "info".to_owned(),
+                    (true, true) if log.remark == DOWN => "box".to_owned(),
+                    (true, true) => format!("g{colour} f"),
+                    (true, false) => format!("g{colour}"),
+                };
+                (*index, entry.digest, fill + look)
+            },
+        );
         self.draw_entries(canvas, (&name, y), &entries.collect::<Vec<_>>());
-        if log.commit > 0 {
+        if log.commit > 0 && log.remark != DOWN {
             let mark = format!("M{} {}l-5 7h10z", self.x(log.commit) - 1, y + ROW - 10);
             canvas.path(&mark, "badge", &format!("{name}: committed through index {}", log.commit));
         }
-        if log.before.as_ref().is_some_and(|before| !before.is_empty()) {
-            canvas.label(
-                ((self.x(log.last()) + 4).min(WIDTH - 90), y + 13),
-                "halo warm",
-                "replays its log",
-            );
+        let end = self.x(log.last()) + 4;
+        if self.length > LABELLED_MAX || end + width(log.remark, 10) <= WIDTH {
+            canvas.label((end.min(WIDTH - width(log.remark, 11)), y + 13), "halo warm", log.remark);
         }
     }
 }
@@ -371,6 +291,10 @@ impl Painter for Logs<'_> {
     }
 
     fn observe(&mut self, event: &Event) -> bool {
+        let log = event.node.and_then(|node| self.nodes.get_mut(&node));
+        if log.is_some_and(|log| log.follow_machine(&event.fact)) {
+            return true;
+        }
         let claim = event.claim().filter(|_| event.group == self.script.group);
         claim.and_then(|(node, claim)| self.nodes.get_mut(&node)?.follow(claim)).is_some()
     }
@@ -399,7 +323,7 @@ impl Painter for Logs<'_> {
             }
         } else if self.length <= LABELLED_MAX {
             canvas.label((8, y + 8), "tiny dim", "index");
-            for index in 1..=self.length {
+            for index in self.skipped + 1..=self.skipped + self.length {
                 let middle = i32::midpoint(self.x(index - 1), self.x(index));
                 canvas.centred((middle, y + 8), "tiny dim", &index.to_string());
             }

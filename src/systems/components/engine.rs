@@ -23,6 +23,7 @@ use elara_base::node::context::PartContext;
 use elara_base::node::disk::{DiskError, DiskResult, DiskTicket};
 use elara_base::primitives::digest::Digest;
 use elara_base::primitives::ids::{Generation, LogIndex, NodeId};
+use elara_base::primitives::text::Text;
 use elara_base::primitives::time::LocalTime;
 use elara_patterns::majority_quorum::{JointQuorum, Voters};
 use elara_patterns::replicated_log::Position;
@@ -325,6 +326,11 @@ pub trait Engine: Sized + 'static {
 
     /// Describes the event that this node waits for. The report of a run that makes no progress shows it.
     fn waits_for(&self) -> String;
+
+    /// See [`Node::variables`](elara_base::node::Node::variables).
+    fn variables(&self) -> Vec<(&'static str, Vec<Text>)> {
+        Vec::new()
+    }
 }
 
 #[cfg(test)]

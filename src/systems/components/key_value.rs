@@ -8,6 +8,7 @@ use elara_base::node::disk::DiskError;
 use elara_base::node::{Reply, Request};
 use elara_base::primitives::ids::LogIndex;
 use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::text::Text;
 use elara_base::primitives::time::LocalTime;
 pub use elara_kit::update::{Change, FAILURES, Update};
 
@@ -132,6 +133,12 @@ impl StateMachine for KeyValue {
             Err(reason) => Reply::Fail(reason),
         };
         Ok(reply.into())
+    }
+
+    fn variables(&self) -> Vec<(&'static str, Vec<Text>)> {
+        let ObjectTable::Memory(objects) = &self.objects else { return Vec::new() };
+        let data = objects.iter().map(|(key, value)| Text::quotation(format!("k{key}={value}")));
+        vec![("data", data.collect())]
     }
 
     fn query(&self, key: &Value, machine: &mut Machine<'_>) -> Result<Value, DiskError> {

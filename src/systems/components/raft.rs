@@ -62,6 +62,7 @@ use elara_base::claim::{Role, RoleEvent};
 use elara_base::node::disk::{DiskError, DiskResult, DiskTicket};
 use elara_base::primitives::ids::{Generation, LogIndex, NodeId};
 use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::text::Text;
 use elara_patterns::generation_clock::GenerationClock;
 use elara_patterns::heartbeat::HeartbeatMonitor;
 use elara_patterns::high_water_mark::HighWaterMark;
@@ -307,6 +308,24 @@ impl<C: Command> Engine for Raft<C> {
 
     fn save_snapshot(&mut self, state: &[u8], ctx: &mut Ctx<'_, C>) -> DiskResult {
         self.take_snapshot(state, ctx)
+    }
+
+    fn variables(&self) -> Vec<(&'static str, Vec<Text>)> {
+        let followers = || self.leader.iter().flat_map(|leader| leader.progress.iter());
+        let matched = followers().map(|(node, it)| format!("{node} has {}", it.matched.0).into());
+        let in_flight = followers().take(1).flat_map(|(_, it)| it.pipeline.in_flight());
+        let votes = self.votes.iter().filter(|(_, vote)| **vote == VoteReply::Granted);
+        vec![
+            ("term", vec![self.generation.current().0.to_string().into()]),
+            (
+                "follows",
+                vec![self.me.leader().map_or_else(|| "nobody".into(), |it| it.to_string().into())],
+            ),
+            ("votes", votes.map(|(node, _)| node.to_string().into()).collect()),
+            ("matched", matched.collect()),
+            ("committed", vec![format!("index {}", self.commit.get().0).into()]),
+            ("first-window", in_flight.map(|last| format!("index {}", last.0).into()).collect()),
+        ]
     }
 
     fn waits_for(&self) -> String {

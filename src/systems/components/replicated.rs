@@ -28,6 +28,7 @@ use elara_base::node::disk::{DiskResult, DiskTicket};
 use elara_base::node::effects::Outbox;
 use elara_base::node::{Node, Reply, Request};
 use elara_base::primitives::ids::{LogIndex, NodeId};
+use elara_base::primitives::text::Text;
 use elara_patterns::replicated_log::Position;
 
 use crate::components::codec::{Reader, Writer};
@@ -282,6 +283,11 @@ where
             replica.call_engine(ctx, |engine, ctx| engine.on_disk(ticket, result, ctx))?;
             replica.flush_batch(ctx)
         });
+    }
+
+    fn variables(&self) -> Vec<(&'static str, Vec<Text>)> {
+        let Some(Replica { engine, state, updates, .. }) = &self.replica else { return Vec::new() };
+        [engine.variables(), updates.variables(), state.variables()].concat()
     }
 
     fn waits_for(&self) -> String {

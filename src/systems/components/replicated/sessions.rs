@@ -13,6 +13,7 @@ use elara_base::node::disk::DiskError;
 use elara_base::node::{Reply, Request};
 use elara_base::primitives::ids::{LogIndex, RequestId};
 use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::text::Text;
 use elara_base::primitives::time::{LocalTime, nanos};
 use elara_patterns::idempotent_receiver::{LogTime, RequestStatus, Session, SessionTable};
 
@@ -195,6 +196,17 @@ impl<S: StateMachine> StateMachine for Sessions<S> {
 
     fn query(&self, key: &Value, machine: &mut Machine<'_>) -> Result<Value, DiskError> {
         self.state.query(key, machine)
+    }
+
+    fn variables(&self) -> Vec<(&'static str, Vec<Text>)> {
+        let saved = self.table.sessions().flat_map(|(session, it)| {
+            it.results.iter().map(move |(&sequence, outcome)| {
+                let result =
+                    outcome.as_ref().map_or_else(ToString::to_string, |it| it.0.to_string());
+                Text::quotation(format!("{} returned {result}", RequestId { session, sequence }))
+            })
+        });
+        [self.state.variables(), vec![("sessions", saved.collect())]].concat()
     }
 
     fn on_elected(&mut self, now: LocalTime) {

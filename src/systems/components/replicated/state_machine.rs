@@ -5,6 +5,7 @@ use elara_base::node::context::Machine;
 use elara_base::node::disk::DiskError;
 use elara_base::node::{Reply, Request};
 use elara_base::primitives::ids::{LogIndex, RequestId};
+use elara_base::primitives::text::Text;
 use elara_base::primitives::time::LocalTime;
 
 use crate::components::codec::{Reader, Writer};
@@ -75,6 +76,11 @@ pub trait StateMachine: Clone + 'static {
     /// Called when this node becomes the leader. It may change only local state, which [`encode`](Self::encode) leaves out.
     fn on_elected(&mut self, now: LocalTime) {
         let _ = now;
+    }
+
+    /// See [`Node::variables`](elara_base::node::Node::variables).
+    fn variables(&self) -> Vec<(&'static str, Vec<Text>)> {
+        Vec::new()
     }
 
     /// Encodes the whole state. Equal states have equal encodings.

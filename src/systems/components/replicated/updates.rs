@@ -6,6 +6,7 @@ use elara_base::history::{Value, functions};
 use elara_base::node::disk::DiskResult;
 use elara_base::node::{Reply, ReplyToken, Request};
 use elara_base::primitives::ids::{Generation, LogIndex, NodeId};
+use elara_base::primitives::text::Text;
 use elara_patterns::majority_quorum::Voters;
 use elara_patterns::request_batch::{BatchLimits, Pipe, RequestBatch, SendTime};
 use elara_patterns::request_waiting_list::RequestWaitingList;
@@ -30,6 +31,17 @@ impl<S: StateMachine> PendingUpdates<S> {
             waiting: RequestWaitingList::default(),
             reconfiguring: None,
         }
+    }
+
+    pub(super) fn variables(&self) -> Vec<(&'static str, Vec<Text>)> {
+        let batch = self.batch.items().map(|(command, ..)| {
+            // The id of the request, in parentheses, is too long for a picture.
+            let text = format!("{command:?}");
+            Text::quotation(text.rsplit_once(" (").map_or(text.as_str(), |(update, _)| update))
+        });
+        let waiting =
+            self.waiting.keys().map(|(index, _)| format!("reply at index {}", index.0).into());
+        vec![("batch", batch.collect()), ("waiting", waiting.collect())]
     }
 }
 
