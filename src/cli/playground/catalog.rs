@@ -127,7 +127,6 @@ fn entry(
 ) -> Option<Entry> {
     let find = |wanted: String| scenarios.iter().find(|(path, _)| *path == wanted);
     let written = find(format!("{LESSONS}/{name}"));
-    let written = written.or_else(|| find(format!("{name}/9-short-split-brain")));
     let (path, scenario) = written.or_else(|| find(format!("{WITHOUT}/{name}")))?;
     let own = PATTERNS.iter().find(|it| it.name == name);
     let is_off = |pattern: &&Pattern| scenario.without.iter().any(|off| off == pattern.name);

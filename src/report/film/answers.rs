@@ -87,7 +87,7 @@ impl<'a> Answers<'a> {
             (317, y + 14),
             if class == "lost" { "small bad" } else { "small" },
             &result,
-            WIDTH - 240,
+            WIDTH - 256,
         );
     }
 

@@ -170,9 +170,9 @@ fn draw_timer(
 impl Painter for Memory<'_> {
     fn format(&self) -> (&'static str, &'static str, i32) {
         let title = if self.rows.iter().any(|it| self.longest_timeout(&it.label).is_some()) {
-            "In memory (a timer counts down, and fires at zero)"
+            "State of the nodes (a timer counts down, and fires at zero)"
         } else {
-            "In memory"
+            "State of the nodes"
         };
         ("memory", title, ROW * self.rows.len() as i32 + 4)
     }

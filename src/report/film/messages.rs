@@ -32,7 +32,16 @@ pub(super) fn labels(script: &Script<'_>, lesson: &Lesson) -> SortedMap<u64, Str
         }
         _ => None,
     };
-    script.trace().iter().filter_map(label).collect()
+    let mut labels: SortedMap<u64, String> = script.trace().iter().filter_map(label).collect();
+    // The reply to a read that finds nothing looks like that to a write.
+    let index = script.words.index();
+    let reads = index.operations().iter().filter(|it| it.invoked.operation.is_read());
+    for arrival in reads.filter_map(|it| index.event(it.end?.0.cause)) {
+        if let Some(label) = labels.get_mut(&arrival.cause).filter(|it| *it == "ok") {
+            *label += ": nil";
+        }
+    }
+    labels
 }
 
 /// The sender, the receiver, the type and the content of a message.
@@ -89,7 +98,7 @@ impl<'a> Messages<'a> {
         let from = self.x(from.0 as usize)?;
         let head = (sent.number, self.x(to.0 as usize)?, ArrowState::InFlight);
         let is_same = |row: &&mut ArrowRow| {
-            (row.first.cause, row.from) == (sent.cause, from)
+            (row.first.cause, row.first.at, row.from) == (sent.cause, sent.at, from)
                 && self.script.labels.get(&row.first.number) == Some(label)
                 && row.heads.iter().all(|it| it.1 != head.1)
         };

@@ -19,7 +19,8 @@ const RIGHT: i32 = WIDTH - 54;
 
 struct FileRecord {
     text: String,
-    /// The length of its file after it was written.
+    /// The lengths of its file before and after it was written.
+    start: u64,
     end: u64,
     is_lost: bool,
 }
@@ -38,7 +39,8 @@ struct RecordFile {
 
 impl RecordFile {
     fn add(&mut self, texts: &[String]) {
-        let record = |text| FileRecord { text, end: self.bytes, is_lost: false };
+        let start = self.records.iter().rfind(|it| it.end < self.bytes).map_or(0, |it| it.end);
+        let record = |text| FileRecord { text, start, end: self.bytes, is_lost: false };
         self.records.extend(texts.iter().cloned().map(record));
     }
 }
@@ -123,7 +125,7 @@ impl FileRecords {
             let ink = if file.is_deleted { "small dim" } else { "small" };
             canvas.clipped((8, y + 14), ink, label, LEFT);
             let mut x = LEFT;
-            for FileRecord { text, end, is_lost } in &file.records {
+            for FileRecord { text, end, is_lost, .. } in &file.records {
                 let wide = (width(text, 10) + 12).min(RIGHT - LEFT);
                 if x + wide > RIGHT {
                     (x, y) = (LEFT, y + ROW - 2);
@@ -194,13 +196,13 @@ impl Painter for FileRecords {
             Fact::Claimed(claim) => {
                 match (claim, &mut self.claimed, self.files.get_mut(&self.written)) {
                     (Claim::Append { index, .. }, Some(claimed), _) => {
-                        claimed.push(format!("#{}", index.0))
+                        claimed.push(format!("#{}", index.0));
                     }
                     (Claim::Recovered { .. }, Some(claimed), _) => claimed.clear(),
                     (Claim::Snapshot { index, .. }, Some(_), Some(file))
                         if file.records.is_empty() =>
                     {
-                        file.add(&[format!("the state after #{}", index.0)])
+                        file.add(&[format!("the state after #{}", index.0)]);
                     }
                     _ => return false,
                 }
@@ -208,7 +210,10 @@ impl Painter for FileRecords {
             Fact::DiskLost { details, .. } => {
                 for loss in details.get().into_iter().flat_map(|it| &it.losses) {
                     let Some(file) = self.files.get_mut(&loss.path) else { continue };
-                    file.records.iter_mut().for_each(|it| it.is_lost |= it.end > file.durable);
+                    let lost = loss.part.bytes().unwrap_or(0..u64::MAX);
+                    for it in &mut file.records {
+                        it.is_lost |= lost.start.max(file.durable) < it.end && it.start < lost.end;
+                    }
                 }
             }
             _ => {

@@ -104,9 +104,12 @@ export function player(films, options, signal) {
     const [x, y] = [one.x + dx * share, one.y + dy * share];
     const kind = isGone ? "is-lost" : one["is-node"] && other["is-node"] ? "" : "of-client";
     const heading = `translate(${x} ${y}) rotate(${(Math.atan2(dy, dx) * 180) / Math.PI})`;
+    /** @type {Element[]} */
     const parts = [draw("circle", { cx: x, cy: y, r: 4 }), draw("path", { d: "M2 -3.5L10 0L2 3.5z", transform: heading })];
     const half = label.length * 2.6;
-    const place = { x: Math.max(half, Math.min(PANEL_WIDTH - half, x)), y: y + (dy * (0.5 - share) > 0 ? 19 : -11), half };
+    // The label leans towards the middle of the link, where it hides no node.
+    const lean = Math.max(-half, Math.min(half, dx * (0.5 - share)));
+    const place = { x: Math.max(half, Math.min(PANEL_WIDTH - half, x + lean)), y: y + (dy * (0.5 - share) > 0 ? 19 : -11), half };
     if (labels?.every((it) => Math.abs(it.y - place.y) > 11 || Math.abs(it.x - place.x) > it.half + half)) {
       labels.push(place);
       parts.push(draw("text", { x: place.x, y: place.y }, label));
