@@ -122,6 +122,11 @@ pub struct Description {
     pub marks: &'static [&'static [&'static str]],
     /// The patterns that can be switched off.
     pub ablations: &'static [Ablation],
+    /// Its protocol's word for a generation, which reports use: `term`, `view`, `ballot` or `epoch`.
+    pub generation_name: &'static str,
+    /// Its protocol's names of messages, by variant or by kind, where the code has other names.
+    #[doc(hidden)]
+    pub message_names: &'static [&'static [(&'static str, &'static str)]],
 }
 
 /// A `Workload` in a [`Description`]. No other type implements it.
@@ -165,6 +170,8 @@ impl Description {
             quiet: Duration::from_secs(10),
             marks: &[],
             ablations: &[],
+            generation_name: "generation",
+            message_names: &[],
         }
     }
 

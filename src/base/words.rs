@@ -10,6 +10,7 @@ mod debug;
 mod facts;
 pub mod log_lines;
 pub mod losses;
+mod messages;
 pub mod operations;
 pub mod pictures;
 
@@ -18,9 +19,10 @@ use std::time::Duration;
 
 use crate::claim::Claim;
 use crate::history::Value;
-use crate::primitives::ids::{ClientId, GroupId, NodeId, RequestId};
+use crate::primitives::ids::{ClientId, Generation, GroupId, NodeId, RequestId};
 use crate::primitives::sorted::SortedMap;
 use crate::primitives::text::{Reference, Text};
+use crate::system::{DEFAULT_DESCRIPTION, Description};
 use crate::trace::index::{EntryOrigin, TraceIndex};
 use crate::trace::{Endpoint, Event, Fact};
 pub use crate::words::facts::{loss_reason, rust_name};
@@ -51,6 +53,7 @@ pub struct Words<'a> {
     clients: usize,
     index: TraceIndex<'a>,
     descriptions: Option<&'a SortedMap<u64, String>>,
+    system: Option<&'static Description>,
 }
 
 impl<'a> Words<'a> {
@@ -64,6 +67,28 @@ impl<'a> Words<'a> {
     #[must_use]
     pub fn with_trace(self, trace: &'a [Event], descriptions: &'a SortedMap<u64, String>) -> Self {
         Self { index: TraceIndex::new(trace), descriptions: Some(descriptions), ..self }
+    }
+
+    /// Adds the system, whose protocol may have its own words for generations and messages.
+    #[must_use]
+    pub fn with_system(self, system: Option<&'static Description>) -> Self {
+        Self { system, ..self }
+    }
+
+    fn system(&self) -> &'static Description {
+        self.system.unwrap_or(&DEFAULT_DESCRIPTION)
+    }
+
+    /// The system's word for a generation: `term`.
+    #[must_use]
+    pub fn generation_name(&self) -> &'static str {
+        self.system().generation_name
+    }
+
+    /// A generation in the system's word: `term 3`.
+    #[must_use]
+    pub fn generation(&self, Generation(number): Generation) -> String {
+        format!("{} {number}", self.generation_name())
     }
 
     /// The index of the trace.
@@ -181,6 +206,7 @@ impl<'a> Words<'a> {
             Reference::Node(node) => self.node(node),
             Reference::Request(request) => self.request(request),
             Reference::Digest(digest) => self.content(digest),
+            Reference::Generation => self.generation_name().into(),
         })
     }
 
@@ -253,7 +279,7 @@ pub fn format_duration(span: Duration) -> String {
 mod tests {
     use super::*;
     use crate::history::{EndedBy, Function, HistoryEvent, Operation, Phase, Phrases};
-    use crate::primitives::ids::{Generation, LogIndex};
+    use crate::primitives::ids::LogIndex;
     use crate::primitives::time::Instant;
 
     const WRITE: RequestId = RequestId { session: 8_589_934_594, sequence: 33 };
@@ -304,6 +330,20 @@ mod tests {
         let text = format!("{} has {:#018x} for request {WRITE}", NodeId(1), 7);
         let write = "c0's write of 5 to key 0";
         assert_eq!(resolved(&trace, &text), format!("w1 has {write} for {write}"));
+    }
+
+    #[test]
+    fn a_generation_has_the_word_of_its_system_except_in_quotations() {
+        static SYSTEM: Description =
+            Description { generation_name: "view", ..Description::new("vr") };
+        let words = Words::default().with_system(Some(&SYSTEM));
+        let text = Text::from(r#"generation 3, "generation 4", generation of ids, "#)
+            .quote("generation 5");
+        assert_eq!(
+            words.resolve(&text),
+            r#"view 3, "generation 4", generation of ids, generation 5"#
+        );
+        assert!(words.predicate(&append(7)).clause.starts_with("appends index 7 of view 1 "));
     }
 
     #[test]

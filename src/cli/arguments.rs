@@ -43,7 +43,7 @@ Examples:
   elara run my.json --without pre-vote       ... with one pattern off
   elara run my.json --set network.loss=0.05  ... with one field changed
   elara sweep my.json --seeds 1000           look for a seed that fails, on all cores
-  elara shrink my.json --seed 7              cut a failure down to its cause
+  elara shrink my.json --seed 7              reduce a failure to a small counterexample
   elara compare my.json --without pre-vote   see where the runs with and without a pattern diverge
   elara ablate majority-quorum               see what breaks without a pattern
   elara replay failure.json                  run a recorded failure again
@@ -80,17 +80,26 @@ Examples:
   elara list                       every name
 ";
 
-/// A deterministic simulator of distributed systems: one thread, one seed, every pattern and the bug it prevents.
+// The headings that the help of several commands has. The most common options have none, and come first.
+pub const OUTPUT: &str = "Output";
+const EXPORTS: &str = "Exports";
+const DEBUGGING: &str = "Debugging";
+const LIMITS: &str = "Limits";
+const GLOBAL: &str = "Global options";
+
+/// Finds bugs in distributed systems by deterministic simulation testing with fault injection: network partitions, crashes,
+/// power loss and clock skew. The same seed always gives the same run
 #[derive(Debug, Parser)]
-#[command(name = "elara", version, before_help = EXAMPLES, disable_help_subcommand = true)]
+#[command(name = "elara", version, before_help = EXAMPLES)]
 pub struct Arguments {
     #[command(subcommand)]
     pub command: Option<Command>,
     /// Whether to use colours
     #[arg(long, global = true, value_name = "WHEN", value_enum, default_value_t = ColorChoice::Auto)]
+    #[arg(help_heading = GLOBAL)]
     pub color: ColorChoice,
-    /// Accept the commands in scenario files without a question; in CI, set `ELARA_TRUST=1`
-    #[arg(long, global = true)]
+    /// Accept the commands in scenario files without asking; in CI, set `ELARA_TRUST=1`
+    #[arg(long, global = true, help_heading = GLOBAL)]
     pub trust: bool,
 }
 
@@ -106,11 +115,11 @@ pub enum Command {
     Replay(ReplayArguments),
     /// Run scenarios under many seeds, on all cores
     Sweep(SweepArguments),
-    /// Let power fail at every step of a command, check what is left, and name the missing sync
+    /// Test crash consistency: cut the power at every step of a command, and name the missing fsync
     CrashTest(CrashTestArguments),
     /// Merge the results of the shards of a sweep or a crash test
     Merge(MergeArguments),
-    /// Cut a failure down to its cause, and write it to a file
+    /// Reduce a failure to a small counterexample, and write it to a file
     Shrink(ShrinkArguments),
     /// Show where two runs diverge: with and without a pattern, two scenarios, two seeds
     Compare(CompareArguments),
@@ -178,7 +187,7 @@ pub enum Format {
     Text,
     /// One JSON document.
     Json,
-    /// XML as `JUnit` writes it, for CI services.
+    /// `JUnit` XML, for CI services.
     Junit,
 }
 
@@ -197,11 +206,11 @@ pub struct RunArguments {
     /// Override a field of the scenario (repeatable), such as network.loss=0.05
     #[arg(long, value_name = "PATH=VALUE")]
     pub set: Vec<String>,
-    /// Write the scenario to this file, with all faults and settings that this seed drew
-    #[arg(long, value_name = "FILE")]
-    pub drawn: Option<PathBuf>,
     #[command(flatten)]
     pub output: OutputArguments,
+    /// Write the scenario to this file, with all faults and settings that this seed drew
+    #[arg(long, value_name = "FILE", help_heading = EXPORTS)]
+    pub drawn: Option<PathBuf>,
     #[command(flatten)]
     pub program: ProgramArguments,
 }
@@ -233,39 +242,44 @@ pub struct ReplayArguments {
 
 #[derive(Args, Debug)]
 pub struct OutputArguments {
-    /// The form of the report
+    /// The output format
     #[arg(long, value_enum, default_value_t = Format::Text)]
+    #[arg(help_heading = OUTPUT)]
     pub format: Format,
     /// Write every event to this file: as JSON lines (.jsonl), for `ShiViz` (.shiviz) or for Perfetto (.perfetto.json);
     /// or the packets of real programs, for Wireshark (.pcap)
     #[arg(long, value_name = "FILE", value_parser = parse_trace_file)]
+    #[arg(help_heading = EXPORTS)]
     pub trace: Option<TraceFile>,
     /// Write the operations of clients to this file, as JSON lines, or as EDN if the name ends in .edn
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", help_heading = EXPORTS)]
     pub history: Option<PathBuf>,
     /// Draw the cluster and its state at the violation as SVG; for a long run, a timeline
     #[arg(long, value_name = "FILE", value_parser = parse_svg_path)]
+    #[arg(help_heading = EXPORTS)]
     pub diagram: Option<PathBuf>,
     /// Write a page that shows the run, as one self-contained HTML file, or only its data if the name ends in .json
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", help_heading = OUTPUT)]
     pub report: Option<PathBuf>,
     #[command(flatten)]
     pub browser: BrowserArguments,
     /// Show all events around this moment in the page, instead of those around the failure or the first fault
     #[arg(long, value_name = "TIME", requires = "report", value_parser = parse_instant)]
+    #[arg(help_heading = OUTPUT)]
     pub at: Option<Instant>,
     /// Write each node's disk into this folder, as the last power failure before the violation left it
-    #[arg(long, value_name = "FOLDER")]
+    #[arg(long, value_name = "FOLDER", help_heading = EXPORTS)]
     pub export: Option<PathBuf>,
     /// Write the log of each program into this folder, and all of them in order as merged.txt,
     /// with virtual times, starts, ends and faults
-    #[arg(long, value_name = "FOLDER")]
+    #[arg(long, value_name = "FOLDER", help_heading = EXPORTS)]
     pub logs: Option<PathBuf>,
-    /// Run twice and compare
-    #[arg(long)]
+    /// Run twice, and check that both runs are identical
+    #[arg(long, help_heading = DEBUGGING)]
     pub check_determinism: bool,
     /// Print the system calls and their data as the run goes: of this node or client, or of all
     #[arg(long, value_name = "NODE", num_args = 0..=1, require_equals = true, default_missing_value = ALL_NODES)]
+    #[arg(help_heading = DEBUGGING)]
     pub strace: Option<String>,
     #[command(flatten)]
     pub verbosity: Verbosity,
@@ -307,10 +321,10 @@ pub struct TraceFile {
 #[derive(Args, Clone, Copy, Debug)]
 pub struct Verbosity {
     /// Print only the verdict
-    #[arg(short, long, conflicts_with = "verbose")]
+    #[arg(short, long, conflicts_with = "verbose", help_heading = OUTPUT)]
     pub quiet: bool,
     /// Also print every step, the phases, all evidence, coverage and all counts
-    #[arg(short, long)]
+    #[arg(short, long, help_heading = OUTPUT)]
     pub verbose: bool,
 }
 
@@ -329,7 +343,7 @@ pub struct ListArguments {
     /// The kind of things to list; everything if left out
     #[arg(value_enum, value_name = "KIND")]
     pub kind: Option<EntryKind>,
-    /// The form of the list
+    /// The output format
     #[arg(long, value_enum, default_value_t = TextOrJson::Text)]
     pub format: TextOrJson,
 }

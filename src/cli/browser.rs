@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 
+use crate::arguments::OUTPUT;
 use crate::terminal::{Terminal, is_ci};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -24,6 +25,7 @@ pub struct BrowserArguments {
     /// Open the page in the browser; in CI, or if the output is not a terminal, only with --open=always
     #[arg(long, value_enum, value_name = "WHEN", requires = "report")]
     #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "auto")]
+    #[arg(help_heading = OUTPUT)]
     pub open: Option<Open>,
 }
 

@@ -45,7 +45,7 @@ pub enum FaultKind {
     Crash,
     /// One machine or all lose power, and with it data that was not synced.
     PowerFailure,
-    /// A program stands still for a while.
+    /// A program is paused for a while.
     Pause,
     /// The wall clock of a node jumps forward or back.
     Clock,

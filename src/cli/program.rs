@@ -239,6 +239,8 @@ mod tests {
         own.extend(
             command.get_subcommands().filter_map(|it| Some(it.get_before_help()?.to_string())),
         );
+        let help = command.try_get_matches_from(["counters", "help", "run"]).unwrap_err();
+        assert!(help.to_string().contains("Usage: counters run "), "{help}");
         assert!(own.contains("  counters run my.json --seed 7  "), "{own}");
         let examples = own.lines().filter(|line| line.starts_with("  counters "));
         for word in

@@ -70,8 +70,8 @@ const GLOSSARY: &[(&str, &str, &[&str])] = &[
     ),
     (
         "coverage",
-        "How often a run reached the marks in the code of a system: rare branches that tests should reach.",
-        &["mark", "marks"],
+        "How often a run reached the coverage points in the code of a system: rare branches that tests should reach.",
+        &["coverage-point", "mark", "marks"],
     ),
     (
         "root-cause",

@@ -115,11 +115,21 @@ const TOPOLOGY: OptionSchema = OptionSchema {
     exceeds: &[],
 };
 
+/// The names of the kinds of packets in sentences.
+const PACKET_NAMES: &[(&str, &str)] = &[
+    ("tcp-open", "a TCP SYN"),
+    ("tcp-ack", "a TCP ACK"),
+    ("tcp-data", "TCP data"),
+    ("tcp-reset", "a TCP RST"),
+];
+
 /// A program for Maelstrom.
 pub static MAELSTROM: Description = Description {
     about: "A program in any language, as in Maelstrom: `elara run --node COMMAND --workload NAME`.",
     text: "It reads messages on standard input and writes messages to standard output. Its folder is elara's disk.",
     options: &[PROGRAM_OPTION, SERVICE_DELAY, TOPOLOGY],
+    generation_name: "term",
+    message_names: &[PACKET_NAMES],
     has_setup: true,
     first_node_number: Some(0),
     promises: Some(&["progress"]),
@@ -142,6 +152,8 @@ pub static SERVICE: Description = Description {
     about: "A service on tokio, with the clients of its test.",
     text: "The test of a service writes its scenario: when it fails, or with `write_scenario`. The program is the test itself.",
     options: &[PROGRAM_OPTION],
+    generation_name: "term",
+    message_names: &[PACKET_NAMES],
     relies_on: &[Assumption::FixedMembers, Assumption::NoWipedDisks],
     file_system: FileSystem::Ext4,
     ..Description::new("service")

@@ -39,7 +39,7 @@ pub fn render(sweep: &SweepReport, style: Style) -> String {
     } else {
         chaos::exposure("Faults", &sweep.exposure, &mut page);
         let marks = sweep.coverage.len();
-        page.field("Coverage", &format!("{marks} marks reached (-v shows in how many runs)"));
+        page.field("Coverage", &format!("{marks} points reached (-v shows in how many runs)"));
     }
     if !sweep.never_reached.is_empty() {
         let missing = format!("never reached: {}", comma_list(&sweep.never_reached));

@@ -297,7 +297,7 @@ fn unknown_reasons(
         .required_but_not_reached
         .iter()
         .map(|mark| {
-            format!("the run never reached {mark}, a coverage mark that the scenario requires")
+            format!("the run never reached {mark}, a coverage point that the scenario requires")
         })
         .collect();
     for (checker, reason) in &outcome.unknown {
@@ -370,6 +370,7 @@ fn overview(context: &RunContext<'_>, outcome: &mut Outcome) -> Overview {
         stop_at: context.stop_at.clone(),
         expect: scenario.expect.clone(),
         cluster: scenario.cluster.clone(),
+        system: Some(scenario.system.description),
         has_servers: scenario.system.deployment.is_some(),
         has_declared_marks: !outcome.declared_marks.is_empty(),
         voters: context.assumptions.voters.iter().copied().collect(),

@@ -25,6 +25,7 @@ use elara_base::primitives::ids::{ClientId, NodeId};
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::Instant;
 pub use elara_base::primitives::traced::Traced;
+use elara_base::system::Description;
 pub use elara_base::trace::index::{EntryOrigin, TraceIndex, TracedOperation};
 pub use elara_base::trace::latest::latest_claims;
 pub use elara_base::trace::{
@@ -135,9 +136,9 @@ pub struct RunReport {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[doc(hidden)]
     pub notices: Vec<NoticeReport>,
-    /// How often each coverage mark was reached.
+    /// How often each coverage point was reached.
     pub coverage: SortedMap<String, u64>,
-    /// The coverage marks that the system or its programs declare, and that were not reached.
+    /// The coverage points that the system or its programs declare, and that were not reached.
     pub never_reached: Vec<String>,
     /// The command that repeats the run. The command line fills it in.
     pub replay: String,
@@ -258,11 +259,13 @@ pub struct Overview {
     pub stop_at: Option<String>,
     /// The nodes and the regions.
     pub cluster: Cluster,
+    /// The system that ran.
+    pub system: Option<&'static Description>,
     /// Whether the nodes are real servers. Their clients are programs, and their claims come from their logs.
     pub has_servers: bool,
     /// The condition that each running node waits for at the end.
     pub waiting: Vec<(NodeId, String)>,
-    /// Whether programs have declared coverage marks during the run.
+    /// Whether programs have declared coverage points during the run.
     pub has_declared_marks: bool,
     /// When the set-up of real servers ended, and clients and faults began.
     pub setup_end: Option<Instant>,
@@ -322,7 +325,7 @@ pub struct Overview {
     pub undecided: Vec<&'static str>,
     /// The number of failed operations, by reason.
     pub failed: SortedMap<&'static str, u64>,
-    /// The coverage marks that the scenario requires and the run did not reach.
+    /// The coverage points that the scenario requires and the run did not reach.
     pub required_but_not_reached: Vec<String>,
 }
 
@@ -408,7 +411,7 @@ impl Overview {
     /// The words for the nodes and clients of this run, without its trace.
     #[must_use]
     pub fn words(&self) -> Words<'_> {
-        Words::of_cluster(&self.cluster.names, self.clients.len())
+        Words::of_cluster(&self.cluster.names, self.clients.len()).with_system(self.system)
     }
 
     /// Replaces each `node#0` in a text by the node's name. Unknown numbers stay.

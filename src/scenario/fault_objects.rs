@@ -84,9 +84,9 @@ fn reject_self_link(json: &Json, from: &Target, to: &Target, context: &Context<'
 pub fn disk_keys(target: &mut Target, effect: &mut DiskFault, keys: &mut Keys<'_>) {
     keys.object("the disk fault", "The nodes, and the faults of their disks.");
     keys.key("nodes", "the nodes").required(target, TARGET);
-    keys.key("sync-failure", "a sync returns an error, and no later sync writes its data")
+    keys.key("sync-failure", "fsync returns an error, and no later fsync writes its data")
         .optional(&mut effect.sync_failure, PROBABILITY);
-    keys.key("lying-sync", "a sync returns ok and does nothing")
+    keys.key("lying-sync", "fsync returns ok and does nothing")
         .optional(&mut effect.lying_sync, PROBABILITY);
     keys.key("read-error", "a read returns an error").optional(&mut effect.read_error, PROBABILITY);
     keys.key("write-error", "a write returns an error")

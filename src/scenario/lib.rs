@@ -174,7 +174,7 @@ pub struct Scenario {
     /// The share of the operations that must succeed.
     #[doc(hidden)]
     pub availability: Option<Probability>,
-    /// The coverage marks that a run must reach, or its verdict is *unknown*.
+    /// The coverage points that a run must reach, or its verdict is *unknown*.
     pub coverage: Vec<String>,
     /// The expected verdict.
     #[doc(hidden)]
@@ -402,7 +402,8 @@ impl Scenario {
             .optional(&mut self.service_level, object());
         keys.key("availability", "the share of operations that must succeed, also during faults")
             .optional(&mut self.availability, PROBABILITY);
-        keys.key("coverage", "the marks that must be reached").defaulted(&mut self.coverage, MARKS);
+        keys.key("coverage", "the coverage points that must be reached")
+            .defaulted(&mut self.coverage, MARKS);
         keys.key("expect", "the expected verdict; default \"ok\"")
             .defaulted(&mut self.expect, EXPECTATION);
         keys.key("known", "the failures that a sweep counts, without failing for them")

@@ -41,7 +41,7 @@ impl Object for DiskOptions {
         keys.object("the disk", "How long operations take, and what a power failure leaves.");
         keys.key("access", "how long a read or a write takes; default 0s")
             .defaulted(&mut self.access, DISTRIBUTION);
-        keys.key("sync", "how long a sync takes; default 0s")
+        keys.key("sync", "how long an fsync takes; default 0s")
             .defaulted(&mut self.sync, DISTRIBUTION);
         keys.key("per-kib", "additional time for each KiB")
             .defaulted(&mut self.nanos_per_kib, NANOS);

@@ -1,6 +1,6 @@
 //! The system of a scenario, and its options.
 //!
-//! The system's [`Description`] has the valid options, patterns and coverage marks.
+//! The system's [`Description`] has the valid options, patterns and coverage points.
 
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::names::interned;
@@ -296,7 +296,7 @@ fn check_mark(system: &Description, name: &str) -> Result<(), UnknownName> {
     {
         return Ok(());
     }
-    let problem = format!("{} has no coverage mark `{}`", system.name, shorten(name));
+    let problem = format!("{} has no coverage point `{}`", system.name, shorten(name));
     let hint = if system.marks.is_empty() {
         "write two words, such as \"log.truncated\"".into()
     } else {

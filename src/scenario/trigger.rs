@@ -80,7 +80,7 @@ pub const EXPRESSION: Codec<&'static str> =
 
 /// The keys that name a sign, each with its description.
 const SIGNS: [(&str, &str); 4] = [
-    ("mark", "the name of a coverage mark that a node reaches"),
+    ("mark", "the name of a coverage point that a node reaches"),
     ("log", "a regular expression that matches in a line of a node's log"),
     ("message", "the type of a message that a node sends"),
     ("file", "a pattern of paths, such as `*.wal`, on which a node completes an operation"),
@@ -132,7 +132,7 @@ impl Object for SignKeys {
     fn keys(&mut self, keys: &mut Keys<'_>) {
         keys.object(
             "the trigger",
-            "The n-th mark, line of a log, message, or operation on a file.",
+            "The n-th coverage point, line of a log, message, or operation on a file.",
         );
         let codecs = [NAME, EXPRESSION, NAME, PATH_PATTERN];
         for (((name, about), codec), text) in SIGNS.into_iter().zip(codecs).zip(&mut self.texts) {

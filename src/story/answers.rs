@@ -260,6 +260,7 @@ impl<'a> ServedAnswer<'a> {
             } else {
                 ""
             };
+            let [generation, led] = [generation, led].map(|it| inquiry.words.generation(it));
             let fact = format!(
                 "{other} has won {generation} by now, and {name} still believes that it leads {led}{alone}"
             );

@@ -102,7 +102,7 @@ impl<'a> Decision<'a, '_> {
             self.logs.replica((leader, id.1)).filter(|it| it.leadership.is_some_and(has_led))?;
         if let Some((elected, led)) = theirs.leadership.filter(|(_, led)| *led < own.generation) {
             return Some(self.inquiry.mistake(self.event, vec![elected], move |words| {
-                format!("{} is the deposed leader of {led}", words.node(leader))
+                format!("{} is the deposed leader of {}", words.node(leader), words.generation(led))
             }));
         }
         let mistake = |grounds: &[&Entry], fact: FactAboutLeader| {
@@ -146,8 +146,9 @@ impl<'a> Decision<'a, '_> {
         mistake(
             &[&own, &theirs],
             Box::new(move |words, leader| {
-                let describe =
-                    |it: Entry| format!("{} of {}", words.content(it.digest), it.generation);
+                let describe = |it: Entry| {
+                    format!("{} of {}", words.content(it.digest), words.generation(it.generation))
+                };
                 format!(
                     "the entry before it is {} here, and {} at {leader}",
                     describe(own),
@@ -238,6 +239,7 @@ pub(super) fn early_commit(inquiry: &Inquiry<'_>, commit: &Event) -> Option<(Str
         (Claim::Role { generation: led, .. }, Claim::Append { generation, .. })
             if generation < led =>
         {
+            let [generation, led] = [*generation, *led].map(|it| inquiry.words.generation(it));
             let fact = format!(
                 "it leads {led}, and a later leader may still replace this entry of {generation}"
             );

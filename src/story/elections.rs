@@ -192,7 +192,7 @@ impl<'a> Elections<'a> {
             step.grounds.extend(votes.iter().map(|vote| vote.number));
             let share = match total {
                 Some(total) if is_minority => {
-                    format!(" ({} of {total}: no majority)", voters.len())
+                    format!(" ({} of {total}: not a majority)", voters.len())
                 }
                 Some(total) => format!(" ({} of {total})", voters.len()),
                 None => members(inquiry, event, step).unwrap_or_default(),
@@ -246,15 +246,20 @@ impl<'a> Elections<'a> {
         // It is no mistake: a leader must step down when it sees a newer generation.
         let draft = Draft::new(event, move |step| {
             let words = inquiry.words;
-            step.subject =
-                format!("{}, the leader of {generation},", words.replica(replica.0, replica.1));
+            step.subject = format!(
+                "{}, the leader of {},",
+                words.replica(replica.0, replica.1),
+                words.generation(generation)
+            );
             step.grounds.push(elected);
             step.grounds.extend(message.map(|(arrival, ..)| arrival.number));
             step.text = match (message, reason) {
-                (Some((_, from, kind)), _) => {
+                (Some((arrival, from, kind)), _) => {
                     format!(
-                        "steps down: message {kind} from {} has a newer generation",
-                        words.endpoint(from)
+                        "steps down: {} from {} has a newer {}",
+                        words.message(arrival, kind),
+                        words.endpoint(from),
+                        words.generation_name()
                     )
                 }
                 (None, Some(reason)) => format!("steps down: {}", words.role_reason(reason)),

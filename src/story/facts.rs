@@ -112,7 +112,8 @@ fn with_reason<'a>(inquiry: &'a Inquiry<'a>, event: &'a Event) -> Draft<'a> {
         {
             Some((arrival, from, kind)) => {
                 step.grounds.push(arrival.number);
-                Some(format!("has received message {kind} from {}", inquiry.words.endpoint(from)))
+                let message = inquiry.words.message(arrival, kind);
+                Some(format!("has received {message} from {}", inquiry.words.endpoint(from)))
             }
             None => inquiry.silence(event, of, &mut step.grounds),
         };

@@ -76,7 +76,7 @@ pub(super) fn steps<'a>(inquiry: &'a Inquiry<'a>) -> Vec<Draft<'a>> {
 fn repeated_failure<'a>(inquiry: &'a Inquiry<'a>, loss: &'a Event) -> Option<Draft<'a>> {
     let node = inquiry.words.node(loss.node?);
     Some(Draft::new(loss, move |step| {
-        step.text = format!("power fails again at {node}");
+        step.text = format!("{node} loses power again");
         describe_losses(inquiry, &[loss], step);
     }))
 }
@@ -142,6 +142,7 @@ fn describe_losses(inquiry: &Inquiry<'_>, losses: &[&Event], step: &mut StorySte
         let amount = lost_amount(&loss.fact).unwrap_or_default();
         let (sentence, candidate) =
             (format!("{} {amount}", words.sentence(loss).subject), words.node(candidate));
+        let generation = words.generation(generation);
         let vote_for = if inquiry.index.has_promises() { "promise to" } else { "vote for" };
         step.text +=
             &format!("; {sentence}, and had not synced its {vote_for} {candidate} in {generation}");

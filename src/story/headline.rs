@@ -17,7 +17,7 @@ use crate::staleness::{StaleRead, replaced, returned};
 /// At most this many lost writes are compared with the leaders of their time.
 const ANSWERS_MAX: usize = 1_000;
 
-/// The violation, prefixed with "Two leaders" or "Power failure" where that applies. `None` if it cannot be put in the terms of
+/// The violation, prefixed with "Split brain" or "Power failure" where that applies. `None` if it cannot be put in the terms of
 /// a client.
 pub(super) fn headline(
     inquiry: &Inquiry<'_>,
@@ -32,7 +32,7 @@ pub(super) fn headline(
         Severity::DataLoss | Severity::WrongAnswer
             if has_two_leaders(inquiry, violation, steps) =>
         {
-            format!("Two leaders: {problem}")
+            format!("Split brain: {problem}")
         }
         _ => problem,
     })
@@ -140,7 +140,7 @@ pub(super) fn stale_read(
     let key = &update.operation.key;
     let finds = match returned(read) {
         Some(value) => format!("{reader} reads {value} from key {key}"),
-        None => format!("{reader}'s compare-and-set finds {} in key {key}", replaced(read)?),
+        None => format!("{reader}'s CAS finds {} in key {key}", replaced(read)?),
     };
     Some(format!("{finds}, {after} {writer}'s {update_noun} was acknowledged{allowed}"))
 }

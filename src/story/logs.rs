@@ -225,8 +225,9 @@ fn truncation<'a>(
         let Some((arrival, from, kind)) = message else { return };
         let other = inquiry.words.endpoint(from);
         step.grounds.push(arrival.number);
-        step.text += &[", because of message ", kind, " from ", &other].concat();
+        step.text += &format!(", because of {} from {other}", inquiry.words.message(arrival, kind));
         if let Some((elected, led)) = deposed {
+            let led = inquiry.words.generation(led);
             step.contradict(format!("{other} is the deposed leader of {led}"), [elected]);
         }
     };

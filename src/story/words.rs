@@ -40,6 +40,7 @@ pub(super) fn describe_fault(
     };
     let names = join_list(nodes.iter().map(|&node| cluster.name(node).to_owned()).collect());
     let each = if nodes.len() > 1 { format!("each of {names}") } else { names.clone() };
+    let outage = format!("{names} {} power{lasts}", if nodes.len() > 1 { "lose" } else { "loses" });
     match fault {
         Fault::Partition(partition) => {
             let text = format!("{}{lasts}", partition_effect(partition, &names, cluster));
@@ -61,9 +62,9 @@ pub(super) fn describe_fault(
         Fault::Crash { .. } if nodes.len() > 1 => format!("{names} crash{lasts}"),
         Fault::Crash { .. } => format!("{names} crashes{lasts}"),
         Fault::PowerFailure(PowerFailure { within, .. }) if !within.is_zero() => {
-            format!("power fails within {} at {names}{lasts}", format_duration(*within))
+            format!("within {}, {outage}", format_duration(*within))
         }
-        Fault::PowerFailure(_) => format!("power fails at {names}{lasts}"),
+        Fault::PowerFailure(_) => outage,
         Fault::Restart { .. } => format!("{each} is started"),
         Fault::Wipe { .. } => format!("the disk of {each} is replaced by an empty one"),
         Fault::Stop { .. } => format!("{each} is asked to stop{lasts}"),
@@ -80,7 +81,7 @@ pub(super) fn describe_fault(
             )
         }
         Fault::Damage(damage) => {
-            format!("power fails at {names}{lasts}, with damage aimed at `{}`", damage.file)
+            format!("{outage}, with damage aimed at `{}`", damage.file)
         }
         Fault::Administer { command, .. } => {
             let command = printable_line(command, COMMAND_CHARACTERS_MAX);
@@ -176,8 +177,8 @@ fn link_effect(change: &LinkChange) -> String {
     let effects = [
         change.delay.map(|_| "are slow".to_owned()),
         share("lose messages", change.loss),
-        share("repeat messages", change.duplication),
-        share("damage messages", change.corruption),
+        share("duplicate messages", change.duplication),
+        share("corrupt messages", change.corruption),
         change.bandwidth.map(|_| "have little bandwidth".to_owned()),
     ];
     join_effects(effects)
@@ -198,8 +199,8 @@ fn share(effect: &str, probability: Option<Probability>) -> Option<String> {
 fn disk_effect(effect: &DiskFault) -> String {
     let flag = |text: &str, applies: bool| applies.then(|| text.to_owned());
     let effects = [
-        share("fails to sync", effect.sync_failure),
-        share("lies about syncs", effect.lying_sync),
+        share("fails on fsync", effect.sync_failure),
+        share("lies about fsync", effect.lying_sync),
         share("fails to read", effect.read_error),
         share("fails to write", effect.write_error),
         flag("is full", effect.full == Some(true)),

@@ -109,7 +109,7 @@ static CAS: Function = Function {
     fails: Fails::OnConflict,
     observes: |_| true,
     words: |it| {
-        Phrases::new(it, "change[ of key $key] from $0 to $1", "sets[ key $key] from $0 to $1")
+        Phrases::new(it, "CAS[ on key $key] ($0 to $1)", "sends a CAS[ on key $key] ($0 to $1)")
     },
     ..WRITE
 };

@@ -27,6 +27,27 @@ fn without_arguments_and_with_help_the_examples_come_first() {
 }
 
 #[test]
+fn the_command_help_prints_the_help_of_a_command() {
+    assert_eq!(out(&elara(&["help", "run"])), out(&elara(&["run", "--help"])));
+    let help = out(&elara(&["help"])).replace('\n', " ");
+    for term in ["deterministic simulation testing", "fault injection", "counterexample", "fsync"] {
+        assert!(help.contains(term), "{term}: {help}");
+    }
+    refused(&elara(&["help", "rum"]), "rum");
+}
+
+#[test]
+fn a_long_help_begins_with_a_few_common_options_and_groups_the_others() {
+    for command in ["run", "replay", "sweep", "shrink", "compare", "check", "crash-test"] {
+        let help = out(&elara(&[command, "-h"]));
+        let (_, options) = help.split_once("\nOptions:\n").expect("it has options");
+        let common = options.lines().take_while(|it| it.is_empty() || it.starts_with(' '));
+        assert!(common.filter(|it| it.get(6..8) == Some("--")).count() <= 8, "{help}");
+        assert!(options.contains("\nOutput:\n"), "{help}");
+    }
+}
+
+#[test]
 fn bad_usage_ends_with_2_and_names_the_cure() {
     refused(&elara(&["rum"]), "'run'");
     refused(&elara(&["run"]), "SCENARIO");

@@ -141,7 +141,7 @@ const SLIPS: &[Slip] = &[
     ("checks[0]: unknown checker \"linearisability\"", |it| {
         it.checks = Checks::Only(vec!["linearisability".into()]);
     }),
-    ("coverage[0]: raft-kv has no coverage mark `elected`", |it| {
+    ("coverage[0]: raft-kv has no coverage point `elected`", |it| {
         it.coverage.push("elected".into());
     }),
     ("system: no scenario file can express this", |it| {

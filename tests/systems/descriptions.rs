@@ -312,7 +312,7 @@ fn an_unknown_name_of_a_system_is_refused_with_the_nearest_one() {
         (
             r#""coverage": []"#,
             r#""coverage": ["register.lout"]"#,
-            "register has no coverage mark `register.lout`; did you mean `register.loud`?",
+            "register has no coverage point `register.lout`; did you mean `register.loud`?",
         ),
         (r#""register""#, r#""registre""#, "unknown system \"registre\"; did you mean `register`?"),
     ];

@@ -14,6 +14,7 @@ use crate::primitives::printable::printable_line;
 /// | written with | reports show |
 /// |---|---|
 /// | `{node}` | `n1` |
+/// | `{generation}` | `term 3`, if that is the system's word |
 /// | `request {request}` | `c0's write of 5 to key 0` |
 /// | `{digest:#018x}` | the content of that log entry, or else four digits |
 ///
@@ -164,6 +165,8 @@ pub(crate) enum Reference {
     Request(RequestId),
     /// To a log entry, a state or a transaction.
     Digest(u64),
+    /// To the system's word for a generation. The number follows.
+    Generation,
 }
 
 impl Reference {
@@ -177,6 +180,9 @@ impl Reference {
         if let Some(rest) = text.strip_prefix("node#") {
             let (node, rest) = number(rest, 10)?;
             return Some((Self::Node(NodeId(node.try_into().ok()?)), rest));
+        }
+        if let Some(rest) = text.strip_prefix("generation") {
+            return number(rest.strip_prefix(' ')?, 10).map(|_| (Self::Generation, rest));
         }
         if let Some(digits) = text.strip_prefix("0x") {
             let (digest, rest) = number(digits, 16)?;

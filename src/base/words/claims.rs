@@ -19,27 +19,31 @@ impl Words<'_> {
                 role => format!("is a {}", role.name()),
             },
             Claim::Role { generation, role, .. } => match role {
-                Role::Leader => format!("becomes leader of {generation}"),
-                Role::Candidate => format!("asks for {}s in {generation}", self.vote()),
-                Role::Follower => format!("is a follower in {generation}"),
-                Role::Learner => format!("is a learner in {generation}"),
+                Role::Leader => format!("becomes leader of {}", self.generation(generation)),
+                Role::Candidate => {
+                    format!("asks for {}s in {}", self.vote(), self.generation(generation))
+                }
+                Role::Follower => format!("is a follower in {}", self.generation(generation)),
+                Role::Learner => format!("is a learner in {}", self.generation(generation)),
             },
             Claim::Vote { generation, candidate } if self.index.has_promises() => {
+                let generation = self.generation(generation);
                 format!(
                     "promises {} to accept nothing older than {generation}",
                     self.node(candidate)
                 )
             }
             Claim::Vote { generation, candidate } => {
-                format!("votes for {} in {generation}", self.node(candidate))
+                format!("votes for {} in {}", self.node(candidate), self.generation(generation))
             }
             Claim::Append { index, generation, digest } => {
+                let generation = self.generation(generation);
                 format!("appends {index} of {generation} ({})", self.content(digest))
             }
             Claim::Truncate { from } => format!("truncates its log from {from} on"),
             Claim::Durable { index } => format!("has its log durable through {index}"),
             Claim::Snapshot { index, generation, .. } => {
-                format!("has a snapshot through {index} of {generation}")
+                format!("has a snapshot through {index} of {}", self.generation(generation))
             }
             Claim::Commit { index } => format!("counts {index} as committed"),
             Claim::Apply { index, digest, request } => {
@@ -108,7 +112,9 @@ impl Words<'_> {
             RoleEvent::TimedOut => "it heard from no leader for an election timeout",
             RoleEvent::ElectionStarted => "it started an election",
             RoleEvent::ElectionWon => "it won the election",
-            RoleEvent::NewerGeneration => "it saw a newer generation",
+            RoleEvent::NewerGeneration => {
+                return format!("it saw a newer {}", self.generation_name());
+            }
             RoleEvent::QuorumLost => "it heard from no majority for an election timeout",
             RoleEvent::Removed => "the new configuration leaves it out",
             RoleEvent::PromisesLost => "its disk may have lost a vote or acknowledged entries",
@@ -138,6 +144,7 @@ impl Words<'_> {
                 format!("proposes {} for instance {instance}", self.content(value))
             }
             Agreement::Accepted { instance, generation, value } => {
+                let generation = self.generation(generation);
                 format!("accepts {} of {generation} for instance {instance}", self.content(value))
             }
             Agreement::Chosen { instance, value } => {

@@ -23,7 +23,7 @@ impl Words<'_> {
             _ => self.endpoint_of(event).map(|it| self.endpoint(it)).unwrap_or_default(),
         };
         let description = |number| Some(rust_name(self.descriptions?.get(&number)?));
-        let mut sentence = self.predicate(&event.fact);
+        let mut sentence = self.predicate_naming(&event.fact, &|kind| self.message(event, kind));
         if matches!(event.fact, Fact::Claimed(Claim::Recovered { .. }))
             && !self.index.events().is_empty()
             && !self.index.follows_restart(event)
@@ -32,7 +32,7 @@ impl Words<'_> {
         }
         sentence.subject = match &event.fact {
             Fact::Lost { to, kind, .. } => {
-                format!("message {kind} from {actor} to {}", self.endpoint(*to))
+                format!("{} from {actor} to {}", self.message(event, kind), self.endpoint(*to))
             }
             Fact::TimerFired { .. } => match description(event.number) {
                 Some(name) if !name.is_empty() => format!("{actor}'s {name} timer"),
@@ -52,6 +52,10 @@ impl Words<'_> {
     /// A fact as a sentence without a subject.
     #[must_use]
     pub fn predicate(&self, fact: &Fact) -> Sentence {
+        self.predicate_naming(fact, &|kind| self.message_name(kind, ""))
+    }
+
+    fn predicate_naming(&self, fact: &Fact, message: &dyn Fn(&str) -> String) -> Sentence {
         let mut detail = String::new();
         let clause = match fact {
             Fact::Started { incarnation: 1 } => "starts".into(),
@@ -73,10 +77,10 @@ impl Words<'_> {
             Fact::Wiped => "gets an empty disk".into(),
             Fact::DiskSuspect => "has a disk that may lose data from now on".into(),
             Fact::Sent { to, kind, .. } => {
-                format!("sends message {kind} to {}", self.endpoint(*to))
+                format!("sends {} to {}", message(kind), self.endpoint(*to))
             }
             Fact::Delivered { from, kind, .. } => {
-                format!("receives message {kind} from {}", self.endpoint(*from))
+                format!("receives {} from {}", message(kind), self.endpoint(*from))
             }
             Fact::Lost { reason, .. } => {
                 detail = loss_reason(*reason).unwrap_or_default().into();
@@ -107,7 +111,7 @@ impl Words<'_> {
                 detail = self.claim_detail(claim);
                 self.claim(claim)
             }
-            Fact::Marked(mark) => format!("reaches the mark {mark}"),
+            Fact::Marked(mark) => format!("reaches the coverage point {mark}"),
             Fact::FaultBegan { .. } | Fact::PhaseBegan(_) => "begins".into(),
             Fact::FaultEnded { .. } => "ends".into(),
             Fact::LeftCutOff { .. } => "stays cut off in the quiet phase".into(),

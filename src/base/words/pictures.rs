@@ -6,15 +6,15 @@ use crate::claim::Role;
 use crate::history::{HistoryEvent, Operation, Phase};
 use crate::node::disk::DiskFile;
 use crate::primitives::ids::{Generation, GroupId};
-use crate::trace::{Endpoint, Fact, LossReason};
+use crate::trace::{Endpoint, Event, Fact, LossReason};
 use crate::words::{Words, format_duration, join_list, loss_reason, operations};
 
 impl Words<'_> {
     /// The clause for one type of message that is sent to several receivers.
     #[must_use]
-    pub fn sends(&self, kind: &str, receivers: &[Endpoint]) -> String {
+    pub fn sends(&self, event: &Event, kind: &str, receivers: &[Endpoint]) -> String {
         let receivers = receivers.iter().map(|to| self.endpoint(*to)).collect();
-        format!("sends message {kind} to {}", join_list(receivers))
+        format!("sends {} to {}", self.message(event, kind), join_list(receivers))
     }
 }
 
@@ -49,29 +49,36 @@ pub fn file(fact: &Fact) -> Option<String> {
 
 /// A role that lasts, as a noun: `leader of group 2 in generation 1`. Pass the group if there are several.
 #[must_use]
-pub fn role(role: Role, generation: Generation, group: Option<GroupId>) -> String {
+pub fn role(
+    words: &Words<'_>,
+    role: Role,
+    generation: Generation,
+    group: Option<GroupId>,
+) -> String {
     let of = group.map(|group| format!(" of {group}")).unwrap_or_default();
     match generation {
         Generation::NONE => format!("{}{of}", role.name()),
-        _ => format!("{}{of} in {generation}", role.name()),
+        _ => format!("{}{of} in {}", role.name(), words.generation(generation)),
     }
 }
 
 /// The labels for the band of a leader, from the longest to the shortest. Pass the group if there are several.
 #[must_use]
-pub fn leader_labels(generation: Generation, group: Option<GroupId>) -> [String; 3] {
-    let number = generation.0;
+pub fn leader_labels(
+    words: &Words<'_>,
+    generation: Generation,
+    group: Option<GroupId>,
+) -> [String; 3] {
+    let (number, name) = (generation.0, words.generation(generation));
     match group {
         None if generation == Generation::NONE => ["leads", "leads", ""].map(str::to_owned),
         Some(group) if generation == Generation::NONE => {
             [format!("leads {group}"), format!("leads {group}"), format!("g{}", group.0)]
         }
-        Some(group) => [
-            format!("leads {group}, {generation}"),
-            format!("leads {group}"),
-            format!("g{}", group.0),
-        ],
-        None => [format!("leads {generation}"), format!("leads {number}"), number.to_string()],
+        Some(group) => {
+            [format!("leads {group}, {name}"), format!("leads {group}"), format!("g{}", group.0)]
+        }
+        None => [format!("leads {name}"), format!("leads {number}"), number.to_string()],
     }
 }
 

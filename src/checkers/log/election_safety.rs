@@ -71,7 +71,8 @@ impl BuiltInChecker for ElectionSafety {
                 let election = self.election(generation);
                 let (leader, since) = *election.leader.get_or_insert((node, event.moment()));
                 if leader != node {
-                    let message = format!("{leader} and {node} both lead {generation}");
+                    let message =
+                        format!("{leader} and {node} both lead {generation}: split brain");
                     let claim = Claim::Role { generation, role: Role::Leader, reason: None };
                     let violation = Violation::new(event.at, message)
                         .because_both(Evidence::claimed(since, leader, claim), event);

@@ -56,8 +56,11 @@ impl ClockCondition {
         self.has_checked = true;
         let previous = self.last_stamps.insert(node, (stamp, event.clone()));
         if let Some((last, stamped)) = previous.filter(|(last, _)| *last >= stamp) {
-            let order = if last == stamp { "twice".into() } else { format!("after {last}") };
-            let message = format!("the clock of {node} gives out {stamp} {order}");
+            let message = if last == stamp {
+                format!("{node} issues a duplicate timestamp, {stamp}")
+            } else {
+                format!("the timestamps of {node} go backwards: {stamp} after {last}")
+            };
             let violation = Violation::new(event.at, message);
             return Err(violation.because_both(&stamped, event).blaming(event.moment()));
         }
@@ -179,12 +182,12 @@ mod tests {
         let verdict = script.clone().stamps(0, (80, 9), (0, 0)).check(NAME);
         assert_violation(
             &verdict,
-            "the clock of node#0 gives out 0.000000080 s + 9 after 0.000000090 s + 5",
+            "the timestamps of node#0 go backwards: 0.000000080 s + 9 after 0.000000090 s + 5",
         );
         assert_violation(&verdict, "node#0 issues timestamp 0.000000090 s + 5");
         assert_violation(
             &script.stamps(0, (90, 5), (0, 0)).check(NAME),
-            "gives out 0.000000090 s + 5 twice",
+            "node#0 issues a duplicate timestamp, 0.000000090 s + 5",
         );
     }
 

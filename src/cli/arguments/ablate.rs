@@ -5,7 +5,7 @@ use std::num::{NonZeroU64, NonZeroUsize};
 use clap::Args;
 
 use crate::arguments::sweep::parse_jobs;
-use crate::arguments::{Format, Verbosity};
+use crate::arguments::{Format, OUTPUT, Verbosity};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -30,8 +30,9 @@ pub struct AblateArguments {
     /// How many runs in parallel; default: one for each core
     #[arg(short, long, value_name = "J", value_parser = parse_jobs)]
     pub jobs: Option<NonZeroUsize>,
-    /// The form of the report
+    /// The output format
     #[arg(long, value_enum, default_value_t = Format::Text)]
+    #[arg(help_heading = OUTPUT)]
     pub format: Format,
     #[command(flatten)]
     pub verbosity: Verbosity,

@@ -9,7 +9,7 @@ use elara_check::Objects;
 use elara_check::recorded::Reader;
 use elara_scenario::parse_duration;
 
-use crate::arguments::TextOrJson;
+use crate::arguments::{LIMITS, OUTPUT, TextOrJson};
 use crate::browser::BrowserArguments;
 
 const EXAMPLES: &str = "\
@@ -43,19 +43,22 @@ pub struct CheckArguments {
     /// Take a read of nil from a register as a read whose result is not known, as Knossos does
     #[arg(long)]
     pub ignore_nil_reads: bool,
-    /// The form of the result
+    /// The output format
     #[arg(long, value_enum, default_value_t = TextOrJson::Text)]
+    #[arg(help_heading = OUTPUT)]
     pub format: TextOrJson,
     /// Write a page that shows the history, as one self-contained HTML file, or only its data if the name ends in .json
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", help_heading = OUTPUT)]
     pub report: Option<PathBuf>,
     #[command(flatten)]
     pub browser: BrowserArguments,
     /// How many steps a search may take; a million takes about a second
     #[arg(long, value_name = "STEPS", default_value_t = 4_000_000)]
+    #[arg(help_heading = LIMITS)]
     pub budget: u64,
     /// How long searches may take, such as 1m, instead of a budget of steps
     #[arg(long = "for", value_name = "TIME", value_parser = parse_time, conflicts_with = "budget")]
+    #[arg(help_heading = LIMITS)]
     pub time: Option<Duration>,
 }
 

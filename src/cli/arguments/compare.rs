@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 
-use crate::arguments::{TextOrJson, parse_seed};
+use crate::arguments::{OUTPUT, TextOrJson, parse_seed};
 use crate::browser::BrowserArguments;
 
 const EXAMPLES: &str = "\
@@ -36,15 +36,16 @@ pub struct CompareArguments {
     /// Override a field of the scenario (repeatable), such as network.loss=0.05
     #[arg(long, value_name = "PATH=VALUE")]
     pub set: Vec<String>,
-    /// The form of the report
+    /// The output format
     #[arg(long, value_enum, default_value_t = TextOrJson::Text)]
+    #[arg(help_heading = OUTPUT)]
     pub format: TextOrJson,
     /// Write a page that shows both runs, as one self-contained HTML file, or only its data if the name ends in .json
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", help_heading = OUTPUT)]
     pub report: Option<PathBuf>,
     #[command(flatten)]
     pub browser: BrowserArguments,
     /// Print only the results, and where the runs diverge
-    #[arg(short, long)]
+    #[arg(short, long, help_heading = OUTPUT)]
     pub quiet: bool,
 }

@@ -12,8 +12,8 @@ use elara_crash::CrashFaults;
 use elara_crash::report::{ChosenCrash, CrashCase, InjectedError, SecondStart};
 use elara_crash::search::KnownMistake;
 
-use crate::arguments::parse_seed;
 use crate::arguments::sweep::{SweepOutput, parse_jobs, parse_time};
+use crate::arguments::{LIMITS, OUTPUT, parse_seed};
 use crate::shard::ShardChoice;
 
 const EXAMPLES: &str = "\
@@ -30,6 +30,9 @@ The commands see the current folder as it is, but all their writes go to a simul
 
 /// The values of `--faults`.
 const FAULTS: [&str; 2] = ["kill", "power-failure"];
+
+/// The heading of the options that choose the faults.
+const FAULT_INJECTION: &str = "Fault injection";
 
 /// The heading of the options that choose one state.
 const ONE_STATE: &str = "One state";
@@ -56,21 +59,23 @@ pub struct CrashTestArguments {
     pub seed: Option<u64>,
     /// The rules of the disk: those of ext4 (the default), or only the promises of POSIX
     #[arg(long, value_name = "NAME", value_parser = file_system_parser())]
+    #[arg(help_heading = FAULT_INJECTION)]
     pub file_system: Option<FileSystem>,
     /// Also tear writes inside a sector
-    #[arg(long)]
+    #[arg(long, help_heading = FAULT_INJECTION)]
     pub torn_sectors: bool,
     /// Also let power fail at each step of the check, and check again
-    #[arg(long, requires = "check")]
+    #[arg(long, requires = "check", help_heading = FAULT_INJECTION)]
     pub crash_recovery: bool,
     /// Also fail each call of the disk in turn, with EIO or a full disk
-    #[arg(long, requires = "check")]
+    #[arg(long, requires = "check", help_heading = FAULT_INJECTION)]
     pub errors: bool,
     /// Also run the program again on what a crash has left, and crash it again
-    #[arg(long, requires = "check")]
+    #[arg(long, requires = "check", help_heading = FAULT_INJECTION)]
     pub second_life: bool,
     /// The ways in which the program is stopped; a kill loses nothing that was written. Default: both
     #[arg(long, value_name = "FAULT,...", value_delimiter = ',', value_parser = FAULTS, requires = "check")]
+    #[arg(help_heading = FAULT_INJECTION)]
     faults: Vec<String>,
     /// Count a mistake in whose text this regular expression matches, without failing for it (repeatable)
     #[arg(long, value_name = "PATTERN", requires = "judge")]
@@ -80,15 +85,18 @@ pub struct CrashTestArguments {
     pub steps: bool,
     /// Try further states for this time, such as 10m, and then stop
     #[arg(long = "for", value_name = "TIME", value_parser = parse_time)]
+    #[arg(help_heading = LIMITS)]
     pub time: Option<Duration>,
     /// How many checks in parallel; default: one for each core
     #[arg(short, long, value_name = "J", value_parser = parse_jobs)]
+    #[arg(help_heading = LIMITS)]
     pub jobs: Option<NonZeroUsize>,
     /// Test one of N shards of the crash points; auto as in `sweep`
     #[arg(long, value_name = "I/N|auto", value_parser = ShardChoice::parse, requires = "judge")]
+    #[arg(help_heading = LIMITS)]
     pub shard: Option<ShardChoice>,
     /// Write the crashed folder to the real disk: that of --at, or else that of the first failure
-    #[arg(long, value_name = "FOLDER")]
+    #[arg(long, value_name = "FOLDER", help_heading = OUTPUT)]
     pub export: Option<PathBuf>,
     #[command(flatten)]
     pub output: SweepOutput,

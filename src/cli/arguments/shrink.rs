@@ -8,7 +8,7 @@ use clap::Args;
 use elara_explore::shrink::RUNS_MAX_DEFAULT;
 
 use crate::arguments::sweep::{parse_jobs, parse_time};
-use crate::arguments::{TextOrJson, parse_seed};
+use crate::arguments::{LIMITS, OUTPUT, TextOrJson, parse_seed};
 use crate::browser::BrowserArguments;
 
 const EXAMPLES: &str = "\
@@ -41,27 +41,31 @@ pub struct ShrinkArguments {
     /// Find a scenario that fails here, but not with another program, such as an older version (a path)
     #[arg(long, value_name = "PROGRAM")]
     pub against: Option<PathBuf>,
-    /// Where to write the shorter failure; default: a file in this folder, named after scenario, seed, patterns and checker
-    #[arg(short, long, value_name = "FILE")]
+    /// Where to write the counterexample; default: a file in this folder, named after scenario, seed, patterns and checker
+    #[arg(short, long, value_name = "FILE", help_heading = OUTPUT)]
     pub output: Option<PathBuf>,
-    /// Write a page that shows the shorter failure, as one self-contained HTML file, or only its data if the name ends in .json
-    #[arg(long, value_name = "FILE")]
+    /// Write a page that shows the counterexample, as one self-contained HTML file, or only its data if the name ends in .json
+    #[arg(long, value_name = "FILE", help_heading = OUTPUT)]
     pub report: Option<PathBuf>,
     #[command(flatten)]
     pub browser: BrowserArguments,
     /// Stop after this many runs
     #[arg(long, value_name = "N", default_value_t = RUNS_MAX_DEFAULT, value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(help_heading = LIMITS)]
     pub runs: u64,
     /// Stop after this time, such as 60s, and keep the best result so far
     #[arg(long = "for", value_name = "TIME", value_parser = parse_time)]
+    #[arg(help_heading = LIMITS)]
     pub time: Option<Duration>,
     /// How many runs in parallel; default: one for each core
     #[arg(short, long, value_name = "J", value_parser = parse_jobs)]
+    #[arg(help_heading = LIMITS)]
     pub jobs: Option<NonZeroUsize>,
-    /// The form of the report
+    /// The output format
     #[arg(long, value_enum, default_value_t = TextOrJson::Text)]
+    #[arg(help_heading = OUTPUT)]
     pub format: TextOrJson,
     /// Print only the violation and the name of the file
-    #[arg(short, long)]
+    #[arg(short, long, help_heading = OUTPUT)]
     pub quiet: bool,
 }

@@ -8,7 +8,7 @@ use clap::Args;
 use elara_explore::seeds::Seeds;
 use elara_scenario::parse_duration;
 
-use crate::arguments::{Format, Verbosity};
+use crate::arguments::{Format, LIMITS, OUTPUT, Verbosity};
 use crate::browser::BrowserArguments;
 use crate::shard::ShardChoice;
 
@@ -42,19 +42,22 @@ pub struct SweepArguments {
     pub seeds: Option<Seeds>,
     /// Stop after this time, such as 10m; all scenarios share it
     #[arg(long = "for", value_name = "TIME", value_parser = parse_time)]
+    #[arg(help_heading = LIMITS)]
     pub time: Option<Duration>,
     /// How many runs in parallel; default: one for each core
     #[arg(short, long, value_name = "J", value_parser = parse_jobs)]
+    #[arg(help_heading = LIMITS)]
     pub jobs: Option<NonZeroUsize>,
     /// Run one of N shards of the seeds; auto reads the number that Slurm, GitLab CI or AWS Batch sets; auto/N works with
     /// Kubernetes
     #[arg(long, value_name = "I/N|auto", value_parser = ShardChoice::parse)]
+    #[arg(help_heading = LIMITS)]
     pub shard: Option<ShardChoice>,
     /// Stop each scenario after its K-th failing seed that was not remembered
-    #[arg(long, value_name = "K")]
+    #[arg(long, value_name = "K", help_heading = LIMITS)]
     pub max_failures: Option<NonZeroU64>,
     /// Write each failure to this folder as a scenario file, for `elara replay`
-    #[arg(long, value_name = "DIR")]
+    #[arg(long, value_name = "DIR", help_heading = OUTPUT)]
     pub keep: Option<PathBuf>,
     /// Ignore the file of failing seeds beside the scenario: neither run them first nor add new ones
     #[arg(long)]
@@ -81,15 +84,16 @@ pub struct MergeArguments {
 
 #[derive(Args, Debug)]
 pub struct SweepOutput {
-    /// The form of the report
+    /// The output format
     #[arg(long, value_enum, default_value_t = Format::Text)]
+    #[arg(help_heading = OUTPUT)]
     pub format: Format,
-    /// Write the JSON document to this file, whatever the form of the report
-    #[arg(long, value_name = "FILE")]
+    /// Write the JSON document to this file, whatever the output format
+    #[arg(long, value_name = "FILE", help_heading = OUTPUT)]
     pub out: Option<PathBuf>,
     /// Write a page that shows the result and an example of each cause, as one self-contained HTML file, or only its data if the
     /// name ends in .json
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", help_heading = OUTPUT)]
     pub report: Option<PathBuf>,
     #[command(flatten)]
     pub browser: BrowserArguments,

@@ -143,7 +143,7 @@ fn message_clause(words: &Words<'_>, last_vote: Option<&Event>, sent: &Event) ->
     let content = match (is_vote, words.index().has_promises()) {
         (true, true) => "its promise".to_owned(),
         (true, false) => "its vote".to_owned(),
-        (false, _) => format!("the message {kind}"),
+        (false, _) => words.message(sent, kind),
     };
-    (from != to).then(|| format!("sent {} {content}", words.endpoint(to)))
+    (from != to).then(|| format!("sent {content} to {}", words.endpoint(to)))
 }

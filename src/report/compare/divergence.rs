@@ -165,7 +165,7 @@ fn in_words(events: &[&Event], words: &Words<'_>) -> String {
         if let Some((sent, _)) = message(event) {
             let all = events.iter().filter_map(|it| message(it)).filter(|(it, _)| *it == sent);
             let receivers: SortedSet<Endpoint> = all.map(|(_, to)| to).collect();
-            sentence.clause = words.sends(sent.1, &Vec::from_iter(receivers));
+            sentence.clause = words.sends(event, sent.1, &Vec::from_iter(receivers));
         } else if let Fact::TimerFired { .. } = event.fact {
             sentence.clause += &format!(" at {}", span(event.at.as_nanos()));
         }

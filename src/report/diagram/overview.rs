@@ -2,7 +2,6 @@
 //!
 //! Time runs to the right at a constant scale, because the reader must see how long things took.
 
-use elara_base::words::pictures::leader_labels;
 use elara_run::report::Role;
 
 use crate::diagram::canvas::{Anchor, Canvas, area, width, wrapped};
@@ -196,7 +195,7 @@ impl Overview<'_> {
         let sample = legend::sample(&look);
         if role.role == Role::Leader {
             self.rect(ends, (top, height), &look, &role.text);
-            let labels = leader_labels(role.generation, role.group);
+            let labels = &role.leader_labels;
             let room = (ends.0, ends.1.min(self.x(label_end_ns)));
             self.label(room, top + height / 2 + 4, "on", &labels.each_ref().map(String::as_str));
             self.legend.explain(1, &sample, "leads; the colour shows the generation (term)");

@@ -66,6 +66,9 @@ pub struct SceneRole {
     pub colour: usize,
     /// The role in words.
     pub text: String,
+    /// The labels of its band if it is a leader, from the longest to the shortest.
+    #[serde(skip)]
+    pub leader_labels: [String; 3],
     /// When it began.
     pub from_ns: u64,
     /// When it ended.
@@ -115,6 +118,7 @@ pub(super) fn roles(events: &[&Event], run: &RunReport) -> Vec<SceneRole> {
         generations.extend((generation.0 > 0).then_some(generation));
     }
     let generations: Vec<Generation> = generations.into_iter().collect();
+    let words = run.overview.words();
     let mut roles: Vec<SceneRole> = Vec::new();
     for event in events {
         let Some(own) = event.node.and_then(|node| nodes.get_mut(&node)) else { continue };
@@ -133,7 +137,8 @@ pub(super) fn roles(events: &[&Event], run: &RunReport) -> Vec<SceneRole> {
                 group,
                 part: (own.range(..event.group).count(), own.len()),
                 colour: generations.partition_point(|it| *it <= generation) % COLOURS,
-                text: pictures::role(role, generation, group),
+                text: pictures::role(&words, role, generation, group),
+                leader_labels: pictures::leader_labels(&words, generation, group),
                 from_ns,
                 to_ns: run.virtual_ns,
             });

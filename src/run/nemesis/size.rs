@@ -16,7 +16,7 @@ use elara_simulation::world::nemesis::swarm::stream_of;
 use crate::nemesis::scope_of;
 use crate::nemesis::surroundings::{eager_clients, mix};
 
-/// One seed in this many keeps the whole size, for the bugs and the coverage marks that need it. These take about a quarter of a
+/// One seed in this many keeps the whole size, for the bugs and the coverage points that need it. These take about a quarter of a
 /// sweep's time.
 const WHOLE_SIZE_EVERY: u64 = 16;
 

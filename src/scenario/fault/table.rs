@@ -154,7 +154,7 @@ pub const FAULTS: [FaultSpec; 25] = [
     FaultSpec {
         name: "freeze",
         synonyms: &["vm-pause", "hang"],
-        about: "The whole machine stands still, so not even TCP is answered; its clock goes on.",
+        about: "The whole machine is paused, so not even TCP is answered; its clock goes on.",
         example: r#"{ "at": "7s", "freeze": "n1", "for": "3s" }"#,
         has_duration: true,
         default_fault: || MachineFault::Freeze.on(Target::All),

@@ -85,7 +85,7 @@ impl Object for ServerKind {
             .omit_default(&mut self.is_spared, FLAG);
         keys.key(
             "logs",
-            "regular expressions over its log: `leader`, `follower`, `candidate`, `violation`, `ignore`, and coverage marks",
+            "regular expressions over its log: `leader`, `follower`, `candidate`, `violation`, `ignore`, and coverage points",
         )
         .omit_default(&mut self.logs, LOGS);
         keys.key("group", "kinds with the same group have one leader; default: the kind's name")

@@ -15,7 +15,7 @@ use crate::suggest::{KnownName, did_you_mean};
 use crate::systems::is_mark;
 use crate::values::{non_empty_list_of, text};
 
-/// The first words of elara's own coverage marks in a run of servers.
+/// The first words of elara's own coverage points in a run of servers.
 const RESERVED: [&str; 3] = ["setup.", "server.exited", "assertion.checked"];
 
 pub(super) const LOGS: Codec<Vec<(LogMeaning, String)>> = Codec::new(
@@ -51,7 +51,7 @@ fn read_meaning(entry: &JsonEntry) -> Decoded<LogMeaning> {
         return Ok(meaning);
     }
     if RESERVED.iter().any(|start| name.starts_with(start)) {
-        let problem = format!("`{}` would be a coverage mark of elara itself", shorten(name));
+        let problem = format!("`{}` would be a coverage point of elara itself", shorten(name));
         return Err(Problem::at_id(entry.id, problem).hint("begin the name with another word"));
     }
     if is_mark(name) {
@@ -65,7 +65,7 @@ fn read_meaning(entry: &JsonEntry) -> Decoded<LogMeaning> {
         KnownName { name: "ignore", synonyms: &["exempt", "allow"] },
     ];
     let hint = did_you_mean(name, known).unwrap_or_else(|| {
-        "write `leader`, `follower`, `candidate`, `violation`, `ignore`, or a coverage mark of two words, such as \
+        "write `leader`, `follower`, `candidate`, `violation`, `ignore`, or a coverage point of two words, such as \
          \"snapshot.sent\""
             .to_owned()
     });

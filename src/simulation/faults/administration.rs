@@ -19,7 +19,7 @@ use crate::{Simulation, SimulationPhase};
 const COMMAND: u64 = 1 << 63;
 
 static RECONFIGURE: Function = Function {
-    words: |it| Phrases::new(it, "change of the members", "asks for a change of the members"),
+    words: |it| Phrases::new(it, "membership change", "requests a membership change"),
     ..Function::new(functions::RECONFIGURE, "Changes the members to these nodes.")
 };
 

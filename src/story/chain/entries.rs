@@ -161,7 +161,9 @@ impl<'a> Chain<'a> {
         }
         let log = own.map_or_else(
             || "its log is empty".into(),
-            |(generation, index, _)| format!("its log ends at {index} of {generation}"),
+            |(generation, index, _)| {
+                format!("its log ends at {index} of {}", words.generation(generation))
+            },
         );
         let voter = if election.node == Some(copy.node) {
             "it".into()
@@ -178,7 +180,7 @@ impl<'a> Chain<'a> {
             );
         let lacked = match copy.added.fact {
             Fact::Claimed(Claim::Append { generation, .. }) if has_twin => {
-                format!("the entry of {generation}")
+                format!("the entry of {}", words.generation(generation))
             }
             _ => words.content(entry.digest),
         };

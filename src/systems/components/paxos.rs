@@ -69,6 +69,13 @@ use crate::components::storage::ReadRetries;
 
 type Ctx<'a, C> = EngineContext<'a, Paxos<C>>;
 
+/// The names of the messages whose variants differ from their kinds.
+pub const MESSAGE_NAMES: &[(&str, &str)] = &[
+    ("PreVoteResponse", "PreVoteReply"),
+    ("Snapshot", "InstallSnapshot"),
+    ("ReadIndexResponse", "ReadIndexReply"),
+];
+
 /// The coverage marks of Paxos.
 pub const MARKS: &[&str] = &[
     "paxos.elected",

@@ -84,6 +84,19 @@ use crate::components::storage::{HardState, ReadRetries, Snapshot, VotingRights}
 
 type Ctx<'a, C> = EngineContext<'a, Raft<C>>;
 
+/// The paper's names for the variants of a message.
+pub const MESSAGE_NAMES: &[(&str, &str)] = &[
+    ("PreVote", "PreVote"),
+    ("PreVoteResponse", "PreVoteReply"),
+    ("Vote", "RequestVote"),
+    ("VoteResponse", "RequestVoteReply"),
+    ("Append", "AppendEntries"),
+    ("AppendResponse", "AppendEntriesReply"),
+    ("Snapshot", "InstallSnapshot"),
+    ("ReadIndex", "ReadIndex"),
+    ("ReadIndexResponse", "ReadIndexReply"),
+];
+
 /// The coverage marks of Raft.
 pub const MARKS: &[&str] = &[
     "raft.amnesia-rejoined",

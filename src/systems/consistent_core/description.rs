@@ -57,6 +57,7 @@ pub static DESCRIPTION: Description = Description {
             + 16 * latencies.exchange(),
         staleness: Duration::ZERO,
     },
+    message_names: &[raft::MESSAGE_NAMES],
     marks: &[storage::MARKS, raft::MARKS, core_state::MARKS, fenced_store::MARKS, data_node::MARKS],
     standard_functions: &functions::OF_KEYS,
     update_time: LatencyBounds::replicated_update,

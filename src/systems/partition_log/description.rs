@@ -85,6 +85,7 @@ pub static DESCRIPTION: Description = Description {
         recovery: 12 * config.duration_range("election-timeout").1 + 16 * latencies.exchange(),
         staleness: 2 * config.duration("heartbeat") + latencies.round_trip,
     },
+    message_names: &[raft::MESSAGE_NAMES, &[("frame", "a replication batch")]],
     marks: &[storage::MARKS, raft::MARKS, MARKS],
     standard_functions: &[],
     update_time: LatencyBounds::replicated_update,

@@ -55,6 +55,7 @@ pub static DESCRIPTION: Description = Description {
         recovery: options::election_time(config) + 8 * latencies.exchange(),
         staleness: config.duration("staleness-bound"),
     },
+    message_names: &[raft::MESSAGE_NAMES],
     marks: &[storage::MARKS, raft::MARKS, replicated::MARKS, lsm::MARKS],
     standard_functions: &functions::OF_KEYS,
     update_time: LatencyBounds::replicated_update,

@@ -63,6 +63,7 @@ pub static DESCRIPTION: Description = Description {
             + 16 * latencies.exchange(),
         staleness: Duration::ZERO,
     },
+    message_names: &[raft::MESSAGE_NAMES],
     marks: &[storage::MARKS, raft::MARKS, txn_kv::MARKS],
     // A timestamp is the latest possible time, and the answer waits until it is before the earliest possible time.
     update_time: |latencies| {

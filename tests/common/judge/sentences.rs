@@ -237,7 +237,7 @@ impl Judge<'_> {
             share.starts_with('c') || share.starts_with(&format!("{} of {total}", voters.len())),
             "another share",
         )?;
-        require(!share.contains("no majority") || 2 * voters.len() <= total, "it has a majority")
+        require(!share.contains("not a majority") || 2 * voters.len() <= total, "it has a majority")
     }
 
     /// The last index of a log before an event, and before the last restart.
@@ -303,7 +303,7 @@ impl Judge<'_> {
             .find(|it| (it.index, it.from) == (index, event.at))
             .ok_or("no such fault")?;
         let (fault, losses) = self.text.split_once("; ").unwrap_or((self.text, ""));
-        let names_nodes = ["crash", "power fails", "paused", "the disk of", "the clock of"]
+        let names_nodes = ["crash", " power", "paused", "the disk of", "the clock of"]
             .iter()
             .any(|it| fault.contains(it));
         require(
@@ -317,7 +317,7 @@ impl Judge<'_> {
             )?;
             let mut later = self.run.recording.events_from(event.number).iter();
             let is_back = |it: &Event| it.at == span.to && matches!(it.fact, Fact::Started { .. });
-            let is_outage = fault.contains("crash") || fault.contains("power fails");
+            let is_outage = fault.contains("crash") || fault.contains(" power");
             require(!is_outage || later.any(is_back), "no node is back by then")?;
         }
         for clause in losses.split("; ").filter(|clause| clause.contains(" lose")) {

@@ -179,7 +179,7 @@ impl EventLog {
             ([.., one, other], _) => {
                 let (low, high) = (one.min(other), one.max(other));
                 let message = format!(
-                    "log {key} has {value} more often than it was sent: at the offsets {low} and {high}"
+                    "message {value} is duplicated in log {key}, at offsets {low} and {high}"
                 );
                 Err(contradiction(witness(one), witness(other), message))
             }

@@ -117,7 +117,7 @@ fn no_event_may_appear_later_where_a_poll_found_none() {
 #[test]
 fn a_log_has_an_event_at_most_as_often_as_it_was_sent() {
     let twice = [(4, 70), (6, 80), (7, 70)];
-    let text = "log 0 has 70 more often than it was sent: at the offsets 4 and 7";
+    let text = "message 70 is duplicated in log 0, at offsets 4 and 7";
     assert_violation(&check(&sent().polls(3, 0, &twice)), text);
     assert_ok(&check(&sent().invoke(1, send(0, 70)).info(1).polls(3, 0, &twice)));
     assert_violation(&check(&sent().polls(3, 7, &[(7, 90)])), "which nobody has sent to it");

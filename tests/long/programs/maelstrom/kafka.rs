@@ -39,7 +39,7 @@ fn wrong_offsets_of_sends_are_found() {
 #[test]
 fn events_that_must_not_be_there_are_found() {
     assert_bugs_found(&[
-        ("stores-twice", "more often than it was sent"),
+        ("stores-twice", "is duplicated in log"),
         ("denies", "send of it had failed"),
         ("invents", "gets -7 at offset 1000000, which nobody has sent"),
         ("mixes-keys", "which was sent to log"),
