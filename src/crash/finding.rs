@@ -30,11 +30,11 @@ pub enum Mistake {
 }
 
 impl Mistake {
-    /// Its name in a report, such as "a missing sync".
+    /// Its name in a report, such as "a missing fsync".
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {
-            Self::MissingSync => "a missing sync",
+            Self::MissingSync => "a missing fsync",
             Self::TornWrite => "a torn write",
             Self::EarlyAcknowledgement => "an early acknowledgement",
             Self::NotRecovered => "acknowledged work that is not recovered",
@@ -42,7 +42,7 @@ impl Mistake {
             Self::IgnoredError => "an ignored error",
             Self::AfterError => "a bad state after an error",
             Self::NoLoss => "a failure that needs no loss",
-            Self::Unexplained => "a loss that no single sync prevents",
+            Self::Unexplained => "a loss that no single fsync prevents",
         }
     }
 }
@@ -76,7 +76,7 @@ pub struct CrashFinding {
     pub story: Vec<String>,
     /// The objection to that state.
     pub complaint: Complaint,
-    /// "Missing: a sync of ...", or the rule that was broken.
+    /// "Missing fsync of ...", or the rule that was broken.
     pub conclusion: String,
     /// The places in the source, each as a sentence.
     pub places: Vec<String>,

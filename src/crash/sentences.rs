@@ -15,18 +15,18 @@ pub(crate) const LOSSES_MAX: usize = 3;
 const LAST_STEPS: usize = 8;
 const SHOWN_STEPS_MAX: usize = 24;
 
-const TORN_WRITE: &str = "Broken rule: a write is not atomic, and no sync makes it so. The recovery must accept a part of \
+const TORN_WRITE: &str = "Broken rule: a write is not atomic, and no fsync makes it so. The recovery must accept a part of \
                           it, or it must go to a place that is not in use yet.";
 const EARLY_ACKNOWLEDGEMENT: &str = "Broken rule: acknowledge only what is done.";
 const AFTER_ERROR: &str =
     "Broken rule: the state after an error, and after its handling, must be recoverable.";
 const NOT_ATOMIC: &str = "Broken rule: the state after every step must be recoverable.";
-const FAILED_SYNC: &str = "Broken rule: a failed sync drops the unsynced data, and a later sync does not bring them back. \
+const FAILED_SYNC: &str = "Broken rule: a failed fsync drops the unsynced data, and a later fsync does not bring them back. \
                            Stop, or write them again.";
 const FAILED_DIRECTORY_SYNC: &str =
-    "Broken rule: after a failed sync of a directory, its changes are not durable.";
+    "Broken rule: after a failed fsync of a directory, its changes are not durable.";
 const FAILED_CLOSE: &str = "Broken rule: a close can fail, as on NFS, and drop the unsynced data. \
-                            Check its result, or sync before it.";
+                            Check its result, or call fsync before it.";
 const FAILED_CHANGE: &str =
     "Broken rule: a change of a name or a length can fail, and has then not happened.";
 const SHORT_WRITE: &str =
@@ -249,28 +249,28 @@ impl Evidence<'_> {
                 let noun = self.steps[*before].noun();
                 if noun == "write" && self.steps[*before].path != *path {
                     let write = self.steps[*before].description();
-                    return format!("Missing: a sync of {target} before the {write}.");
+                    return format!("Missing fsync of {target} before the {write}.");
                 }
                 let which = match noun {
                     "write" => "the last",
                     _ if !is_last && noun == last_noun => "its",
                     _ => "that",
                 };
-                format!("Missing: a sync of {target} before {which} {noun}.")
+                format!("Missing fsync of {target} before {which} {noun}.")
             }
             (Mistake::IgnoredError, _) => self.ignored_error(),
             (Mistake::AfterError, _) => AFTER_ERROR.to_owned(),
             (Mistake::NotRecovered, _) => self.not_recovered(),
             (Mistake::TornWrite, _) => TORN_WRITE.to_owned(),
             (Mistake::EarlyAcknowledgement, _) => format!(
-                "{EARLY_ACKNOWLEDGEMENT} The check does not find it{}, so no sync helps.",
+                "{EARLY_ACKNOWLEDGEMENT} The check does not find it{}, so no fsync helps.",
                 self.until()
             ),
             (Mistake::NotAtomic, _) => {
-                format!("{NOT_ATOMIC} This one is not{}, and no sync helps.", self.until())
+                format!("{NOT_ATOMIC} This one is not{}, and no fsync helps.", self.until())
             }
             (Mistake::MissingSync | Mistake::NoLoss | Mistake::Unexplained, _) => format!(
-                "A sync before that {noun} does not make the failure go, so its cause is not known."
+                "An fsync before that {noun} does not make the failure go, so its cause is not known."
             ),
         }
     }
@@ -284,7 +284,9 @@ impl Evidence<'_> {
             )
         });
         let (done, until) = (done.unwrap_or_default(), self.until());
-        format!("{done}The recovery does not find what was acknowledged{until}, and no sync helps.")
+        format!(
+            "{done}The recovery does not find what was acknowledged{until}, and no fsync helps."
+        )
     }
 
     /// The step that ends the failure, such as " until the write to log"; empty if none is known.

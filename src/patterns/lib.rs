@@ -92,7 +92,7 @@ pub const PATTERNS: &[Pattern] = patterns! {
         also "heartbeat-timeout" "keep-alive" "failure-detector" "node-down";
     Chapter(8), "majority-quorum" in "majority_quorum":
         "Makes a decision once more than half of the nodes agree: two majorities intersect.",
-        draws Logs: "Two of five nodes are no majority, so their side acknowledges no write.",
+        draws Logs: "Two of five nodes are not a majority, so their side acknowledges no write.",
         also "quorum" "split-brain" "two-leaders";
     Chapter(9), "generation-clock" in "generation_clock":
         "Gives each new leader a higher number, so that nodes recognise messages of a deposed leader.",

@@ -25,7 +25,7 @@ pub fn failure_reasons(run: &RunReport) -> String {
 /// The reason in words, to follow a number of operations. Any other reason is shown as it is, in parentheses.
 fn describe_reason(reason: &str) -> String {
     match reason {
-        "cas-mismatch" => "compare-and-sets found another value".to_owned(),
+        "cas-mismatch" => "CAS operations found another value".to_owned(),
         "no-leader" => "found no leader".to_owned(),
         "session-expired" => "had an expired session".to_owned(),
         "timeout" => "timed out before any node accepted them".to_owned(),

@@ -350,7 +350,7 @@ impl<'a> ServedAnswer<'a> {
         if is_unbatched && !self.inquiry.is_of("progress") {
             step.text =
                 format!("{}: meanwhile it synced its disk {} times", step.text, syncs.len());
-            step.contradict("one sync could have served many entries".into(), syncs);
+            step.contradict("one fsync could have served many entries".into(), syncs);
             step.severity = StepSeverity::Minor;
             return;
         }

@@ -111,7 +111,7 @@ fn no_format_passes_on_the_markup_of_a_program() {
     }
     for markup in [&page, &xml] {
         assert!(markup.contains("&lt;i&gt;]]&gt;") && !markup.contains("<i>"), "{markup}");
-        assert!(markup.contains("Missing: a sync of") && markup.contains(" --lose "), "{markup}");
+        assert!(markup.contains("Missing fsync of") && markup.contains(" --lose "), "{markup}");
     }
     assert!(xml.contains(r#"<testsuites tests="2" failures="2" errors="0">"#), "{xml}");
     assert!(page.contains("<dt>crash points</dt>") && !page.contains("<script"), "{page}");

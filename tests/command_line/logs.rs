@@ -65,16 +65,16 @@ fn a_fault_hits_the_latest_leader_and_no_sentence_has_a_term_that_no_log_has() {
     }
     let row = report.lines().find(|line| line.starts_with("  s2 ")).unwrap();
     assert!(row.contains('█') && row.ends_with('─'), "{report}");
-    assert!(!folder.read("d.svg").contains("generation 0"));
+    assert!(!folder.read("d.svg").contains("term 0"));
 }
 
 #[test]
 fn terms_are_checked_only_on_request() {
     let folder =
         quiet_servers("echo leader of term 7", &json!({ "leader": r"leader of term (\d+)" }));
-    assert!(folder.expect(0, RUN).contains("s2 becomes leader of generation 7"));
+    assert!(folder.expect(0, RUN).contains("s2 becomes leader of term 7"));
     let checked = format!(r#"{RUN} --set 'checks=["election-safety"]'"#);
-    assert!(folder.expect(1, &checked).contains("s1 and s2 both lead generation 7"));
+    assert!(folder.expect(1, &checked).contains("s1 and s2 both lead term 7: split brain"));
     let output = quiet_servers("echo leader", &json!({ "leader": "leader" })).output(&checked);
     assert!(String::from_utf8_lossy(&output.stderr).contains("needs the term"));
 }

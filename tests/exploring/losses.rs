@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use crate::common::place::Place;
 
-const MISSING: &str = "Missing: a sync of";
+const MISSING: &str = "Missing fsync of";
 
 /// One node that stores writes, and loses power under load.
 fn place(faults: &Value, without: &[&str]) -> Place {

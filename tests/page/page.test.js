@@ -128,7 +128,7 @@ test("it opens where the run went wrong, with what led to it in view", async (co
   assert.match(await current(page), /n3 votes for n1/);
   assert.match(await page.locator("header .wrong").innerText(), /^Root cause, at 0\.304 s: n3 votes for n1 /);
   const rows = await page.locator(".row.past").allInnerTexts();
-  for (const voted of ["n1 sends message vote to n3", "n3 receives message vote from n1", "n3 votes for n1"]) {
+  for (const voted of ["n1 sends RequestVote to n3", "n3 receives RequestVote from n1", "n3 votes for n1"]) {
     assert.ok(
       rows.some((row) => row.includes(voted)),
       `${voted}: ${rows.join("\n")}`,
@@ -247,11 +247,11 @@ test("an event shows its fields, its cause and its effects, and leads to them", 
   const page = await open(context, "vote");
   const details = page.locator(".details");
   await page.keyboard.press("v");
-  await page.locator(".row", { hasText: "n3 sends message vote-reply to n2" }).click();
+  await page.locator(".row", { hasText: "n3 sends RequestVoteReply to n2" }).click();
   assert.match(await details.innerText(), /message\s+vote-reply/);
   assert.match(await details.innerText(), /n3 has written to its disk and not synced it since/);
-  await details.getByRole("button", { name: "n3 receives message vote from n2" }).click();
-  assert.match(await current(page), /n3 receives message vote from n2, 60 ms later/);
+  await details.getByRole("button", { name: "n3 receives RequestVote from n2" }).click();
+  assert.match(await current(page), /n3 receives RequestVote from n2, 60 ms later/);
   await details.getByRole("button", { name: "n3 votes for n2" }).click();
   assert.match(await current(page), /n3 votes for n2/);
 });
@@ -270,7 +270,7 @@ test("a node shows what it had claimed by then, and nothing once it stopped", as
 
 test("nodes, kinds of events and types of messages can be left out", async (context) => {
   const page = await open(context, "vote");
-  const votes = page.locator(".row", { hasText: "sends message vote to" });
+  const votes = page.locator(".row", { hasText: "sends RequestVote to" });
   const lanes = page.locator(".heads button");
   const [before, many] = [await votes.count(), await lanes.count()];
   assert.ok(before > 0);
@@ -368,7 +368,7 @@ test("the modules can be shown again with new data, and hooks add buttons to eve
     for (let times = 0; times < 2; times++) show(here, structuredClone(data), { onEvent });
     await new Promise((done) => setTimeout(done, 200));
     if (document.querySelectorAll("h1").length !== 1) return "the old page is still there";
-    [...document.querySelectorAll(".row")].find((row) => row.textContent.includes("sends message vote-reply")).click();
+    [...document.querySelectorAll(".row")].find((row) => row.textContent.includes("sends RequestVoteReply")).click();
     [...document.querySelectorAll(".details button")].find((button) => button.textContent === "Drop").click();
     return found;
   }, dataOf("vote"));

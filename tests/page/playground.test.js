@@ -285,7 +285,7 @@ test("a lost vote is one leader less, and the link shows the same to others", as
   await page.waitForSelector(".row.current");
   await page.keyboard.press("v");
   // The list has rows only for what is in view.
-  const reply = page.locator(".row", { hasText: "n3 sends message vote-reply to" }).first();
+  const reply = page.locator(".row", { hasText: "n3 sends RequestVoteReply to" }).first();
   for (let times = 0; times < 200 && (await reply.count()) === 0; times++) await page.keyboard.press("ArrowUp");
   await reply.click();
   await page.getByRole("button", { name: "Lose this message" }).click();

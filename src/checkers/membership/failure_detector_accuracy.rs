@@ -63,8 +63,10 @@ impl FailureDetectorAccuracy {
             return Ok(());
         }
         let (watcher, watched) = pair;
-        let message =
-            format!("{watcher} suspects {watched}, which lives, for longer than {:?}", self.within);
+        let message = format!(
+            "{watcher} suspects {watched}, which is alive, for longer than {:?}",
+            self.within
+        );
         Err(Violation::new(now, message)
             .because(format!("{live} both nodes are live from here on"))
             .because(suspicion(held.since, watcher, watched)))
@@ -182,7 +184,7 @@ mod tests {
     #[test]
     fn a_lasting_suspicion_is_a_violation() {
         let verdict = check(&quiet(Suspects).at(111));
-        assert_violation(&verdict, "node#0 suspects node#1, which lives, for longer than 10ms");
+        assert_violation(&verdict, "node#0 suspects node#1, which is alive, for longer than 10ms");
         assert_violation(&verdict, "0.002000s node#0 suspects node#1");
         assert_unknown(&check(&quiet(Suspects).at(110)), "no node watched a live one");
     }

@@ -174,7 +174,7 @@ fn review(run: &RecordedCommand<'_>, report: &mut CrashReport) {
     };
     report.remarks.extend(in_memory);
     if run.is_only_killed() {
-        report.remarks.push("The program was only killed, so no sync was tested.".to_owned());
+        report.remarks.push("The program was only killed, so no fsync was tested.".to_owned());
     }
     let lines = |steps| run.printed(&run.point(steps)).split(|&byte| byte == b'\n').count() - 1;
     if lines(last_operation + 1) == 0 && lines(steps.len()) > 1 {

@@ -280,8 +280,8 @@ fn unexplained(
     let needs = cause.needs(None);
     let conclusion = match (&needs, cause.has_faulty_disk()) {
         (_, true) => "A disk has lost data that it had reported as synced.",
-        (None, _) => "No sync is missing: the violation needs no loss.",
-        (Some(_), _) => "No single sync was found with which the violation goes.",
+        (None, _) => "No fsync is missing: the violation needs no loss.",
+        (Some(_), _) => "No single fsync was found with which the violation goes.",
     };
     let fails_on = |file_system: &FileSystem| {
         let mut scenario = cause.scenario.clone();

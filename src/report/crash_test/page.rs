@@ -98,7 +98,7 @@ fn steps(steps: &[ShownStep]) -> String {
             rows += &row("gap", "⋮", "");
         }
         if *follows_missing_sync {
-            rows += &row("absent", "", "the sync belongs here");
+            rows += &row("absent", "", "the fsync belongs here");
         }
         let (class, mark) = if *is_lost { ("undone", " <b>lost</b>") } else { ("kept", "") };
         rows += &row(class, &number.to_string(), &(marked(&safe(clause)) + mark));

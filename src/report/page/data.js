@@ -71,7 +71,7 @@ const GROUPS = {
   replied: "requests and replies",
   disk: "disks",
   timer: "timers",
-  mark: "coverage marks",
+  mark: "coverage points",
   note: "notes",
 };
 

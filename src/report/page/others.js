@@ -131,7 +131,7 @@ export function sweepPage(element, page, hooks, signal) {
         make("h3", {}, "Checkers, in runs"),
         make("ul", {}, ...checkers),
         make("h3", {}, "Coverage, in runs"),
-        coverage(sweep.coverage, "No coverage mark was reached."),
+        coverage(sweep.coverage, "No coverage point was reached."),
         ...(sweep["never-reached"].length > 0
           ? [make("p", { class: "note" }, `Never reached: ${sweep["never-reached"].join(", ")}`)]
           : []),

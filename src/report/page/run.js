@@ -192,7 +192,7 @@ export function runPage(element, page, hooks, signal) {
       true,
       runFigures(page),
       make("h3", {}, "Coverage"),
-      coverage(page.run.coverage, "No coverage mark was reached."),
+      coverage(page.run.coverage, "No coverage point was reached."),
       ...missing,
     ),
     ...(page.scenario ? [part("The scenario", false, make("pre", {}, page.scenario))] : []),

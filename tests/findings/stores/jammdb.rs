@@ -24,7 +24,7 @@ impl KeyValueStore for Store {
 }
 
 #[test]
-#[should_panic(expected = "Missing: a sync of test-store/data before")]
+#[should_panic(expected = "Missing fsync of test-store/data before")]
 fn power_failures() {
     CrashTest::of_store::<Store>(StoreWorkload::default()).expect_ok();
 }

@@ -29,7 +29,7 @@ impl KeyValueStore for Store {
 }
 
 #[test]
-#[should_panic(expected = "Missing: a sync of test-store/data before")]
+#[should_panic(expected = "Missing fsync of test-store/data before")]
 fn power_failures() {
     let workload = StoreWorkload { batches: 4, reopens_after: 2, ..Default::default() };
     CrashTest::of_store::<Store>(workload).expect_ok();

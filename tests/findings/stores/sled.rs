@@ -23,7 +23,7 @@ impl KeyValueStore for Store {
 }
 
 #[test]
-#[should_panic(expected = "Missing: a sync of test-store/db before")]
+#[should_panic(expected = "Missing fsync of test-store/db before")]
 fn power_failures() {
     let workload = StoreWorkload { batches: 2, ..Default::default() };
     CrashTest::of_store::<Store>(workload).expect_ok();

@@ -17,7 +17,7 @@ async fn work(acknowledged: u8, end: u8) -> StoreResult<()> {
 }
 
 #[test]
-#[should_panic(expected = "Missing: a sync of db/sstables/00000000000000000005.sst before")]
+#[should_panic(expected = "Missing fsync of db/sstables/00000000000000000005.sst before")]
 fn power_failures() {
     let work = |from, end| tokio::runtime::Runtime::new()?.block_on(work(from, end));
     CrashTest::new(|| work(4, 5), |printed| work(4 + printed.len() as u8, 0))

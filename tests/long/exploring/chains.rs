@@ -97,7 +97,7 @@ fn faults_beside_the_chain_are_counted_however_near_they_are() {
     let scenario = Scenario::parse("west", text, &changes).expect("it is right");
     let run = elara_run::run(&scenario, &traced(&["majority-quorum"])).expect("it runs");
     let (story, text) = judged(&scenario, &run);
-    assert!(root_cause(&story).ends_with("(2 of 5: no majority)"), "{text}");
+    assert!(root_cause(&story).ends_with("(2 of 5: not a majority)"), "{text}");
     assert!(
         text.contains(" are cut for 4 s") && text.ends_with("Not shown: 3 other faults."),
         "{text}"
@@ -121,7 +121,7 @@ fn a_report_numbers_its_steps_without_gaps_and_verbose_has_all() {
             "{report}"
         );
         assert!(report.starts_with("Violation: Power failure: "), "{report}");
-        assert!(report.contains(": power fails "), "{report}");
+        assert!(report.contains(" lose power") || report.contains(" loses power"), "{report}");
     }
 }
 
@@ -150,12 +150,12 @@ fn a_story_reaches_the_decision_that_matters() {
         ("raft-kv", "read-index", 75_584, "index 734 only, and the state of c0's read"),
         ("raft-kv", "idempotent-receiver", 30_828, "1002 by 1), though it had executed"),
         ("txn-kv", "range-epoch", 31_805, "root cause: n2 serves key 1 "),
-        ("raft-kv", "current-term-commit", 10_362, "5.925 s: power fails at n2."),
-        ("paxos-kv", "read-index", 37_164, "3.113 s: power fails at n1 and n2."),
+        ("raft-kv", "current-term-commit", 10_362, "5.925 s: n2 loses power."),
+        ("paxos-kv", "read-index", 37_164, "3.113 s: n1 and n2 lose power."),
         ("raft-kv", "replicated-log", 32_119, "is lost or at a wrong index"),
         ("txn-kv", "two-phase-commit", 58_729, "without a vote"),
         ("consistent-core", "lease", 18_967, "data-3 is asked to stop"),
-        ("partition-log", "request-waiting-list", 76_484, "power fails within 8 ms at n2"),
+        ("partition-log", "request-waiting-list", 76_484, "within 8 ms, n2 loses power"),
         ("partition-log", "request-waiting-list", 28_133, "3.769 s: n1 and n3 crash"),
         ("raft-kv", "generation-clock", 35_833, "root cause: n2 truncates its log from index 79"),
         ("paxos-kv", "majority-quorum", 9_275, "4.101 s, root cause: c0 adds 1"),

@@ -40,7 +40,7 @@ fn without_the_write_ahead_log_its_sync_is_missing_and_each_record_replays() {
     let ScenarioCrashReport { report, records } = tested(&["write-ahead-log"]);
     let mut conclusions = report.groups.iter().map(|group| &group.finding.conclusion);
     assert!(
-        conclusions.any(|it| it.starts_with("Missing: a sync of") && it.contains(".log")),
+        conclusions.any(|it| it.starts_with("Missing fsync of") && it.contains(".log")),
         "{:#?}",
         report.lines()
     );

@@ -80,10 +80,7 @@ const CAUSES: [(&str, &[&str]); 46] = [
             "(n3 is paused)",
         ],
     ),
-    (
-        "gossip-dissemination",
-        &["message records from n1 to n4 is lost, and with it the announcement"],
-    ),
+    ("gossip-dissemination", &["Records from n1 to n4 is lost, and with it the announcement"]),
     (
         "heartbeat",
         &[
@@ -153,7 +150,13 @@ const CAUSES: [(&str, &[&str]); 46] = [
             "it finds the value of key 1 in run 29",
         ],
     ),
-    ("paxos", &["becomes leader of generation 6 with the promise of n1 (1 of 3: no majority)"]),
+    (
+        "paxos",
+        &[
+            "becomes leader of generation 6 with the promise of n1 (1 of 3: not a majority)",
+            "two values are chosen for instance 2: c0's write of 10 to key 0 and c0's write of 20",
+        ],
+    ),
     (
         "phi-accrual",
         &["n5 counts n3 as failed after a fixed time", "messages from n3 are still in flight"],
@@ -308,12 +311,12 @@ fn of_a_long_run_the_story_has_only_what_matters() {
     let run = run_on(system, &scenario, &options).expect("it runs");
     let story = Story::of(&scenario, &run, &run.violations[0]);
     let text = story.lines().join("\n");
-    assert!(story.violation.starts_with("Two leaders: ") && story.violation.len() < 60, "{text}");
+    assert!(story.violation.starts_with("Split brain: ") && story.violation.len() < 60, "{text}");
     assert!(story.violation.ends_with(" acknowledged writes are lost"), "{text}");
     for cause in [
         "the links between east (e1, e2 and e3) and west (w1 and w2) are cut",
         "root cause: w2, which has heard nothing from e1",
-        "with the votes of w1 and w2 (2 of 5: no majority)",
+        "with the votes of w1 and w2 (2 of 5: not a majority)",
         "truncates its log from index",
     ] {
         assert!(text.contains(cause), "{cause:?} is missing:\n{text}");

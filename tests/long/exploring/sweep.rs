@@ -114,7 +114,11 @@ fn threads_and_shards_change_nothing() {
     let [cause] = &whole.causes[..] else { panic!("one bug has one cause: {:?}", whole.causes) };
     assert_eq!((&*cause.cause, cause.runs), ("never-twice", whole.failures.len() as u64));
     assert!(cause.message.contains(" gave out "), "{}", cause.message);
-    assert!(cause.story.iter().any(|step| step.contains("power fails")), "{:?}", cause.story);
+    assert!(
+        cause.story.iter().any(|step| step.contains("lose power") || step.contains("loses power")),
+        "{:?}",
+        cause.story
+    );
     let never_twice = &whole.checkers["never-twice"];
     assert_eq!((never_twice.failed, never_twice.held), (cause.runs, 60 - cause.runs));
     let document = render_sweeps(&[whole]);

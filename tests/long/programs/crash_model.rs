@@ -15,7 +15,7 @@ fn assert_missing(run: &str, condition: &str, missing: [Option<&str>; 2]) -> Str
         if let Some(missing) = missing {
             let finding = &report["groups"][0]["finding"];
             let conclusion = finding["conclusion"].as_str().expect("a text");
-            assert!(conclusion.contains(&format!("a sync of {missing} before")), "{report:#}");
+            assert!(conclusion.contains(&format!("fsync of {missing} before")), "{report:#}");
             stories += &finding["story"].to_string();
         }
     }

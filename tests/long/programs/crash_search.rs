@@ -37,7 +37,7 @@ fn a_log_that_is_not_synced_before_its_table_needs_two_losses() {
     folder.write("after", &"2".repeat(8192));
     assert_eq!(
         only_mistake(&folder, "")["conclusion"],
-        "Missing: a sync of wal before the write to heap."
+        "Missing fsync of wal before the write to heap."
     );
     let right = format!("{TEST} --env 'BARRIER=sync wal'");
     let report = folder.expect(0, &right);
@@ -96,7 +96,7 @@ fn a_second_life_must_not_trust_the_page_cache() {
         finding["story"][0],
         "The program wrote 2 bytes to blob. It was killed, and all its writes survived. Then it ran again."
     );
-    assert_eq!(finding["conclusion"], "Missing: a sync of blob before that acknowledgement.");
+    assert_eq!(finding["conclusion"], "Missing fsync of blob before that acknowledgement.");
 }
 
 #[test]
@@ -183,7 +183,7 @@ fn a_known_mistake_is_counted_and_hides_no_other() {
     assert_eq!(folder.expect(0, "elara merge 1.json 2.json").lines().next(), report.lines().next());
     assert!(folder.expect(1, &format!("{EXAMPLE} --known other")).contains("No mistake matches"));
     folder.write("save.sh", &folder.read("save.sh").replace("sync .", ""));
-    assert!(folder.expect(1, &line).contains("Missing: a sync of the working directory"));
+    assert!(folder.expect(1, &line).contains("Missing fsync of the working directory"));
     refused(&folder.output(&format!("{EXAMPLE} --known '('")), "regular expression");
     refused(&folder.output(&format!("{EXAMPLE} --known ''")), "every mistake");
 }
@@ -192,7 +192,7 @@ fn a_known_mistake_is_counted_and_hides_no_other() {
 fn a_known_gap_between_two_renames_does_not_hide_the_missing_sync() {
     let folder = folder("echo 1 > n", "echo 2 > m; mv n old; mv m n", "[ -s n ]");
     let finding = only_mistake(&folder, "--known 'unrecoverable step'");
-    assert_eq!(finding["conclusion"], "Missing: a sync of m before that rename.");
+    assert_eq!(finding["conclusion"], "Missing fsync of m before that rename.");
 }
 
 #[test]

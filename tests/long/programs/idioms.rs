@@ -6,12 +6,12 @@ use std::process::Command;
 use crate::common::crash_test::CrashFolder;
 use crate::common::needs;
 
-const SYNC_OF_DATA: &str = "Missing: a sync of data before that acknowledgement.";
+const SYNC_OF_DATA: &str = "Missing fsync of data before that acknowledgement.";
 const SYNC_OF_DIRECTORY: &str =
-    "Missing: a sync of the working directory before that acknowledgement.";
-const SYNC_BEFORE_RENAME: &str = "Missing: a sync of new before that rename.";
-const SYNC_BEFORE_REMOVAL: &str = "Missing: a sync of the working directory before that removal.";
-const NEVER_RECOVERABLE: &str = "This one is not, and no sync helps.";
+    "Missing fsync of the working directory before that acknowledgement.";
+const SYNC_BEFORE_RENAME: &str = "Missing fsync of new before that rename.";
+const SYNC_BEFORE_REMOVAL: &str = "Missing fsync of the working directory before that removal.";
+const NEVER_RECOVERABLE: &str = "This one is not, and no fsync helps.";
 
 /// An idiom, the kind of its mistakes, and a part of the conclusion of each.
 type Row = (&'static str, &'static str, &'static [&'static str]);
@@ -26,7 +26,7 @@ const WRONG_ON_BOTH: [Row; 20] = [
     ("w_mmap_other_page", "missing-sync", &[SYNC_OF_DATA]),
     ("w_mmap_unaligned", "missing-sync", &[SYNC_OF_DATA]),
     ("w_dsync_other_range", "missing-sync", &[SYNC_OF_DATA]),
-    ("w_pointer_no_barrier", "missing-sync", &["Missing: a sync of data before the last write."]),
+    ("w_pointer_no_barrier", "missing-sync", &["Missing fsync of data before the last write."]),
     ("w_rename_no_file_sync", "missing-sync", &[SYNC_BEFORE_RENAME]),
     ("w_rename_sync_after", "missing-sync", &[SYNC_BEFORE_RENAME]),
     ("w_rename_sync_old_fd", "missing-sync", &[SYNC_BEFORE_RENAME]),
@@ -46,11 +46,11 @@ const WRONG_ON_POSIX: [Row; 6] = [
     ("w_subdir_no_parent_sync", "missing-sync", &[SYNC_OF_DIRECTORY]),
     ("w_unlink_first", "missing-sync", &[SYNC_BEFORE_REMOVAL]),
     ("w_unlink_no_dir_sync", "missing-sync", &[SYNC_OF_DIRECTORY, SYNC_BEFORE_REMOVAL]),
-    ("w_move_sync_source_only", "missing-sync", &["a sync of the directory b before that"]),
+    ("w_move_sync_source_only", "missing-sync", &["fsync of the directory b before that"]),
 ];
 
 const WRONG_WITH_ERRORS: Row =
-    ("w_retry_failed_sync", "ignored-error", &["a later sync does not bring them back"]);
+    ("w_retry_failed_sync", "ignored-error", &["a later fsync does not bring them back"]);
 
 /// A folder with the program. Its name begins with a dot, because some idioms read all other files.
 struct Idioms(CrashFolder);
