@@ -79,6 +79,7 @@ fn long(events: u64) -> Scene {
         is_wrong: at == 3,
     };
     let role = |lane: usize, from_ns: u64| SceneRole {
+        leader_labels: ["leads generation 1", "leads 1", "1"].map(String::from),
         lane,
         role: Role::Leader,
         generation: Generation(lane as u64 + 1),
