@@ -203,21 +203,21 @@ fn a_known_mistake_hides_no_neighbour() {
             "for n in 1 2; do echo 1 > m$n; mv m$n n$n; done",
             "[ ! -e n1 -o -s n1 ] && [ ! -e n2 -o -s n2 ]",
             "sync of m1",
-            "a sync of m2 before that rename",
+            "fsync of m2 before that rename",
         ),
         // The same file lacks a second sync.
         (
             "echo 1 > m; mv m n; sync .; echo 2 >> n; echo done",
             "[ -s n ] && { ! read x || { read x; read x; } < n; }",
             "before that rename",
-            "a sync of n before that acknowledgement",
+            "fsync of n before that acknowledgement",
         ),
         // The step that ends the known failure relies on another file.
         (
             "echo 1 > data; mv n old; mv old new",
             "[ -e n ] || [ -e new -a -s data ]",
             "unrecoverable step",
-            "a sync of data before that rename",
+            "fsync of data before that rename",
         ),
         // The second failure begins before the first has ended.
         (

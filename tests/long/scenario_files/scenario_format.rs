@@ -521,6 +521,7 @@ fn judged() -> BoxedStrategy<Scenario> {
             };
             Scenario {
                 known: Vec::new(),
+                lesson: None,
                 limits: elara_simulation::world::options::Limits::default(),
                 name: text.clone(),
                 about: text,
