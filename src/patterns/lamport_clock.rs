@@ -4,8 +4,8 @@
 //! the clock of the second node is slow, the later write gets the lower timestamp and is lost.
 //!
 //! **Rule**: Use a counter instead of the clock. Each node has one, and increments it for each write. Before a node writes, it
-//! reads the timestamp of the last write, and raises its own counter to that value if it is lower. It does the same with the
-//! timestamp of each message that it receives. So every write has a higher number than all writes that it can depend on. Two
+//! reads the timestamp of the last write, and raises its own counter to that value if it is lower. Lamport does this with
+//! every message; here only writes need an order. So every write has a higher number than all writes that it can depend on. Two
 //! nodes may use the same number for concurrent writes; the node's id breaks the tie.
 //!
 //! **Invariant**: `clock-condition`: if one event could have influenced another, its timestamp is lower. The converse does

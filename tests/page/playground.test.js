@@ -121,7 +121,7 @@ test("without the pattern the West gets a leader too, and the lost writes turn r
   await drag(page, 0.6);
   assert.deepEqual([await count("is cut"), await count(": leader"), await red()], [6, 2, 0]);
   await drag(page, 1);
-  assert.match(await page.locator("[data-name=answers]").textContent(), /\d+ lost/);
+  assert.match(await page.locator("[data-name=answers]").textContent(), /writes 20 to key 0: acknowledged, but lost/);
 });
 
 test("a click on a link, a node or the plug is a fault of the scenario, and the film shows it", async (context) => {
@@ -193,9 +193,11 @@ test("a run that ends while the visitor types takes no letter away", async (cont
   assert.ok((await page.locator("textarea").inputValue()).includes(`"about": "${typed}`));
 });
 
-test("with reduced motion nothing moves by itself, and the film shows its end", async (context) => {
+test("with reduced motion nothing moves by itself, and a lesson waits at its first step", async (context) => {
   const page = await open(context, "#write-ahead-log~off", 400);
   assert.ok(await page.getByRole("button", { name: "Play" }).isVisible());
+  assert.match(await page.locator(".narration b").innerText(), /^1 /);
+  await drag(page, 1);
   assert.match(await page.locator("[data-name=answers]").textContent(), /acknowledged, but lost/);
 });
 

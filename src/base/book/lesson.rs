@@ -21,7 +21,8 @@ pub struct Lesson {
     pub from: Duration,
     /// The views of the state.
     pub views: Vec<StateView>,
-    /// The labels of messages, by texts such as `n1 to n2: vote: vote (generation 2)`.
+    /// The labels of messages, by texts such as `n1 to n2: vote: vote (generation 2)`. Without
+    /// any, each message has its type as its label.
     pub messages: LabelRules,
     /// The labels of timers, by texts such as `n1: election`.
     pub timers: LabelRules,
@@ -46,8 +47,10 @@ pub struct LessonStep {
 }
 
 impl Lesson {
-    /// Drops the captions, for a run that they were not written for.
+    /// Drops the captions, for a run that they were not written for. Other messages may matter
+    /// there, so their choice goes too.
     pub fn drop_captions(&mut self) {
+        self.messages.clear();
         self.with.clear();
         self.without.clear();
     }

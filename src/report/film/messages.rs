@@ -25,7 +25,9 @@ const OF_CLIENTS: [(&str, &str); 6] = [
 /// The label of each message that a lesson draws, by the event in which it is sent.
 pub(super) fn labels(script: &Script<'_>, lesson: &Lesson) -> SortedMap<u64, String> {
     let defaults = OF_CLIENTS.map(|(pattern, label)| (pattern.to_owned(), label.to_owned()));
-    let labels = Labels::new(&[&lesson.messages[..], &defaults].concat());
+    let mut rules = [&lesson.messages[..], &defaults].concat();
+    rules.extend(lesson.messages.is_empty().then(|| (": ([^:]*):".to_owned(), "$1".to_owned())));
+    let labels = Labels::new(&rules);
     let label = |event: &Event| match event.fact {
         Fact::Sent { from, to, .. } if from != to && event.at >= Instant::ZERO + lesson.from => {
             Some((event.number, labels.of(&describe(script, event))?))
