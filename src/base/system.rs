@@ -124,7 +124,8 @@ pub struct Description {
     pub ablations: &'static [Ablation],
     /// Its protocol's word for a generation, which reports use: `term`, `view`, `ballot` or `epoch`.
     pub generation_name: &'static str,
-    /// Its protocol's names of messages, by variant or by kind, where the code has other names.
+    /// Its protocol's names of messages, by kind. If a kind only names a wrapper, the key is the
+    /// beginning of the `Debug` text, such as `Core(Append(`.
     #[doc(hidden)]
     pub message_names: &'static [&'static [(&'static str, &'static str)]],
 }
@@ -136,6 +137,13 @@ pub trait OwnWorkload: Any + Sync {}
 pub static DEFAULT_DESCRIPTION: Description = Description::new("own");
 
 impl Description {
+    /// Whether the name of a message may depend on its `Debug` text.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn has_wrapped_messages(&self) -> bool {
+        self.message_names.iter().copied().flatten().any(|(key, _)| key.contains('('))
+    }
+
     /// A description with defaults for everything but the name. The system is expected to be linearizable and durable, to have
     /// fixed members, and to recover from faults within five seconds and eight exchanges.
     #[must_use]

@@ -22,10 +22,11 @@ use crate::history::Value;
 use crate::primitives::ids::{ClientId, Generation, GroupId, NodeId, RequestId};
 use crate::primitives::sorted::SortedMap;
 use crate::primitives::text::{Reference, Text};
-use crate::system::{DEFAULT_DESCRIPTION, Description};
 use crate::trace::index::{EntryOrigin, TraceIndex};
 use crate::trace::{Endpoint, Event, Fact};
 pub use crate::words::facts::{loss_reason, rust_name};
+
+type MessageNames = &'static [&'static [(&'static str, &'static str)]];
 
 /// An event in words.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -53,7 +54,8 @@ pub struct Words<'a> {
     clients: usize,
     index: TraceIndex<'a>,
     descriptions: Option<&'a SortedMap<u64, String>>,
-    system: Option<&'static Description>,
+    generation_name: Option<&'static str>,
+    message_names: MessageNames,
 }
 
 impl<'a> Words<'a> {
@@ -69,20 +71,16 @@ impl<'a> Words<'a> {
         Self { index: TraceIndex::new(trace), descriptions: Some(descriptions), ..self }
     }
 
-    /// Adds the system, whose protocol may have its own words for generations and messages.
+    /// Adds a protocol's own words, as in the description of its system.
     #[must_use]
-    pub fn with_system(self, system: Option<&'static Description>) -> Self {
-        Self { system, ..self }
-    }
-
-    fn system(&self) -> &'static Description {
-        self.system.unwrap_or(&DEFAULT_DESCRIPTION)
+    pub fn with_protocol(self, generation_name: &'static str, message_names: MessageNames) -> Self {
+        Self { generation_name: Some(generation_name), message_names, ..self }
     }
 
     /// The system's word for a generation: `term`.
     #[must_use]
     pub fn generation_name(&self) -> &'static str {
-        self.system().generation_name
+        self.generation_name.unwrap_or("generation")
     }
 
     /// A generation in the system's word: `term 3`.
@@ -334,9 +332,7 @@ mod tests {
 
     #[test]
     fn a_generation_has_the_word_of_its_system_except_in_quotations() {
-        static SYSTEM: Description =
-            Description { generation_name: "view", ..Description::new("vr") };
-        let words = Words::default().with_system(Some(&SYSTEM));
+        let words = Words::default().with_protocol("view", &[]);
         let text = Text::from(r#"generation 3, "generation 4", generation of ids, "#)
             .quote("generation 5");
         assert_eq!(

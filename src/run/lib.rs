@@ -328,6 +328,11 @@ fn simulation_options(scenario: &Scenario, options: &RunOptions) -> SimulationOp
             RecordingLevel::Snapshots
         }
         RunOptions { keep_trace: true, .. } => RecordingLevel::Trace,
+        RunOptions { keep_events: true, .. }
+            if scenario.system.description.has_wrapped_messages() =>
+        {
+            RecordingLevel::Trace
+        }
         RunOptions { keep_events: true, .. } => RecordingLevel::Events,
         RunOptions { keep_history: true, .. } => RecordingLevel::History,
         _ => RecordingLevel::Digest,

@@ -25,7 +25,7 @@ use elara_base::primitives::ids::{ClientId, NodeId};
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::Instant;
 pub use elara_base::primitives::traced::Traced;
-use elara_base::system::Description;
+use elara_base::system::{DEFAULT_DESCRIPTION, Description};
 pub use elara_base::trace::index::{EntryOrigin, TraceIndex, TracedOperation};
 pub use elara_base::trace::latest::latest_claims;
 pub use elara_base::trace::{
@@ -411,7 +411,9 @@ impl Overview {
     /// The words for the nodes and clients of this run, without its trace.
     #[must_use]
     pub fn words(&self) -> Words<'_> {
-        Words::of_cluster(&self.cluster.names, self.clients.len()).with_system(self.system)
+        let system = self.system.unwrap_or(&DEFAULT_DESCRIPTION);
+        Words::of_cluster(&self.cluster.names, self.clients.len())
+            .with_protocol(system.generation_name, system.message_names)
     }
 
     /// Replaces each `node#0` in a text by the node's name. Unknown numbers stay.

@@ -76,7 +76,8 @@ pub(super) fn steps<'a>(inquiry: &'a Inquiry<'a>) -> Vec<Draft<'a>> {
 fn repeated_failure<'a>(inquiry: &'a Inquiry<'a>, loss: &'a Event) -> Option<Draft<'a>> {
     let node = inquiry.words.node(loss.node?);
     Some(Draft::new(loss, move |step| {
-        step.text = format!("{node} loses power again");
+        let stops = inquiry.words.predicate(&Fact::Stopped(Stop::PowerFailure));
+        step.text = format!("{node} {stops} again");
         describe_losses(inquiry, &[loss], step);
     }))
 }

@@ -325,8 +325,8 @@ mod tests {
         other.recording.texts.insert(2, "Vote(Request { round: 1, wants: Nothing })".into());
         let divergence = Divergence::of([&one, &other]).expect("they differ");
         let expected = [
-            "e2 sends Vote to e1: …wants changes after 7)",
-            "e2 sends Vote to e1: …wants nothing)",
+            "e2 sends message vote to e1: …wants changes after 7)",
+            "e2 sends message vote to e1: …wants nothing)",
         ];
         assert_eq!(divergence.then, expected);
     }

@@ -69,11 +69,17 @@ use crate::components::storage::ReadRetries;
 
 type Ctx<'a, C> = EngineContext<'a, Paxos<C>>;
 
-/// The names of the messages whose variants differ from their kinds.
+/// The protocol's names for the kinds of messages.
 pub const MESSAGE_NAMES: &[(&str, &str)] = &[
-    ("PreVoteResponse", "PreVoteReply"),
-    ("Snapshot", "InstallSnapshot"),
-    ("ReadIndexResponse", "ReadIndexReply"),
+    ("pre-vote", "PreVote"),
+    ("pre-vote-reply", "PreVoteReply"),
+    ("prepare", "Prepare"),
+    ("promise", "Promise"),
+    ("accept", "Accept"),
+    ("accepted", "Accepted"),
+    ("install-snapshot", "InstallSnapshot"),
+    ("read-index", "ReadIndex"),
+    ("read-index-reply", "ReadIndexReply"),
 ];
 
 /// The coverage marks of Paxos.

@@ -84,17 +84,17 @@ use crate::components::storage::{HardState, ReadRetries, Snapshot, VotingRights}
 
 type Ctx<'a, C> = EngineContext<'a, Raft<C>>;
 
-/// The paper's names for the variants of a message.
+/// The protocol's names for the kinds of messages.
 pub const MESSAGE_NAMES: &[(&str, &str)] = &[
-    ("PreVote", "PreVote"),
-    ("PreVoteResponse", "PreVoteReply"),
-    ("Vote", "RequestVote"),
-    ("VoteResponse", "RequestVoteReply"),
-    ("Append", "AppendEntries"),
-    ("AppendResponse", "AppendEntriesReply"),
-    ("Snapshot", "InstallSnapshot"),
-    ("ReadIndex", "ReadIndex"),
-    ("ReadIndexResponse", "ReadIndexReply"),
+    ("pre-vote", "PreVote"),
+    ("pre-vote-reply", "PreVoteReply"),
+    ("vote", "RequestVote"),
+    ("vote-reply", "RequestVoteReply"),
+    ("append", "AppendEntries"),
+    ("append-reply", "AppendEntriesReply"),
+    ("install-snapshot", "InstallSnapshot"),
+    ("read-index", "ReadIndex"),
+    ("read-index-reply", "ReadIndexReply"),
 ];
 
 /// The coverage marks of Raft.

@@ -80,7 +80,10 @@ const CAUSES: [(&str, &[&str]); 46] = [
             "(n3 is paused)",
         ],
     ),
-    ("gossip-dissemination", &["Records from n1 to n4 is lost, and with it the announcement"]),
+    (
+        "gossip-dissemination",
+        &["message records from n1 to n4 is lost, and with it the announcement"],
+    ),
     (
         "heartbeat",
         &[
@@ -420,4 +423,22 @@ fn a_crash_between_two_changes_of_the_disk_is_explained_as_one() {
     let text = story.lines().join("\n");
     let between = "n1 is interrupted between the removal of a file and the renaming of a file";
     assert!(text.contains(between), "{text}");
+}
+
+/// An explanation is made from a run without a full trace.
+#[test]
+fn messages_have_the_names_of_their_protocol_also_inside_a_wrapper() {
+    for (file, name) in [
+        ("without/paxos", "Accept"),
+        ("without/durable-vote", "RequestVote"),
+        ("patterns/25-consistent-core", "AppendEntries"),
+    ] {
+        let scenario = common::load(&format!("scenarios/{file}.json"));
+        let options = RunOptions { keep_events: true, ..RunOptions::default() };
+        let run = elara_run::run(&scenario, &options).expect("it runs");
+        let words = run.words();
+        let text: String = run.recording.trace.iter().map(|it| words.line(it)).collect();
+        assert!(text.contains(&format!(" receives {name} from ")), "{file}");
+        assert!(!text.contains("message core"), "{file}");
+    }
 }
