@@ -78,8 +78,11 @@ impl HybridTime {
 impl fmt::Display for HybridTime {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let millis = self.0 >> COUNTER_BITS;
-        write!(f, "{}.{:03} s", millis / 1_000, millis % 1_000)?;
-        if self.counter() > 0 { write!(f, " + {}", self.counter()) } else { Ok(()) }
+        let (seconds, millis) = (millis / 1_000, millis % 1_000);
+        match self.counter() {
+            0 => write!(f, "{seconds}.{millis:03} s"),
+            counter => write!(f, "({seconds}.{millis:03} s, {counter})"),
+        }
     }
 }
 

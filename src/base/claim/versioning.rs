@@ -28,12 +28,12 @@ impl fmt::Display for Stamp {
         let sign = if self.wall < WallTime::ZERO { "-" } else { "" };
         let nanos = self.wall.as_nanos().unsigned_abs();
         let (seconds, fraction) = (nanos / 1_000_000_000, nanos % 1_000_000_000);
-        if fraction.is_multiple_of(1_000_000) {
-            write!(f, "{sign}{seconds}.{:03} s", fraction / 1_000_000)?;
+        let time = if fraction.is_multiple_of(1_000_000) {
+            format!("{sign}{seconds}.{:03} s", fraction / 1_000_000)
         } else {
-            write!(f, "{sign}{seconds}.{fraction:09} s")?;
-        }
-        if self.counter > 0 { write!(f, " + {}", self.counter) } else { Ok(()) }
+            format!("{sign}{seconds}.{fraction:09} s")
+        };
+        if self.counter > 0 { write!(f, "({time}, {})", self.counter) } else { f.write_str(&time) }
     }
 }
 
@@ -110,7 +110,7 @@ mod tests {
         let text =
             |nanos, counter| Stamp { wall: WallTime::from_nanos(nanos), counter }.to_string();
         assert_eq!(text(0, 7), "7");
-        assert_eq!(text(1_041_000_000, 2), "1.041 s + 2");
+        assert_eq!(text(1_041_000_000, 2), "(1.041 s, 2)");
         assert_eq!(text(-20_000_000, 0), "-0.020 s");
         assert_eq!(text(3_004_512, 0), "0.003004512 s");
     }

@@ -149,8 +149,8 @@ mod tests {
     fn a_clock_that_goes_back_after_a_restart_is_a_violation() {
         let script = Script::new().at(1000).hybrid(0, (1000, 3), 1000).stop(0).start(0);
         let verdict = script.clone().hybrid(0, (1000, 2), 1000).check(NAME);
-        assert_violation(&verdict, "the hybrid clock of node#0 goes back from 1.000 s + 3");
-        assert_violation(&verdict, "node#0 issues timestamp 1.000 s + 3");
+        assert_violation(&verdict, "the hybrid clock of node#0 goes back from (1.000 s, 3)");
+        assert_violation(&verdict, "node#0 issues timestamp (1.000 s, 3)");
         assert_violation(&script.clone().hybrid(0, (1000, 3), 1000).check(NAME), "goes back");
         assert_ok(&script.hybrid(1, (1000, 2), 1000).check(NAME));
     }

@@ -182,12 +182,12 @@ mod tests {
         let verdict = script.clone().stamps(0, (80, 9), (0, 0)).check(NAME);
         assert_violation(
             &verdict,
-            "the timestamps of node#0 go backwards: 0.000000080 s + 9 after 0.000000090 s + 5",
+            "the timestamps of node#0 go backwards: (0.000000080 s, 9) after (0.000000090 s, 5)",
         );
-        assert_violation(&verdict, "node#0 issues timestamp 0.000000090 s + 5");
+        assert_violation(&verdict, "node#0 issues timestamp (0.000000090 s, 5)");
         assert_violation(
             &script.stamps(0, (90, 5), (0, 0)).check(NAME),
-            "node#0 issues a duplicate timestamp, 0.000000090 s + 5",
+            "node#0 issues a duplicate timestamp, (0.000000090 s, 5)",
         );
     }
 

@@ -2,13 +2,15 @@
 
 use elara_base::primitives::time::nanos;
 use elara_base::words::{format_duration, operations, pictures, with_thousands_separators};
-use elara_run::report::{Event, Fact, Phase, StateView, TracedOperation, functions};
+use elara_run::report::{Claim, Event, Fact, Phase, StateView, TracedOperation, functions};
 
-use crate::diagram::canvas::{Anchor, Canvas};
+use crate::diagram::canvas::{Anchor, Canvas, width};
 use crate::film::{Painter, Script, TITLE_HEIGHT, WIDTH, scaled};
 use crate::scene::Harm;
 
 const ROW: i32 = 23;
+/// The room for the words of an answer.
+const ANSWER_WIDTH: i32 = WIDTH - 256;
 const GROUP_HEIGHT: i32 = 38;
 /// The numbers of operations and of groups that have room.
 const ROWS_MAX: usize = 5;
@@ -81,13 +83,19 @@ impl<'a> Answers<'a> {
             let length = scaled(waited, nanos(limit).saturating_mul(3), 226).max(1);
             canvas.rect([8, y + 17, length, 3], "warm", "the time that the client has waited");
         }
-        canvas.clipped((8, y + 14), "small", &asked, 248);
+        let size = if width(&asked, 10) > 234 { "tiny" } else { "small" };
+        canvas.clipped((8, y + 14), size, &asked, 248);
         canvas.rect([242, y, WIDTH - 250, ROW - 4], class, &format!("{asked}: {result}"));
+        let is_unknown = harm.is_none() && self.outcome(it) == Some(Phase::Info);
         canvas.fitted(
             (317, y + 14),
             if class == "lost" { "small bad" } else { "small" },
-            &result,
-            WIDTH - 256,
+            if is_unknown && width(&result, 10) > ANSWER_WIDTH {
+                "outcome unknown"
+            } else {
+                &result
+            },
+            ANSWER_WIDTH,
         );
     }
 
@@ -104,21 +112,55 @@ impl<'a> Answers<'a> {
         let follows_harm =
             harmed.any(|harmed| harmed.succeeded().is_some_and(|end| end.at <= ended.at));
         match run.overview.answer_within {
+            _ if self.is_dirty_read(it) => {
+                ("lost", format!("dirty read: {}", ended.operation.value))
+            }
             Some(limit) if took > limit && self.script.is_too_slow() => {
                 ("lost", format!("late: {}", format_duration(took)))
             }
             // An answer after a lost write or a wrong answer may be wrong too, so it is not called ok.
             _ if has_answer && follows_harm => ("box", operations::short_answer(&ended.operation)),
-            Some(_) => ("ok", format!("{result}, in {}", format_duration(took))),
+            Some(_) => {
+                let latency = format!(", in {}", format_duration(took));
+                let fits = width(&result, 10) + width(&latency, 10) <= ANSWER_WIDTH;
+                ("ok", format!("{}{latency}", if fits { result.as_str() } else { "ok" }))
+            }
             None => ("ok", result),
         }
+    }
+
+    /// Whether a read has returned the value of an unacknowledged write that each node which
+    /// applied it has since cut from its log. The history alone cannot show that.
+    fn is_dirty_read(&self, read: &TracedOperation<'_>) -> bool {
+        let Some(ended) = read.ended().filter(|_| read.invoked.operation.is_read()) else {
+            return false;
+        };
+        let known = self.script.words.index();
+        let is_undone = |applied: &Event| {
+            let Some((_, Claim::Apply { index, .. })) = applied.claim() else { return false };
+            let mut later =
+                known.after(applied.number).iter().take_while(|it| it.number <= self.seen);
+            later.any(|it| {
+                (it.node, it.group) == (applied.node, applied.group)
+                    && matches!(it.claim(), Some((_, Claim::Truncate { from })) if from <= index)
+            })
+        };
+        let writes = known.operations().iter().filter(|it| {
+            let (write, found) = (&it.invoked.operation, &ended.operation);
+            !write.is_read() && write.key == found.key && write.value == found.value
+        });
+        let mut applications =
+            writes.clone().flat_map(|it| known.applications(it.invoked.request)).peekable();
+        writes.clone().all(|it| it.succeeded().is_none())
+            && applications.peek().is_some()
+            && applications.all(is_undone)
     }
 
     /// Draws the changes that a group of clients has asked for: acknowledged, lost, and without success.
     fn draw_group(&self, canvas: &mut Canvas, (group, name): (usize, &str), y: i32, now: u64) {
         let is_change =
             |it: &TracedOperation<'_>| !functions::is_read(&it.invoked.operation.function);
-        let (mut kept, mut lost, mut others) = (0, 0, 0);
+        let (mut kept, mut lost, mut others, mut waiting) = (0, 0, 0, 0);
         for (_, it) in self.invoked().iter().filter(|(of, it)| *of == group && is_change(it)) {
             match self.outcome(it) {
                 Some(Phase::Ok)
@@ -128,7 +170,7 @@ impl<'a> Answers<'a> {
                 }
                 Some(Phase::Ok) => kept += 1,
                 Some(_) => others += 1,
-                None => {}
+                None => waiting += 1,
             }
         }
         let sizes = (0..GROUPS_MAX)
@@ -144,15 +186,14 @@ impl<'a> Answers<'a> {
             }
             before += count;
         }
-        let [acknowledged, lost_count, others] =
-            [kept + lost, lost, others].map(with_thousands_separators);
+        let [acknowledged, lost_count] = [kept + lost, lost].map(with_thousands_separators);
+        let rest = match (others, waiting) {
+            (0, 0) => String::new(),
+            (0, _) => format!("{waiting} waiting"),
+            _ => format!("{} refused or timed out", with_thousands_separators(others)),
+        };
         canvas.label((60, y + 28), "small", &format!("{acknowledged} acknowledged"));
-        canvas.text(
-            (WIDTH - 8, y + 28),
-            ("small dim", 11),
-            Anchor::End,
-            &format!("{others} refused or timed out"),
-        );
+        canvas.text((WIDTH - 8, y + 28), ("small dim", 11), Anchor::End, &rest);
         if lost > 0 {
             canvas.label((182, y + 28), "small bad", &format!("{lost_count} lost"));
         }

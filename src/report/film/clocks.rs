@@ -4,7 +4,8 @@
 //! Two crossed lines are red if the later timestamp had to be greater: its node had seen the other one, or the other operation
 //! had ended before its own began.
 
-use elara_base::primitives::sorted::SortedSet;
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_base::primitives::time::WallTime;
 use elara_base::words::operations;
 use elara_run::report::{Claim, Event, Fact, ShownState, Stamp, StateView, TracedOperation};
@@ -14,7 +15,8 @@ use crate::film::keys::shown_state;
 use crate::film::{Painter, Script, TITLE_HEIGHT, WIDTH, scaled};
 
 const ROW: i32 = 26;
-const INTERVAL_ROW: i32 = 30;
+const INTERVAL_ROW: i32 = 40;
+const CLOCK_ROW: i32 = 21;
 const STAMPS_MAX: usize = 5;
 /// The number of causes through which a timestamp is traced to its request.
 const CAUSES_MAX: usize = 64;
@@ -118,6 +120,32 @@ impl<'a> Clocks<'a> {
         early.filter_map(|it| Some((it, it.interval?))).filter(move |_| is_alone)
     }
 
+    /// The upper bound of each stamping node's wall clock, for a lesson that draws no intervals. It
+    /// is extrapolated from the node's latest timestamp, or else from its first.
+    fn wall_clocks(&self, now: u64) -> SortedMap<NodeId, u64> {
+        let mut clocks = SortedMap::new();
+        let is_drawn = self.script.lesson().is_some() && self.intervals().next().is_none();
+        for it in self.stamps.iter().filter(|_| is_drawn) {
+            if let (Some(node), Some((_, latest))) = (it.event.node, it.interval)
+                && (it.event.number <= self.seen || !clocks.contains_key(&node))
+            {
+                clocks.insert(node, (latest + now).saturating_sub(it.event.at.as_nanos()));
+            }
+        }
+        clocks
+    }
+
+    fn draw_wall_clocks(&self, canvas: &mut Canvas, now: u64) {
+        let mut y = TITLE_HEIGHT + 22 + ROW * self.stamps.len() as i32;
+        for (node, time) in &self.wall_clocks(now) {
+            let name = format!("{}: wall clock now (upper bound)", self.script.words.node(*node));
+            canvas.clipped((8, y + 13), "small", &name, 206);
+            canvas.rect([218, y, 60, CLOCK_ROW - 3], "g2 f", "");
+            canvas.centred((248, y + 13), "small", &seconds(*time));
+            y += CLOCK_ROW;
+        }
+    }
+
     fn draw_orders(&self, canvas: &mut Canvas) {
         let shown = &self.stamps[..self.stamps.partition_point(|it| it.event.number <= self.seen)];
         let y = |row: usize| TITLE_HEIGHT + 26 + ROW * row as i32;
@@ -183,12 +211,14 @@ impl<'a> Clocks<'a> {
         for (row, (it, (earliest, latest))) in
             (0..).zip(self.intervals()).filter(|(_, it)| it.0.event.number <= self.seen)
         {
-            let (y, (from, to)) = (top + 18 + INTERVAL_ROW * row, span(it));
+            let (y, (from, to)) = (top + 26 + INTERVAL_ROW * row, span(it));
             let [earliest, latest] = [earliest, latest].map(|end| end + moved(it, now));
-            for end in [earliest, latest].into_iter().filter(|_| x(latest) - x(earliest) > 40) {
-                canvas.centred((x(end), y + 17), "tiny", &seconds(end));
+            if x(latest) - x(earliest) > 40 {
+                let text = format!("{} to {}", seconds(earliest), seconds(latest));
+                canvas.centred((i32::midpoint(x(earliest), x(latest)), y + 17), "tiny dim", &text);
             }
             let stamp = it.stamp.wall.as_nanos().max(0).unsigned_abs();
+            canvas.centred((x(stamp), y - 10), "tiny", &it.stamp.to_string());
             canvas.clipped((8, y + 4), "small", &self.name(it), 140);
             canvas.rect(
                 [x(from), y - 7, (x(to.min(now)) - x(from)).max(2), 14],
@@ -221,7 +251,10 @@ impl Painter for Clocks<'_> {
         (
             "clocks",
             "The order of operations",
-            22 + ROW * self.stamps.len() as i32 + INTERVAL_ROW * (intervals + intervals.min(1)),
+            22 + ROW * self.stamps.len() as i32
+                + INTERVAL_ROW * intervals
+                + 20 * intervals.min(1)
+                + CLOCK_ROW * self.wall_clocks(0).len() as i32,
         )
     }
 
@@ -232,6 +265,7 @@ impl Painter for Clocks<'_> {
 
     fn draw(&self, canvas: &mut Canvas, now: u64) {
         self.draw_orders(canvas);
+        self.draw_wall_clocks(canvas, now);
         self.draw_intervals(canvas, now);
     }
 }

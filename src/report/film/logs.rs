@@ -271,7 +271,8 @@ impl<'a> Logs<'a> {
         );
         self.draw_entries(canvas, (&name, y), &entries.collect::<Vec<_>>());
         if log.commit > 0 && log.remark != DOWN {
-            let mark = format!("M{} {}l-5 7h10z", self.x(log.commit) - 1, y + ROW - 10);
+            let mark =
+                format!("M{} {}l-5 7h10z", self.x(log.commit.min(log.last())) - 1, y + ROW - 10);
             canvas.path(&mark, "badge", &format!("{name}: committed through index {}", log.commit));
         }
         let end = self.x(log.last()) + 4;

@@ -2,7 +2,7 @@
 
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::Instant;
-use elara_run::report::{Endpoint, Event, Fact, Lesson};
+use elara_run::report::{Endpoint, Event, Fact, Lesson, Value};
 
 use crate::diagram::canvas::{Canvas, width};
 use crate::film::cluster::places;
@@ -38,7 +38,8 @@ pub(super) fn labels(script: &Script<'_>, lesson: &Lesson) -> SortedMap<u64, Str
     // The reply to a read that finds nothing looks like that to a write.
     let index = script.words.index();
     let reads = index.operations().iter().filter(|it| it.invoked.operation.is_read());
-    for arrival in reads.filter_map(|it| index.event(it.end?.0.cause)) {
+    let empty = reads.filter(|it| it.ended().is_some_and(|end| end.operation.value == Value::Nil));
+    for arrival in empty.filter_map(|it| index.event(it.end?.0.cause)) {
         if let Some(label) = labels.get_mut(&arrival.cause).filter(|it| *it == "ok") {
             *label += ": nil";
         }

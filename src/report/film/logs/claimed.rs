@@ -95,8 +95,7 @@ impl Log {
                 dropped.extend(self.entries.range(from.0..).map(|(_, entry)| entry.digest));
                 self.entries.retain(|index, _| *index < from.0);
                 self.executed.retain(|_, index| *index < from.0);
-                let last = from.0.saturating_sub(1);
-                (self.commit, self.durable) = (self.commit.min(last), self.durable.min(last));
+                self.durable = self.durable.min(from.0.saturating_sub(1));
             }
             Claim::Durable { .. } if self.is_dirty => self.premature = Some(*claim),
             Claim::Durable { index } => {
