@@ -3,7 +3,7 @@
 use elara_base::book::StateView;
 use elara_base::book::lesson::{EventPattern, LabelRules, Lesson, LessonStep};
 use regex_lite::Regex;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::codec::{Codec, DURATION, TEXT, objects};
 use crate::entries::{read_pairs, write_pairs};
@@ -40,7 +40,7 @@ const LABELS: Codec<LabelRules> = Codec::new(
 );
 
 const EVENTS: Codec<Vec<EventPattern>> = Codec::new(
-    || schema::non_empty_list(&schema::map(None, &field_schema())),
+    || schema::non_empty_list(&schema::map(None, &schema::text())),
     |json, _| non_empty_list_of(read_event)(json),
     |events, _| events.iter().map(|fields| write_pairs(fields)).collect::<Value>(),
 );
@@ -48,10 +48,6 @@ const EVENTS: Codec<Vec<EventPattern>> = Codec::new(
 /// Whether a run with this override is still one of the two that a lesson was written for.
 pub fn keeps_captions(change: &str) -> bool {
     ["without=[]", "expect=ok"].contains(&change)
-}
-
-fn field_schema() -> Value {
-    schema::any_of([schema::text(), json!({ "type": "number" })])
 }
 
 fn read_label(entry: &JsonEntry) -> Decoded<String> {
@@ -63,7 +59,7 @@ fn read_label(entry: &JsonEntry) -> Decoded<String> {
 
 fn read_event(json: &Json) -> Decoded<EventPattern> {
     read_pairs(json, "the fields of an event", |JsonEntry { value, .. }| {
-        value.as_number().map_or_else(|| text(value), Ok).map(str::to_owned)
+        text(value).map(str::to_owned)
     })
 }
 

@@ -140,10 +140,11 @@ fn message_clause(words: &Words<'_>, last_vote: Option<&Event>, sent: &Event) ->
         let Fact::Claimed(Claim::Vote { candidate, .. }) = vote.fact else { return false };
         Endpoint::from(candidate) == to && vote.cause == sent.cause
     });
-    let content = match (is_vote, words.index().has_promises()) {
-        (true, true) => "its promise".to_owned(),
-        (true, false) => "its vote".to_owned(),
-        (false, _) => words.message(sent, kind),
+    let receiver = words.endpoint(to);
+    let clause = match (is_vote, words.index().has_promises()) {
+        (true, true) => format!("sent {receiver} its promise"),
+        (true, false) => format!("sent {receiver} its vote"),
+        (false, _) => format!("sent {} to {receiver}", words.message(sent, kind)),
     };
-    (from != to).then(|| format!("sent {content} to {}", words.endpoint(to)))
+    (from != to).then_some(clause)
 }

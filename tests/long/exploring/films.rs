@@ -226,7 +226,11 @@ impl Past<'_> {
             .iter()
             .filter(|it| self.events.last().is_some_and(|last| it.begin.number <= last.number));
         let is_open = title.ends_with('\u{2026}') || title.ends_with("no answer in time");
-        if is_open { invoked.count() > 0 } else { self.ended().count() > 0 }
+        if is_open || title.ends_with("has waited") {
+            invoked.count() > 0
+        } else {
+            self.ended().count() > 0
+        }
     }
 
     fn confirms(&self, panel: &str, title: &str) -> bool {

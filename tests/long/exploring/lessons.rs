@@ -40,6 +40,15 @@ fn each_pattern_of_the_book_has_a_lesson_whose_captions_fit_both_runs() {
 }
 
 #[test]
+fn a_read_is_dirty_only_once_its_write_is_gone() {
+    let film = film(&lesson("high-water-mark"), RunOptions::default());
+    let answers = film.panels.last().expect("the answers");
+    let has = |frame, text| answers.at(frame).any(|shape| shape.contains(text));
+    let answered = (0..film.frames.len()).find(|frame| has(*frame, "ok: 20")).expect("it is read");
+    assert!(!has(answered, "dirty read") && has(film.frames.len(), "dirty read: 20"));
+}
+
+#[test]
 fn another_run_has_no_captions_of_the_lesson() {
     let scenario = lesson("heartbeat");
     let changed = scenario.set("network.loss=0.000001").expect("it is valid");
