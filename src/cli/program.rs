@@ -124,6 +124,24 @@ impl<'a> Program<'a> {
         Ok(system)
     }
 
+    /// The system of a scenario that starts no process and names no file of the machine. No trust
+    /// admits any other.
+    pub fn admit_simulated(
+        &self,
+        name: &str,
+        scenario: &Scenario,
+    ) -> Result<&'a dyn System, Failure> {
+        let mut simulated = self.systems.iter().copied().filter(|it| !it.runs_programs());
+        let system = simulated.find(|it| it.description() == scenario.system.description);
+        system.filter(|_| scenario.commands().is_empty()).ok_or_else(|| {
+            let command = self.run_command(name, &[], &[]);
+            Failure::Other(format!(
+                "{name} runs real programs, which the playground never starts; \
+                 `{command} --report run.html --open` shows its run"
+            ))
+        })
+    }
+
     /// Writes a scenario to a file. If it was admitted, the file runs in this working directory without a question.
     pub fn write_scenario(&self, path: &Path, scenario: &Scenario) -> Result<(), Failure> {
         files::write_atomically(path, &scenario.to_json())?;

@@ -10,7 +10,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use crate::patterns::{self, WITHOUT};
-use crate::playground::request::{PageRequest, Wanted, admit};
+use crate::playground::request::{PageRequest, Wanted};
 use crate::program::Program;
 use crate::{Failure, files};
 
@@ -55,7 +55,7 @@ impl Catalog {
     /// The catalog of a page that opens with `wanted`.
     pub fn new(wanted: Option<&str>, program: &Program<'_>) -> Result<Self, Failure> {
         let mut scenarios = program.shipped.scenarios();
-        scenarios.retain(|(name, scenario)| admit(name, scenario, program).is_ok());
+        scenarios.retain(|(name, scenario)| program.admit_simulated(name, scenario).is_ok());
         let lessons = lessons(&scenarios);
         let names = scenarios.iter().map(|(name, _)| name.as_str());
         let (first, own) = match (wanted, lessons.iter().map(|it| it.name).chain(names).next()) {
@@ -98,7 +98,7 @@ fn select(
         return Ok((lesson.name.to_owned(), None));
     }
     let text = files::read_scenario(name, &program.shipped)?;
-    admit(name, &program.parse_and_warn(name, &text, &[])?, program)?;
+    program.admit_simulated(name, &program.parse_and_warn(name, &text, &[])?)?;
     let name = if lesson.is_some() { format!("./{name}") } else { name.to_owned() };
     Ok((name, is_own.then(|| String::from_utf8_lossy(&text).into_owned())))
 }

@@ -8,7 +8,6 @@ use std::io::{self, Write, stdin, stdout};
 use elara_report::page;
 use elara_run::options::RunOptions;
 use elara_run::run_until;
-use elara_run::systems::System;
 use elara_scenario::Scenario;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -47,7 +46,7 @@ impl PageRequest {
             return Err(Failure::Other(format!("there is no shipped scenario `{name}`")));
         };
         let scenario = Scenario::parse_with(&program.descriptions(), name, text.as_bytes(), set)?;
-        let system = admit(name, &scenario, program)?;
+        let system = program.admit_simulated(name, &scenario)?;
         match want {
             Wanted::Run => run::page_data(name, (scenario, system), set, program),
             Wanted::Comparison => compare::page_data(name, text.as_bytes(), set, program),
@@ -58,23 +57,6 @@ impl PageRequest {
             }
         }
     }
-}
-
-/// The system of a scenario, unless the scenario would start a process or name files of the machine.
-pub fn admit<'a>(
-    name: &str,
-    scenario: &Scenario,
-    program: &Program<'a>,
-) -> Result<&'a dyn System, Failure> {
-    let mut simulated = program.systems.iter().copied().filter(|it| !it.runs_programs());
-    let system = simulated.find(|it| it.description() == scenario.system.description);
-    system.filter(|_| scenario.commands().is_empty()).ok_or_else(|| {
-        let command = program.run_command(name, &[], &[]);
-        Failure::Other(format!(
-            "{name} runs real programs, which the playground never starts; \
-             `{command} --report run.html --open` shows its run"
-        ))
-    })
 }
 
 /// The answer if there is no run.

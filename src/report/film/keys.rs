@@ -1,9 +1,8 @@
 //! The view of keys: the values that each partition or replica stores, committed or prepared, and what reads find there.
 
-use elara_base::history::Value;
 use elara_base::primitives::ids::{GroupId, NodeId};
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
-use elara_run::report::{Event, Fact, Role, ShownState, StoredKey};
+use elara_run::report::{Event, Fact, Role, ShownState, StoredKey, Value};
 
 use crate::diagram::canvas::Canvas;
 use crate::film::{Painter, Script, TITLE_HEIGHT, WIDTH};
