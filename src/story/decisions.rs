@@ -220,7 +220,13 @@ pub(super) fn uncommitted<'a>(inquiry: &'a Inquiry<'a>, event: &'a Event) -> Opt
     // If no node reports commits, it is unknown whether an entry is committed.
     let mut later = inquiry.index.events().iter().filter(|it| it.group == event.group);
     later.find(|it| matches!(it.fact, Fact::Claimed(Claim::Commit { .. })))?;
-    let commit = inquiry.commit_of(LoggedEntry::of(event)?.first(inquiry.index));
+    // A misplaced entry may well be committed, at its right index.
+    let entry = LoggedEntry::of(event)?.first(inquiry.index);
+    entry
+        .shift(inquiry.index)
+        .is_none_or(|it| it == 0 || inquiry.leads(entry.event))
+        .then_some(())?;
+    let commit = inquiry.commit_of(entry);
     // A handler may report its commit last.
     let is_late = commit.is_none_or(|it| {
         it.number > event.number && (it.node, it.cause) != (event.node, event.cause)

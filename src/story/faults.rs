@@ -240,6 +240,11 @@ pub fn describe(overview: &Overview, span: &FaultSpan, end: Instant) -> String {
         let alone = FaultSpan { nodes: vec![node], ..span.clone() };
         why_no_effect(overview, &alone, &last_downtime).is_none()
     });
+    // The run may end before a delayed power failure reaches all of its nodes.
+    let outages = || overview.power_losses.iter().filter(|it| it.index == span.index);
+    if matches!(span.fault, Fault::PowerFailure(_)) && outages().next().is_some() {
+        struck.nodes.retain(|node| outages().any(|it| it.node == *node));
+    }
     let has_ended = span.to < end && is_one_outage(overview, &struck);
     describe_fault(&struck.nodes, if has_ended { span.to.since(span.from) } else { Duration::ZERO })
 }

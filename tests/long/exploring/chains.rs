@@ -159,6 +159,7 @@ fn a_story_reaches_the_decision_that_matters() {
         ("partition-log", "request-waiting-list", 28_133, "3.769 s: n1 and n3 crash"),
         ("raft-kv", "generation-clock", 35_833, "root cause: n2 truncates its log from index 79"),
         ("paxos-kv", "majority-quorum", 9_275, "4.101 s, root cause: c0 adds 1"),
+        ("partition-log", "replicated-log", 9_182, "[59, 87]] after 2 ms.\nSteps 1 and 4"),
         ("consistent-core", "fencing-token", 28_775, "the links from data-1 to core-1"),
     ] {
         let scenario = common::load(&format!("scenarios/{system}/swarm.json"));

@@ -105,7 +105,7 @@ const CAUSES: [(&str, &[&str]); 46] = [
             "whose answer was lost, and asks it again",
         ],
     ),
-    ("hybrid-clock", &["issues timestamp 1.015 s, though it has seen timestamp 1.041 s"]),
+    ("hybrid-clock", &["issues timestamp 1.015 s, though it has seen timestamp (1.041 s, 1)"]),
     ("incarnation", &["n2 announces that it is alive, though it uses the suspected incarnation"]),
     (
         "joint-consensus",
