@@ -28,6 +28,7 @@ impl KeyValueStore for Store {
 }
 
 #[test]
+#[should_panic(expected = "ChecksumMismatch")]
 fn power_failures() {
     let workload = StoreWorkload { batches: 4, reopens_after: 3, ..Default::default() };
     CrashTest::of_store::<Store>(workload).expect_ok();
