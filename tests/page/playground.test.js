@@ -198,7 +198,7 @@ test("with reduced motion nothing moves by itself, and a lesson waits at its fir
   assert.ok(await page.getByRole("button", { name: "Play" }).isVisible());
   assert.match(await page.locator(".narration b").innerText(), /^1 /);
   await drag(page, 1);
-  assert.match(await page.locator("[data-name=answers]").textContent(), /acknowledged, but lost/);
+  assert.match(await page.locator("[data-name=answers]").textContent(), /wrong: nil/);
 });
 
 test("the book has 30 patterns, and each lesson passes with its pattern and fails without it", async (context) => {
