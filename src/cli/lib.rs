@@ -122,7 +122,9 @@ pub fn main_with_scenarios(
         Ok(Arguments { command: None, .. }) => print_help(program::command(name, &shipped)),
         Ok(Arguments { command: Some(mut command), color, trust }) => {
             let (terminal, trust) = (Terminal::new(color), Trust::new(trust));
-            let program = Program { name, systems, shipped, server_files, terminal, trust };
+            let is_playground = matches!(command, Command::Playground(_));
+            let program =
+                Program { name, systems, shipped, server_files, terminal, trust, is_playground };
             for pattern in command.pattern_names().into_iter().flatten() {
                 *pattern = program.resolve_pattern(pattern);
             }

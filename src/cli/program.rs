@@ -42,6 +42,8 @@ pub struct Program<'a> {
     pub server_files: &'a [(&'a str, &'a str)],
     pub terminal: Terminal,
     pub trust: Trust,
+    /// Whether anybody may have written the scenarios and their overrides, so that no trust applies.
+    pub is_playground: bool,
 }
 
 impl<'a> Program<'a> {
@@ -114,6 +116,9 @@ impl<'a> Program<'a> {
         scenario: &Scenario,
         source: CommandSource<'_>,
     ) -> Result<&'a dyn System, Failure> {
+        if self.is_playground {
+            return self.admit_simulated(name, scenario);
+        }
         self.trust.require(name, scenario, source, &self.terminal)?;
         let mut systems = self.systems.iter().copied();
         let found = systems.find(|system| system.description() == scenario.system.description);

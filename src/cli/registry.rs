@@ -364,6 +364,7 @@ mod tests {
             server_files: &[],
             terminal,
             trust,
+            is_playground: false,
         };
         let mut all: Vec<_> =
             entries(&program).into_iter().map(|entry| (entry.kind, entry.name)).collect();

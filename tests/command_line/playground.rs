@@ -130,6 +130,12 @@ mod processes {
                 expect_response(playground.post(&request), because);
             }
         }
+        // A comparison also runs the text without its overrides.
+        let mut plain = program.clone();
+        plain["without"] = json!([]);
+        let (text, set) = (plain.to_string(), [format!("system={}", split["system"])]);
+        let request = json!({ "want": "comparison", "name": "a.json", "text": text, "set": set });
+        expect_response(playground.post(&request), REFUSED);
         place.write("program.json", &program.to_string());
         place.refused("playground program.json --trust", REFUSED);
     }
