@@ -92,6 +92,14 @@ fn a_request_names_no_file() {
     place.refused("playground missing.json", "there is no file");
 }
 
+#[test]
+fn a_lesson_is_found_beside_a_folder_of_its_name_and_after_a_typo() {
+    let place = Place::new();
+    std::fs::create_dir(place.path("paxos")).expect("a folder");
+    Playground::start(&mut place.command("playground paxos"));
+    place.refused("playground paxso", "did you mean `paxos`");
+}
+
 #[cfg(target_os = "linux")]
 mod processes {
     use std::fs;

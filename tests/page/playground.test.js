@@ -257,6 +257,15 @@ test("a user's file opens and can be changed, and the page tells when the server
   await page.getByText("The simulator does not answer").waitFor();
 });
 
+test("a user's lesson opens with its pattern at work, and follows an edit of its captions", async (context) => {
+  const page = await open(context, "", 1280, { site: await serve(["heartbeat.json"], "../../scenarios/lessons") });
+  await page.waitForSelector("#stage .player[data-verdict=ok]");
+  await page.getByRole("button", { name: "Edit as text" }).click();
+  const text = await page.locator("textarea").inputValue();
+  await page.locator("textarea").fill(text.replace('"caption": "', '"caption": "Edited. '));
+  await page.locator(".narration", { hasText: "Edited." }).waitFor();
+});
+
 test("without its fault, a pattern is not needed, and both runs say so", async (context) => {
   const page = await open(context, "#majority-quorum~off");
   await page.locator(".trouble").first().click();

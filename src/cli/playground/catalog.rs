@@ -4,14 +4,14 @@ use std::path::Path;
 
 use elara_base::book::{Pattern, PatternOrigin};
 use elara_base::system::{Ablation, Description};
-use elara_scenario::Scenario;
 use elara_scenario::book::PATTERNS;
+use elara_scenario::{Scenario, did_you_mean};
 use serde::Serialize;
 use serde_json::{Value, json};
 
 use crate::patterns::{self, WITHOUT};
 use crate::playground::request::{PageRequest, Wanted};
-use crate::program::Program;
+use crate::program::{Program, known_name};
 use crate::{Failure, files};
 
 /// The folder in `scenarios/` with the lessons that are written by hand.
@@ -34,9 +34,9 @@ pub struct Catalog {
 }
 
 /// A lesson in the table of contents, with the text around its animation.
-#[derive(Serialize)]
+#[derive(Default, Serialize)]
 struct Entry {
-    name: &'static str,
+    name: String,
     part: &'static str,
     scenario: String,
     title: String,
@@ -56,10 +56,10 @@ impl Catalog {
     pub fn new(wanted: Option<&str>, program: &Program<'_>) -> Result<Self, Failure> {
         let mut scenarios = program.shipped.scenarios();
         scenarios.retain(|(name, scenario)| program.admit_simulated(name, scenario).is_ok());
-        let lessons = lessons(&scenarios);
+        let mut lessons = lessons(&scenarios);
         let names = scenarios.iter().map(|(name, _)| name.as_str());
-        let (first, own) = match (wanted, lessons.iter().map(|it| it.name).chain(names).next()) {
-            (Some(name), _) => select(name, &lessons, program)?,
+        let (first, own) = match (wanted, lessons.iter().map(|it| &*it.name).chain(names).next()) {
+            (Some(name), _) => select(name, &mut lessons, program)?,
             (None, Some(name)) => (name.to_owned(), None),
             (None, None) => {
                 let message = "this program has no lessons; name a scenario, as in \
@@ -84,22 +84,46 @@ impl Catalog {
     }
 }
 
-/// The page's name for the scenario of the command line, and its text unless it is shipped.
+/// The page's name for the scenario of the command line, and its text unless it is shipped. A
+/// user's own lesson becomes the first one.
 fn select(
     name: &str,
-    lessons: &[Entry],
+    lessons: &mut Vec<Entry>,
     program: &Program<'_>,
 ) -> Result<(String, Option<String>), Failure> {
-    let is_own = name == files::STANDARD_INPUT || Path::new(name).exists();
+    let path = Path::new(name);
+    let is_own = name == files::STANDARD_INPUT || path.exists() && !path.is_dir();
     let pattern = program.resolve_pattern(name);
     let lesson = lessons.iter().find(|it| it.name == name || it.scenario == name);
     let lesson = lesson.or_else(|| lessons.iter().find(|it| it.name == pattern));
     if let Some(lesson) = lesson.filter(|_| !is_own) {
-        return Ok((lesson.name.to_owned(), None));
+        return Ok((lesson.name.clone(), None));
     }
-    let text = files::read_scenario(name, &program.shipped)?;
-    program.admit_simulated(name, &program.parse_and_warn(name, &text, &[])?)?;
+    let text = files::read_scenario(name, &program.shipped).map_err(|failure| {
+        let is_unknown = !is_own && !path.exists() && !path.with_extension("json").exists();
+        let known = lessons.iter().map(|lesson| {
+            let pattern = PATTERNS.iter().find(|it| it.name == lesson.name);
+            pattern.map_or(lesson.name.as_str().into(), |it| known_name(it))
+        });
+        did_you_mean(name, known).filter(|_| is_unknown).map_or(failure, |question| {
+            Failure::Other(format!("there is no file and no lesson `{name}`; {question}"))
+        })
+    })?;
+    let scenario = program.parse_and_warn(name, &text, &[])?;
+    program.admit_simulated(name, &scenario)?;
     let name = if lesson.is_some() { format!("./{name}") } else { name.to_owned() };
+    if let Some(lesson) = scenario.lesson.as_ref().filter(|_| !scenario.without.is_empty()) {
+        let entry = Entry {
+            name: name.clone(),
+            part: "stories",
+            scenario: name.clone(),
+            title: if lesson.title.is_empty() { &scenario.name } else { &lesson.title }.clone(),
+            subject: scenario.without.join(", "),
+            about: scenario.about,
+            ..Entry::default()
+        };
+        lessons.insert(0, entry);
+    }
     Ok((name, is_own.then(|| String::from_utf8_lossy(&text).into_owned())))
 }
 
@@ -143,7 +167,7 @@ fn entry(
     };
     let title = scenario.lesson.as_ref().map(|it| it.title.clone()).filter(|it| !it.is_empty());
     Some(Entry {
-        name,
+        name: name.to_owned(),
         part,
         scenario: path.clone(),
         title: title.unwrap_or_else(|| patterns::title(pattern)),

@@ -6,17 +6,18 @@
 
 const SIDES = ["on", "off"];
 
+/** The name of a user's file may have any character. @param {string} name */
+export const linkTo = (name) => `#${encodeURIComponent(name).replaceAll("%2F", "/").replaceAll("~", "%7E")}`;
+
 /**
  * @param {{ name: string, text?: string, side?: number }} place `text` is left out if the scenario is as it was shipped
  */
 export async function addressOf({ name, text, side }) {
   const state = side === undefined ? "" : `~${SIDES[side]}`;
-  // The name of a user's file may have any character.
-  const escaped = encodeURIComponent(name).replaceAll("%2F", "/").replaceAll("~", "%7E");
-  if (text === undefined) return `#${escaped}${state}`;
+  if (text === undefined) return linkTo(name) + state;
   const packed = new Uint8Array(await passed(text, new CompressionStream("deflate-raw")).arrayBuffer());
   const base64 = btoa(Array.from(packed, (byte) => String.fromCharCode(byte)).join(""));
-  return `#${escaped}=${base64.replaceAll("+", "-").replaceAll("/", "_").replaceAll("=", "")}${state}`;
+  return `${linkTo(name)}=${base64.replaceAll("+", "-").replaceAll("/", "_").replaceAll("=", "")}${state}`;
 }
 
 /**

@@ -2,6 +2,7 @@
 
 import { make } from "../page/dom.js";
 import { marked } from "../page/head.js";
+import { linkTo } from "./address.js";
 
 /**
  * A scenario that is shown with a pattern, its `subject`, and without it. `part` is its list in the contents.
@@ -29,7 +30,7 @@ const piece = (id) => /** @type {any} */ (document.getElementById(id));
 /** Lists the lessons: those of the book with their chapters. @param {Lesson[]} lessons */
 export function contents(lessons) {
   for (const { name, part, title, about, chapter } of lessons) {
-    piece(part).append(make("li", {}, make("small", {}, String(chapter ?? "")), make("a", { href: `#${name}`, title: about }, title)));
+    piece(part).append(make("li", {}, make("small", {}, String(chapter ?? "")), make("a", { href: linkTo(name), title: about }, title)));
   }
   piece("contents").hidden = lessons.length === 0;
   // A narrow window has no room for them beside the lesson.
@@ -46,7 +47,7 @@ export function introduce(lesson, { lessons: all, program }) {
   document.body.classList.toggle("lesson", Boolean(lesson));
   piece("lesson").hidden = piece("moral").hidden = !lesson;
   for (const link of piece("contents").querySelectorAll("a")) {
-    link.ariaCurrent = link.getAttribute("href") === `#${lesson?.name}` ? "page" : null;
+    link.ariaCurrent = link.getAttribute("href") === linkTo(lesson?.name ?? "") ? "page" : null;
   }
   document.title = lesson ? `${lesson.title} · Patterns of Distributed Systems · elara` : `${program} playground`;
   if (!lesson) return;
@@ -68,7 +69,7 @@ export function introduce(lesson, { lessons: all, program }) {
   /** @param {string} id @param {Lesson | undefined} other @param {(title: Node) => (string | Node)[]} content */
   const link = (id, other, content) => {
     piece(id).replaceChildren(...(other ? content(make("span", {}, other.title)) : []));
-    if (other) Object.assign(piece(id), { href: `#${other.name}`, ariaLabel: other.title });
+    if (other) Object.assign(piece(id), { href: linkTo(other.name), ariaLabel: other.title });
     else piece(id).removeAttribute("href");
   };
   link("before", all[at - 1], (title) => ["← ", title]);

@@ -13,7 +13,7 @@
  *
  * @typedef {{ about: string, duration: string, quiet: string, system: { kind: string }, without: string[], faults: Fault[],
  *   nemesis: unknown[] | string, network: { messages?: Message[] }, ablations: { off: string[] }[], failure?: object,
- *   workload: { script?: { at: string }[] } }} Scenario
+ *   lesson?: object, workload: { script?: { at: string }[] } }} Scenario
  */
 
 /** @param {string} path @param {unknown} value */

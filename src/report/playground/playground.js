@@ -81,7 +81,7 @@ async function go({ name, text, side }, { set = [], keep = true, from = 0, deed 
   if (signal.aborted) return;
   editor.show(text ?? data.scenario ?? "");
   introduce(lesson, catalog);
-  stage(runs.map(({ film }) => film), runs.map(({ run }) => run.digest), from);
+  stage(runs.map(({ film }) => film), runs.map(({ run }) => run.digest + JSON.stringify(current.scenario?.lesson)), from);
   controls();
   redraw();
   tell(set.length > 0 ? [deed, ...difference(before, selected()?.run.verdict ?? "")] : "");
@@ -109,7 +109,7 @@ const selected = () => current.runs?.[current.runs.length > 1 ? sideNow() : 0];
  * Plays films, unless they are playing already.
  *
  * @param {import("../page/player.js").Film[]} films
- * @param {string[]} digests
+ * @param {string[]} digests those of the runs, with their lesson
  * @param {number} from
  */
 function stage(films, digests, from) {
