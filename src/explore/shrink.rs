@@ -217,7 +217,7 @@ pub fn shrink(
     shrinker.finish(system, &violated, start.seed, before)
 }
 
-/// Removes the parts of a scenario that only sweeps and paired runs need.
+/// Removes the parts of a scenario that only sweeps, paired runs and lessons need.
 pub(crate) fn for_single_run(scenario: &Scenario) -> Scenario {
     Scenario {
         // The random faults are drawn already.
@@ -226,6 +226,7 @@ pub(crate) fn for_single_run(scenario: &Scenario) -> Scenario {
         expect: Expectation::Ok,
         ablations: Vec::new(),
         failure: None,
+        lesson: None,
         ..scenario.clone()
     }
 }

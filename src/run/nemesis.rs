@@ -148,6 +148,8 @@ pub fn expand(scenario: &Scenario, run: &RunReport) -> Scenario {
     let drawn = Experiment::draw(scenario, run.seed).expect("the run has drawn it before");
     let (mut expanded, played) = (drawn.scenario, &run.overview.played);
     expanded.faults.extend(played.faults.iter().cloned());
+    // It has its captions only if they were written for this run.
+    expanded.lesson.clone_from(&run.overview.lesson);
     expanded.quiet = played.quiet.unwrap_or(expanded.quiet);
     expanded
 }

@@ -349,6 +349,21 @@ fn unknown_reasons(
     unknown_reasons
 }
 
+/// The scenario's lesson, as far as it applies to this run.
+fn lesson(context: &RunContext<'_>) -> Option<Lesson> {
+    let scenario = context.scenario;
+    let mut lesson = scenario.lesson.clone()?;
+    if context.seed != scenario.seed || context.without != scenario.without {
+        lesson.drop_captions();
+    }
+    if lesson.with.is_empty() && lesson.without.is_empty() {
+        // The user may have moved a fault. Those at time 0 only set the scene.
+        let faults = scenario.faults.iter().map(|it| it.at.since(Instant::ZERO));
+        lesson.from = faults.filter(|at| !at.is_zero()).fold(lesson.from, Ord::min);
+    }
+    Some(lesson)
+}
+
 /// Moves large data out of the outcome instead of copying it.
 fn overview(context: &RunContext<'_>, outcome: &mut Outcome) -> Overview {
     let scenario = context.scenario;
@@ -357,12 +372,8 @@ fn overview(context: &RunContext<'_>, outcome: &mut Outcome) -> Overview {
     let sides = |fault: &FaultSpan| Some((fault.index, sides(scenario, fault)?));
     let off =
         PATTERNS.iter().filter(|pattern| context.without.iter().any(|name| name == pattern.name));
-    let mut lesson = scenario.lesson.clone();
-    if context.seed != scenario.seed || context.without != scenario.without {
-        lesson.iter_mut().for_each(Lesson::drop_captions);
-    }
     Overview {
-        lesson,
+        lesson: lesson(context),
         about: scenario.about.clone(),
         answer_within: scenario.service_level.map(|level| level.within),
         disk_capacity: scenario.disk.capacity,

@@ -50,16 +50,24 @@ pub fn keeps_captions(change: &str) -> bool {
     ["without=[]", "expect=ok"].contains(&change)
 }
 
+fn check_regex(pattern: &str, entry: &JsonEntry) -> Decoded<()> {
+    let problem =
+        |error| Problem::at_id(entry.id, format!("this is no regular expression: {error}"));
+    Regex::new(pattern).map(drop).map_err(problem)
+}
+
 fn read_label(entry: &JsonEntry) -> Decoded<String> {
-    if let Err(error) = Regex::new(&entry.key) {
-        return Err(Problem::at_id(entry.id, format!("this is no regular expression: {error}")));
-    }
+    check_regex(&entry.key, entry)?;
     text(&entry.value).map(str::to_owned)
 }
 
 fn read_event(json: &Json) -> Decoded<EventPattern> {
-    read_pairs(json, "the fields of an event", |JsonEntry { value, .. }| {
-        text(value).map(str::to_owned)
+    read_pairs(json, "the fields of an event", |entry: &JsonEntry| {
+        let value = text(&entry.value)?;
+        if entry.key == "text" {
+            check_regex(value, entry)?;
+        }
+        Ok(value.to_owned())
     })
 }
 

@@ -58,7 +58,7 @@ fn replay_job<'a>(
     let seed = arguments.seed.unwrap_or(scenario.seed);
     let off = scenario.without_also(without);
     if seed != scenario.seed || off != scenario.without {
-        scenario = Scenario { seed, without: off, failure: None, ..scenario };
+        scenario = Scenario { seed, without: off, failure: None, lesson: None, ..scenario };
     }
     let command = program.command_for("replay", &quoted(name), without, set);
     let (origin, command) = match (&scenario.failure, arguments.seed) {

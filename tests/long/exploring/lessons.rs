@@ -66,3 +66,32 @@ fn a_step_without_its_event_is_named() {
     let first = &film.captions[0].text;
     assert!(!film.is_lesson && first.contains("does not fit this run: no event has {"), "{first}");
 }
+
+#[test]
+fn no_file_of_another_run_has_the_captions() {
+    let place = common::place::Place::new();
+    let caption = "Now nobody watches the heartbeats";
+    for (command, has_captions) in [
+        ("run lessons/heartbeat --drawn", true),
+        ("run lessons/heartbeat --seed 5 --drawn", false),
+        ("replay lessons/heartbeat --seed 5 --report", false),
+        ("shrink lessons/heartbeat -o", false),
+    ] {
+        let file = format!("{}.json", command.replace([' ', '/'], "-"));
+        place.elara(&format!("{command} {file}"));
+        assert_eq!(place.read(&file).contains(caption), has_captions, "{command}");
+    }
+}
+
+#[test]
+fn a_fault_that_is_moved_before_the_lesson_is_shown() {
+    let moved = lesson("heartbeat").set("faults[0].at=710ms").expect("it is valid");
+    let run = elara_run::run(&moved, &RunOptions::default()).expect("it runs");
+    assert_eq!(run.overview.lesson.map(|it| it.from.as_millis()), Some(710));
+}
+
+#[test]
+fn a_step_with_a_bad_regular_expression_is_refused() {
+    let error = lesson("heartbeat").set(r#"lesson.with[0].events=[{"text":"("}]"#);
+    assert!(error.expect_err("it is bad").to_string().contains("no regular expression"));
+}
