@@ -207,8 +207,12 @@ fn print_help(mut command: clap::Command) -> Exit {
 fn execute(command: Command, program: &Program<'_>) -> Result<Exit, Failure> {
     trust::check_options_are_typed()?;
     match command {
-        Command::Run(arguments) => run::run(&arguments, program),
         Command::Playground(arguments) => playground::playground(&arguments, program),
+        // So visitors of the site do not download the other commands.
+        _ if cfg!(target_family = "wasm") => {
+            Err(Failure::Other("in WebAssembly, this program only answers the playground".into()))
+        }
+        Command::Run(arguments) => run::run(&arguments, program),
         Command::Watch(arguments) => watch::watch(&arguments.run, program),
         Command::Replay(arguments) => run::replay(&arguments, program),
         Command::Sweep(arguments) => sweep::sweep(&arguments, program),
