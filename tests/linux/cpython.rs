@@ -146,10 +146,15 @@ fn compare(lab: &Lab, names: &[&str]) -> Vec<Comparison> {
 
 /// The outcome of each test. `start` runs Python for some of them; it starts again after a test that has ended it.
 fn outcomes(names: &[&str], start: impl Fn(&[&str]) -> Run) -> Vec<Outcome> {
-    let mut outcomes = Vec::new();
+    let (mut outcomes, mut batch) = (Vec::new(), names.len());
     while outcomes.len() < names.len() {
         let before = outcomes.len();
-        let Run { lines, ending, .. } = start(&names[before..]);
+        let Run { lines, ending, .. } = start(&names[before..names.len().min(before + batch)]);
+        // elara has printed nothing if it had to be killed, so any of the tests may be to blame.
+        if lines.is_empty() && batch > 1 {
+            batch = 1;
+            continue;
+        }
         let mut output = Vec::new();
         for line in lines.into_iter().filter(|line| !line.trim().is_empty()) {
             if let Some(name) = line.strip_prefix("@begin ") {

@@ -32,11 +32,11 @@ const ENVIRONMENT: [&str; 5] = [
 const ELARA_OPTIONS: &str = "--workload echo --seed 1 --time-limit 1000 \
     --set workload.limit=0 --set checks=[\"exit\"] --log-stderr --quiet";
 
-/// The time in which elara must report after its programs were killed.
+/// The time in which elara must report after Ctrl-C.
 const REPORT_TIME: Duration = Duration::from_secs(10);
 
 /// The processor time of one run, with all its processes. It ends a loop early, and does not depend on the machine's load.
-const PROCESSOR_LIMIT: Duration = Duration::from_secs(5);
+const PROCESSOR_LIMIT: Duration = Duration::from_secs(15);
 
 /// How often a run is looked at. It is also the unit of the times in `/proc`.
 const TICK: Duration = Duration::from_millis(10);
@@ -105,7 +105,7 @@ impl Lab {
     }
 
     /// After `limit` of real time, or at the [`PROCESSOR_LIMIT`], kills the command and all that it has started. With `grace`,
-    /// the command itself gets this much longer: elara prints the output of its programs only at the end of a run.
+    /// it first gets SIGINT and this much time: elara prints the output of its programs only at the end of a run.
     fn run(&self, command: &[&str], limit: Duration, grace: Option<Duration>) -> Run {
         let name = self.runs.fetch_add(1, Ordering::Relaxed).to_string();
         let (folder, log) = (self.folder.child(&name), self.folder.child(name + ".log"));
@@ -121,14 +121,9 @@ impl Lab {
             (started.elapsed() > limit).then(|| format!("no end within {limit:?} of real time"))
         });
         if let (Some(_), Some(grace)) = (&exceeded, grace) {
-            let killed = Instant::now();
-            wait_for(&mut child, |tick| {
-                // Again and again, because elara starts a program once more that has ended.
-                if tick % TICKS_PER_SCAN == 1 {
-                    kill_all(living().filter(|it| it.id != session));
-                }
-                (killed.elapsed() > grace).then_some(())
-            });
+            kill(session, Signal::SIGINT).expect("it is our child");
+            let interrupted = Instant::now();
+            wait_for(&mut child, |_| (interrupted.elapsed() > grace).then_some(()));
         }
         while kill_all(living()) > 0 {
             thread::sleep(TICK);
