@@ -5,13 +5,13 @@ use std::path::Path;
 use elara_base::book::{Pattern, PatternOrigin};
 use elara_base::system::{Ablation, Description};
 use elara_scenario::book::PATTERNS;
-use elara_scenario::{Scenario, did_you_mean};
+use elara_scenario::{KnownName, Scenario, did_you_mean};
 use serde::Serialize;
 use serde_json::{Value, json};
 
 use crate::patterns::{self, WITHOUT};
 use crate::playground::request::{PageRequest, Wanted};
-use crate::program::{Program, known_name};
+use crate::program::Program;
 use crate::{Failure, files};
 
 /// The folder in `scenarios/` with the lessons that are written by hand.
@@ -103,7 +103,7 @@ fn select(
         let is_unknown = !is_own && !path.exists() && !path.with_extension("json").exists();
         let known = lessons.iter().map(|lesson| {
             let pattern = PATTERNS.iter().find(|it| it.name == lesson.name);
-            pattern.map_or(lesson.name.as_str().into(), |it| known_name(it))
+            KnownName { name: &lesson.name, synonyms: pattern.map_or(&[], |it| it.synonyms) }
         });
         did_you_mean(name, known).filter(|_| is_unknown).map_or(failure, |question| {
             Failure::Other(format!("there is no file and no lesson `{name}`; {question}"))
