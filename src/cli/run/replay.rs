@@ -1,5 +1,6 @@
 //! `elara replay`: a run like any other, which must also be the one that it repeats.
 
+use elara_base::book::lesson::Lesson;
 use elara_base::command_line::quoted;
 use elara_report::Exit;
 use elara_run::inputs::changed_inputs;
@@ -58,7 +59,8 @@ fn replay_job<'a>(
     let seed = arguments.seed.unwrap_or(scenario.seed);
     let off = scenario.without_also(without);
     if seed != scenario.seed || off != scenario.without {
-        scenario = Scenario { seed, without: off, failure: None, lesson: None, ..scenario };
+        scenario = Scenario { seed, without: off, failure: None, ..scenario };
+        scenario.lesson.iter_mut().for_each(Lesson::drop_captions);
     }
     let command = program.command_for("replay", &quoted(name), without, set);
     let (origin, command) = match (&scenario.failure, arguments.seed) {

@@ -84,6 +84,17 @@ fn no_file_of_another_run_has_the_captions() {
 }
 
 #[test]
+fn a_replay_of_another_seed_draws_the_same_as_its_run() {
+    let place = common::place::Place::new();
+    let [run, replay] = ["run", "replay"].map(|command| {
+        place.elara(&format!("{command} lessons/heartbeat --seed 5 --report {command}.json"));
+        let page = place.read(&format!("{command}.json")).parse::<serde_json::Value>();
+        page.expect("it is JSON")["film"].take()
+    });
+    assert!(run.is_object() && run == replay);
+}
+
+#[test]
 fn a_fault_that_is_moved_before_the_lesson_is_shown() {
     let moved = lesson("heartbeat").set("faults[0].at=710ms").expect("it is valid");
     let run = elara_run::run(&moved, &RunOptions::default()).expect("it runs");
