@@ -41,6 +41,7 @@ pub fn warnings(scenario: &Scenario) -> Vec<Warning> {
     }
     warnings.check_scheduled_faults(scenario);
     warnings.check_random_faults(scenario);
+    warnings.check_lesson(scenario);
     warnings.0
 }
 
@@ -231,6 +232,15 @@ impl Warnings {
                 );
                 self.add(&[&format!("nemesis[{index}].every"), "duration"], message);
             }
+        }
+    }
+
+    fn check_lesson(&mut self, scenario: &Scenario) {
+        let end = scenario.length();
+        if scenario.lesson.as_ref().is_some_and(|lesson| lesson.from >= end) {
+            let end = duration_text(end);
+            let message = format!("the run is over after {end}: there is nothing to animate");
+            self.add(&["lesson.from", "duration"], message);
         }
     }
 }
