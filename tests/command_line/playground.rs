@@ -98,6 +98,7 @@ fn a_lesson_is_found_beside_a_folder_of_its_name_and_after_a_typo() {
     std::fs::create_dir(place.path("paxos")).expect("a folder");
     Playground::start(&mut place.command("playground paxos"));
     place.refused("playground paxso", "did you mean `paxos`");
+    place.refused("playground raft", "did you mean `replicated-log`");
 }
 
 #[cfg(target_os = "linux")]

@@ -1,5 +1,6 @@
 //! All that the page knows before its first run: the lessons, the scenarios and the systems.
 
+use std::iter::zip;
 use std::path::Path;
 
 use elara_base::book::{Pattern, PatternOrigin};
@@ -101,11 +102,7 @@ fn select(
     }
     let text = files::read_scenario(name, &program.shipped).map_err(|failure| {
         let is_unknown = !is_own && !path.exists() && !path.with_extension("json").exists();
-        let known = lessons.iter().map(|lesson| {
-            let pattern = PATTERNS.iter().find(|it| it.name == lesson.name);
-            KnownName { name: &lesson.name, synonyms: pattern.map_or(&[], |it| it.synonyms) }
-        });
-        did_you_mean(name, known).filter(|_| is_unknown).map_or(failure, |question| {
+        similar_lessons(name, lessons).filter(|_| is_unknown).map_or(failure, |question| {
             Failure::Other(format!("there is no file and no lesson `{name}`; {question}"))
         })
     })?;
@@ -125,6 +122,20 @@ fn select(
         lessons.insert(0, entry);
     }
     Ok((name, is_own.then(|| String::from_utf8_lossy(&text).into_owned())))
+}
+
+/// "Did you mean ...?", by the lessons' names, their patterns' synonyms and their titles' words.
+fn similar_lessons(name: &str, lessons: &[Entry]) -> Option<String> {
+    let titles: Vec<String> = lessons.iter().map(|it| it.title.to_lowercase()).collect();
+    let synonyms: Vec<Vec<&str>> = zip(lessons, &titles)
+        .map(|(lesson, title)| {
+            let pattern = PATTERNS.iter().filter(|it| it.name == lesson.name);
+            let words = title.split([' ', '(', ')']).filter(|word| !word.is_empty());
+            words.chain(pattern.flat_map(|it| it.synonyms).copied()).collect()
+        })
+        .collect();
+    let known = zip(lessons, &synonyms);
+    did_you_mean(name, known.map(|(it, synonyms)| KnownName { name: &it.name, synonyms }))
 }
 
 fn system(system: &Description) -> Value {
