@@ -42,6 +42,9 @@ const BATCH: usize = 25;
 /// The real time for one start of Python. A batch needs a few seconds.
 const LIMIT: Duration = Duration::from_secs(90);
 
+/// The processor time for one start of Python. The slowest batches exceed the lab's default.
+const PROCESSOR_LIMIT: Duration = Duration::from_secs(15);
+
 /// The number of batches that run at a time. Many tests sleep.
 const WIDTH: usize = 8;
 
@@ -67,7 +70,8 @@ impl Outcome {
 
 #[test]
 fn the_tests_pass_as_on_linux() {
-    let lab = Lab::new();
+    let mut lab = Lab::new();
+    lab.processor_limit = PROCESSOR_LIMIT;
     lab.install(&sources().join("cpython.py"), "cpython.py");
     let all = list(&lab);
     let mut names: Vec<&str> = all.iter().map(String::as_str).collect();

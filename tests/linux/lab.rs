@@ -35,8 +35,8 @@ const ELARA_OPTIONS: &str = "--workload echo --seed 1 --time-limit 1000 \
 /// The time in which elara must report after Ctrl-C.
 const REPORT_TIME: Duration = Duration::from_secs(10);
 
-/// The processor time of one run, with all its processes. It ends a loop early, and does not depend on the machine's load.
-const PROCESSOR_LIMIT: Duration = Duration::from_secs(15);
+/// The default of [`Lab::processor_limit`].
+const PROCESSOR_LIMIT: Duration = Duration::from_secs(5);
 
 /// How often a run is looked at. It is also the unit of the times in `/proc`.
 const TICK: Duration = Duration::from_millis(10);
@@ -59,6 +59,9 @@ pub struct Run {
 
 /// A folder that every user can read, with elara and the programs. Their own places may be closed to [`NOBODY`].
 pub struct Lab {
+    /// The processor time of one run, with all its processes. It ends a loop early, and does not
+    /// depend on the machine's load.
+    pub processor_limit: Duration,
     folder: TempDir,
     runs: AtomicUsize,
 }
@@ -67,7 +70,7 @@ impl Lab {
     pub fn new() -> Self {
         let folder = TempDir::new().expect("a temporary folder");
         fs::set_permissions(folder.path(), Permissions::from_mode(0o755)).expect("it is ours");
-        let lab = Self { folder, runs: AtomicUsize::new(0) };
+        let lab = Self { processor_limit: PROCESSOR_LIMIT, folder, runs: AtomicUsize::new(0) };
         lab.install(Path::new(env!("CARGO_BIN_EXE_elara")), "elara");
         lab
     }
@@ -104,7 +107,7 @@ impl Lab {
         Run { lines, has_hung, ending }
     }
 
-    /// After `limit` of real time, or at the [`PROCESSOR_LIMIT`], kills the command and all that it has started. With `grace`,
+    /// After `limit` of real time, or at the processor limit, kills the command and all that it has started. With `grace`,
     /// it first gets SIGINT and this much time: elara prints the output of its programs only at the end of a run.
     fn run(&self, command: &[&str], limit: Duration, grace: Option<Duration>) -> Run {
         let name = self.runs.fetch_add(1, Ordering::Relaxed).to_string();
@@ -115,8 +118,8 @@ impl Lab {
         let started = Instant::now();
         let exceeded = wait_for(&mut child, |tick| {
             let used = || living().map(|it| it.processor_time).sum::<Duration>();
-            if tick % TICKS_PER_SCAN == 0 && used() > PROCESSOR_LIMIT {
-                return Some(format!("no end within {PROCESSOR_LIMIT:?} of processor time"));
+            if tick % TICKS_PER_SCAN == 0 && used() > self.processor_limit {
+                return Some(format!("no end within {:?} of processor time", self.processor_limit));
             }
             (started.elapsed() > limit).then(|| format!("no end within {limit:?} of real time"))
         });
