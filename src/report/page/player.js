@@ -24,6 +24,8 @@ import { draw, firstWhere, make, moment, sentence } from "./dom.js";
 const PANEL_WIDTH = 400;
 /** With more dots in the air, their labels would hide each other. */
 const LABELS_MAX = 8;
+/** The room for one letter of a label, in pixels. */
+const LETTER_WIDTH = 5.8;
 /** The distance between the middle of a node and a dot that leaves or reaches it, in pixels. */
 const NODE_RADIUS = 38;
 
@@ -106,7 +108,7 @@ export function player(films, options, signal) {
     const heading = `translate(${x} ${y}) rotate(${(Math.atan2(dy, dx) * 180) / Math.PI})`;
     /** @type {Element[]} */
     const parts = [draw("circle", { cx: x, cy: y, r: 4 }), draw("path", { d: "M2 -3.5L10 0L2 3.5z", transform: heading })];
-    const half = label.length * 2.6;
+    const half = (label.length * LETTER_WIDTH) / 2;
     // The label leans towards the middle of the link, where it hides no node.
     const lean = Math.max(-half, Math.min(half, dx * (0.5 - share)));
     const place = { x: Math.max(half, Math.min(PANEL_WIDTH - half, x + lean)), y: y + (dy * (0.5 - share) > 0 ? 19 : -11), half };
@@ -182,9 +184,10 @@ export function player(films, options, signal) {
         return [target([one, other], "cut", `Cut the link ${one.name} – ${other.name}`, { nodes: [one.name, other.name] }, "✂")];
       }),
     );
-    const middle = [{ ...nodes[0], x: PANEL_WIDTH / 2, y: height / 2 + 14 }];
+    // Under the links between the regions, where it hides no message.
+    const gap = [{ ...nodes[0], x: PANEL_WIDTH / 2, y: height - 18 }];
     return [
-      ...(regions.length === 2 ? [target(middle, "cut main", `Cut the link ${regions.join(" – ")}`, { regions }, "✂")] : []),
+      ...(regions.length === 2 ? [target(gap, "regions", `Cut the link ${regions.join(" – ")}`, { regions }, "✂ Cut")] : []),
       ...nodes.map((it) => target([it], "crash", `Crash ${it.name}`, { crash: it.name })),
       ...links,
       target([], "plug", "Take the power from all nodes", { power: true }, "Pull the plug"),
