@@ -189,6 +189,11 @@ fn retyped() -> impl Strategy<Value = String> {
         .prop_map(|(value, other)| BASE.replacen(&format!("\"{value}\""), other, 1))
 }
 
+/// A plain `&str` as the strategy would compile its expression again for each case.
+fn overrides() -> impl Strategy<Value = String> {
+    proptest::string::string_regex(r#"[a-z.\[\]0-9="{}:]{0,24}"#).expect("it is valid")
+}
+
 proptest! {
     #[test]
     fn no_bytes_make_the_parser_panic(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
@@ -206,7 +211,7 @@ proptest! {
     }
 
     #[test]
-    fn no_override_makes_the_parser_panic(option in "[a-z.\\[\\]0-9=\"{}:]{0,24}") {
+    fn no_override_makes_the_parser_panic(option in overrides()) {
         error_of(BASE.as_bytes(), &[&option]);
     }
 }
