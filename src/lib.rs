@@ -67,8 +67,8 @@ pub mod prelude {
     #[doc(no_inline)]
     pub use crate::{
         checker::{
-            Checker, Event, Fact, Instant as VirtualInstant, Interest, QuietPeriod, Rule, Verdict,
-            Violation,
+            Checker, Event, Fact, Instant as VirtualInstant, Interest, Property, QuietPeriod, Rule,
+            Verdict, Violation, When,
         },
         claim::{Claim, Digest, Generation, LogIndex, Role},
         history::{ClientId, RequestId, Value, functions},
@@ -155,7 +155,10 @@ pub mod checker {
     pub use elara_base::primitives::text::Text;
     pub use elara_base::primitives::time::Instant;
     pub use elara_base::trace::{Endpoint, Event, Fact, Interest, Moment, Stop};
-    pub use elara_checkers::{Actor, Checker, Evidence, QuietPeriod, Rule, Verdict, Violation};
+    pub use elara_checkers::{
+        Actor, Checker, Evidence, Property, QuietPeriod, Rule, Severity, Verdict, Violation,
+        ViolationKind, When,
+    };
 }
 
 /// An experiment: the cluster, the workload, the faults and the checks.
@@ -182,7 +185,7 @@ pub mod run {
     pub use elara_run::options::RunOptions;
     pub use elara_run::report::{
         Latency, MessageCounts, OperationCounts, RunRecording, RunReport, RunVerdict,
-        ViolationReport,
+        ViolationReport, ViolationStatus,
     };
     pub use elara_run::{RunError, RunErrorKind, run_on};
 }

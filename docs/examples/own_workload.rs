@@ -30,8 +30,8 @@ struct Admissions {
 }
 
 impl Checker for Admissions {
-    fn name(&self) -> &'static str {
-        "admissions"
+    fn property(&self) -> Property {
+        Property::of_answers("admissions", When::Always)
     }
 
     fn interest(&self) -> Interest {

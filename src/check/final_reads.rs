@@ -3,8 +3,8 @@
 use elara_base::history::{HistoryEvent, Phase};
 use elara_base::primitives::sorted::SortedSet;
 use elara_base::primitives::time::Instant;
-use elara_checkers::Patience;
 use elara_checkers::recorded::Settling;
+use elara_checkers::{Patience, When};
 use elara_workloads::level::{Level, Method};
 
 use crate::{Origin, Recording, logs};
@@ -24,7 +24,7 @@ impl Recording {
         }
         let mut finals = SortedSet::new();
         // Then the run had no quiet phase, or no time limit.
-        if self.remarks.is_from_a_run || !level.is_eventual {
+        if self.remarks.is_from_a_run || level.property.when != When::Eventually {
             return Patience::stated(Settling::FinalReads(finals));
         }
         if matches!(level.method, Method::Offsets) {

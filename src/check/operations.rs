@@ -6,6 +6,7 @@ use elara_base::history::{HistoryEvent, Phase, Value, functions};
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::words::count_of;
 use elara_base::words::operations::{noun, with_result};
+use elara_checkers::When;
 use elara_checkers::histories::session_guarantees;
 use elara_checkers::recorded::{Counterexample, HistoryVerdict, SearchOptions};
 use elara_scenario::workload::misfit;
@@ -129,7 +130,7 @@ impl Recording {
         if matches!(level.method, Method::Offsets) {
             history = logs::with_offsets(&history, &self.origins).into();
             note(logs::unpolled_events(&history), "acknowledged event", "that no poll returned");
-        } else if level.is_eventual && self.model.reads_every_node {
+        } else if level.property.when == When::Eventually && self.model.reads_every_node {
             note(
                 late_updates(&history, &conditions.patience),
                 "update",

@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use elara_base::history::{HistoryEvent, Value};
 use elara_base::primitives::time::{Instant, nanos};
+use elara_checkers::When;
 use elara_checkers::histories::bounded_staleness::is_bounded_answer;
 use elara_checkers::recorded::Settling;
 use elara_checkers::transactions::txn;
@@ -34,7 +35,8 @@ const QUIET: &str = "quiet";
 pub fn remarks_of(run: &RunReport) -> Vec<Remark> {
     let remark =
         |subject: &str, value, time| Remark { line: 0, subject: subject.into(), value, time };
-    let is_violated = |level: &Level| run.violations.iter().any(|it| it.checker == level.checker);
+    let is_violated =
+        |level: &Level| run.violations.iter().any(|it| it.checker == level.property.name);
     let checked = match run.overview.workload {
         Some(workload) => run.overview.levels.iter().map(|level| (workload, *level)).collect(),
         None => promised_levels(run),
@@ -49,11 +51,14 @@ pub fn remarks_of(run: &RunReport) -> Vec<Remark> {
     ];
     let within = match level.method {
         Method::Offsets => Some(run.overview.settle),
-        _ => (model.levels)().iter().any(|it| it.is_eventual).then_some(run.overview.patience),
+        _ => (model.levels)()
+            .iter()
+            .any(|level| level.property.when == When::Eventually)
+            .then_some(run.overview.patience),
     };
     let values = run.recording.history.iter().map(|event| &event.operation.value);
     let operations: Vec<_> = values.filter_map(txn::parse_operations).flatten().collect();
-    if level.checker == ZERO_TOTAL || txn::registers_begin_with_zero(operations.iter()) {
+    if level.property.name == ZERO_TOTAL || txn::registers_begin_with_zero(operations.iter()) {
         remarks.push(remark(INITIAL, 0.into(), 0));
     }
     // A run without a time limit has one beyond the range of values.
@@ -80,7 +85,8 @@ fn promised_levels(run: &RunReport) -> Vec<(Workload, Level)> {
         let is_called = |it: &HistoryEvent| {
             workload.all_functions().any(|own| it.operation.function == own.name)
         };
-        let total = Level { checker: ZERO_TOTAL, ..constant_total() };
+        let mut total = constant_total();
+        total.property.name = ZERO_TOTAL;
         let mut levels = if workload == BANK { vec![total] } else { (workload.levels)() };
         levels.retain(|level| {
             let fits = match level.method {
@@ -90,7 +96,7 @@ fn promised_levels(run: &RunReport) -> Vec<(Workload, Level)> {
                 Method::Session(_) => false,
                 _ => workload.all_functions().all(|function| level.judges(function.name)),
             };
-            fits && has_run(level.checker) && history.iter().any(is_called)
+            fits && has_run(level.property.name) && history.iter().any(is_called)
         });
         // Bounded staleness also judges the reads that linearizability leaves out.
         levels.sort_by_key(|level| level.bound.is_none());

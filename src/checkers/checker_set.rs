@@ -5,11 +5,11 @@ use elara_base::trace::{Event, Fact, Interest};
 
 use crate::invariant::{Inspection, Invariant};
 use crate::recorded::HistoryChecker;
-use crate::registry::{self, Build, CheckerBuilder, CheckerEntry};
+use crate::registry::{Build, RegistryEntry};
 use crate::run_state::RunState;
-use crate::{Checker, CheckerOptions, Figure, Verdict, Violation};
+use crate::{Checker, CheckerOptions, Figure, Property, Verdict, Violation};
 
-/// A built-in checker. Unlike a [`Checker`], it can read the shared [`RunState`], and its name and interest are in the registry.
+/// A built-in checker. Unlike a [`Checker`], it can read the shared [`RunState`], and its property and interest are in the registry.
 pub(super) trait BuiltInChecker {
     /// Observes one event, which `run` does not include yet.
     ///
@@ -72,20 +72,55 @@ impl BuiltInChecker for Box<dyn Checker> {
     }
 }
 
-/// All instances of a checker.
-struct ActiveChecker {
-    name: &'static str,
+/// A property, and the checker that tests it in one run.
+pub struct Check {
+    /// The property.
+    pub property: Property,
+    interest: Interest,
     /// One instance, or one for each group that has made a claim.
     instances: Vec<Box<dyn BuiltInChecker>>,
-    /// Builds the instance of a new group; `None` if one instance observes the whole run.
-    build_for_group: Option<CheckerBuilder>,
+    /// Builds the instances that are still missing.
+    build: Build,
+    /// Whether it looks into the nodes.
+    is_invariant: bool,
     is_violated: bool,
 }
 
-impl ActiveChecker {
+impl From<&RegistryEntry> for Check {
+    fn from(&RegistryEntry { property, interest, build, .. }: &RegistryEntry) -> Self {
+        let instances = Vec::new();
+        Self { property, interest, instances, build, is_invariant: false, is_violated: false }
+    }
+}
+
+impl From<Box<dyn Checker>> for Check {
+    fn from(checker: Box<dyn Checker>) -> Self {
+        Self::new(checker.property(), checker.interest(), Box::new(checker))
+    }
+}
+
+impl From<&Invariant> for Check {
+    fn from(invariant: &Invariant) -> Self {
+        let checker = Box::new(invariant.checker());
+        Self { is_invariant: true, ..Self::new(invariant.property, Interest::FAULTS, checker) }
+    }
+}
+
+impl Check {
+    fn new(property: Property, interest: Interest, checker: Box<dyn BuiltInChecker>) -> Self {
+        let (instances, build) = (vec![checker], Build::Never);
+        Self { property, interest, instances, build, is_invariant: false, is_violated: false }
+    }
+
+    /// A check of the whole history.
+    #[must_use]
+    pub fn of_history(property: Property, checker: HistoryChecker) -> Self {
+        Self::new(property, Interest::HISTORY, Box::new(checker))
+    }
+
     #[inline]
     fn observe(&mut self, event: &Event, run: &RunState) -> Result<(), Violation> {
-        let Some(build) = self.build_for_group else {
+        let Build::ForEachGroup(build) = self.build else {
             return self.instances[0].observe(event, run);
         };
         if !matches!(event.fact, Fact::Claimed(_)) {
@@ -116,7 +151,7 @@ impl ActiveChecker {
 /// The checkers of a run, built-in and custom.
 pub struct Checkers {
     run: RunState,
-    active: Vec<ActiveChecker>,
+    active: Vec<Check>,
     /// For each class of events, the indices of the checkers that observe it.
     by_class: [Vec<usize>; Interest::CLASSES],
     /// The indices of the checkers that look into the nodes.
@@ -145,32 +180,20 @@ impl Checkers {
         }
     }
 
-    /// Adds the built-in checker of this name, if there is one.
+    /// Adds a checker.
     #[must_use]
-    pub fn with(mut self, name: &str) -> Self {
-        if let Some(CheckerEntry { name, interest, build, .. }) = registry::entry(name) {
-            let (build, build_for_group) = match *build {
-                Build::Once(build) => (build, None),
-                Build::ForEachGroup(build) => (build, Some(build)),
-                Build::Never => return self,
-            };
-            let first = build(&self.run.options);
-            self.add(name, *interest, first, build_for_group);
+    pub fn with(mut self, check: impl Into<Check>) -> Self {
+        let (mut check, index): (Check, _) = (check.into(), self.active.len());
+        if let Build::Once(build) | Build::ForEachGroup(build) = check.build {
+            check.instances.push(build(&self.run.options));
         }
-        self
-    }
-
-    /// Adds a custom checker.
-    #[must_use]
-    pub fn with_custom(mut self, checker: Box<dyn Checker>) -> Self {
-        self.add(checker.name(), checker.interest(), Box::new(checker), None);
-        self
-    }
-
-    /// Adds a checker of the whole history.
-    #[must_use]
-    pub fn with_history_checker(mut self, name: &'static str, checker: HistoryChecker) -> Self {
-        self.add(name, Interest::HISTORY, Box::new(checker), None);
+        // Panics have no checker.
+        if !check.instances.is_empty() {
+            self.interest = self.interest.and(check.interest);
+            check.interest.classes().for_each(|class| self.by_class[class].push(index));
+            self.invariants.extend(check.is_invariant.then_some(index));
+            self.active.push(check);
+        }
         self
     }
 
@@ -178,14 +201,6 @@ impl Checkers {
     #[must_use]
     pub fn is_waiting(&self) -> bool {
         self.active.iter().any(|checker| !checker.is_violated && checker.instances[0].is_waiting())
-    }
-
-    /// Adds an invariant over the memory of the nodes.
-    #[must_use]
-    pub fn with_invariant(mut self, invariant: &Invariant) -> Self {
-        self.invariants.push(self.active.len());
-        self.add(invariant.name, Interest::FAULTS, Box::new(invariant.checker()), None);
-        self
     }
 
     /// Whether any checker looks into the nodes.
@@ -196,7 +211,7 @@ impl Checkers {
     }
 
     /// Shows the nodes to the invariants. Returns the new violations.
-    pub fn inspect(&mut self, inspection: Inspection<'_>) -> Vec<(&'static str, Violation)> {
+    pub fn inspect(&mut self, inspection: Inspection<'_>) -> Vec<(Property, Violation)> {
         let mut violations = Vec::new();
         for &index in &self.invariants {
             let checker = &mut self.active[index];
@@ -204,28 +219,15 @@ impl Checkers {
                 && let Err(violation) = checker.instances[0].inspect(inspection, &self.run)
             {
                 checker.is_violated = true;
-                violations.push((checker.name, violation));
+                violations.push((checker.property, violation));
             }
         }
         violations
     }
 
-    fn add(
-        &mut self,
-        name: &'static str,
-        interest: Interest,
-        first: Box<dyn BuiltInChecker>,
-        build_for_group: Option<CheckerBuilder>,
-    ) {
-        self.interest = self.interest.and(interest);
-        interest.classes().for_each(|class| self.by_class[class].push(self.active.len()));
-        let instances = vec![first];
-        self.active.push(ActiveChecker { name, instances, build_for_group, is_violated: false });
-    }
-
     /// The names of all checkers.
     pub fn names(&self) -> impl Iterator<Item = &'static str> {
-        self.active.iter().map(|checker| checker.name)
+        self.active.iter().map(|checker| checker.property.name)
     }
 
     /// Passes an event of this class to the checkers that observe it, and their violations to `on_violation`.
@@ -233,7 +235,7 @@ impl Checkers {
         &mut self,
         event: &Event,
         class: Interest,
-        mut on_violation: impl FnMut(&'static str, Violation),
+        mut on_violation: impl FnMut(Property, Violation),
     ) {
         let Self { run, active, by_class, .. } = self;
         let changes_state =
@@ -247,7 +249,7 @@ impl Checkers {
                 && let Err(violation) = checker.observe(event, run)
             {
                 checker.is_violated = true;
-                on_violation(checker.name, violation);
+                on_violation(checker.property, violation);
             }
         }
         if changes_state {
@@ -270,10 +272,10 @@ impl Checkers {
     }
 
     /// The verdicts of all checkers that have reported no violation.
-    pub fn finish(&mut self, end: Instant) -> Vec<(&'static str, Verdict)> {
+    pub fn finish(&mut self, end: Instant) -> Vec<(Property, Verdict)> {
         let Self { run, active, .. } = self;
         let unviolated = active.iter_mut().filter(|checker| !checker.is_violated);
-        unviolated.map(|checker| (checker.name, checker.finish(end, run))).collect()
+        unviolated.map(|checker| (checker.property, checker.finish(end, run))).collect()
     }
 }
 
@@ -287,7 +289,7 @@ mod tests {
 
     /// The verdict of a checker if the events belong to these groups in turn.
     fn check(name: &str, script: &Script, groups: &[u32]) -> (Vec<Violation>, Verdict) {
-        let mut checkers = Checkers::default().with(name);
+        let mut checkers = Checkers::default().with(crate::registry::entry(name).unwrap());
         let mut found = Vec::new();
         for (event, group) in script.events().iter().zip(groups.iter().cycle()) {
             let event = Event { group: GroupId(*group), ..event.clone() };

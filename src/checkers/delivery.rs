@@ -5,9 +5,9 @@ pub mod bounded_resources;
 pub mod ordered_channel;
 pub mod watch_completeness;
 
-use crate::registry::CheckerEntry;
+use crate::registry::RegistryEntry;
 
-pub(crate) const CHECKERS: &[CheckerEntry] = &[
+pub(crate) const CHECKERS: &[RegistryEntry] = &[
     at_most_once::ENTRY,
     watch_completeness::ENTRY,
     ordered_channel::ENTRY,

@@ -32,9 +32,25 @@ pub struct Violation {
     /// Whether the run ends with it, because the rest could show only its consequences.
     #[doc(hidden)]
     pub ends_run: bool,
-    /// Whether it would be none if a lease still lasted, such as that of a lock or a delivery.
+    /// Whether it is only a missed deadline. That goes without saying for a property of
+    /// [liveness](crate::Property::is_liveness).
+    pub kind: ViolationKind,
+}
+
+/// Whether a system that is merely slow or unavailable could cause a violation.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum ViolationKind {
+    /// No: something bad has happened, and no amount of time undoes it.
+    #[default]
+    Safety,
+    /// Yes: it is only a missed deadline.
+    Liveness,
+    /// The checker cannot tell, as for a message that is either lost or late. Whatever excuses a
+    /// missed deadline makes the run *unknown*, but `"checks": "safety"` still reports it.
+    Either,
+    /// A program has failed. A server that stays away can explain that, but a slow one cannot.
     #[doc(hidden)]
-    pub assumes_expiry: bool,
+    Unserved,
 }
 
 impl Violation {
@@ -81,6 +97,13 @@ impl Violation {
     #[must_use]
     pub fn with_signature(mut self, signature: impl Into<String>) -> Self {
         self.signature = Some(signature.into());
+        self
+    }
+
+    /// Sets the [`kind`](Self::kind).
+    #[must_use]
+    pub const fn with_kind(mut self, kind: ViolationKind) -> Self {
+        self.kind = kind;
         self
     }
 

@@ -14,9 +14,9 @@ pub mod session_guarantees;
 
 use elara_base::history::{Operation, functions};
 
-use crate::registry::CheckerEntry;
+use crate::registry::RegistryEntry;
 
-pub(crate) const CHECKERS: &[CheckerEntry] = &[
+pub(crate) const CHECKERS: &[RegistryEntry] = &[
     linearizability::ENTRY,
     sequential_consistency::ENTRY,
     causal_consistency::ENTRY,

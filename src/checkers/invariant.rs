@@ -6,8 +6,6 @@
 //! which the node would have reached with a faster disk, so it must be safe too.
 //!
 //! Looking changes no event: a run has the same digest with and without invariants.
-//!
-//! Source: the three kinds of `Property` in Stateright.
 
 use std::any::Any;
 use std::marker::PhantomData;
@@ -21,7 +19,7 @@ use elara_base::words::format_duration;
 
 use crate::checker_set::BuiltInChecker;
 use crate::run_state::RunState;
-use crate::{Evidence, Verdict, Violation};
+use crate::{Evidence, Property, Verdict, Violation, When};
 
 /// A running node, and its memory.
 pub type NodeMemory<'a> = (NodeId, &'a dyn Any);
@@ -85,26 +83,13 @@ impl InvariantResult for () {
     }
 }
 
-/// When an invariant must hold.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum InvariantKind {
-    /// After every handler.
-    Always,
-    /// In the quiet phase, among the nodes that it has healed.
-    Eventually,
-    /// At some moment of some run. No single run can violate it.
-    Sometimes,
-}
-
 /// Returns the problem if the invariant is false.
 type Condition = Box<dyn FnMut(&[NodeMemory<'_>]) -> Option<String>>;
 
 /// A named closure over the memory of all nodes.
 pub struct Invariant {
-    /// Its name in reports.
-    pub name: &'static str,
-    /// When it must hold.
-    pub kind: InvariantKind,
+    /// Its name, and when it must hold.
+    pub property: Property,
     /// Each run gets its own copy of the closure, which may remember earlier states.
     new_condition: Box<dyn Fn() -> Condition + Send + Sync>,
 }
@@ -113,20 +98,20 @@ impl Invariant {
     /// An invariant of nodes of the type `N`. If `holds` panics, the invariant is false.
     pub fn new<N: 'static, R: InvariantResult>(
         name: &'static str,
-        kind: InvariantKind,
+        when: When,
         holds: impl FnMut(&NodeStates<'_, N>) -> R + Clone + Send + Sync + 'static,
     ) -> Self {
         let new_condition = move || -> Condition {
             let mut holds = holds.clone();
             Box::new(move |nodes| holds(&NodeStates { nodes, node_type: PhantomData }).problem())
         };
-        Self { name, kind, new_condition: Box::new(new_condition) }
+        Self { property: Property::new(name, when), new_condition: Box::new(new_condition) }
     }
 
     /// The checker for one run.
     pub(super) fn checker(&self) -> InvariantChecker {
-        let (name, kind, condition) = (self.name, self.kind, (self.new_condition)());
-        InvariantChecker { name, kind, condition, has_held: false, false_since: None }
+        let (Property { name, when, .. }, condition) = (self.property, (self.new_condition)());
+        InvariantChecker { name, when, condition, has_held: false, false_since: None }
     }
 }
 
@@ -143,7 +128,7 @@ pub struct Inspection<'a> {
 
 pub(super) struct InvariantChecker {
     name: &'static str,
-    kind: InvariantKind,
+    when: When,
     condition: Condition,
     has_held: bool,
     /// If it is false now: since when, and the latest problem.
@@ -194,8 +179,8 @@ impl BuiltInChecker for InvariantChecker {
 
     fn inspect(&mut self, inspection: Inspection<'_>, run: &RunState) -> Result<(), Violation> {
         let Inspection { moment, handled_by, nodes } = inspection;
-        match (self.kind, handled_by) {
-            (InvariantKind::Always, Some(node)) => {
+        match (self.when, handled_by) {
+            (When::Always, Some(node)) => {
                 self.evaluate(moment.at, nodes);
                 if let Some((_, problem)) = &self.false_since {
                     let message = format!("`{}` is false after a step of {node}", self.name);
@@ -203,11 +188,11 @@ impl BuiltInChecker for InvariantChecker {
                     return Err(violation.because(Evidence::breaks(moment, node, self.name)));
                 }
             }
-            (InvariantKind::Eventually, _) if run.quiet.has_begun() => {
+            (When::Eventually, _) if run.quiet.has_begun() => {
                 let healed = nodes.iter().filter(|(node, _)| run.quiet.live_since(*node).is_some());
                 self.evaluate(moment.at, &healed.copied().collect::<Vec<_>>());
             }
-            (InvariantKind::Sometimes, Some(_)) if !self.has_held => {
+            (When::Sometimes, Some(_)) if !self.has_held => {
                 self.evaluate(moment.at, nodes);
             }
             _ => {}
@@ -216,10 +201,10 @@ impl BuiltInChecker for InvariantChecker {
     }
 
     fn finish(&mut self, end: Instant, run: &RunState) -> Verdict {
-        match self.kind {
-            InvariantKind::Always => Verdict::ok_if(self.has_held, "no node ran"),
-            InvariantKind::Eventually => self.finish_eventually(end, run),
-            InvariantKind::Sometimes => Verdict::ok_if(self.has_held, "it was never true"),
+        match self.when {
+            When::Always => Verdict::ok_if(self.has_held, "no node ran"),
+            When::Eventually => self.finish_eventually(end, run),
+            When::Sometimes => Verdict::ok_if(self.has_held, "it was never true"),
         }
     }
 }

@@ -22,6 +22,7 @@ pub mod models;
 pub mod options;
 pub mod ownership;
 mod patience;
+mod property;
 mod quiet_period;
 mod recent;
 pub mod recorded;
@@ -33,16 +34,17 @@ pub(crate) mod testing;
 pub mod transactions;
 pub mod versions;
 
-pub use checker_set::Checkers;
+pub use checker_set::{Check, Checkers};
 pub use client_calls::{ClientCall, ClientCalls};
 pub use elara_base::figure::{Figure, FigureValue};
 use elara_base::primitives::time::Instant;
 use elara_base::trace::{Event, Interest};
-pub use evidence::{Actor, Evidence, Observation, Violation};
+pub use evidence::{Actor, Evidence, Observation, Violation, ViolationKind};
 pub use options::{Bounds, CheckerOptions, PartitionedMinority, ScenarioKey, ServiceLevel};
 pub use patience::{CONVERGES_WITHIN, Patience};
+pub use property::{Property, Severity, When};
 pub use quiet_period::QuietPeriod;
-pub use registry::{CheckerEntry, PANIC, PropertyKind, Severity, checkers};
+pub use registry::{PANIC, RegistryEntry, checkers};
 pub use rule::Rule;
 
 /// The verdict of a checker. In a run, a violation is a [`Violation`]; in a recorded history, it is a
@@ -78,13 +80,8 @@ impl<V> Verdict<V> {
 
 /// Checks one property of runs.
 pub trait Checker {
-    /// The checker's name, in kebab-case.
-    fn name(&self) -> &'static str;
-
-    /// The property, in a sentence, for `elara explain`.
-    fn about(&self) -> &'static str {
-        ""
-    }
+    /// What it checks.
+    fn property(&self) -> Property;
 
     /// The classes of events that it observes.
     fn interest(&self) -> Interest;
@@ -102,11 +99,6 @@ pub trait Checker {
     /// that still has time to come.
     fn is_waiting(&self) -> bool {
         false
-    }
-
-    /// Whether a run is *unknown* if this checker had nothing to check.
-    fn is_required(&self) -> bool {
-        true
     }
 
     /// Returns its measurements of the run so far. Reports show them; they do not affect the verdict.

@@ -14,9 +14,9 @@ pub mod stability;
 pub mod state_machine_safety;
 mod window;
 
-use crate::registry::CheckerEntry;
+use crate::registry::RegistryEntry;
 
-pub(crate) const CHECKERS: &[CheckerEntry] = &[
+pub(crate) const CHECKERS: &[RegistryEntry] = &[
     election_safety::ENTRY,
     leader_append_only::ENTRY,
     log_matching::ENTRY,

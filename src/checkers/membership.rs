@@ -5,9 +5,9 @@ pub mod failure_detector_completeness;
 pub mod leader_agreement;
 mod opinions;
 
-use crate::registry::CheckerEntry;
+use crate::registry::RegistryEntry;
 
-pub(crate) const CHECKERS: &[CheckerEntry] = &[
+pub(crate) const CHECKERS: &[RegistryEntry] = &[
     failure_detector_completeness::ENTRY,
     failure_detector_accuracy::ENTRY,
     leader_agreement::ENTRY,

@@ -4,7 +4,7 @@ pub mod mapping_stability;
 pub mod mutual_exclusion;
 pub mod ownership_cover;
 
-use crate::registry::CheckerEntry;
+use crate::registry::RegistryEntry;
 
-pub(crate) const CHECKERS: &[CheckerEntry] =
+pub(crate) const CHECKERS: &[RegistryEntry] =
     &[mutual_exclusion::ENTRY, ownership_cover::ENTRY, mapping_stability::ENTRY];

@@ -25,7 +25,7 @@ enum NodeState {
 /// #     pub mod prelude {
 /// #         pub use std::time::Duration;
 /// #
-/// #         pub use elara_checkers::{Checker, Verdict, QuietPeriod, Violation};
+/// #         pub use elara_checkers::{Checker, Property, QuietPeriod, Verdict, Violation, When};
 /// #         pub use elara_base::claim::Claim;
 /// #         pub use elara_base::primitives::ids::NodeId;
 /// #         pub use elara_base::primitives::time::Instant as VirtualInstant;
@@ -44,8 +44,8 @@ enum NodeState {
 /// }
 ///
 /// impl Checker for AllReady {
-///     fn name(&self) -> &'static str {
-///         "all-ready"
+///     fn property(&self) -> Property {
+///         Property::new("all-ready", When::Eventually)
 ///     }
 ///
 ///     fn interest(&self) -> Interest {

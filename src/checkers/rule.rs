@@ -6,7 +6,7 @@ use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::Instant;
 use elara_base::trace::{Event, Interest};
 
-use crate::{Checker, Verdict, Violation};
+use crate::{Checker, Property, Verdict, Violation, When};
 
 /// Checks all [custom claims](Claim::Custom) with one name. The closure gets the node and the two numbers of each claim (the
 /// second is 0 if absent), and returns an error that describes the violation. The evidence includes the previous claim with the
@@ -50,8 +50,8 @@ impl<F: FnMut(NodeId, u64, u64) -> Result<(), String>> Rule<F> {
 }
 
 impl<F: FnMut(NodeId, u64, u64) -> Result<(), String>> Checker for Rule<F> {
-    fn name(&self) -> &'static str {
-        self.name
+    fn property(&self) -> Property {
+        Property::new(self.name, When::Always)
     }
 
     fn interest(&self) -> Interest {

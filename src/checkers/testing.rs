@@ -322,8 +322,8 @@ impl Script {
     }
 
     pub fn check_with(&self, name: &str, options: &CheckerOptions) -> Verdict {
-        let mut checkers = Checkers::new(options.clone()).with(name);
-        assert!(checkers.names().eq([name]), "the checker is registered");
+        let mut checkers = Checkers::new(options.clone())
+            .with(crate::registry::entry(name).expect("the checker is registered"));
         let mut found = None;
         for event in &self.events {
             checkers.observe(event, event.fact.class(), |_, violation| found = Some(violation));

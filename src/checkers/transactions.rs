@@ -45,7 +45,7 @@ use elara_base::primitives::ids::ClientId;
 use elara_base::primitives::sorted::SortedMap;
 
 use crate::Verdict;
-use crate::registry::CheckerEntry;
+use crate::registry::RegistryEntry;
 use crate::transactions::consistency::{Isolation, Order};
 use crate::transactions::cycles::{Cycle, Step, cycles};
 use crate::transactions::findings::Findings;
@@ -56,7 +56,7 @@ use crate::transactions::rw_register::polygraph::{OrderError, find_version_order
 use crate::transactions::table::{Status, TransactionTable};
 use crate::transactions::txn::level_entry;
 
-pub(crate) const CHECKERS: &[CheckerEntry] = &[
+pub(crate) const CHECKERS: &[RegistryEntry] = &[
     external_consistency::ENTRY,
     snapshot_read::ENTRY,
     level_entry::<0>(),

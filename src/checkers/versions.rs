@@ -6,7 +6,7 @@ pub mod clock_condition;
 pub mod convergence;
 pub mod no_lost_update;
 
-use crate::registry::CheckerEntry;
+use crate::registry::RegistryEntry;
 
-pub(crate) const CHECKERS: &[CheckerEntry] =
+pub(crate) const CHECKERS: &[RegistryEntry] =
     &[convergence::ENTRY, clock_condition::ENTRY, clock_bounds::ENTRY, no_lost_update::ENTRY];

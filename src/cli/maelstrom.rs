@@ -160,7 +160,11 @@ impl Test {
             scenario["availability"] = json!(share);
         }
         if data_type(workload).is_some() && !self.consistency_models.is_empty() {
-            scenario["checks"] = json!(self.checks()?);
+            let levels = self.levels()?;
+            scenario["workload"]["consistency"] = json!(levels[0]);
+            if levels.len() > 1 {
+                scenario["checks"] = json!(levels[1..]);
+            }
         }
         Ok(scenario)
     }
@@ -178,19 +182,19 @@ impl Test {
         }
     }
 
-    /// The checkers for the consistency models, and for availability. They replace those that the workload promises.
-    fn checks(&self) -> Result<Vec<&'static str>, String> {
-        let mut checks = Vec::from_iter(self.availability.map(|_| "availability"));
+    /// The levels for the consistency models. They replace the workload's default one.
+    fn levels(&self) -> Result<Vec<&'static str>, String> {
+        let mut levels = Vec::new();
         for model in &self.consistency_models {
             let level = Consistency::of_model(model)?.ok_or_else(|| {
                 let hint = name_hint(model, CONSISTENCIES.iter().map(|level| level.name));
                 format!("there is no consistency model `{model}`; {hint}")
             })?;
-            if !checks.contains(&level.name) {
-                checks.push(level.name);
+            if !levels.contains(&level.name) {
+                levels.push(level.name);
             }
         }
-        Ok(checks)
+        Ok(levels)
     }
 
     fn workload_section(&self, workload: &Workload) -> Result<Value, String> {

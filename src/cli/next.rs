@@ -4,7 +4,6 @@ use elara_base::command_line::quoted;
 use elara_explore::failure::file_name;
 use elara_run::report::{RunReport, RunVerdict};
 use elara_scenario::Scenario;
-use elara_scenario::expectations::Checks;
 
 use crate::program::Program;
 
@@ -50,10 +49,9 @@ pub fn command(
     }
 }
 
-/// Whether the run is one that `shrink` has recorded. Such a record runs at most one of elara's checkers.
+/// Whether the run is one that `shrink` has recorded.
 fn is_shrunk(scenario: &Scenario, run: &RunReport) -> bool {
-    let is_recorded = scenario.failure.as_ref().is_some_and(|it| it.digest == run.digest);
-    is_recorded && matches!(&scenario.checks, Checks::Only(names) if names.len() <= 1)
+    scenario.failure.as_ref().is_some_and(|record| record.shrunk && record.digest == run.digest)
 }
 
 /// `shrink` looks for the recorded violation, so it needs an option if the run has only others.

@@ -57,7 +57,12 @@ impl<'a> Program<'a> {
 
     /// The JSON Schema of scenario files.
     pub fn schema(&self) -> String {
-        let custom: Vec<&str> = self.systems.iter().flat_map(|it| it.checker_names()).collect();
+        let custom: Vec<&str> = self
+            .systems
+            .iter()
+            .flat_map(|system| system.properties())
+            .map(|own| own.name)
+            .collect();
         format!("{:#}\n", schema(&self.descriptions(), &custom))
     }
 

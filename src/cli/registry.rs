@@ -5,14 +5,16 @@ use std::{iter, slice};
 use clap::ValueEnum;
 use elara_base::book::Pattern;
 use elara_base::primitives::sorted::SortedMap;
-use elara_base::system::{Description, SystemConfig};
-use elara_checkers::registry::{self as checkers, CheckerEntry};
+use elara_base::system::Description;
+use elara_checkers::registry::{self as checkers, RegistryEntry};
+use elara_checkers::{Property, When};
 use elara_report::text::wrapped;
 use elara_scenario::book::PATTERNS;
 use elara_scenario::fault::{FAULTS, FaultSpec};
 use elara_scenario::systems::default_value;
 use elara_scenario::{KnownName, Scenario};
 use elara_workloads::key_value::KEY_VALUE;
+use elara_workloads::level::Level;
 use elara_workloads::{WORKLOADS, Workload};
 use serde_json::Value;
 
@@ -152,8 +154,7 @@ pub fn entries(program: &Program<'_>) -> Vec<ListEntry> {
     let systems = program.descriptions();
     let mut entries: Vec<ListEntry> = systems.iter().copied().map(system_entry).collect();
     entries.extend(pattern_entries(&systems));
-    entries.extend(checkers::checkers().map(checker_entry));
-    entries.extend(own_checker_entries(program));
+    entries.extend(checker_entries(program));
     entries.extend(FAULTS.iter().map(|spec| fault_entry(spec, program.terminal.width)));
     entries.extend(program.workloads().iter().map(|workload| workload_entry(workload, program)));
     entries.extend(
@@ -225,16 +226,6 @@ fn system_entry(system: &Description) -> ListEntry {
     entry.with_text(text.trim_start().to_owned())
 }
 
-fn checker_entry(entry: &CheckerEntry) -> ListEntry {
-    let kind = match entry.kind {
-        checkers::PropertyKind::Safety => "Safety: nothing bad happens.",
-        checkers::PropertyKind::Liveness => "Liveness: something good happens in time.",
-    };
-    let needs = entry.needs.replace('`', "");
-    let text = format!("{kind}\n\nIt checks: {needs}.\n\nSource: {}", entry.source);
-    ListEntry::new(EntryKind::Checkers, entry.name, entry.about).with_text(text)
-}
-
 fn workload_entry(workload: &Workload, program: &Program<'_>) -> ListEntry {
     let original = WORKLOADS.iter().find(|it| it.alias == Some(workload.name));
     let about = original
@@ -243,28 +234,38 @@ fn workload_entry(workload: &Workload, program: &Program<'_>) -> ListEntry {
     ListEntry::new(EntryKind::Workloads, workload.name, &about).with_text(text)
 }
 
-/// The checkers that only some systems or workloads have.
-fn own_checker_entries(program: &Program<'_>) -> Vec<ListEntry> {
-    let mut own: SortedMap<&str, (&str, Vec<String>)> = SortedMap::new();
+/// All checkers: elara's general ones, then those that only some systems or workloads have.
+fn checker_entries(program: &Program<'_>) -> Vec<ListEntry> {
+    let mut own: SortedMap<&str, (Property, Vec<String>)> = SortedMap::new();
+    let mut add = |property: Property, user: String| {
+        own.entry(property.name).or_insert((property, Vec::new())).1.push(user);
+    };
     for system in program.systems {
-        let checkers = system.checkers(&SystemConfig::default_of(system.description()));
-        for name in system.checker_names() {
-            let about = checkers.iter().find(|it| it.name() == name).map_or("", |it| it.about());
-            own.entry(name).or_insert((about, Vec::new())).1.push(system.description().name.into());
-        }
+        system.properties().into_iter().for_each(|own| add(own, system.description().name.into()));
     }
     for workload in program.workloads() {
-        for level in (workload.levels)().iter().filter(|it| checkers::entry(it.checker).is_none()) {
-            let user = format!("{} at the level {}", workload.name, level.name);
-            own.entry(level.checker).or_insert((level.about, Vec::new())).1.push(user);
+        for Level { name, about, property, .. } in (workload.levels)() {
+            add(Property { about, ..property }, format!("{} at the level {name}", workload.name));
         }
     }
-    let entries = own.into_iter().map(|(name, (about, users))| {
-        let users = format!("Checks each run of {}.", users.join(", "));
-        match about {
-            "" => ListEntry::new(EntryKind::Checkers, name, &users),
-            _ => ListEntry::new(EntryKind::Checkers, name, about).with_text(users),
-        }
+    own.retain(|name, _| checkers::entry(name).is_none());
+    let general = checkers::checkers().map(|RegistryEntry { property, needs, source, .. }| {
+        (*property, format!("It checks: {}.\n\nSource: {source}", needs.replace('`', "")))
+    });
+    let own = own
+        .into_values()
+        .map(|(property, users)| (property, format!("Checks each run of {}.", users.join(", "))));
+    let entries = general.chain(own).map(|(property @ Property { name, about, .. }, text)| {
+        let kind = match property.when {
+            _ if about.is_empty() => return ListEntry::new(EntryKind::Checkers, name, &text),
+            When::Always => "Safety: nothing bad happens.",
+            When::Eventually if property.is_liveness() => {
+                "Liveness: something good happens in time."
+            }
+            When::Eventually => "Safety and liveness: answers are right, and complete in time.",
+            When::Sometimes => "Coverage: something happens in some run.",
+        };
+        ListEntry::new(EntryKind::Checkers, name, about).with_text(format!("{kind}\n\n{text}"))
     });
     entries.collect()
 }

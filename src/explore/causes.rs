@@ -92,7 +92,7 @@ impl<T> Causes<T> {
     pub fn add(&mut self, runs: u64, failure: &Failure, data: impl FnOnce() -> T) {
         // Where many rules are broken, a lost write may be the result of another bug.
         let clarity = |failure: &Failure| {
-            let severity = Severity::of(&failure.checker).max(Severity::WrongAnswer);
+            let severity = failure.severity.max(Severity::WrongAnswer);
             (severity, failure.also.len(), failure.at_ns, failure.seed)
         };
         let group = match self.0.remove(&failure.cause) {
@@ -108,25 +108,25 @@ impl<T> Causes<T> {
     pub fn into_reports(self, mut account: impl FnMut(T) -> Account) -> Vec<CauseReport> {
         let report = |(_, (runs, example, data))| CauseReport::new(runs, example, account(data));
         let mut reports: Vec<CauseReport> = self.0.into_iter().map(report).collect();
-        reports.sort_by_key(|report| (Severity::of(&report.example.checker), Reverse(report.runs)));
+        reports.sort_by_key(|report| (report.example.severity, Reverse(report.runs)));
         reports
     }
 }
 
 /// The cause of a failure whose first broken rule is this one.
 #[must_use]
-pub(super) fn cause(ViolationReport { checker, found, .. }: &ViolationReport) -> String {
+pub(super) fn cause(ViolationReport { checker, property, found, .. }: &ViolationReport) -> String {
     match &found.signature {
         // Such a checker stands for many rules, such as all assertions in the code.
         Some(signature) => format!("{checker}: {signature}"),
-        None if Severity::of(checker) == Severity::WrongAnswer => WRONG_ANSWER.to_owned(),
+        None if property.severity == Severity::WrongAnswer => WRONG_ANSWER.to_owned(),
         None => checker.clone(),
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use elara_checkers::Violation;
+    use elara_checkers::{Violation, registry};
 
     use super::*;
 
@@ -135,6 +135,7 @@ mod tests {
         let cause_of = |checker: &str, signature: Option<&str>| {
             cause(&ViolationReport {
                 checker: checker.to_owned(),
+                property: registry::entry(checker).unwrap().property,
                 message: "n1 has no entry, at key 7".to_owned(),
                 found: Violation {
                     signature: signature.map(str::to_owned),

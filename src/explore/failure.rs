@@ -2,9 +2,7 @@
 
 use elara_run::expand;
 use elara_run::inputs::record_inputs;
-use elara_run::report::{
-    EarlyStop, Expectation, RunReport, RunVerdict, Severity, StopCause, ViolationReport,
-};
+use elara_run::report::{EarlyStop, Expectation, RunReport, Severity, StopCause, ViolationReport};
 use elara_scenario::Scenario;
 use elara_scenario::expectations::RecordedFailure;
 use serde::{Deserialize, Serialize};
@@ -19,6 +17,8 @@ pub struct Failure {
     pub seed: u64,
     /// The checker whose violation harms clients most, or the expected checker if it found none.
     pub checker: String,
+    /// The harm of its violation.
+    pub severity: Severity,
     /// The other checkers that found violations.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub also: Vec<String>,
@@ -57,7 +57,7 @@ impl Failure {
     /// The failure of a run; `None` if the run is as expected or unknown.
     #[must_use]
     pub fn of(run: &RunReport) -> Option<Self> {
-        if run.as_expected || run.verdict == RunVerdict::Unknown {
+        if !run.fails() {
             return None;
         }
         let base = Self {
@@ -77,6 +77,7 @@ impl Failure {
         };
         Some(Self {
             checker: worst.checker.clone(),
+            severity: worst.severity(),
             also: violations[1..].iter().map(|other| other.checker.clone()).collect(),
             at_ns: first_broken.at_ns,
             cause: cause(first_broken),
@@ -155,12 +156,20 @@ pub fn file_name(run: &RunReport) -> String {
 
 #[cfg(test)]
 mod tests {
+    use elara_checkers::registry;
+    use elara_run::report::{RunVerdict, ViolationStatus};
+
     use super::*;
 
     fn run_with_violations(checkers: &[(&str, bool)]) -> RunReport {
         let violation = |&(checker, excused): &(&str, bool)| ViolationReport {
             checker: checker.into(),
-            excused,
+            property: registry::entry(checker).unwrap().property,
+            status: if excused {
+                ViolationStatus::Excused(String::new())
+            } else {
+                ViolationStatus::Counts
+            },
             ..ViolationReport::default()
         };
         RunReport {

@@ -44,18 +44,17 @@ pub mod explained;
 use std::time::Duration;
 
 use elara_base::primitives::time::Instant;
-use elara_checkers::registry;
 use elara_crash::finding::CrashFinding;
 use elara_run::inputs::record_inputs;
 use elara_run::minimize;
 use elara_run::options::RunOptions;
 use elara_run::pool::Pool;
 use elara_run::repeat::{Repeater, Repetition};
-use elara_run::report::{RunReport, StopCause, ViolationReport};
+use elara_run::report::{RunReport, StopCause, ViolationReport, ViolationStatus};
 use elara_run::systems::System;
 use elara_run::{expand, run_valid};
 use elara_scenario::Scenario;
-use elara_scenario::expectations::{Checks, Expectation, RecordedFailure};
+use elara_scenario::expectations::{Expectation, RecordedFailure};
 use elara_story::Story;
 pub use error::ShrinkError;
 pub use size::Size;
@@ -180,16 +179,17 @@ pub fn shrink(
     // A new failure must not shrink to a known one. But a known one alone can be shrunk too.
     if !std::mem::take(&mut original.known).is_empty() {
         start.known.clear();
-        original.violations.iter_mut().for_each(|it| it.is_known = false);
+        for violation in original.violations.iter_mut().filter(|found| !found.is_excused()) {
+            violation.status = ViolationStatus::Counts;
+        }
     }
     let violated = violated_checkers(&original);
     let requested = options.checker.clone().or(recorded);
     let checkers = requested.clone().map_or_else(|| violated.clone(), |checker| vec![checker]);
     let mut failing = None;
     for checker in &checkers {
-        let scenario = with_only_checker(&start, checker);
         let mut runner = CandidateRunner::new(system, checker, options);
-        if let Some(best) = runner.begin_with(scenario, &mut original)? {
+        if let Some(best) = runner.begin_with(&start, &mut original)? {
             runner.limit_events(original.events);
             let name = file_name(&original);
             let file_name =
@@ -229,18 +229,6 @@ pub(crate) fn for_single_run(scenario: &Scenario) -> Scenario {
         lesson: None,
         ..scenario.clone()
     }
-}
-
-/// The scenario with this as its only checker, besides the checkers of a system in code.
-fn with_only_checker(scenario: &Scenario, checker: &str) -> Scenario {
-    // A list of checkers would switch on those of the system that the scenario has left out.
-    if let Checks::AllBut(left_out) = &scenario.checks
-        && left_out.iter().any(|name| registry::entry(name).is_none())
-    {
-        return scenario.clone();
-    }
-    let names = registry::names().into_iter().filter(|name| *name == checker);
-    Scenario { checks: Checks::Only(names.map(str::to_owned).collect()), ..scenario.clone() }
 }
 
 /// The checkers that found violations, the most harmful first.

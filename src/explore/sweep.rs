@@ -158,7 +158,7 @@ fn empty_report(system: &dyn System, scenario: &Scenario, options: &SweepOptions
     let description = system.description();
     let marks = description.reachable_marks().map(str::to_owned);
     let declared = description.promises.into_iter().flatten().chain(description.invariants);
-    let invariants = system.invariants().iter().map(|invariant| &invariant.name);
+    let invariants = system.invariants().iter().map(|invariant| &invariant.property.name);
     let declared = declared.chain(invariants).map(|checker| {
         let runs = CheckerRuns { is_declared: true, ..CheckerRuns::default() };
         ((*checker).to_owned(), runs)

@@ -12,7 +12,7 @@ use std::ops::RangeInclusive;
 use std::{env, fs};
 
 use elara_base::system::Description;
-use elara_checkers::invariant::InvariantKind;
+use elara_checkers::When;
 pub use elara_crash::this_test::command_of_this_test;
 use elara_run::options::RunOptions;
 use elara_run::repeat::{Repeater, difference_notice};
@@ -110,7 +110,7 @@ pub fn expect_ok_on(system: &dyn System, scenario: &Scenario, seeds: RangeInclus
 }
 
 /// Runs a scenario with its own seed, as a sweep would, for one case of a property test. The
-/// verdict of the result is ok or unknown.
+/// result is ok, unknown, or has only known failures.
 ///
 /// # Errors
 /// The message of the failed test: for a violation, for nodes that are not deterministic, or for a
@@ -126,8 +126,8 @@ pub fn hold(
     if is_run_twice(run.seed) {
         Repeater::new(system, scenario).repeat(&mut run, options).map_err(cannot_run)?;
     }
-    match (run.verdict, &run.difference) {
-        (RunVerdict::Violation, _) => Err(counterexample::report(system, scenario, run, budget)),
+    match (run.fails(), &run.difference) {
+        (true, _) => Err(counterexample::report(system, scenario, run, budget)),
         (_, Some(difference)) => Err(not_deterministic(system, run.seed, difference)),
         (_, None) => Ok(run),
     }
@@ -145,8 +145,8 @@ fn not_deterministic(system: &dyn System, seed: u64, difference: &str) -> String
 
 /// The names of the invariants that must be true sometimes.
 pub fn coverage_points(system: &dyn System) -> impl Iterator<Item = &'static str> {
-    let invariants = system.invariants().iter();
-    invariants.filter(|it| it.kind == InvariantKind::Sometimes).map(|it| it.name)
+    let properties = system.properties().into_iter();
+    properties.filter(|property| property.when == When::Sometimes).map(|property| property.name)
 }
 
 /// Ends a test whose runs were all ok.

@@ -7,7 +7,7 @@ use elara_base::node::incident::{Incident, IncidentKind};
 use elara_base::primitives::names::interned;
 use elara_base::primitives::time::Instant;
 use elara_base::trace::{Event, Fact, Interest};
-use elara_checkers::{Checker, Verdict, Violation};
+use elara_checkers::{Checker, Property, Severity, Verdict, Violation, When};
 use serde_json::Value as Json;
 
 use crate::incidents::{DamagedDisks, violation};
@@ -116,12 +116,16 @@ pub struct AssertionsHold {
 }
 
 impl Checker for AssertionsHold {
-    fn name(&self) -> &'static str {
-        "assertions"
-    }
-
-    fn about(&self) -> &'static str {
-        "No assertion of the Antithesis SDK fails in a program."
+    fn property(&self) -> Property {
+        Property {
+            name: "assertions",
+            about: "No assertion of the Antithesis SDK fails in a program.",
+            when: When::Always,
+            severity: Severity::InternalRule,
+            relies_on_disks: true,
+            needs_final_reads: false,
+            is_required: false,
+        }
     }
 
     fn interest(&self) -> Interest {
@@ -140,10 +144,6 @@ impl Checker for AssertionsHold {
 
     fn finish(&mut self, _: Instant) -> Verdict {
         Verdict::ok_if(self.has_checked, "no program evaluated an `always` of the Antithesis SDK")
-    }
-
-    fn is_required(&self) -> bool {
-        false
     }
 }
 

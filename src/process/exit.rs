@@ -11,7 +11,7 @@ use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::text::Text;
 use elara_base::primitives::time::Instant;
 use elara_base::trace::{Event, Fact, Interest, Stop};
-use elara_checkers::{Checker, Verdict, Violation};
+use elara_checkers::{Checker, Property, Severity, Verdict, Violation, ViolationKind, When};
 
 use crate::incidents::DamagedDisks;
 
@@ -82,18 +82,24 @@ impl Exit {
         let violation = violation(format!("{node} {problem}{}: ", ends.after));
         Err(Violation {
             ends_run: true,
+            // It may only lack another server.
+            kind: ViolationKind::Either,
             ..violation.with_signature(format!("{problem}: {signature}"))
         })
     }
 }
 
 impl Checker for Exit {
-    fn name(&self) -> &'static str {
-        "exit"
-    }
-
-    fn about(&self) -> &'static str {
-        "No program crashes. A node never ends; a server may, but not again and again after the faults."
+    fn property(&self) -> Property {
+        Property {
+            name: "exit",
+            about: "No program crashes. A node never ends; a server may, but not again and again after the faults.",
+            when: When::Always,
+            severity: Severity::InternalRule,
+            relies_on_disks: false,
+            needs_final_reads: false,
+            is_required: true,
+        }
     }
 
     fn interest(&self) -> Interest {

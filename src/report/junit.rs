@@ -198,11 +198,10 @@ enum Outcome {
 /// Unexpected and missing violations are failures. Unknown verdicts and runs that do not repeat
 /// are errors.
 fn outcome(run: &RunReport) -> Option<Outcome> {
-    match run.verdict {
-        _ if run.as_expected => run.difference.is_some().then_some(Outcome::Error),
-        RunVerdict::Unknown => Some(Outcome::Error),
-        RunVerdict::Ok | RunVerdict::Violation => Some(Outcome::Failure),
+    if run.fails() {
+        return Some(Outcome::Failure);
     }
+    (!run.as_expected || run.difference.is_some()).then_some(Outcome::Error)
 }
 
 fn case(run: &RunReport, story: Option<&Story>, xml: &mut String) {

@@ -60,11 +60,11 @@ impl Exit {
     /// The exit code for a run.
     #[must_use]
     pub const fn of(report: &RunReport) -> Self {
-        match (report.as_expected, report.verdict) {
+        match report {
             _ if report.difference.is_some() => Self::NotDeterministic,
-            (true, _) => Self::AsExpected,
-            (false, RunVerdict::Unknown) => Self::Unknown,
-            (false, _) => Self::Unexpected,
+            _ if report.fails() => Self::Unexpected,
+            _ if report.as_expected => Self::AsExpected,
+            _ => Self::Unknown,
         }
     }
 

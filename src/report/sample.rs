@@ -14,7 +14,8 @@ use elara_explore::summary::{CheckerRuns, Stopped, SweepReport, UnknownReason};
 use elara_run::options::RunOptions;
 use elara_run::report::{
     DiskStatistics, Downtime, Event, Exposure, Fact, FaultSpan, Latency, LeaderSpan, MessageCounts,
-    OperationCounts, Overview, RunPhase, RunReport, RunVerdict, TimelineStep, ViolationReport,
+    OperationCounts, Overview, RunPhase, RunReport, RunVerdict, Severity, TimelineStep,
+    ViolationReport,
 };
 use elara_run::run;
 use elara_scenario::Scenario;
@@ -85,6 +86,7 @@ pub fn split_brain() -> RunReport {
 /// Two of 80 runs lost writes for the same reason, one never reached its subject, and one was not deterministic.
 pub fn sweep() -> SweepReport {
     let failure = |seed: u64, file: Option<&str>| Failure {
+        severity: Severity::InternalRule,
         lacks_violation: false,
         stopped: None,
         seed,

@@ -5,17 +5,15 @@ use std::time::Duration;
 use elara_base::primitives::ids::{ClientId, NodeId};
 use elara_base::primitives::random::Probability;
 use elara_base::primitives::sorted::SortedSet;
-use elara_base::system::{Description, LatencyBounds, SessionSupport, SystemConfig, TimeBounds};
-use elara_checkers::histories::progress;
-use elara_checkers::invariant::{Invariant, InvariantKind};
-use elara_checkers::registry::{self, AppliesTo, CheckerEntry, PropertyKind};
+use elara_base::system::{LatencyBounds, SessionSupport, SystemConfig, TimeBounds};
+use elara_checkers::registry::{self, AppliesTo, ELECTION_SAFETY, PROGRESS, RegistryEntry};
 use elara_checkers::{
-    Bounds, CONVERGES_WITHIN, CheckerOptions, Checkers, PartitionedMinority, Patience, ScenarioKey,
+    Bounds, CONVERGES_WITHIN, Check, CheckerOptions, Checkers, PartitionedMinority, Patience,
+    Property, When,
 };
-use elara_scenario::Scenario;
-use elara_scenario::expectations::Checks;
+use elara_scenario::expectations::{Checks, Expectation};
 use elara_scenario::workload::assumes_a_model;
-use elara_simulation::PANIC;
+use elara_scenario::{Scenario, name_hint};
 use elara_simulation::client::workload::WorkloadEnd;
 use elara_simulation::world::assumptions::Budget;
 use elara_simulation::world::cluster::Cluster;
@@ -27,127 +25,109 @@ use crate::RunError;
 use crate::systems::System;
 use crate::warnings::why_times_cannot_work;
 
-const ELECTION_SAFETY: &str = "election-safety";
-
-/// The checkers of a run.
-pub(super) struct RunCheckers {
-    pub checkers: Checkers,
-    /// The run is ok only if each of these had something to check.
-    pub required: Vec<String>,
-    /// The maximal staleness of a bounded read.
-    pub staleness: Duration,
-    /// The time in which the system must settle after the faults.
-    pub settle: Duration,
+/// The checkers of a run: the system's, the workload's, the host's and those that `checks` lists,
+/// without those that it removes.
+pub(super) fn select(
+    scenario: &Scenario,
+    config: &SystemConfig,
+    system: &dyn System,
+    options: CheckerOptions,
+) -> Result<Checkers, RunError> {
+    let patience = Patience::of_run(patience(scenario));
+    let mut checks: Vec<Check> = system.checkers(config).into_iter().map(Check::from).collect();
+    checks.extend(scenario.levels().into_iter().map(|level| level.for_run(patience.clone())));
+    for entry in registry::checkers() {
+        checks.extend(built_in(entry, scenario, &options)?);
+    }
+    checks.extend(system.invariants().iter().map(Check::from));
+    let is_missing = |name: &&String| checks.iter().all(|check| check.property.name != **name);
+    if let Some(name) = scenario.checks.listed().iter().find(is_missing) {
+        let problem = format!("the checker `{name}` does not apply to this scenario");
+        return Err(RunError::new(format!(
+            "{problem}; `elara explain {name}` says what it checks"
+        )));
+    }
+    checks.retain_mut(|Check { property, .. }| {
+        property.is_required |= scenario.checks.lists(property) && property.when != When::Sometimes;
+        !scenario.checks.removes(property) && (checks_liveness(scenario) || !property.is_liveness())
+    });
+    Ok(checks.into_iter().fold(Checkers::new(options), Checkers::with))
 }
 
-impl RunCheckers {
-    /// The checkers that the scenario names, or else those that fit its system; and the custom checkers of the system.
-    pub(super) fn select(
-        scenario: &Scenario,
-        config: &SystemConfig,
-        system: &dyn System,
-    ) -> Result<Self, RunError> {
-        let mut custom = system.checkers(config);
-        let mut invariants: Vec<&Invariant> = system.invariants().iter().collect();
-        let excluded: &[String] = match &scenario.checks {
-            Checks::AllBut(names) => names,
-            _ => &[],
-        };
-        let mut custom_names: Vec<&str> = custom.iter().map(|checker| checker.name()).collect();
-        custom_names.extend(
-            scenario.workload.kind.iter().flat_map(|it| (it.levels)()).map(|it| it.checker),
-        );
-        for &Invariant { name, .. } in &invariants {
-            // Reports and the shrinker know a checker only by its name.
-            if custom_names.contains(name) || registry::entry(name).is_some() {
-                return Err(RunError::new(format!(
-                    "another checker is called `{name}` already; give the invariant another name"
-                )));
+/// The check for an entry of the registry, if the scenario lists it or it fits the system.
+fn built_in(
+    entry: &RegistryEntry,
+    scenario: &Scenario,
+    options: &CheckerOptions,
+) -> Result<Option<Check>, RunError> {
+    let (system, workload) = (scenario.system.description, &scenario.workload);
+    let property @ Property { name, .. } = entry.property;
+    let is_listed = scenario.checks.lists(&property);
+    let is_promised = system.promises.unwrap_or_default().contains(&name);
+    let needs = |what: &str| Err(RunError::new(format!("{name} needs {what}")));
+    let fits = match entry.applies_to {
+        // Only the user can know that the terms in the logs of servers are those of one election.
+        _ if property == ELECTION_SAFETY && scenario.system.deployment.is_some() => {
+            if is_listed && scenario.has_leaders_without_terms() {
+                return needs("the term as the first group of each pattern `leader`");
             }
-            custom_names.push(name);
+            false
         }
-        let known = || registry::names().into_iter().chain(custom_names.iter().copied());
-        if let Some(name) = excluded.iter().find(|name| known().all(|known| known != **name)) {
-            return Err(RunError::unknown_checker(name, known()));
-        }
-        let is_included = |name: &str| excluded.iter().all(|excluded| excluded != name);
-        custom.retain(|checker| is_included(checker.name()));
-        invariants.retain(|it| {
-            is_included(it.name)
-                && (it.kind != InvariantKind::Eventually || checks_liveness(scenario))
-        });
-        let options = options(scenario, config);
-        let system = scenario.system.description;
-        let (mut names, mut required) = match &scenario.checks {
-            Checks::Default | Checks::Safety | Checks::AllBut(_) => {
-                let enabled_by_key: Vec<&str> =
-                    enabled_by_key(|key| key.is_given(&options)).collect();
-                let promised = [system.promises.unwrap_or_default(), &enabled_by_key].concat();
-                // Only the user can know that the terms in the logs of servers are those of one election.
-                let fits = |name: &&str| *name != ELECTION_SAFETY || config.deployment().is_none();
-                (defaults_for(system).filter(fits).chain(enabled_by_key).collect(), promised)
-            }
-            Checks::Only(names) => {
-                let names: Vec<&str> = names.iter().map(String::as_str).collect();
-                (names.clone(), names)
-            }
-        };
-        let levels = scenario.levels();
-        names.retain(|name| can_be_checked(scenario, name) && is_included(name));
-        required.retain(|name| can_be_checked(scenario, name) && is_included(name));
-        required.extend(levels.iter().map(|level| level.checker));
-        required.extend(custom.iter().filter(|it| it.is_required()).map(|checker| checker.name()));
-        let of_each_run = invariants.iter().filter(|it| it.kind != InvariantKind::Sometimes);
-        required.extend(of_each_run.map(|invariant| invariant.name));
-        if let Some(name) =
-            enabled_by_key(|key| !key.is_given(&options)).find(|name| names.contains(name))
+        // It needs operations in the quiet phase.
+        _ if property == PROGRESS
+            && (workload.until == WorkloadEnd::Quiet || workload.kind == Some(COMMANDS)) =>
         {
-            let key =
-                registry::entry(name).and_then(CheckerEntry::key).map_or("", ScenarioKey::about);
-            return Err(RunError::new(format!("{name} needs a {key}")));
+            false
         }
-        if names.contains(&ELECTION_SAFETY) && scenario.has_leaders_without_terms() {
-            let needs = "the term as the first group of each pattern `leader`";
-            return Err(RunError::new(format!("{ELECTION_SAFETY} needs {needs}")));
+        AppliesTo::ScenariosWithKey(key)
+            if (is_listed || is_promised) && !key.is_given(options) =>
+        {
+            return needs(&format!("a {}", key.about()));
         }
-        let (staleness, settle) = (options.staleness_bound, options.bounds.settle);
-        let checkers = custom.into_iter().fold(Checkers::new(options), Checkers::with_custom);
-        let patience = Patience::of_run(patience(scenario));
-        let checkers =
-            levels.iter().fold(checkers, |all, level| level.add_to(all, patience.clone()));
-        let checkers = names.into_iter().fold(checkers, Checkers::with);
-        let checkers = invariants.into_iter().fold(checkers, Checkers::with_invariant);
-        let required = required.into_iter().map(str::to_owned).collect();
-        let selected = Self { checkers, required, staleness, settle };
-        if let Some(name) = selected.required.iter().find(|name| !selected.has(name)) {
-            return Err(RunError::unknown_checker(name, registry::names()));
+        AppliesTo::ScenariosWithKey(key) => key.is_given(options),
+        AppliesTo::EverySystem => true,
+        AppliesTo::MostSystems if system.promises.is_none() => true,
+        AppliesTo::MostSystems | AppliesTo::SystemsThatPromiseIt => {
+            is_promised || system.invariants.contains(&name)
         }
-        Ok(selected)
-    }
-
-    /// Whether this checker can report a violation. Panics are caught in every run.
-    pub(super) fn has(&self, name: &str) -> bool {
-        name == PANIC || self.checkers.names().any(|checker| checker == name)
-    }
-}
-
-/// Liveness is checked only if the faults stay within the system's assumptions, and not with `"checks": "safety"`.
-fn checks_liveness(scenario: &Scenario) -> bool {
-    scenario.budget == Budget::Assumptions && scenario.checks != Checks::Safety
-}
-
-fn can_be_checked(scenario: &Scenario, name: &str) -> bool {
-    let is_liveness = registry::entry(name).is_some_and(|it| it.kind == PropertyKind::Liveness);
-    let (kind, until) = (scenario.workload.kind, scenario.workload.until);
-    // It needs operations in the quiet phase.
-    if name == progress::NAME
-        && (until == WorkloadEnd::Quiet || kind == Some(COMMANDS))
-        && !matches!(scenario.checks, Checks::Only(_))
-    {
-        return false;
-    }
+    };
     // The levels of a named workload bring their checkers, with the right model.
-    (checks_liveness(scenario) || !is_liveness) && !(kind.is_some() && assumes_a_model(name))
+    let is_replaced = || workload.kind.is_some() && assumes_a_model(name);
+    let mut check = Check::from(entry);
+    check.property.is_required |= is_promised || entry.key().is_some();
+    Ok(((is_listed || fits) && !is_replaced()).then_some(check))
+}
+
+/// Rejects a name that stands for no checker, or for two.
+pub(super) fn validate_names(system: &dyn System, scenario: &Scenario) -> Result<(), RunError> {
+    let levels = scenario.workload.kind.iter().flat_map(|kind| (kind.levels)());
+    let mut names = registry::names();
+    names.extend(levels.map(|level| level.property.name));
+    for Property { name, .. } in system.properties() {
+        if names.contains(&name) {
+            let problem = format!("another checker is called `{name}` already");
+            return Err(RunError::new(format!("{problem}; give yours another name")));
+        }
+        names.push(name);
+    }
+    let mut used: Vec<&String> = scenario.known.iter().map(|known| &known.checker).collect();
+    used.extend(scenario.ablations.iter().flat_map(|pair| &pair.violates));
+    if let Checks::Also(listed) | Checks::Only(listed) | Checks::AllBut(listed) = &scenario.checks {
+        used.extend(listed);
+    }
+    if let Expectation::Violation(name) = &scenario.expect {
+        used.push(name);
+    }
+    let promised = system.description().promises.unwrap_or_default().iter().copied();
+    let mut used = used.into_iter().map(String::as_str).chain(promised);
+    let Some(name) = used.find(|name| !names.contains(name)) else { return Ok(()) };
+    Err(RunError::new(format!("there is no checker `{name}`; {}", name_hint(name, names))))
+}
+
+/// Liveness is checked only if the faults stay within the system's assumptions, and not with
+/// `"checks": "safety"`.
+pub(super) fn checks_liveness(scenario: &Scenario) -> bool {
+    scenario.budget == Budget::Assumptions && scenario.checks != Checks::Safety
 }
 
 /// The time after the faults in which an eventual promise must come true.
@@ -155,27 +135,8 @@ pub(super) fn patience(scenario: &Scenario) -> Duration {
     scenario.system.deployment.as_ref().map_or(CONVERGES_WITHIN, |it| it.recovery)
 }
 
-/// The checkers enabled by a scenario key, for keys that pass `wanted`.
-fn enabled_by_key(wanted: impl Fn(ScenarioKey) -> bool) -> impl Iterator<Item = &'static str> {
-    let entries = registry::checkers();
-    entries.filter(move |entry| entry.key().is_some_and(&wanted)).map(|entry| entry.name)
-}
-
-/// The default checkers of a system, without those that need a scenario key.
-fn defaults_for(system: &Description) -> impl Iterator<Item = &'static str> {
-    let fits = |entry: &&CheckerEntry| match entry.applies_to {
-        AppliesTo::EverySystem => true,
-        AppliesTo::MostSystems if system.promises.is_none() => true,
-        AppliesTo::MostSystems | AppliesTo::SystemsThatPromiseIt => {
-            let mut names = system.promises.into_iter().flatten().chain(system.invariants);
-            names.any(|name| *name == entry.name)
-        }
-        AppliesTo::ScenariosWithKey(_) => false,
-    };
-    registry::checkers().filter(fits).map(|entry| entry.name)
-}
-
-fn options(scenario: &Scenario, config: &SystemConfig) -> CheckerOptions {
+/// The options of the built-in checkers.
+pub(super) fn options(scenario: &Scenario, config: &SystemConfig) -> CheckerOptions {
     let cluster = &scenario.cluster;
     let within = progress_within(scenario, config);
     let reconfigured =

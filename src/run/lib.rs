@@ -3,7 +3,6 @@
 //!
 //! **This crate is internal to elara.** Any release may change it; depend on `elara` instead.
 
-mod assumptions;
 mod display;
 mod exposure;
 mod checker_selection;
@@ -30,6 +29,7 @@ pub mod shard;
 mod stop;
 pub mod systems;
 mod usage;
+mod verdict;
 pub mod warnings;
 
 use std::fmt;
@@ -40,15 +40,13 @@ use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::Instant;
 use elara_base::system::deployment;
-use elara_checkers::registry;
-use elara_scenario::expectations::Expectation;
-use elara_scenario::{Scenario, ScenarioError, name_hint};
+use elara_checkers::PANIC;
+use elara_scenario::{Scenario, ScenarioError};
 use elara_simulation::Simulation;
 use elara_simulation::options::{RecordingLevel, SimulationOptions};
 use elara_simulation::world::assumptions::{Assumptions, Budget};
 use elara_simulation::world::disk::SimulatedDisk;
 
-use crate::checker_selection::RunCheckers;
 use crate::nemesis::Experiment;
 pub use crate::nemesis::expand;
 use crate::options::RunOptions;
@@ -99,10 +97,6 @@ impl RunError {
     const fn of_machine(message: String) -> Self {
         Self { kind: RunErrorKind::Machine, message }
     }
-
-    fn unknown_checker<'a>(name: &str, checkers: impl IntoIterator<Item = &'a str>) -> Self {
-        Self::new(format!("there is no checker `{name}`; {}", name_hint(name, checkers)))
-    }
 }
 
 /// Runs a scenario once.
@@ -142,25 +136,8 @@ pub fn run_until(
         return Err(RunError::new(message));
     }
     scenario.validate()?;
-    validate_expected_checkers(system, scenario)?;
+    checker_selection::validate_names(system, scenario)?;
     run_valid(system, scenario, options, stop)
-}
-
-/// Rejects an expected violation of an unknown checker: it could never occur.
-fn validate_expected_checkers(system: &dyn System, scenario: &Scenario) -> Result<(), RunError> {
-    let levels = scenario.workload.kind.iter().flat_map(|kind| (kind.levels)());
-    let mut known: Vec<&str> = [registry::names(), system.checker_names()].concat();
-    known.extend(levels.map(|level| level.checker));
-    let expected = match &scenario.expect {
-        Expectation::Violation(name) => Some(name),
-        Expectation::Ok => None,
-    };
-    let ablated = scenario.ablations.iter().flat_map(|pair| &pair.violates);
-    let mut checkers = ablated.chain(expected).chain(scenario.known.iter().map(|it| &it.checker));
-    match checkers.find(|name| !known.contains(&name.as_str())) {
-        Some(name) => Err(RunError::unknown_checker(name, known)),
-        None => Ok(()),
-    }
 }
 
 /// Runs a scenario without validating it. The shrinker makes thousands of short runs, and validating a long script takes as
@@ -271,8 +248,11 @@ fn simulate<T>(
     }
     let first_disks = scenario.system.deployment.as_ref().map(programs::first_disks);
     let first_disks = first_disks.transpose().map_err(RunError::new)?.unwrap_or_default();
-    let checkers = RunCheckers::select(scenario, &config, system)?;
-    if let Some(name) = options.stop_at.as_ref().filter(|name| !checkers.has(name)) {
+    let bounds = checker_selection::options(scenario, &config);
+    let (staleness, settle) = (bounds.staleness_bound, bounds.bounds.settle);
+    let checkers = checker_selection::select(scenario, &config, system, bounds)?;
+    let is_off = |name: &&String| checkers.names().chain([PANIC.name]).all(|on| on != **name);
+    if let Some(name) = options.stop_at.as_ref().filter(is_off) {
         let message =
             format!("the run cannot stop at a violation of {name}: this checker does not run");
         return Err(RunError::new(message));
@@ -292,21 +272,18 @@ fn simulate<T>(
     // Real servers get only the two that `progress` needs, because their time is expensive.
     simulation.audit_max =
         if scenario.system.deployment.is_some() { 2 } else { 3 } * assumptions.repair;
-    if scenario.levels().iter().any(|level| level.is_eventual) {
+    if scenario.has_eventual_level() {
         simulation.audit_max = simulation.audit_max.max(2 * checker_selection::patience(scenario));
     }
     if scenario.budget == Budget::Assumptions {
         simulation.budget = Some(assumptions.clone());
     }
-    let RunCheckers { checkers, required, staleness, settle } = checkers;
     let cannot_work = warnings::why_times_cannot_work(scenario, &config);
     let context = RunContext {
         scenario,
         seed,
         without,
-        invariants: system.invariants(),
         stop_at: options.stop_at.clone(),
-        required,
         staleness,
         settle,
         drawn: lines,

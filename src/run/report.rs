@@ -34,7 +34,9 @@ pub use elara_base::trace::{
 };
 pub use elara_base::words::Words;
 pub use elara_checkers::models::Bank;
-pub use elara_checkers::{Actor, Evidence, FigureValue, Observation, Severity, Violation};
+pub use elara_checkers::{
+    Actor, Evidence, FigureValue, Observation, Property, Severity, Violation, ViolationKind,
+};
 pub use elara_scenario::expectations::Expectation;
 pub use elara_simulation::outcome::NodeSnapshot;
 pub use elara_simulation::outcome::{
@@ -77,6 +79,10 @@ pub struct RunReport {
     pub known: Vec<String>,
     /// The violations, in the order of time.
     pub violations: Vec<ViolationReport>,
+    /// What checkers have reported, but may be no harm at all: for example, work that was
+    /// unfinished when the run was stopped. Each is excused.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub withdrawn: Vec<ViolationReport>,
     /// Reasons why the verdict is unknown, and checkers that could not decide.
     pub unknown_because: Vec<String>,
     /// Why the run was stopped before its end, if it was. Then it is unknown, unless it has a violation.
@@ -184,25 +190,42 @@ pub struct ViolationReport {
     pub message: String,
     /// The evidence, in order.
     pub evidence: Vec<String>,
-    /// Whether a broken assumption explains it, so that it proves nothing about the system.
+    /// Whether it counts against the system.
+    pub status: ViolationStatus,
+    /// The violated property.
     #[serde(skip)]
-    pub excused: bool,
-    /// Whether the scenario lists it as `known`.
-    #[serde(skip)]
-    #[doc(hidden)]
-    pub is_known: bool,
+    pub property: Property,
     /// The checker's own data, with the events and requests that it refers to.
     #[serde(skip)]
     #[doc(hidden)]
     pub found: Violation,
 }
 
+/// What a violation means for the verdict.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum ViolationStatus {
+    /// It counts against the system.
+    #[default]
+    Counts,
+    /// The scenario lists it in `known`, under this name.
+    Known(String),
+    /// It proves nothing about the system, for this reason.
+    Excused(String),
+}
+
 impl ViolationReport {
-    /// How much harm the violation does; `InternalRule` for custom checkers.
+    /// How much harm the violation does.
     #[must_use]
     #[doc(hidden)]
-    pub fn severity(&self) -> Severity {
-        Severity::of(&self.checker)
+    pub const fn severity(&self) -> Severity {
+        self.property.severity
+    }
+
+    /// Whether it proves nothing about the system.
+    #[must_use]
+    pub const fn is_excused(&self) -> bool {
+        matches!(self.status, ViolationStatus::Excused(_))
     }
 
     /// Whether another violation, of any run, is the same failure: it has the same checker and the same signature.
@@ -333,7 +356,18 @@ impl RunReport {
     /// The violations that no broken assumption explains, in the order of time. Known ones are
     /// left out if there is another.
     pub fn conclusive_violations(&self) -> impl Iterator<Item = &ViolationReport> {
-        self.violations.iter().filter(|it| !it.excused && (!it.is_known || !self.known.is_empty()))
+        self.violations.iter().filter(|violation| match violation.status {
+            ViolationStatus::Counts => true,
+            ViolationStatus::Known(_) => !self.known.is_empty(),
+            ViolationStatus::Excused(_) => false,
+        })
+    }
+
+    /// Whether it has a violation that is neither known nor expected, or lacks the expected one.
+    /// An unknown run neither fails nor passes.
+    #[must_use]
+    pub const fn fails(&self) -> bool {
+        !self.as_expected && !matches!(self.verdict, RunVerdict::Unknown)
     }
 
     /// Whether the run was stopped for this reason.

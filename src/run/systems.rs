@@ -9,8 +9,8 @@ use elara_base::node::Node;
 use elara_base::node::host::{Host, Nodes};
 use elara_base::primitives::ids::NodeId;
 use elara_base::system::{DEFAULT_DESCRIPTION, Description, SystemConfig};
-use elara_checkers::Checker;
-use elara_checkers::invariant::{Invariant, InvariantKind, InvariantResult, NodeStates};
+use elara_checkers::invariant::{Invariant, InvariantResult, NodeStates};
+use elara_checkers::{Checker, Property, When};
 use elara_scenario::book::SYSTEMS;
 use elara_scenario::systems::SystemChoice;
 
@@ -38,11 +38,11 @@ pub trait System: Sync {
         &[]
     }
 
-    /// The names of the system's own checkers and invariants.
-    fn checker_names(&self) -> Vec<&'static str> {
+    /// The properties of the system's own checkers and invariants.
+    fn properties(&self) -> Vec<Property> {
         let checkers = self.checkers(&SystemConfig::default_of(self.description()));
-        let invariants = self.invariants().iter().map(|invariant| invariant.name);
-        checkers.iter().map(|checker| checker.name()).chain(invariants).collect()
+        let invariants = self.invariants().iter().map(|invariant| invariant.property);
+        checkers.iter().map(|checker| checker.property()).chain(invariants).collect()
     }
 
     /// Whether its nodes are real programs on elara's kernel. Their runs take far longer, and the kernel calls their disks.
@@ -158,7 +158,7 @@ impl<N: Node> OwnSystem<N> {
         name: &'static str,
         holds: impl FnMut(&NodeStates<'_, N>) -> R + Clone + Send + Sync + 'static,
     ) -> Self {
-        self.invariants.push(Invariant::new(name, InvariantKind::Always, holds));
+        self.invariants.push(Invariant::new(name, When::Always, holds));
         self
     }
 
@@ -173,7 +173,7 @@ impl<N: Node> OwnSystem<N> {
         name: &'static str,
         holds: impl FnMut(&NodeStates<'_, N>) -> R + Clone + Send + Sync + 'static,
     ) -> Self {
-        self.invariants.push(Invariant::new(name, InvariantKind::Eventually, holds));
+        self.invariants.push(Invariant::new(name, When::Eventually, holds));
         self
     }
 
@@ -185,7 +185,7 @@ impl<N: Node> OwnSystem<N> {
         name: &'static str,
         holds: impl FnMut(&NodeStates<'_, N>) -> R + Clone + Send + Sync + 'static,
     ) -> Self {
-        self.invariants.push(Invariant::new(name, InvariantKind::Sometimes, holds));
+        self.invariants.push(Invariant::new(name, When::Sometimes, holds));
         self
     }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use elara_base::primitives::random::Probability;
 use elara_base::primitives::time::Instant;
 use elara_base::system::Ablation;
-use elara_checkers::{ServiceLevel, registry};
+use elara_checkers::{Property, ServiceLevel, registry};
 use elara_simulation::world::fault::Target;
 use serde_json::json;
 
@@ -22,15 +22,45 @@ use crate::values::{duration_text, list_of, non_empty_list_of, one_of, text};
 /// The checkers of a run.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Checks {
-    /// The default checkers of the system.
+    /// Those of the system, of its workload and of its host.
     #[default]
     Default,
     /// The default checkers without those of liveness.
     Safety,
-    /// Only the listed checkers, and the system's and the workload's own.
+    /// The default checkers, and the listed ones.
+    Also(Vec<String>),
+    /// Only the listed checkers.
     Only(Vec<String>),
-    /// The default checkers and the system's own, except the listed ones.
+    /// The default checkers, except the listed ones.
     AllBut(Vec<String>),
+}
+
+impl Checks {
+    /// The checkers that it asks for by name.
+    #[must_use]
+    pub fn listed(&self) -> &[String] {
+        match self {
+            Self::Also(names) | Self::Only(names) => names,
+            Self::Default | Self::Safety | Self::AllBut(_) => &[],
+        }
+    }
+
+    /// Whether it asks for this property by name.
+    #[must_use]
+    pub fn lists(&self, property: &Property) -> bool {
+        self.listed().iter().any(|name| name == property.name)
+    }
+
+    /// Whether it switches this property off.
+    #[must_use]
+    pub fn removes(&self, property: &Property) -> bool {
+        match self {
+            Self::Default | Self::Also(_) => false,
+            Self::Safety => property.is_liveness(),
+            Self::Only(_) => !self.lists(property),
+            Self::AllBut(names) => names.iter().any(|name| name == property.name),
+        }
+    }
 }
 
 /// The nodes and the time window of the checkers `quiet-minority` and `stability`.
@@ -97,15 +127,17 @@ pub(super) const CHECKS: Codec<Checks> = Codec::new(
             schema::one_of(&["default", "safety"]),
             schema::list(&reference("checker")),
             schema::variant(ALL_BUT),
+            schema::variant(ONLY),
         ])
     },
     |json, context| match &json.content {
         JsonContent::Text(text) if text == "default" => Ok(Checks::Default),
         JsonContent::Text(text) if text == "safety" => Ok(Checks::Safety),
-        JsonContent::List(_) => list_of(read_checker(context))(json).map(Checks::Only),
+        JsonContent::List(_) => list_of(read_checker(context))(json).map(Checks::Also),
         JsonContent::Object(_) => {
-            let (_, value) = variant(json, "the checkers", &[ALL_BUT])?;
-            non_empty_list_of(read_checker(context))(value).map(Checks::AllBut)
+            let (key, value) = variant(json, "the checkers", &[ALL_BUT, ONLY])?;
+            let names = non_empty_list_of(read_checker(context))(value)?;
+            Ok(if key == "only" { Checks::Only(names) } else { Checks::AllBut(names) })
         }
         _ => {
             let is_checker = json.as_str().is_some_and(|name| registry::names().contains(&name));
@@ -120,7 +152,8 @@ pub(super) const CHECKS: Codec<Checks> = Codec::new(
     |checks, _| match checks {
         Checks::Default => json!("default"),
         Checks::Safety => json!("safety"),
-        Checks::Only(names) => json!(names),
+        Checks::Also(names) => json!(names),
+        Checks::Only(names) => json!({ "only": names }),
         Checks::AllBut(names) => json!({ "all-but": names }),
     },
 );
@@ -130,6 +163,13 @@ const ALL_BUT: Variant = Variant::new(
     || schema::non_empty_list(&reference("checker")),
     "the checkers that are left out",
     "All checkers that fit the system, and its own checkers, except these.",
+);
+
+const ONLY: Variant = Variant::new(
+    "only",
+    || schema::non_empty_list(&reference("checker")),
+    "the checkers that run",
+    "These checkers, and no others.",
 );
 
 pub(super) const EXPECTATION: Codec<Expectation> = Codec::new(

@@ -390,7 +390,7 @@ impl Scenario {
 
     fn expectation_keys(&mut self, keys: &mut Keys<'_>) {
         keys.key("without", "the patterns that are off").defaulted(&mut self.without, PATTERNS);
-        keys.key("checks", "the checkers; default: those that fit the system")
+        keys.key("checks", "the checkers: a list adds to the default ones; `safety`, `all-but` and `only` remove some")
             .defaulted(&mut self.checks, CHECKS);
         keys.check(|json, _| self.check_levels(json));
         keys.key(

@@ -90,7 +90,7 @@ fn system_definitions(
 ) -> [(String, Value); 7] {
     let workloads = elara_workloads::known(systems);
     let levels: Vec<_> = workloads.iter().flat_map(|workload| (workload.levels)()).collect();
-    let of_levels = levels.iter().map(|level| level.checker);
+    let of_levels = levels.iter().map(|level| level.property.name);
     let checkers: SortedSet<_> =
         registry::names().into_iter().chain(checkers.iter().copied()).chain(of_levels).collect();
     let levels: SortedSet<_> = levels

@@ -104,8 +104,7 @@ impl Scenario {
     #[must_use]
     #[doc(hidden)]
     pub fn must_converge(&self) -> bool {
-        self.workload.kind.is_some_and(|kind| kind.reads_every_node)
-            && self.levels().iter().any(|level| level.is_eventual)
+        self.workload.kind.is_some_and(|kind| kind.reads_every_node) && self.has_eventual_level()
     }
 
     /// Lists the keys of `cluster`, whose nodes are the servers.

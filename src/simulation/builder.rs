@@ -14,7 +14,7 @@ use elara_base::primitives::random::Probability;
 use elara_base::primitives::time::Instant;
 use elara_base::system::SessionSupport;
 use elara_base::trace::{Event, first_difference};
-use elara_checkers::{Checker, CheckerOptions, Checkers};
+use elara_checkers::{Checker, CheckerOptions, Checkers, RegistryEntry};
 
 use crate::Simulation;
 use crate::client::workload::WorkloadOptions;
@@ -199,15 +199,15 @@ impl SimulationBuilder {
     /// Adds your own checker.
     #[must_use]
     pub fn checker(mut self, checker: impl Checker + 'static) -> Self {
-        self.checkers = self.checkers.with_custom(Box::new(checker));
+        self.checkers = self.checkers.with(Box::new(checker) as Box<dyn Checker>);
         self
     }
 
     /// Adds built-in checkers, with their options. Call it before [`checker`](Self::checker).
     #[must_use]
-    pub fn checkers(mut self, names: &[&str], options: CheckerOptions) -> Self {
+    pub fn checkers(mut self, entries: &[&RegistryEntry], options: CheckerOptions) -> Self {
         assert!(self.checkers.names().next().is_none(), "call `checkers` before `checker`");
-        self.checkers = names.iter().fold(Checkers::new(options), |all, name| all.with(name));
+        self.checkers = entries.iter().copied().fold(Checkers::new(options), Checkers::with);
         self
     }
 

@@ -14,7 +14,7 @@ use elara_base::trace::notice::NoticeReader;
 use elara_base::trace::{Endpoint, Event, Fact, FactOrigin, Interest, Moment, Stop, Trace};
 use elara_base::words::Words;
 use elara_checkers::invariant::Inspection;
-use elara_checkers::{Checkers, PANIC, Severity, Verdict, Violation};
+use elara_checkers::{Checkers, PANIC, Property, Verdict, Violation};
 
 use crate::Simulation;
 use crate::limits::Tally;
@@ -51,8 +51,6 @@ pub(super) struct Observer {
     pub tally: Option<Tally>,
     pub cutoff: Option<Cutoff>,
     stop_at: Option<String>,
-    /// Whether a violation has ended the run, such as one of the checker `stop_at`.
-    pub stopped: bool,
     pub recording: RecordingLevel,
     /// The index of each client's group in the workload.
     client_groups: Vec<usize>,
@@ -92,7 +90,6 @@ impl Observer {
             tally: None,
             cutoff: None,
             stop_at: options.stop_at.clone(),
-            stopped: false,
             recording: options.recording,
             invoked_at: vec![Instant::ZERO; client_groups.len()],
             client_groups,
@@ -130,10 +127,9 @@ impl Observer {
     fn notify(&mut self, event: &Event, class: Interest) {
         self.summarize(event);
         self.count_notice(event);
-        let Self { checkers, outcome, stop_at, stopped, .. } = self;
-        checkers.observe(event, class, |name, violation| {
-            *stopped |= violation.ends_run || stop_at.as_deref() == Some(name);
-            outcome.violations.push((name, violation));
+        let Self { checkers, outcome, stop_at, .. } = self;
+        checkers.observe(event, class, |property, violation| {
+            outcome.add_violation(property, violation, stop_at.as_deref());
         });
     }
 
@@ -275,7 +271,7 @@ impl Observer {
     }
 
     pub fn has_panicked(&self) -> bool {
-        self.outcome.violations.iter().any(|(name, _)| *name == PANIC)
+        self.outcome.violations.iter().any(|(property, _)| *property == PANIC)
     }
 
     /// Records a panic in node code. Only the first one counts, because it may have caused the others.
@@ -288,44 +284,24 @@ impl Observer {
         let message = Text::from(format!("{node} panicked: ")).quote(message).quote(place);
         let violation = Violation::new(at, message);
         let violation = Violation { signature: location.clone(), ..violation };
-        self.stopped |= self.stop_at.as_deref() == Some(PANIC);
-        self.outcome.violations.push((PANIC, violation));
+        self.outcome.add_violation(PANIC, violation, self.stop_at.as_deref());
     }
 
     pub fn into_outcome(mut self, end: Instant, network: NetworkStatistics) -> Outcome {
         self.end_phase(end);
-        // If a violation stopped the run early, unfinished work proves nothing.
-        let is_cut_short = self.stopped || self.outcome.untested.is_some();
-        let mut verdicts = if is_cut_short { Vec::new() } else { self.checkers.finish(end) };
-        if self.cutoff.is_some() {
-            // Checkers take the end of the run for the time at which all work is done. Only a wrong answer stays wrong, whatever
-            // would have followed.
-            verdicts.retain(|(name, verdict)| {
-                matches!(verdict, Verdict::Violation(_))
-                    && Severity::of(name) == Severity::WrongAnswer
-            });
-        }
-        self.outcome.figures = self.checkers.figures();
+        // Whoever stops a run at a violation does not wait for other verdicts.
+        let is_at_stop = |property: Property| self.stop_at.as_deref() == Some(property.name);
+        let is_answered = self.outcome.ended_by.is_some_and(is_at_stop);
         self.outcome.found_under_way = self.outcome.violations.len();
-        for (name, verdict) in verdicts {
+        for (property, verdict) in if is_answered { Vec::new() } else { self.checkers.finish(end) }
+        {
             match verdict {
-                Verdict::Ok => self.outcome.ok.push(name),
-                Verdict::Violation(violation) => self.outcome.violations.push((name, violation)),
-                Verdict::Vacuous(reason) => self.outcome.vacuous.push((name, reason)),
-                Verdict::Unknown(reason) => self.outcome.unknown.push((name, reason.into())),
+                Verdict::Violation(found) => self.outcome.violations.push((property, found)),
+                verdict => self.outcome.verdicts.push((property, verdict)),
             }
         }
-        if self.cutoff.is_some() {
-            self.outcome.unknown.push(("limits", "the run was stopped before its end".into()));
-        }
+        self.outcome.figures = self.checkers.figures();
         self.outcome.cutoff = self.cutoff;
-        if self.stopped
-            && let Some(checker) = self.stop_at
-        {
-            let reason =
-                format!("the run ended at a violation of {checker}; others have no verdict");
-            self.outcome.unknown.push(("stop", reason.into()));
-        }
         let mut outcome = self.outcome;
         for downtime in self.open_downtimes.into_values() {
             outcome.downtimes.push(Downtime { to: end, ..downtime });
@@ -345,6 +321,15 @@ impl Observer {
     }
 }
 
+impl Outcome {
+    fn add_violation(&mut self, property: Property, violation: Violation, stop_at: Option<&str>) {
+        if violation.ends_run || stop_at == Some(property.name) {
+            self.ended_by = Some(property);
+        }
+        self.violations.push((property, violation));
+    }
+}
+
 impl Simulation {
     /// Shows the memory of the nodes to the invariants, after a node has handled `event`.
     pub(super) fn check_invariants(&mut self, handled_by: Option<NodeId>, event: u64) {
@@ -358,9 +343,8 @@ impl Simulation {
         // An invariant catches its own panics. As node code, it does not print them.
         let observer = &mut self.observer;
         let node = handled_by.unwrap_or(NodeId(0));
-        for (name, violation) in run_node_code(node, || observer.checkers.inspect(inspection)) {
-            observer.stopped |= observer.stop_at.as_deref() == Some(name);
-            observer.outcome.violations.push((name, violation));
+        for (property, violation) in run_node_code(node, || observer.checkers.inspect(inspection)) {
+            observer.outcome.add_violation(property, violation, observer.stop_at.as_deref());
         }
     }
 

@@ -10,7 +10,7 @@ use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_base::primitives::text::Text;
 use elara_base::primitives::time::Instant;
 use elara_base::trace::{Endpoint, Event};
-use elara_checkers::{Figure, Violation};
+use elara_checkers::{Figure, Property, Verdict, Violation};
 use serde::{Deserialize, Serialize};
 
 use crate::latency::Latencies;
@@ -22,8 +22,8 @@ use crate::world::network::NetworkStatistics;
 /// The result of a run.
 #[derive(Clone, Debug, Default)]
 pub struct Outcome {
-    /// The violations in the order in which they were found, each with its checker.
-    pub violations: Vec<(&'static str, Violation)>,
+    /// The violations in the order in which they were found, each with its property.
+    pub violations: Vec<(Property, Violation)>,
     /// How many of them were found while the run was under way. The checkers found the others at its end.
     pub found_under_way: usize,
     /// Why the run was stopped before its end, if it was.
@@ -34,12 +34,10 @@ pub struct Outcome {
     pub roles: Vec<BoundRole>,
     /// Why a run of real servers was given up before it had tested anything, as a clause.
     pub untested: Option<String>,
-    /// The checkers without a verdict, with the reason.
-    pub unknown: Vec<(&'static str, Text)>,
-    /// The checkers that had nothing to check, with the reason.
-    pub vacuous: Vec<(&'static str, String)>,
-    /// The checkers that found no violation.
-    pub ok: Vec<&'static str>,
+    /// The property whose violation has ended the run early, if one has.
+    pub ended_by: Option<Property>,
+    /// The verdicts of the checkers that found no violation at the end of the run.
+    pub verdicts: Vec<(Property, Verdict)>,
     /// The digest over every fact of the run.
     pub digest: u64,
     /// The number of handled events.

@@ -115,7 +115,7 @@ impl Simulation {
     /// Whether the run is over. After its last phase, it waits for the command `check`.
     #[inline]
     pub(super) const fn is_over(&self) -> bool {
-        self.observer.stopped || (self.ended && self.checking.is_none())
+        self.observer.outcome.ended_by.is_some() || (self.ended && self.checking.is_none())
     }
 
     fn give_up(&mut self, reason: String) {

@@ -213,7 +213,7 @@ impl<'a> Chain<'a> {
     /// The position of the earliest of the gravest mistakes. An operation goes wrong when it ends.
     fn gravest(&self) -> Option<usize> {
         // If a fault has broken an assumption, the nodes could not have known better.
-        let is_excused = self.inquiry.violation.is_some_and(|violation| violation.excused);
+        let is_excused = self.inquiry.violation.is_some_and(ViolationReport::is_excused);
         let counts = |step: &StoryStep| {
             step.severity >= StepSeverity::Minor && (!is_excused || self.inquiry.is_fault(step))
         };

@@ -9,7 +9,7 @@ use elara_base::primitives::time::Instant;
 use elara_base::trace::Stop;
 use elara_base::words::join_list;
 use elara_base::words::losses::{lost_amount, lost_parts, shown_path};
-use elara_run::report::{Downtime, Event, Fact, FaultSpan, Overview};
+use elara_run::report::{Downtime, Event, Fact, FaultSpan, Overview, ViolationReport};
 use elara_simulation::world::fault::{Fault, MachineFault};
 
 use crate::inquiry::{Draft, Inquiry, is_sync, loses_synced, loses_unsynced};
@@ -26,7 +26,7 @@ pub(super) fn steps<'a>(inquiry: &'a Inquiry<'a>) -> Vec<Draft<'a>> {
     for &event in inquiry.lifecycle.iter().filter(|it| is_result_of_fault(it)) {
         results.entry(event.cause).or_default().push(event);
     }
-    let is_excused = inquiry.violation.is_some_and(|violation| violation.excused);
+    let is_excused = inquiry.violation.is_some_and(ViolationReport::is_excused);
     let mut drafts = Vec::new();
     let mut downtimes: SortedMap<NodeId, Vec<&Downtime>> = SortedMap::new();
     for downtime in overview.downtimes.iter().filter(|it| it.reason != "pause") {

@@ -11,7 +11,7 @@ use elara_base::trace::index::{TraceIndex, TracedOperation};
 use elara_base::words::{Words, format_duration};
 use elara_run::report::{
     DiskAction, Endpoint, Event, Fact, FaultSpan, LossReason, NoteKind, RunReport, Severity,
-    ViolationReport,
+    ViolationKind, ViolationReport,
 };
 use elara_scenario::Scenario;
 
@@ -112,7 +112,7 @@ impl<'a> Inquiry<'a> {
         let first = run
             .violations
             .iter()
-            .filter(|it| it.excused == violation.excused && it.at_ns <= violation.at_ns)
+            .filter(|it| it.is_excused() == violation.is_excused() && it.at_ns <= violation.at_ns)
             .filter(|it| it.severity() == Severity::InternalRule)
             .min_by_key(|it| it.at_ns);
         let end = Instant::from_nanos(violation.at_ns);
@@ -243,7 +243,7 @@ impl<'a> Inquiry<'a> {
             })?;
             Some(contains(&read.succeeded()?.operation.value, &last.invoked.operation.value))
         };
-        self.violation.is_some_and(|it| it.found.assumes_expiry) && is_overtaken() != Some(true)
+        self.violation.is_some_and(is_left_undone) && is_overtaken() != Some(true)
     }
 
     /// Whether a node has put the first operation of the proof at a wrong index.
@@ -254,9 +254,9 @@ impl<'a> Inquiry<'a> {
 
     /// The enqueue of the job that is lost, if that is the violation.
     pub fn lost_job(&self) -> Option<&'a TracedOperation<'a>> {
-        self.proof.missed.filter(|_| {
-            self.violation.is_some_and(|it| it.found.assumes_expiry) && !self.may_be_stuck()
-        })
+        self.proof
+            .missed
+            .filter(|_| self.violation.is_some_and(is_left_undone) && !self.may_be_stuck())
     }
 
     /// Whether a mistake in this event may be the cause of the violation.
@@ -394,4 +394,9 @@ pub(super) const fn loses_synced(event: &Event) -> bool {
 
 pub(super) fn elapsed(from: Instant, to: Instant) -> String {
     format_duration(to.since(from))
+}
+
+/// Whether an answer shows that something has not happened in time, such as a delivery.
+pub(super) fn is_left_undone(violation: &ViolationReport) -> bool {
+    violation.severity() == Severity::WrongAnswer && violation.found.kind != ViolationKind::Safety
 }

@@ -211,7 +211,7 @@ impl Story {
             violation: headline.unwrap_or_else(|| words.resolve(&violation.found.message)),
             checker: violation.checker.clone(),
             is_seen: violation.severity() <= Severity::WrongAnswer,
-            excused: violation.excused,
+            excused: violation.is_excused(),
             at: inquiry.end,
             off: describe_ablations(scenario, run),
             contradicting: pair.or(violation.found.contradiction),
@@ -239,7 +239,7 @@ impl Story {
     /// The story of the worst violation that a broken assumption explains, if there is one.
     #[must_use]
     pub fn of_excused(scenario: &Scenario, run: &RunReport) -> Option<Self> {
-        let excused = run.violations.iter().filter(|found| found.excused);
+        let excused = run.violations.iter().filter(|found| found.is_excused());
         let worst = excused.min_by_key(|found| found.severity());
         worst.map(|found| Self::of(scenario, run, found))
     }

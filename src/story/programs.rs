@@ -16,7 +16,7 @@ use elara_base::words::{count_of, join_list};
 use elara_run::report::{Actor, Endpoint, Event, Fact, NoteKind, Severity, ViolationReport};
 
 use crate::StoryStep;
-use crate::inquiry::{Draft, Inquiry, elapsed};
+use crate::inquiry::{Draft, Inquiry, elapsed, is_left_undone};
 use crate::servers::has_data;
 use crate::staleness::Sightings;
 
@@ -184,7 +184,7 @@ impl<'a> Logs<'a> {
             return self.lacks_work() && server.unanswered_since.is_some_and(is_old);
         }
         // A worker that has done the later jobs is only idle.
-        if self.violation.found.assumes_expiry && !self.lacks_work() {
+        if is_left_undone(self.violation) && !self.lacks_work() {
             return false;
         }
         let has_stopped_sending =

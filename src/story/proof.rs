@@ -56,7 +56,7 @@ pub(super) fn of<'a>(
     let named: Vec<_> = requests.take(if has_examples { 1 } else { OPERATIONS_MAX }).collect();
     let Some(&first) = named.first() else { return Proved::default() };
 
-    let chosen = scenario.levels().into_iter().find(|it| it.checker == checker);
+    let chosen = scenario.levels().into_iter().find(|level| level.property.name == checker);
     let must_be_fresh = match (checker, &*first.invoked.operation.function) {
         ("linearizability", _) => true,
         ("bounded-staleness", functions::READ_BOUNDED)
@@ -76,8 +76,10 @@ pub(super) fn of<'a>(
     }
 
     let level = chosen.or_else(|| {
-        let level =
-            STANDARD.iter().flat_map(|it| (it.levels)()).find(|it| it.checker == checker)?;
+        let level = STANDARD
+            .iter()
+            .flat_map(|it| (it.levels)())
+            .find(|level| level.property.name == checker)?;
         let bound = level.bound.and(Some(inquiry.run.overview.staleness));
         Some(Level { bound, ..level })
     });

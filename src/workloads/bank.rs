@@ -11,7 +11,7 @@ use elara_base::primitives::time::Instant;
 use elara_base::trace::{Event, Fact, Interest};
 use elara_base::words::join_list;
 use elara_checkers::models::Bank;
-use elara_checkers::{Checker, Verdict, Violation};
+use elara_checkers::{Checker, Property, Verdict, Violation, When};
 use serde_json::Value as Json;
 
 use crate::Workload;
@@ -146,8 +146,8 @@ impl Total {
 }
 
 impl Checker for Total {
-    fn name(&self) -> &'static str {
-        self.name
+    fn property(&self) -> Property {
+        Property::of_answers(self.name, When::Always)
     }
 
     fn interest(&self) -> Interest {

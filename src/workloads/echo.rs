@@ -5,7 +5,7 @@ use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::text::Text;
 use elara_base::primitives::time::Instant;
 use elara_base::trace::{Event, Fact, Interest};
-use elara_checkers::{Checker, Verdict, Violation};
+use elara_checkers::{Checker, Property, Verdict, Violation, When};
 use serde_json::json;
 
 use crate::Workload;
@@ -54,8 +54,8 @@ struct Echo {
 }
 
 impl Checker for Echo {
-    fn name(&self) -> &'static str {
-        "echo"
+    fn property(&self) -> Property {
+        Property::of_answers("echo", When::Always)
     }
 
     fn interest(&self) -> Interest {

@@ -6,7 +6,7 @@ use elara_base::history::{Function, Phase, Value, ValueShape};
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::Instant;
 use elara_base::trace::{Event, Interest};
-use elara_checkers::{Checker, ClientCall, ClientCalls, Verdict, Violation};
+use elara_checkers::{Checker, ClientCall, ClientCalls, Property, Verdict, Violation, When};
 
 use crate::Workload;
 use crate::level::Level;
@@ -34,8 +34,8 @@ struct Unique {
 }
 
 impl Checker for Unique {
-    fn name(&self) -> &'static str {
-        "unique-ids"
+    fn property(&self) -> Property {
+        Property::of_answers("unique-ids", When::Always)
     }
 
     fn interest(&self) -> Interest {

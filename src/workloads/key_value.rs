@@ -183,10 +183,9 @@ pub fn has_registers(workload: &Workload) -> bool {
 fn levels() -> Vec<Level> {
     let [linearizable, sequential, bounded] = Level::searches(&KeyValue::ALL);
     let weak = |name, checker, about, method| Level {
-        checker,
         functions: &[functions::READ, functions::WRITE],
         model: Some(&KeyValue::REGISTER),
-        ..Level::of(name, about, method)
+        ..Level::of(name, checker, about, method)
     };
     let mut levels = vec![
         linearizable,

@@ -16,7 +16,7 @@ use elara_checkers::recorded::{
 };
 use elara_checkers::transactions::txn::simplest_anomaly;
 use elara_checkers::transactions::{Anomaly, Consistency, DataType};
-use elara_checkers::{Checker, Checkers, Patience, Verdict, Violation};
+use elara_checkers::{Check, Checker, Patience, Property, Verdict, Violation, When, registry};
 
 /// The steps of a short search, besides two for each line of its history.
 const SHORT_SEARCH_STEPS: u64 = 2_000;
@@ -31,12 +31,11 @@ pub struct Level {
     pub name: &'static str,
     /// The promise, in a sentence.
     pub about: &'static str,
-    /// The name of its checker in reports.
-    pub checker: &'static str,
+    /// What its checker checks. An eventual property gives the system time after the faults: see
+    /// [`Conditions::patience`].
+    pub property: Property,
     /// The only functions that it can judge; empty: all of its workload.
     pub functions: &'static [&'static str],
-    /// Whether it gives the system time after the faults: see [`Conditions::patience`].
-    pub is_eventual: bool,
     /// `Some` if its name takes a time, as in `bounded-staleness=500ms`.
     #[doc(hidden)]
     pub bound: Option<Duration>,
@@ -101,22 +100,30 @@ impl Level {
         about: &'static str,
         build: fn(&Conditions) -> Box<dyn Checker>,
     ) -> Self {
-        let checker = build(&Conditions::default()).name();
-        Self { checker, ..Self::of(name, about, Method::Observer(build)) }
+        let property = build(&Conditions::default()).property();
+        let method = Method::Observer(build);
+        Self { name, about, property, functions: &[], bound: None, model: None, method }
     }
 
-    pub(crate) const fn of(name: &'static str, about: &'static str, method: Method) -> Self {
-        let (checker, bound, model) = (name, None, None);
-        Self { name, about, checker, functions: &[], is_eventual: false, bound, model, method }
+    /// A level that is checked by one of elara's general algorithms, under the name `checker`.
+    pub(crate) fn of(
+        name: &'static str,
+        checker: &'static str,
+        about: &'static str,
+        method: Method,
+    ) -> Self {
+        let registered = registry::entry(checker).map(|entry| entry.property);
+        let property = registered.unwrap_or(Property::of_answers(checker, When::Always));
+        let property = Property { is_required: true, ..property };
+        Self { name, about, property, functions: &[], bound: None, model: None, method }
     }
 
     /// The levels that search for a legal order of the operations on this object.
     pub(crate) fn searches(model: Model) -> [Self; 3] {
         let search = |name, checker, about, method| Self {
-            checker,
             model: Some(model),
             bound: matches!(method, Method::Bounded).then_some(Duration::ZERO),
-            ..Self::of(name, about, method)
+            ..Self::of(name, checker, about, method)
         };
         [
             search(
@@ -161,22 +168,26 @@ impl Level {
         matches!(self.method, Method::Linearizable | Method::Bounded | Method::Sequential)
     }
 
-    /// Adds its checker to those of a run.
+    /// Its checker for one run.
     #[must_use]
     #[doc(hidden)]
-    pub fn add_to(self, checkers: Checkers, patience: Patience) -> Checkers {
+    pub fn for_run(self, patience: Patience) -> Check {
         let conditions = Conditions { patience, bound: self.bound, ..Conditions::default() };
-        match (self.method, self.model) {
-            (Method::Observer(build), _) => checkers.with_custom(build(&conditions)),
+        let mut check: Check = match (self.method, self.model) {
+            (Method::Observer(build), _) => build(&conditions).into(),
             (Method::Linearizable, Some(model)) => {
-                checkers.with_custom(Box::new(Linearizability::new(model)))
+                (Box::new(Linearizability::new(model)) as Box<dyn Checker>).into()
             }
-            (Method::Isolation(..) | Method::Offsets, _) => checkers.with(self.checker),
-            _ => checkers.with_history_checker(
-                self.checker,
+            (Method::Isolation(..) | Method::Offsets, _) => {
+                registry::entry(self.property.name).expect("it is registered").into()
+            }
+            _ => Check::of_history(
+                self.property,
                 HistoryChecker::new(move |history| self.check(history, &conditions).remove(0).1),
             ),
-        }
+        };
+        check.property = self.property;
+        check
     }
 
     /// Checks a whole history of single operations. Returns at least one verdict, each with the name
@@ -212,7 +223,7 @@ impl Level {
             Method::Offsets => consistent_offsets::check(history, conditions.patience.clone()),
             Method::Isolation(..) => unreachable!("transactions have events of their own"),
         };
-        vec![(self.checker, verdict)]
+        vec![(self.property.name, verdict)]
     }
 
     /// Whether a part of the history of a run violates it; `None` if a short search does not decide

@@ -22,7 +22,9 @@ use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::Instant;
 use elara_base::trace::{Event, Interest};
 use elara_base::words::format_duration;
-use elara_checkers::{Checker, ClientCall, ClientCalls, Patience, Verdict, Violation};
+use elara_checkers::{
+    Checker, ClientCall, ClientCalls, Patience, Property, Verdict, Violation, ViolationKind, When,
+};
 use serde_json::json;
 
 use crate::Workload;
@@ -150,15 +152,14 @@ fn levels() -> Vec<Level> {
     let fenced =
         "Exclusive, and each acquisition has a greater fencing token than those before it.";
     let lease = "Nobody gets the lock until its holder releases it, or has asked for it DURATION ago. Updates may be lost.";
-    let levels = [
+    vec![
         Level::new("exclusive", exclusive, |it| Sections::boxed(EXCLUSIVE, it)),
         Level::new("fenced", fenced, |it| Sections::boxed(FENCED, it)),
         Level {
             bound: Some(Duration::ZERO),
             ..Level::new("lease", lease, |it| Sections::boxed(LEASES, it))
         },
-    ];
-    levels.map(|level| Level { is_eventual: true, ..level }).into()
+    ]
 }
 
 const EXCLUSIVE: &str = "exclusive-updates";
@@ -280,13 +281,13 @@ impl Sections {
         let text = format!("nobody holds the lock, but it cannot be acquired {when}");
         let is_due = self.patience.must_show(last.end.at, &refusal.ended, refusal.invoked.at);
         let stuck = || refusal.violation(text).about(last.ended.request).with_signature("stuck");
-        is_due.then(|| Violation { assumes_expiry: true, ..stuck() })
+        is_due.then(|| stuck().with_kind(ViolationKind::Liveness))
     }
 }
 
 impl Checker for Sections {
-    fn name(&self) -> &'static str {
-        self.name
+    fn property(&self) -> Property {
+        Property::of_answers(self.name, When::Eventually)
     }
 
     fn interest(&self) -> Interest {

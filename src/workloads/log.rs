@@ -8,6 +8,7 @@ mod messages;
 mod words;
 
 use elara_base::history::{Fails, Function, Phrases, Value, ValueShape, functions, logs};
+use elara_checkers::When;
 use elara_checkers::histories::consistent_offsets;
 use serde_json::json;
 
@@ -34,10 +35,11 @@ pub static KAFKA: Workload = Workload {
     levels: || {
         let about =
             "Each event that was sent has one offset, and no poll skips, repeats or loses one.";
-        vec![Level {
-            is_eventual: true,
-            ..Level::of(consistent_offsets::NAME, about, Method::Offsets)
-        }]
+        let mut level =
+            Level::of(consistent_offsets::NAME, consistent_offsets::NAME, about, Method::Offsets);
+        // Its final polls must show all events.
+        level.property.when = When::Eventually;
+        vec![level]
     },
     ..Workload::new("kafka", "Logs to which events are sent, and from which they are polled.")
 };

@@ -21,7 +21,8 @@ use elara_base::trace::{Event, Interest, Moment};
 use elara_base::words::count_of;
 use elara_checkers::models::Queue;
 use elara_checkers::{
-    Checker, ClientCall, ClientCalls, Figure, FigureValue, Patience, Verdict, Violation,
+    Checker, ClientCall, ClientCalls, Figure, FigureValue, Patience, Property, Verdict, Violation,
+    ViolationKind, When,
 };
 
 use crate::Workload;
@@ -171,7 +172,6 @@ fn delivery_levels() -> [Level; 4] {
             |it| Deliveries::boxed(Promise::Fifo, it),
         ),
     ]
-    .map(|level| Level { is_eventual: true, ..level })
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -287,7 +287,7 @@ impl Deliveries {
         };
         let text = format!("{noun} {message} was enqueued, but is not {verb} {when}{more}");
         let lost = last.contradicts(first, text).with_signature("lost");
-        Some(Violation { assumes_expiry: true, ..lost })
+        Some(lost.with_kind(ViolationKind::Either))
     }
 
     fn duplicated(&self) -> Option<Violation> {
@@ -356,13 +356,14 @@ impl Deliveries {
 }
 
 impl Checker for Deliveries {
-    fn name(&self) -> &'static str {
-        match self.promise {
+    fn property(&self) -> Property {
+        let name = match self.promise {
             Promise::AtLeastOnce => "at-least-once-delivery",
             Promise::AtMostOnce => "at-most-once-delivery",
             Promise::ExactlyOnce => "exactly-once-delivery",
             Promise::Fifo => "fifo-delivery",
-        }
+        };
+        Property::of_answers(name, When::Eventually)
     }
 
     fn interest(&self) -> Interest {

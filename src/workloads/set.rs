@@ -41,7 +41,7 @@ pub static BROADCAST: Workload = Workload {
         let level = Level::new("eventual", EVENTUAL, |it| {
             Box::new(Union::new("all-messages-arrive", SPREAD.name, it.patience.clone()))
         });
-        vec![Level { is_eventual: true, ..level }]
+        vec![level]
     },
     ..G_SET
 };
@@ -111,7 +111,7 @@ fn eventual() -> Level {
     let level = Level::new("eventual", EVENTUAL, |it| {
         Box::new(Union::new("all-elements-stay", ADD.name, it.patience.clone()))
     });
-    Level { functions: &["add", "read"], is_eventual: true, ..level }
+    Level { functions: &["add", "read"], ..level }
 }
 
 /// Jepsen's `set-full` with `:linearizable? true`. It needs no search, so unknown outcomes are free.

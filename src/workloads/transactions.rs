@@ -88,7 +88,9 @@ static ON_REGISTERS: Function = Function {
 
 fn levels(data_type: DataType) -> Vec<Level> {
     let levels = CONSISTENCIES.iter().rev();
-    levels.map(|it| Level::of(it.name, it.about, Method::Isolation(data_type, it))).collect()
+    levels
+        .map(|it| Level::of(it.name, it.name, it.about, Method::Isolation(data_type, it)))
+        .collect()
 }
 
 /// The data type of a workload whose levels are those of Elle.

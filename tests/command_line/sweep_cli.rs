@@ -45,7 +45,7 @@ fn bad_usage_is_reported_before_anything_runs() {
 #[test]
 fn a_scenario_that_cannot_run_is_refused_before_the_first_sweep() {
     let place = Place::new();
-    let watched = r#"{ "kind": "raft-kv" }, "checks": ["stability"]"#;
+    let watched = r#"{ "kind": "raft-kv" }, "checks": { "only": ["stability"] }"#;
     place.write("blind.json", &SPLIT.replace(r#"{ "kind": "raft-kv" }"#, watched));
     // The first sweep would not end by itself.
     place.refused("sweep calm.json blind.json --seeds 1..1000000000", "cannot run blind.json");

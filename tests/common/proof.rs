@@ -53,7 +53,7 @@ pub fn problem(scenario: &Scenario, run: &RunReport, story: &Story) -> Option<St
     let standard = standard.filter(|it| !matches!(it.method, Method::Session(_)));
     let standard = standard.map(|it| Level { bound: Some(run.overview.staleness), ..it });
     let mut levels = scenario.levels().into_iter().chain(standard);
-    let level = levels.find(|it| it.checker == story.checker)?;
+    let level = levels.find(|level| level.property.name == story.checker)?;
 
     let is_sum = scenario.workload.kind.is_some_and(|it| it.name.ends_with("counter"));
     let history = history_of(story, run, is_sum);

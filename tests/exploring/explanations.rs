@@ -29,7 +29,7 @@ const SNAPSHOT_AFTER_EACH_ENTRY: &str = r#"{
     "script": [{ "client": 0, "at": "320ms", "do": "write", "key": 0, "value": 10 }]
   },
   "faults": [{ "at": "340ms", "power-failure": "all", "within": "0s" }],
-  "calm": "0s", "duration": "1s", "quiet": "0s", "checks": ["durability"]
+  "calm": "0s", "duration": "1s", "quiet": "0s", "checks": { "only": ["durability"] }
 }"#;
 
 /// The runs with and without the write-ahead log.
@@ -134,7 +134,7 @@ impl Node for Forgetful {
 #[test]
 fn a_vote_that_was_synced_is_not_blamed() {
     let text = r#"{ "elara": 1, "name": "forgetful", "system": { "kind": "own" }, "cluster": { "nodes": 3 },
-        "disk": { "survival": 0 }, "calm": "0s", "duration": "1s", "checks": ["election-safety"],
+        "disk": { "survival": 0 }, "calm": "0s", "duration": "1s", "checks": { "only": ["election-safety"] },
         "faults": [{ "at": "100ms", "power-failure": "n1", "restart": "10ms" }] }"#;
     let scenario = Scenario::parse("forgetful", text.as_bytes(), &[]).expect("it is right");
     let options = RunOptions { keep_events: true, ..RunOptions::default() };

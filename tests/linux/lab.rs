@@ -30,7 +30,7 @@ const ENVIRONMENT: [&str; 5] = [
 
 /// A run without faults and without requests. Its verdict does not matter.
 const ELARA_OPTIONS: &str = "--workload echo --seed 1 --time-limit 1000 \
-    --set workload.limit=0 --set checks=[\"exit\"] --log-stderr --quiet";
+    --set workload.limit=0 --set checks={\"only\":[\"exit\"]} --log-stderr --quiet";
 
 /// The time in which elara must report after Ctrl-C.
 const REPORT_TIME: Duration = Duration::from_secs(10);

@@ -8,7 +8,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use elara::prelude::*;
-use elara_checkers::registry::{AppliesTo, CheckerEntry, checkers};
+use elara_checkers::Property;
+use elara_checkers::registry::{AppliesTo, RegistryEntry, checkers};
 use elara_workloads::{WORKLOADS, Workload};
 use serde_json::{Value, json};
 
@@ -249,7 +250,9 @@ fn claims() -> String {
          (`checks`). `elara explain` has the sources.\n\n\
          | checker | property | runs | needs |\n|---|---|---|---|\n",
     );
-    for CheckerEntry { name, about, applies_to, needs, .. } in checkers() {
+    for RegistryEntry { property: Property { name, about, .. }, applies_to, needs, .. } in
+        checkers()
+    {
         let applies_to = match applies_to {
             AppliesTo::EverySystem => "always",
             AppliesTo::MostSystems => "unless others are promised",

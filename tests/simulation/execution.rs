@@ -103,7 +103,7 @@ impl Node for Fragile {
 fn a_panic_in_a_node_is_a_verdict() {
     let outcome = Simulation::builder(|_| Fragile).clients(1, &[("write", 1)]).simulate();
     let (checker, violation) = &outcome.violations[0];
-    assert_eq!(*checker, "panic");
+    assert_eq!(checker.name, "panic");
     assert!(
         violation
             .message
@@ -320,7 +320,7 @@ impl Node for Echo {
 #[test]
 fn a_run_in_which_time_stands_still_ends() {
     let outcome = Simulation::builder(|_| Echo).nodes(1).duration(millis(50)).simulate();
-    assert_eq!(outcome.unknown[0].0, "limits");
+    assert!(outcome.cutoff.is_some());
     assert_eq!(
         outcome.cutoff.map(|cutoff| cutoff.cause),
         Some(elara_simulation::outcome::StopCause::Pace)
@@ -363,7 +363,7 @@ fn a_panic_in_the_factory_or_in_waits_for_is_a_verdict_too() {
 
     let outcome = Simulation::builder(|_| Hollow).nodes(1).duration(millis(5)).simulate();
     let (checker, violation) = &outcome.violations[0];
-    assert_eq!(*checker, "panic");
+    assert_eq!(checker.name, "panic");
     assert!(violation.message.contains("nobody knows"), "{}", violation.message);
 }
 

@@ -16,7 +16,7 @@ use elara_base::primitives::ids::{Generation, NodeId};
 use elara_base::primitives::random::Probability;
 use elara_base::primitives::time::Instant;
 use elara_base::trace::{Event, Interest};
-use elara_checkers::{Checker, Verdict, Violation, checkers};
+use elara_checkers::{Checker, Property, Verdict, Violation, When, checkers};
 use elara_explore::shrink::{ShrinkOptions, shrink};
 use elara_run::options::RunOptions;
 use elara_run::report::{Fact, RunVerdict};
@@ -150,7 +150,7 @@ fn a_panic_in_any_code_of_a_message_is_a_verdict_about_its_sender() {
         let [(checker, violation)] = &outcome.violations[..] else {
             panic!("{code:?}: {:?}", outcome.violations)
         };
-        assert_eq!(*checker, "panic");
+        assert_eq!(checker.name, "panic");
         let expected =
             format!("node#1 panicked: {code:?} went off, at tests/simulation/hostile_nodes.rs");
         assert!(violation.message.starts_with(&expected), "{}", violation.message);
@@ -249,8 +249,8 @@ impl Node for Believer {
 struct Unsociable;
 
 impl Checker for Unsociable {
-    fn name(&self) -> &'static str {
-        "unsociable"
+    fn property(&self) -> Property {
+        Property::new("unsociable", When::Always)
     }
 
     fn interest(&self) -> Interest {
@@ -272,7 +272,7 @@ impl Checker for Unsociable {
 /// Three nodes; judged by every checker that needs no more than that.
 fn believers(nodes: usize) -> Scenario {
     let judges = checkers().filter(|entry| entry.key().is_none());
-    let judges = judges.map(|entry| entry.name.to_owned());
+    let judges = judges.map(|entry| entry.property.name.to_owned());
     Scenario {
         workload: WorkloadOptions::of(3, &[("write", 1)]),
         checks: Checks::Only(judges.collect()),
@@ -342,7 +342,7 @@ fn an_answer_to_a_request_of_another_run_is_a_panic_of_the_node() {
     assert!(run(1).operations.ok > 0);
     for nodes in [2, 5] {
         let (checker, violation) = &run(nodes).violations[0];
-        assert_eq!(*checker, "panic");
+        assert_eq!(checker.name, "panic");
         assert!(violation.message.contains("does not exist in this run"), "{}", violation.message);
     }
 }

@@ -14,7 +14,7 @@ use elara_base::system::{
     Ablation, Assumption, Description, OptionKind, OptionSchema, OptionValue, SystemConfig,
 };
 use elara_base::trace::{Event, Interest};
-use elara_checkers::{Checker, Verdict, Violation};
+use elara_checkers::{Checker, Property, Verdict, Violation, When};
 use elara_run::options::RunOptions;
 use elara_run::report::{RunReport, RunVerdict};
 use elara_run::run_on;
@@ -117,8 +117,8 @@ fn a_system_that_says_nothing_is_judged_by_what_clients_see() {
 struct Content;
 
 impl Checker for Content {
-    fn name(&self) -> &'static str {
-        "content"
+    fn property(&self) -> Property {
+        Property::new("content", When::Always)
     }
 
     fn interest(&self) -> Interest {

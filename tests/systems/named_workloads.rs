@@ -75,7 +75,7 @@ fn a_workload_of_a_user_judges_their_nodes() {
 #[test]
 fn a_checker_gets_the_model_of_the_workload() {
     for checker in ["linearizability", "sequential-consistency", "complete-reads"] {
-        let checks = format!("checks=[\"{checker}\"]");
+        let checks = format!(r#"checks={{"only":["{checker}"]}}"#);
         assert!(violated(&run("g-set", 0, &checks)).is_empty());
         assert_eq!(violated(&run("g-set", 1, &checks)), [checker]);
     }

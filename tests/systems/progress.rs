@@ -9,7 +9,8 @@ use elara_base::node::context::Context;
 use elara_base::node::{Node, Reply, Request};
 use elara_base::primitives::random::Probability;
 use elara_base::primitives::time::LocalTime;
-use elara_checkers::CheckerOptions;
+use elara_checkers::registry::entry;
+use elara_checkers::{CheckerOptions, Verdict};
 use elara_run::report::RunVerdict;
 use elara_scenario::Scenario;
 use elara_simulation::Simulation;
@@ -81,9 +82,11 @@ fn counting(drops: Drops) -> SimulationBuilder {
 
 #[test]
 fn a_service_that_drops_some_requests_for_good_makes_no_progress() {
-    let judged = |drops: SimulationBuilder| drops.checkers(&["progress"], CheckerOptions::new(1));
+    let judged = |drops: SimulationBuilder| {
+        drops.checkers(&[entry("progress").unwrap()], CheckerOptions::new(1))
+    };
     let sound = judged(counting(|_, _, _| false)).simulate();
-    assert_eq!(sound.ok, ["progress"]);
+    assert!(matches!(sound.verdicts[..], [(_, Verdict::Ok)]));
 
     // The next request of the same client is answered each time.
     let each_hundredth = |request: &Request, requests: u64, _| {
@@ -92,7 +95,7 @@ fn a_service_that_drops_some_requests_for_good_makes_no_progress() {
     let some_ids = |request: &Request, _, _| request.id.sequence % 100 == 99;
     for dropping in [counting(each_hundredth), counting(some_ids), counting(some_ids).sessions()] {
         let outcome = judged(dropping).simulate();
-        assert_eq!(outcome.violations.len(), 1, "{:?}", outcome.ok);
+        assert_eq!(outcome.violations.len(), 1, "{:?}", outcome.verdicts);
     }
 }
 
@@ -104,9 +107,16 @@ fn a_service_is_blamed_neither_for_lost_messages_nor_for_repeated_requests() {
         let outcome = counting(|_, _, _| false)
             .seed(seed)
             .loss(Probability::per_million(10_000))
-            .checkers(&["progress", "linearizability"], lossy.clone())
+            .checkers(
+                &["progress", "linearizability"].map(|name| entry(name).unwrap()),
+                lossy.clone(),
+            )
             .simulate();
-        assert_eq!(outcome.ok, ["progress", "linearizability"], "{:?}", outcome.violations);
+        assert!(
+            matches!(outcome.verdicts[..], [(_, Verdict::Ok), (_, Verdict::Ok)]),
+            "{:?}",
+            outcome.violations
+        );
     }
 }
 

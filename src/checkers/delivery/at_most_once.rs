@@ -13,18 +13,21 @@ use elara_base::trace::{Event, Interest, Moment};
 
 use crate::checker_set::BuiltInChecker;
 use crate::recent::Recent;
-use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
+use crate::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use crate::run_state::RunState;
-use crate::{Evidence, Verdict, Violation};
+use crate::{Evidence, Property, Severity, Verdict, Violation, When};
 
-pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
-    name: "at-most-once",
-    about: "A request changes the state at most once.",
-    kind: PropertyKind::Safety,
+pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
+    property: Property {
+        name: "at-most-once",
+        about: "A request changes the state at most once.",
+        when: When::Always,
+        severity: Severity::InternalRule,
+        relies_on_disks: true,
+        needs_final_reads: false,
+        is_required: false,
+    },
     applies_to: AppliesTo::EverySystem,
-    relies_on_disks: true,
-    severity: Severity::InternalRule,
-    needs_final_reads: false,
     interest: Interest::APPLIED,
     source: "Birrell and Nelson 1984, section 1.4; Ongaro 2014 (dissertation), section 6.3",
     needs: "`Apply` with its request",

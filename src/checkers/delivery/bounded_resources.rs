@@ -14,18 +14,21 @@ use elara_base::primitives::time::Instant;
 use elara_base::trace::{Event, Interest, Moment};
 
 use crate::checker_set::BuiltInChecker;
-use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
+use crate::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use crate::run_state::RunState;
-use crate::{Evidence, Verdict, Violation};
+use crate::{Evidence, Property, Severity, Verdict, Violation, When};
 
-pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
-    name: "bounded-resources",
-    about: "Queues, disks and stalls stay under their stated limits.",
-    kind: PropertyKind::Safety,
+pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
+    property: Property {
+        name: "bounded-resources",
+        about: "Queues, disks and stalls stay under their stated limits.",
+        when: When::Always,
+        severity: Severity::InternalRule,
+        relies_on_disks: false,
+        needs_final_reads: false,
+        is_required: false,
+    },
     applies_to: AppliesTo::EverySystem,
-    relies_on_disks: false,
-    severity: Severity::InternalRule,
-    needs_final_reads: false,
     interest: Interest::PROTOCOL_CLAIMS,
     source: "Little 1961; Joshi 2023, chapters 5 and 31",
     needs: "`Gauge`, whenever the value has grown",

@@ -16,18 +16,21 @@ use elara_base::trace::{Event, Interest, Moment};
 
 use crate::checker_set::BuiltInChecker;
 use crate::recent::CAPACITY;
-use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
+use crate::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use crate::run_state::RunState;
-use crate::{Evidence, Verdict, Violation};
+use crate::{Evidence, Property, Severity, Verdict, Violation, When};
 
-pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
-    name: "ordered-channel",
-    about: "On each connection the frames that arrive are a prefix of those sent, and connections do not interleave.",
-    kind: PropertyKind::Safety,
+pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
+    property: Property {
+        name: "ordered-channel",
+        about: "On each connection the frames that arrive are a prefix of those sent, and connections do not interleave.",
+        when: When::Always,
+        severity: Severity::InternalRule,
+        relies_on_disks: false,
+        needs_final_reads: false,
+        is_required: false,
+    },
     applies_to: AppliesTo::EverySystem,
-    relies_on_disks: false,
-    severity: Severity::InternalRule,
-    needs_final_reads: false,
     interest: Interest::PROTOCOL_CLAIMS,
     source: "Junqueira, Reed and Serafini 2011, section III; RFC 9293, section 3.4",
     needs: "`FrameSent`, `FrameDelivered`",

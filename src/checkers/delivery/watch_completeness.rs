@@ -20,18 +20,21 @@ use elara_base::trace::{Event, Fact, Interest, Moment};
 
 use crate::checker_set::BuiltInChecker;
 use crate::recent::CAPACITY;
-use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
+use crate::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use crate::run_state::RunState;
-use crate::{Evidence, Verdict, Violation};
+use crate::{Evidence, Property, Severity, Verdict, Violation, ViolationKind, When};
 
-pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
-    name: "watch-completeness",
-    about: "A watcher is notified of every change of its objects, in order, once, without a gap.",
-    kind: PropertyKind::Safety,
+pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
+    property: Property {
+        name: "watch-completeness",
+        about: "A watcher is notified of every change of its objects, in order, once, without a gap.",
+        when: When::Always,
+        severity: Severity::InternalRule,
+        relies_on_disks: true,
+        needs_final_reads: false,
+        is_required: false,
+    },
     applies_to: AppliesTo::EverySystem,
-    relies_on_disks: true,
-    severity: Severity::InternalRule,
-    needs_final_reads: false,
     interest: Interest::PROTOCOL_CLAIMS.and(Interest::FAULTS),
     source: "Hunt et al. 2010, section 2.1; the guarantees of etcd's watch API",
     needs: "`Changed`, `Watches`, `Notified`, `WatchEnded`",
@@ -261,7 +264,7 @@ impl BuiltInChecker for WatchCompleteness {
 
     fn finish(&mut self, end: Instant, run: &RunState) -> Verdict {
         if let Some(violation) = self.missing_notification(end, run) {
-            return Verdict::Violation(violation);
+            return Verdict::Violation(violation.with_kind(ViolationKind::Liveness));
         }
         Verdict::ok_if(self.has_notified, "no watcher was notified of a change, or had to be")
     }

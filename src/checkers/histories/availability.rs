@@ -14,18 +14,21 @@ use elara_base::words::{count_of, with_thousands_separators};
 
 use crate::checker_set::BuiltInChecker;
 use crate::options::ScenarioKey;
-use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
+use crate::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use crate::run_state::RunState;
-use crate::{Checker, QuietPeriod, Verdict, Violation};
+use crate::{Checker, Property, QuietPeriod, Severity, Verdict, Violation, When};
 
-pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
-    name: "availability",
-    about: "A stated share of all operations succeeds, also during faults.",
-    kind: PropertyKind::Liveness,
+pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
+    property: Property {
+        name: "availability",
+        about: "A stated share of all operations succeeds, also during faults.",
+        when: When::Eventually,
+        severity: Severity::NoAnswer,
+        relies_on_disks: true,
+        needs_final_reads: false,
+        is_required: false,
+    },
     applies_to: AppliesTo::ScenariosWithKey(ScenarioKey::Availability),
-    relies_on_disks: true,
-    severity: Severity::NoAnswer,
-    needs_final_reads: false,
     interest: Interest::HISTORY.and(Interest::FAULTS),
     source: "Gilbert and Lynch 2002, section 2.2; Maelstrom's option `--availability`",
     needs: "the history",
@@ -140,12 +143,16 @@ impl EachFunctionSucceeds {
 }
 
 impl Checker for EachFunctionSucceeds {
-    fn name(&self) -> &'static str {
-        "each-function-succeeds"
-    }
-
-    fn about(&self) -> &'static str {
-        "Each function that clients call succeeds at least once."
+    fn property(&self) -> Property {
+        Property {
+            name: "each-function-succeeds",
+            about: "Each function that clients call succeeds at least once.",
+            when: When::Always,
+            severity: Severity::InternalRule,
+            relies_on_disks: true,
+            needs_final_reads: false,
+            is_required: true,
+        }
     }
 
     fn interest(&self) -> Interest {

@@ -22,16 +22,20 @@ use crate::histories::linearizability::check_recording;
 use crate::histories::ordering::{Call, Recording};
 use crate::models::{Effect, KeyValue, SequentialSpecification};
 use crate::recorded::{HistoryChecker, HistoryVerdict, SearchOptions};
-use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity};
+use crate::registry::{AppliesTo, Build, RegistryEntry};
+use crate::{Property, Severity, When};
 
-pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
-    name: NAME,
-    about: "A bounded read returns a value that was current within the bound before its invocation.",
-    kind: PropertyKind::Safety,
+pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
+    property: Property {
+        name: NAME,
+        about: "A bounded read returns a value that was current within the bound before its invocation.",
+        when: When::Always,
+        severity: Severity::WrongAnswer,
+        relies_on_disks: true,
+        needs_final_reads: false,
+        is_required: false,
+    },
     applies_to: AppliesTo::SystemsThatPromiseIt,
-    relies_on_disks: true,
-    severity: Severity::WrongAnswer,
-    needs_final_reads: false,
     interest: Interest::HISTORY,
     source: "Terry 2013; Torres-Rojas et al. 1999",
     needs: "the history",

@@ -28,17 +28,20 @@ use elara_base::trace::Interest;
 use crate::histories::ordering::{Call, Failures, Recording};
 use crate::models::{Effect, KeyValue, SequentialSpecification};
 use crate::recorded::{Counterexample, HistoryChecker, HistoryVerdict};
-use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity};
-use crate::{Evidence, Violation};
+use crate::registry::{AppliesTo, Build, RegistryEntry};
+use crate::{Evidence, Property, Severity, Violation, When};
 
-pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
-    name: NAME,
-    about: "A process that sees an effect also sees its causes.",
-    kind: PropertyKind::Safety,
+pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
+    property: Property {
+        name: NAME,
+        about: "A process that sees an effect also sees its causes.",
+        when: When::Always,
+        severity: Severity::WrongAnswer,
+        relies_on_disks: true,
+        needs_final_reads: false,
+        is_required: false,
+    },
     applies_to: AppliesTo::SystemsThatPromiseIt,
-    relies_on_disks: true,
-    severity: Severity::WrongAnswer,
-    needs_final_reads: false,
     interest: Interest::HISTORY,
     source: "Ahamad et al. 1995; Bouajjani et al. 2017, table 2",
     needs: "the history",

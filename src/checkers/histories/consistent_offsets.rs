@@ -30,18 +30,21 @@ use elara_base::words::count_of;
 use crate::checker_set::BuiltInChecker;
 use crate::histories::consistent_offsets::event_log::{EventLog, contradiction, history_of};
 use crate::recorded::{HistoryVerdict, replay};
-use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
+use crate::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use crate::run_state::RunState;
-use crate::{Patience, Verdict, Violation};
+use crate::{Patience, Property, Severity, Verdict, Violation, When};
 
-pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
-    name: NAME,
-    about: "Each event that was sent has one offset in its log, and no poll skips, repeats or loses one.",
-    kind: PropertyKind::Safety,
+pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
+    property: Property {
+        name: NAME,
+        about: "Each event that was sent has one offset in its log, and no poll skips, repeats or loses one.",
+        when: When::Always,
+        severity: Severity::WrongAnswer,
+        relies_on_disks: true,
+        needs_final_reads: false,
+        is_required: false,
+    },
     applies_to: AppliesTo::SystemsThatPromiseIt,
-    relies_on_disks: true,
-    severity: Severity::WrongAnswer,
-    needs_final_reads: false,
     interest: Interest::HISTORY.and(Interest::FAULTS),
     source: "Jepsen's Kafka workload; Kreps, Narkhede and Rao 2011, section 3.1",
     needs: "the history of `send` and `poll`",
@@ -61,8 +64,8 @@ pub fn check(history: &[HistoryEvent], patience: Patience) -> HistoryVerdict {
 struct Recorded(ConsistentOffsets, Patience);
 
 impl crate::Checker for Recorded {
-    fn name(&self) -> &'static str {
-        NAME
+    fn property(&self) -> Property {
+        ENTRY.property
     }
 
     fn interest(&self) -> Interest {

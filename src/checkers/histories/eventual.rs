@@ -18,7 +18,9 @@ use elara_base::trace::{Event, Fact, Interest};
 use elara_base::words::{count_of, format_duration, join_list};
 
 use crate::recorded::Settling;
-use crate::{CONVERGES_WITHIN, Checker, Figure, FigureValue, Patience, Verdict, Violation};
+use crate::{
+    CONVERGES_WITHIN, Checker, Figure, FigureValue, Patience, Property, Verdict, Violation, When,
+};
 
 /// The classes with the history, with the phases and the nodes' starts, and with the arrival of requests.
 const INTEREST: Interest = Interest::HISTORY.and(Interest::FAULTS).and(Interest::OTHER);
@@ -254,8 +256,9 @@ impl Union {
 }
 
 impl Checker for Union {
-    fn name(&self) -> &'static str {
-        self.name
+    fn property(&self) -> Property {
+        let is_at_once = self.reads.patience.stated == Some(Settling::AtOnce);
+        Property::of_answers(self.name, if is_at_once { When::Always } else { When::Eventually })
     }
 
     fn interest(&self) -> Interest {
@@ -391,8 +394,8 @@ impl Sum {
 }
 
 impl Checker for Sum {
-    fn name(&self) -> &'static str {
-        "sum"
+    fn property(&self) -> Property {
+        Property::of_answers("sum", When::Eventually)
     }
 
     fn interest(&self) -> Interest {

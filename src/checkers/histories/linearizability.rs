@@ -34,16 +34,20 @@ mod segment;
 use elara_base::trace::Interest;
 
 use crate::models::KeyValue;
-use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity};
+use crate::registry::{AppliesTo, Build, RegistryEntry};
+use crate::{Property, Severity, When};
 
-pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
-    name: "linearizability",
-    about: "Each operation seems to take effect at once, at a moment between its start and its end.",
-    kind: PropertyKind::Safety,
+pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
+    property: Property {
+        name: "linearizability",
+        about: "Each operation seems to take effect at once, at a moment between its start and its end.",
+        when: When::Always,
+        severity: Severity::WrongAnswer,
+        relies_on_disks: true,
+        needs_final_reads: true,
+        is_required: false,
+    },
     applies_to: AppliesTo::MostSystems,
-    relies_on_disks: true,
-    severity: Severity::WrongAnswer,
-    needs_final_reads: true,
     interest: Interest::HISTORY,
     source: "Herlihy and Wing 1990; Wing and Gong 1993; Lowe 2017",
     needs: "the history",

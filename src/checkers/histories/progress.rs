@@ -22,21 +22,21 @@ use elara_base::primitives::time::Instant;
 use elara_base::trace::{Event, Fact, Interest};
 
 use crate::checker_set::BuiltInChecker;
-use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
+use crate::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use crate::run_state::RunState;
-use crate::{Evidence, Verdict, Violation};
+use crate::{Evidence, Property, Severity, Verdict, Violation, When};
 
-/// The name of the checker.
-pub const NAME: &str = "progress";
-
-pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
-    name: NAME,
-    about: "After the faults, every operation is answered within a stated time.",
-    kind: PropertyKind::Liveness,
+pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
+    property: Property {
+        name: "progress",
+        about: "After the faults, every operation is answered within a stated time.",
+        when: When::Eventually,
+        severity: Severity::NoAnswer,
+        relies_on_disks: true,
+        needs_final_reads: false,
+        is_required: false,
+    },
     applies_to: AppliesTo::MostSystems,
-    relies_on_disks: true,
-    severity: Severity::NoAnswer,
-    needs_final_reads: false,
     interest: Interest::HISTORY.and(Interest::FAULTS),
     source: "Alpern and Schneider 1985; Dwork, Lynch and Stockmeyer 1988, section 1",
     needs: "the history",

@@ -18,21 +18,24 @@ use elara_base::history::HistoryEvent;
 use elara_base::trace::Interest;
 use elara_base::words::count_of;
 
-use crate::Violation;
 use crate::histories::linearizability;
 use crate::histories::ordering::{Call, Failures, LongestOrder, ProgramOrder, Recording, Search};
 use crate::models::{KeyValue, SequentialSpecification};
 use crate::recorded::{Counterexample, HistoryChecker, HistoryVerdict, SearchOptions};
-use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity};
+use crate::registry::{AppliesTo, Build, RegistryEntry};
+use crate::{Property, Severity, Violation, When};
 
-pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
-    name: NAME,
-    about: "All operations seem to take effect in one order that keeps the order of each process.",
-    kind: PropertyKind::Safety,
+pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
+    property: Property {
+        name: NAME,
+        about: "All operations seem to take effect in one order that keeps the order of each process.",
+        when: When::Always,
+        severity: Severity::WrongAnswer,
+        relies_on_disks: true,
+        needs_final_reads: true,
+        is_required: false,
+    },
     applies_to: AppliesTo::SystemsThatPromiseIt,
-    relies_on_disks: true,
-    severity: Severity::WrongAnswer,
-    needs_final_reads: true,
     interest: Interest::HISTORY,
     source: "Lamport 1979; Gibbons and Korach 1997",
     needs: "the history",

@@ -19,18 +19,21 @@ use elara_base::trace::{Event, Fact, Interest};
 
 use crate::checker_set::BuiltInChecker;
 use crate::options::{ScenarioKey, ServiceLevel};
-use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
+use crate::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use crate::run_state::RunState;
-use crate::{Evidence, Verdict, Violation};
+use crate::{Evidence, Property, Severity, Verdict, Violation, When};
 
-pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
-    name: "service-level",
-    about: "Operations are answered as fast, and as often, as the scenario promises.",
-    kind: PropertyKind::Liveness,
+pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
+    property: Property {
+        name: "service-level",
+        about: "Operations are answered as fast, and as often, as the scenario promises.",
+        when: When::Eventually,
+        severity: Severity::NoAnswer,
+        relies_on_disks: false,
+        needs_final_reads: false,
+        is_required: false,
+    },
     applies_to: AppliesTo::ScenariosWithKey(ScenarioKey::ServiceLevel),
-    relies_on_disks: false,
-    severity: Severity::NoAnswer,
-    needs_final_reads: false,
     interest: Interest::HISTORY.and(Interest::FAULTS),
     source: "DeCandia et al. 2007, section 2.2; Little 1961",
     needs: "the history, and `service-level` in the scenario",

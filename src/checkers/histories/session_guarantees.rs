@@ -21,18 +21,21 @@ pub use values::{Guarantee, check};
 use crate::checker_set::BuiltInChecker;
 use crate::histories::is_read;
 use crate::models::Effect;
-use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
+use crate::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use crate::run_state::RunState;
-use crate::{Evidence, Verdict, Violation};
+use crate::{Evidence, Property, Severity, Verdict, Violation, When};
 
-pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
-    name: "session-guarantees",
-    about: "A client's session never sees an older state than before.",
-    kind: PropertyKind::Safety,
+pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
+    property: Property {
+        name: "session-guarantees",
+        about: "A client's session never sees an older state than before.",
+        when: When::Always,
+        severity: Severity::WrongAnswer,
+        relies_on_disks: true,
+        needs_final_reads: false,
+        is_required: false,
+    },
     applies_to: AppliesTo::MostSystems,
-    relies_on_disks: true,
-    severity: Severity::WrongAnswer,
-    needs_final_reads: false,
     interest: Interest::HISTORY,
     source: "Terry et al. 1994, section 3",
     needs: "the history, in which answers tell the version of the state",

@@ -18,18 +18,21 @@ use elara_base::trace::{Event, Interest, Moment};
 
 use crate::checker_set::BuiltInChecker;
 use crate::recent::Recent;
-use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
+use crate::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use crate::run_state::RunState;
-use crate::{Evidence, Verdict, Violation};
+use crate::{Evidence, Property, Severity, Verdict, Violation, ViolationKind, When};
 
-pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
-    name: "consensus",
-    about: "In each instance one value is chosen, it was proposed, and its proposers learn it.",
-    kind: PropertyKind::Safety,
+pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
+    property: Property {
+        name: "consensus",
+        about: "In each instance one value is chosen, it was proposed, and its proposers learn it.",
+        when: When::Always,
+        severity: Severity::InternalRule,
+        relies_on_disks: true,
+        needs_final_reads: false,
+        is_required: false,
+    },
     applies_to: AppliesTo::EverySystem,
-    relies_on_disks: true,
-    severity: Severity::InternalRule,
-    needs_final_reads: false,
     interest: Interest::PROTOCOL_CLAIMS,
     source: "Lamport 2001, section 2.1; Chandra and Toueg 1996, section 2.4",
     needs: "`Proposed`, `Chosen`; `CaughtUp`, if nodes install snapshots",
@@ -154,7 +157,7 @@ impl BuiltInChecker for Consensus {
 
     fn finish(&mut self, end: Instant, run: &RunState) -> Verdict {
         if let Err(violation) = self.check_termination(end, run) {
-            return Verdict::Violation(violation);
+            return Verdict::Violation(violation.with_kind(ViolationKind::Liveness));
         }
         Verdict::ok_if(self.has_chosen, "no node ever learned that a value is chosen")
     }

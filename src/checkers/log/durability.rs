@@ -20,18 +20,21 @@ use elara_base::trace::{Event, Fact, Interest};
 use crate::checker_set::BuiltInChecker;
 use crate::log::durability::final_log::{AppliedEntry, ContestedIndices, EntryFate, FinalLog};
 use crate::log::durability::records::{WriteRecord, WriteRecords};
-use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
+use crate::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use crate::run_state::RunState;
-use crate::{Evidence, Verdict, Violation};
+use crate::{Evidence, Property, Severity, Verdict, Violation, When};
 
-pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
-    name: "durability",
-    about: "Each acknowledged write is in the final log.",
-    kind: PropertyKind::Safety,
+pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
+    property: Property {
+        name: "durability",
+        about: "Each acknowledged write is in the final log.",
+        when: When::Always,
+        severity: Severity::DataLoss,
+        relies_on_disks: true,
+        needs_final_reads: true,
+        is_required: false,
+    },
     applies_to: AppliesTo::EverySystem,
-    relies_on_disks: true,
-    severity: Severity::DataLoss,
-    needs_final_reads: true,
     interest: Interest::APPLIED.and(Interest::HISTORY),
     source: "Ongaro and Ousterhout 2014, section 8; Mohan et al. 1992, section 1.1",
     needs: "`Apply` with its request, and the history",

@@ -10,18 +10,21 @@ use elara_base::primitives::time::Instant;
 use elara_base::trace::{Event, Interest, Moment};
 
 use crate::checker_set::BuiltInChecker;
-use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
+use crate::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use crate::run_state::RunState;
-use crate::{Evidence, Verdict, Violation};
+use crate::{Evidence, Property, Severity, Verdict, Violation, When};
 
-pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
-    name: "election-safety",
-    about: "For each generation at most one node leads.",
-    kind: PropertyKind::Safety,
+pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
+    property: Property {
+        name: "election-safety",
+        about: "For each generation at most one node leads.",
+        when: When::Always,
+        severity: Severity::InternalRule,
+        relies_on_disks: true,
+        needs_final_reads: false,
+        is_required: false,
+    },
     applies_to: AppliesTo::EverySystem,
-    relies_on_disks: true,
-    severity: Severity::InternalRule,
-    needs_final_reads: false,
     interest: Interest::ELECTIONS,
     source: "Ongaro and Ousterhout 2014, figure 3",
     needs: "`Role`; `Vote`, to find a node that votes twice",

@@ -8,18 +8,21 @@ use elara_base::primitives::time::Instant;
 use elara_base::trace::{Event, Interest};
 
 use crate::checker_set::BuiltInChecker;
-use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
+use crate::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use crate::run_state::RunState;
-use crate::{Verdict, Violation};
+use crate::{Property, Severity, Verdict, Violation, When};
 
-pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
-    name: "leader-append-only",
-    about: "While a node leads, it never removes or rewrites an entry of its log.",
-    kind: PropertyKind::Safety,
+pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
+    property: Property {
+        name: "leader-append-only",
+        about: "While a node leads, it never removes or rewrites an entry of its log.",
+        when: When::Always,
+        severity: Severity::InternalRule,
+        relies_on_disks: false,
+        needs_final_reads: false,
+        is_required: false,
+    },
     applies_to: AppliesTo::SystemsThatPromiseIt,
-    relies_on_disks: false,
-    severity: Severity::InternalRule,
-    needs_final_reads: false,
     interest: Interest::ENTRIES,
     source: "Ongaro and Ousterhout 2014, figure 3",
     needs: "`Role`, `Append`, `Truncate`, `Snapshot`",

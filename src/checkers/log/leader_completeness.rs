@@ -15,18 +15,21 @@ use elara_base::trace::{Event, Interest, Moment};
 use crate::checker_set::BuiltInChecker;
 use crate::log::logs::{LogEntry, NodeLog, ReplicatedLog};
 use crate::log::window::IndexWindow;
-use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
+use crate::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use crate::run_state::RunState;
-use crate::{Evidence, Verdict, Violation};
+use crate::{Evidence, Property, Severity, Verdict, Violation, When};
 
-pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
-    name: "leader-completeness",
-    about: "What a leader committed was durable on a majority, and is in the log of each later leader.",
-    kind: PropertyKind::Safety,
+pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
+    property: Property {
+        name: "leader-completeness",
+        about: "What a leader committed was durable on a majority, and is in the log of each later leader.",
+        when: When::Always,
+        severity: Severity::InternalRule,
+        relies_on_disks: true,
+        needs_final_reads: false,
+        is_required: false,
+    },
     applies_to: AppliesTo::SystemsThatPromiseIt,
-    relies_on_disks: true,
-    severity: Severity::InternalRule,
-    needs_final_reads: false,
     interest: Interest::ELECTIONS.and(Interest::COMMITS),
     source: "Ongaro and Ousterhout 2014, figure 3 and section 5.4",
     needs: "`Role`, `Append`, `Truncate`, `Snapshot`, `Durable`, `Commit`",

@@ -13,18 +13,21 @@ use elara_base::trace::{Event, Interest, Moment};
 use crate::checker_set::BuiltInChecker;
 use crate::log::logs::{LogEntry, ReplicatedLog};
 use crate::log::window::IndexWindow;
-use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
+use crate::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use crate::run_state::RunState;
-use crate::{Evidence, Verdict, Violation};
+use crate::{Evidence, Property, Severity, Verdict, Violation, When};
 
-pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
-    name: "log-matching",
-    about: "If two logs have an entry of the same generation at the same index, they are equal up to it.",
-    kind: PropertyKind::Safety,
+pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
+    property: Property {
+        name: "log-matching",
+        about: "If two logs have an entry of the same generation at the same index, they are equal up to it.",
+        when: When::Always,
+        severity: Severity::InternalRule,
+        relies_on_disks: true,
+        needs_final_reads: false,
+        is_required: false,
+    },
     applies_to: AppliesTo::SystemsThatPromiseIt,
-    relies_on_disks: true,
-    severity: Severity::InternalRule,
-    needs_final_reads: false,
     interest: Interest::ENTRIES,
     source: "Ongaro and Ousterhout 2014, figure 3",
     needs: "`Append`, `Truncate`, `Snapshot`",

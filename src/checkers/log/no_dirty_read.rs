@@ -16,18 +16,21 @@ use elara_base::trace::{Event, Interest, Moment};
 
 use crate::checker_set::BuiltInChecker;
 use crate::recent::Recent;
-use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
+use crate::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use crate::run_state::RunState;
-use crate::{Evidence, Verdict, Violation};
+use crate::{Evidence, Property, Severity, Verdict, Violation, When};
 
-pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
-    name: "no-dirty-read",
-    about: "An entry that a reader saw as committed stays in the committed prefix.",
-    kind: PropertyKind::Safety,
+pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
+    property: Property {
+        name: "no-dirty-read",
+        about: "An entry that a reader saw as committed stays in the committed prefix.",
+        when: When::Always,
+        severity: Severity::WrongAnswer,
+        relies_on_disks: true,
+        needs_final_reads: false,
+        is_required: false,
+    },
     applies_to: AppliesTo::EverySystem,
-    relies_on_disks: true,
-    severity: Severity::WrongAnswer,
-    needs_final_reads: false,
     interest: Interest::PROTOCOL_CLAIMS,
     source: "Adya 1999, chapter 4; Junqueira, Reed and Serafini 2011",
     needs: "`Shown`",

@@ -19,18 +19,21 @@ use elara_base::trace::{Endpoint, Event, Fact, Interest, Moment};
 
 use crate::checker_set::BuiltInChecker;
 use crate::options::ScenarioKey;
-use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
+use crate::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use crate::run_state::RunState;
-use crate::{Evidence, PartitionedMinority, Verdict, Violation};
+use crate::{Evidence, PartitionedMinority, Property, Severity, Verdict, Violation, When};
 
-pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
-    name: "quiet-minority",
-    about: "Nodes that are cut off keep their generation and log, send little, and reject writes explicitly.",
-    kind: PropertyKind::Safety,
+pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
+    property: Property {
+        name: "quiet-minority",
+        about: "Nodes that are cut off keep their generation and log, send little, and reject writes explicitly.",
+        when: When::Always,
+        severity: Severity::InternalRule,
+        relies_on_disks: false,
+        needs_final_reads: false,
+        is_required: false,
+    },
     applies_to: AppliesTo::ScenariosWithKey(ScenarioKey::Watch),
-    relies_on_disks: false,
-    severity: Severity::InternalRule,
-    needs_final_reads: false,
     interest: Interest::ELECTIONS
         .and(Interest::ENTRIES)
         .and(Interest::SENT)

@@ -23,18 +23,21 @@ use elara_base::trace::{Event, Fact, Interest, Stop};
 use crate::checker_set::BuiltInChecker;
 use crate::log::logs::{ClaimedLog, LogEntry, ReplicatedLog};
 use crate::log::window::IndexWindow;
-use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
+use crate::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use crate::run_state::RunState;
-use crate::{Evidence, Verdict, Violation};
+use crate::{Evidence, Property, Severity, Verdict, Violation, When};
 
-pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
-    name: "recovery-equivalence",
-    about: "A restarted node finds what was durable, and the state that follows from it.",
-    kind: PropertyKind::Safety,
+pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
+    property: Property {
+        name: "recovery-equivalence",
+        about: "A restarted node finds what was durable, and the state that follows from it.",
+        when: When::Always,
+        severity: Severity::InternalRule,
+        relies_on_disks: true,
+        needs_final_reads: false,
+        is_required: false,
+    },
     applies_to: AppliesTo::EverySystem,
-    relies_on_disks: true,
-    severity: Severity::InternalRule,
-    needs_final_reads: false,
     interest: Interest::ENTRIES,
     source: "Mohan et al. 1992, section 1.1",
     needs: "`Append`, `Durable`, `Recovering`, `Recovered`",

@@ -11,18 +11,21 @@ use elara_base::trace::{Event, Fact, Interest, Moment};
 
 use crate::checker_set::BuiltInChecker;
 use crate::options::ScenarioKey;
-use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
+use crate::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use crate::run_state::RunState;
-use crate::{Evidence, Verdict, Violation};
+use crate::{Evidence, Property, Severity, Verdict, Violation, When};
 
-pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
-    name: "stability",
-    about: "The leader before a partition is the leader after it, in the same generation.",
-    kind: PropertyKind::Liveness,
+pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
+    property: Property {
+        name: "stability",
+        about: "The leader before a partition is the leader after it, in the same generation.",
+        when: When::Eventually,
+        severity: Severity::InternalRule,
+        relies_on_disks: false,
+        needs_final_reads: false,
+        is_required: false,
+    },
     applies_to: AppliesTo::ScenariosWithKey(ScenarioKey::Watch),
-    relies_on_disks: false,
-    severity: Severity::InternalRule,
-    needs_final_reads: false,
     interest: Interest::ELECTIONS.and(Interest::FAULTS),
     source: "Ongaro 2014 (dissertation), section 9.6; Howard and Abraham 2020",
     needs: "`Role`, and `watch` in the scenario",

@@ -10,18 +10,21 @@ use elara_base::primitives::time::Instant;
 use elara_base::trace::{Event, Interest};
 
 use crate::checker_set::BuiltInChecker;
-use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
+use crate::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use crate::run_state::RunState;
-use crate::{Evidence, Verdict, Violation};
+use crate::{Evidence, Property, Severity, Verdict, Violation, When};
 
-pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
-    name: "state-machine-safety",
-    about: "No index is applied with two different entries, on any node, in any incarnation.",
-    kind: PropertyKind::Safety,
+pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
+    property: Property {
+        name: "state-machine-safety",
+        about: "No index is applied with two different entries, on any node, in any incarnation.",
+        when: When::Always,
+        severity: Severity::InternalRule,
+        relies_on_disks: true,
+        needs_final_reads: false,
+        is_required: false,
+    },
     applies_to: AppliesTo::EverySystem,
-    relies_on_disks: true,
-    severity: Severity::InternalRule,
-    needs_final_reads: false,
     interest: Interest::APPLIED.and(Interest::ENTRIES),
     source: "Ongaro and Ousterhout 2014, figure 3; Schneider 1990, section 2",
     needs: "`Apply`; `Snapshot` and `Recovered`, if there are snapshots",

@@ -19,18 +19,21 @@ use elara_base::trace::{Event, Fact, Interest, Moment};
 
 use crate::checker_set::BuiltInChecker;
 use crate::membership::opinions::{HeldOpinion, Opinions, Pair};
-use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity};
+use crate::registry::{AppliesTo, Build, RegistryEntry};
 use crate::run_state::RunState;
-use crate::{Bounds, Evidence, Verdict, Violation};
+use crate::{Bounds, Evidence, Property, Severity, Verdict, Violation, When};
 
-pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
-    name: "failure-detector-accuracy",
-    about: "In the quiet phase, no live node is suspected for longer than a stated time, or too often.",
-    kind: PropertyKind::Liveness,
+pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
+    property: Property {
+        name: "failure-detector-accuracy",
+        about: "In the quiet phase, no live node is suspected for longer than a stated time, or too often.",
+        when: When::Eventually,
+        severity: Severity::InternalRule,
+        relies_on_disks: false,
+        needs_final_reads: false,
+        is_required: false,
+    },
     applies_to: AppliesTo::EverySystem,
-    relies_on_disks: false,
-    severity: Severity::InternalRule,
-    needs_final_reads: false,
     interest: Interest::PROTOCOL_CLAIMS.and(Interest::FAULTS),
     source: "Chandra and Toueg 1996, section 2.2; Chen, Toueg and Aguilera 2002, section 2.2",
     needs: "`Thinks`, or `WatchesAll` at the start",

@@ -17,18 +17,21 @@ use elara_base::trace::{Event, Interest};
 
 use crate::checker_set::BuiltInChecker;
 use crate::membership::opinions::{HeldOpinion, Opinions, Pair};
-use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity};
+use crate::registry::{AppliesTo, Build, RegistryEntry};
 use crate::run_state::RunState;
-use crate::{Evidence, Verdict, Violation};
+use crate::{Evidence, Property, Severity, Verdict, Violation, When};
 
-pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
-    name: "failure-detector-completeness",
-    about: "In the quiet phase, every live node suspects each stopped node that it watches within a stated time.",
-    kind: PropertyKind::Liveness,
+pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
+    property: Property {
+        name: "failure-detector-completeness",
+        about: "In the quiet phase, every live node suspects each stopped node that it watches within a stated time.",
+        when: When::Eventually,
+        severity: Severity::InternalRule,
+        relies_on_disks: false,
+        needs_final_reads: false,
+        is_required: false,
+    },
     applies_to: AppliesTo::EverySystem,
-    relies_on_disks: false,
-    severity: Severity::InternalRule,
-    needs_final_reads: false,
     interest: Interest::PROTOCOL_CLAIMS.and(Interest::FAULTS),
     source: "Chandra and Toueg 1996, section 2.2",
     needs: "`Thinks`; `WatchesAll`, from nodes that watch all others from the start",

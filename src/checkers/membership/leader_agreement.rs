@@ -17,18 +17,21 @@ use elara_base::trace::{Event, Fact, Interest, Moment};
 
 use crate::checker_set::BuiltInChecker;
 use crate::recent::Recent;
-use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
+use crate::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use crate::run_state::RunState;
-use crate::{Evidence, Verdict, Violation};
+use crate::{Evidence, Property, Severity, Verdict, Violation, When};
 
-pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
-    name: "leader-agreement",
-    about: "Nodes with equal views name the same leader, and a node replaces it only after removing it from its view.",
-    kind: PropertyKind::Safety,
+pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
+    property: Property {
+        name: "leader-agreement",
+        about: "Nodes with equal views name the same leader, and a node replaces it only after removing it from its view.",
+        when: When::Always,
+        severity: Severity::InternalRule,
+        relies_on_disks: false,
+        needs_final_reads: false,
+        is_required: false,
+    },
     applies_to: AppliesTo::EverySystem,
-    relies_on_disks: false,
-    severity: Severity::InternalRule,
-    needs_final_reads: false,
     interest: Interest::PROTOCOL_CLAIMS.and(Interest::FAULTS),
     source: "Birman and Joseph 1987, section 3; Chockler, Keidar and Vitenberg 2001, section 3",
     needs: "`Viewed`, `Left`",

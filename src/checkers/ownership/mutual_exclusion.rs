@@ -16,18 +16,21 @@ use elara_base::trace::{Event, Interest, Moment};
 
 use crate::checker_set::BuiltInChecker;
 use crate::recent::Recent;
-use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
+use crate::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use crate::run_state::RunState;
-use crate::{Evidence, Verdict, Violation};
+use crate::{Evidence, Property, Severity, Verdict, Violation, When};
 
-pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
-    name: "mutual-exclusion",
-    about: "The fencing tokens that a resource accepts never decrease, and no token has two holders.",
-    kind: PropertyKind::Safety,
+pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
+    property: Property {
+        name: "mutual-exclusion",
+        about: "The fencing tokens that a resource accepts never decrease, and no token has two holders.",
+        when: When::Always,
+        severity: Severity::InternalRule,
+        relies_on_disks: true,
+        needs_final_reads: false,
+        is_required: false,
+    },
     applies_to: AppliesTo::EverySystem,
-    relies_on_disks: true,
-    severity: Severity::InternalRule,
-    needs_final_reads: false,
     interest: Interest::PROTOCOL_CLAIMS,
     source: "Dijkstra 1965; Burrows 2006, section 2.4; Kleppmann 2017, chapter 8",
     needs: "`TokenAccepted`; `LeaseHeld`, to find a token that was given out twice",

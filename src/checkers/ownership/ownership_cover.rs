@@ -16,18 +16,21 @@ use elara_base::trace::{Event, Fact, Interest, Moment};
 
 use crate::checker_set::BuiltInChecker;
 use crate::recent::Recent;
-use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
+use crate::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use crate::run_state::RunState;
-use crate::{Evidence, Verdict, Violation};
+use crate::{Evidence, Property, Severity, Verdict, Violation, When};
 
-pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
-    name: "ownership-cover",
-    about: "An epoch gives no key to two nodes, only owners accept writes, and in the end each key has one owner.",
-    kind: PropertyKind::Safety,
+pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
+    property: Property {
+        name: "ownership-cover",
+        about: "An epoch gives no key to two nodes, only owners accept writes, and in the end each key has one owner.",
+        when: When::Always,
+        severity: Severity::InternalRule,
+        relies_on_disks: true,
+        needs_final_reads: false,
+        is_required: false,
+    },
     applies_to: AppliesTo::EverySystem,
-    relies_on_disks: true,
-    severity: Severity::InternalRule,
-    needs_final_reads: false,
     interest: Interest::PROTOCOL_CLAIMS.and(Interest::FAULTS),
     source: "Chang et al. 2006, section 5.2; Adya et al. 2016",
     needs: "`Owns`, `Disowns`, `WriteAccepted`",

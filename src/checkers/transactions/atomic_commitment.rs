@@ -19,18 +19,21 @@ use elara_base::trace::{Event, Interest, Moment};
 
 use crate::checker_set::BuiltInChecker;
 use crate::recent::Recent;
-use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
+use crate::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use crate::run_state::RunState;
-use crate::{Evidence, Verdict, Violation};
+use crate::{Evidence, Property, Severity, Verdict, Violation, ViolationKind, When};
 
-pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
-    name: "atomic-commitment",
-    about: "A transaction takes effect on all its participants, or on none.",
-    kind: PropertyKind::Safety,
+pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
+    property: Property {
+        name: "atomic-commitment",
+        about: "A transaction takes effect on all its participants, or on none.",
+        when: When::Always,
+        severity: Severity::InternalRule,
+        relies_on_disks: true,
+        needs_final_reads: false,
+        is_required: false,
+    },
     applies_to: AppliesTo::EverySystem,
-    relies_on_disks: true,
-    severity: Severity::InternalRule,
-    needs_final_reads: false,
     interest: Interest::PROTOCOL_CLAIMS,
     source: "Bernstein, Hadzilacos and Goodman 1987, section 7.3",
     needs: "`Began`, `Voted`, `Decided`",
@@ -224,7 +227,7 @@ impl BuiltInChecker for AtomicCommitment {
 
     fn finish(&mut self, end: Instant, run: &RunState) -> Verdict {
         if let Some(violation) = self.find_undecided(end, run) {
-            return Verdict::Violation(violation);
+            return Verdict::Violation(violation.with_kind(ViolationKind::Liveness));
         }
         Verdict::ok_if(self.has_decided, "no node ever decided a transaction")
     }

@@ -15,19 +15,22 @@ use elara_base::primitives::time::Instant;
 use elara_base::trace::{Event, Fact, Interest};
 
 use crate::checker_set::BuiltInChecker;
-use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
+use crate::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use crate::run_state::RunState;
 use crate::transactions::multiversion::{KeyValuePair, MultiversionHistory, StampedTransaction};
-use crate::{Verdict, Violation};
+use crate::{Property, Severity, Verdict, Violation, When};
 
-pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
-    name: "external-consistency",
-    about: "A transaction that begins after a write was seen has a later timestamp, and reads the state at its timestamp.",
-    kind: PropertyKind::Safety,
+pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
+    property: Property {
+        name: "external-consistency",
+        about: "A transaction that begins after a write was seen has a later timestamp, and reads the state at its timestamp.",
+        when: When::Always,
+        severity: Severity::WrongAnswer,
+        relies_on_disks: true,
+        needs_final_reads: false,
+        is_required: false,
+    },
     applies_to: AppliesTo::EverySystem,
-    relies_on_disks: true,
-    severity: Severity::WrongAnswer,
-    needs_final_reads: false,
     interest: Interest::HISTORY,
     source: "Gifford 1981; Corbett et al. 2012, section 4.1.2",
     needs: "transactions (`txn`) in the history, whose answers tell their timestamps",

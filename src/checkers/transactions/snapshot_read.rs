@@ -13,19 +13,22 @@ use elara_base::primitives::time::Instant;
 use elara_base::trace::{Event, Fact, Interest};
 
 use crate::checker_set::BuiltInChecker;
-use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
+use crate::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use crate::run_state::RunState;
 use crate::transactions::multiversion::{MultiversionHistory, StampedTransaction};
-use crate::{Evidence, Verdict, Violation};
+use crate::{Evidence, Property, Severity, Verdict, Violation, When};
 
-pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
-    name: "snapshot-read",
-    about: "A read-only transaction sees exactly the writes that were committed at or before its timestamp.",
-    kind: PropertyKind::Safety,
+pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
+    property: Property {
+        name: "snapshot-read",
+        about: "A read-only transaction sees exactly the writes that were committed at or before its timestamp.",
+        when: When::Always,
+        severity: Severity::WrongAnswer,
+        relies_on_disks: true,
+        needs_final_reads: false,
+        is_required: false,
+    },
     applies_to: AppliesTo::EverySystem,
-    relies_on_disks: true,
-    severity: Severity::WrongAnswer,
-    needs_final_reads: false,
     interest: Interest::HISTORY,
     source: "Berenson et al. 1995, section 4.2; Corbett et al. 2012, section 4.1",
     needs: "transactions (`txn`) in the history, whose answers tell their timestamps; or `balances`",

@@ -6,26 +6,33 @@ use elara_base::primitives::ids::RequestId;
 use elara_base::primitives::time::Instant;
 use elara_base::trace::{Event, Fact, Interest};
 
-use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity};
+use crate::registry::{AppliesTo, Build, RegistryEntry};
 use crate::transactions::{
     Anomaly, CONSISTENCIES, Consistency, DataType, MicroFunction, MicroOperation, TransactionEvent,
     TransactionsVerdict, check,
 };
-use crate::{Checker, Verdict, Violation};
+use crate::{Checker, Property, Severity, Verdict, Violation, When};
 
 const INITIAL_ZERO: &str =
     "no transaction wrote 0, so it counts as the initial value and is shown as nil";
 
-/// The entry of the checker for the level with this index in [`CONSISTENCIES`].
-pub(super) const fn level_entry<const LEVEL: usize>() -> CheckerEntry {
-    CheckerEntry {
-        name: CONSISTENCIES[LEVEL].name,
-        about: CONSISTENCIES[LEVEL].about,
-        kind: PropertyKind::Safety,
-        applies_to: AppliesTo::SystemsThatPromiseIt,
-        relies_on_disks: true,
+const fn property(level: &Consistency) -> Property {
+    Property {
+        name: level.name,
+        about: level.about,
+        when: When::Always,
         severity: Severity::WrongAnswer,
+        relies_on_disks: true,
         needs_final_reads: false,
+        is_required: false,
+    }
+}
+
+/// The entry of the checker for the level with this index in [`CONSISTENCIES`].
+pub(super) const fn level_entry<const LEVEL: usize>() -> RegistryEntry {
+    RegistryEntry {
+        property: property(&CONSISTENCIES[LEVEL]),
+        applies_to: AppliesTo::SystemsThatPromiseIt,
         interest: Interest::HISTORY,
         source: "Adya 1999; Kingsbury and Alvaro 2020 (Elle)",
         needs: "transactions (`txn`) in the history",
@@ -166,8 +173,8 @@ pub fn parse_operations(value: &Value) -> Option<Vec<MicroOperation>> {
 }
 
 impl Checker for TransactionChecker {
-    fn name(&self) -> &'static str {
-        "transactions"
+    fn property(&self) -> Property {
+        property(self.consistency)
     }
 
     fn interest(&self) -> Interest {
@@ -227,7 +234,6 @@ mod tests {
         script = script.invoke(9, Operation::new("read", 1, Value::Nil)).ok(9, 7);
         let level = Consistency::named("strict-serializable").expect("the level is known");
         let mut checker = TransactionChecker::new(level);
-        assert_eq!(checker.name(), "transactions");
         for event in script.events() {
             let mut event = event.clone();
             // A transaction that did not commit has no results, and need not repeat its operations.

@@ -19,18 +19,21 @@ use elara_base::primitives::time::{Instant, WallTime};
 use elara_base::trace::{Event, Interest};
 
 use crate::checker_set::BuiltInChecker;
-use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
+use crate::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use crate::run_state::RunState;
-use crate::{Verdict, Violation};
+use crate::{Property, Severity, Verdict, Violation, When};
 
-pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
-    name: "clock-bounds",
-    about: "A hybrid clock's physical part stays near true time, and the clock never goes back.",
-    kind: PropertyKind::Safety,
+pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
+    property: Property {
+        name: "clock-bounds",
+        about: "A hybrid clock's physical part stays near true time, and the clock never goes back.",
+        when: When::Always,
+        severity: Severity::InternalRule,
+        relies_on_disks: true,
+        needs_final_reads: false,
+        is_required: false,
+    },
     applies_to: AppliesTo::EverySystem,
-    relies_on_disks: true,
-    severity: Severity::InternalRule,
-    needs_final_reads: false,
     interest: Interest::PROTOCOL_CLAIMS,
     source: "Kulkarni et al. 2014, section 3",
     needs: "`Stamped` with a physical part",

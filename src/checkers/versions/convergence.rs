@@ -21,18 +21,21 @@ use elara_base::trace::{Event, Fact, Interest, Moment};
 
 use crate::checker_set::BuiltInChecker;
 use crate::quiet_period::QuietPeriod;
-use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
+use crate::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use crate::run_state::RunState;
-use crate::{Evidence, Verdict, Violation};
+use crate::{Evidence, Property, Severity, Verdict, Violation, When};
 
-pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
-    name: "convergence",
-    about: "After the faults, all live replicas of an unchanged object become equal within a stated time.",
-    kind: PropertyKind::Liveness,
+pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
+    property: Property {
+        name: "convergence",
+        about: "After the faults, all live replicas of an unchanged object become equal within a stated time.",
+        when: When::Eventually,
+        severity: Severity::InternalRule,
+        relies_on_disks: false,
+        needs_final_reads: false,
+        is_required: false,
+    },
     applies_to: AppliesTo::EverySystem,
-    relies_on_disks: false,
-    severity: Severity::InternalRule,
-    needs_final_reads: false,
     interest: Interest::PROTOCOL_CLAIMS.and(Interest::FAULTS).and(Interest::HISTORY),
     source: "Demers et al. 1987, section 1; Shapiro et al. 2011, section 2",
     needs: "`Holds`, at each change and after each start, and the history",

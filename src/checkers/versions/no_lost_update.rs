@@ -19,19 +19,22 @@ use elara_base::trace::{Event, Fact, Interest, Moment};
 
 use crate::checker_set::BuiltInChecker;
 use crate::recent::Recent;
-use crate::registry::{AppliesTo, Build, CheckerEntry, PropertyKind, Severity, new_checker};
+use crate::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use crate::run_state::RunState;
 use crate::versions::causality::{Ancestry, Causality, Version};
-use crate::{Evidence, Verdict, Violation};
+use crate::{Evidence, Property, Severity, Verdict, Violation, When};
 
-pub(crate) const ENTRY: CheckerEntry = CheckerEntry {
-    name: "no-lost-update",
-    about: "A read returns each acknowledged write, or a version whose writer knew it, and never both.",
-    kind: PropertyKind::Safety,
+pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
+    property: Property {
+        name: "no-lost-update",
+        about: "A read returns each acknowledged write, or a version whose writer knew it, and never both.",
+        when: When::Always,
+        severity: Severity::DataLoss,
+        relies_on_disks: true,
+        needs_final_reads: false,
+        is_required: false,
+    },
     applies_to: AppliesTo::EverySystem,
-    relies_on_disks: true,
-    severity: Severity::DataLoss,
-    needs_final_reads: false,
     interest: Interest::PROTOCOL_CLAIMS.and(Interest::HISTORY).and(Interest::FAULTS),
     source: "Preguica et al. 2012, section 3; DeCandia et al. 2007, section 4.4",
     needs: "`Wrote`, `Supersedes`, `Answered`, `Returned`, and the history",

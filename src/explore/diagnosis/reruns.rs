@@ -138,7 +138,7 @@ pub(crate) fn complaint(run: &RunReport, found: &ViolationReport, message: &str)
 
 /// The reason why a run without the failure does not show that it is gone.
 fn doubt_about(run: &RunReport, checker: &str) -> Option<String> {
-    let is_open = run.violations.iter().any(|it| it.checker == checker)
+    let is_open = run.violations.iter().chain(&run.withdrawn).any(|it| it.checker == checker)
         || run.overview.undecided.contains(&checker);
     let stop = run.stopped.as_ref().map(ToString::to_string);
     stop.or_else(|| is_open.then(|| format!("{checker} has no verdict about this failure")))

@@ -11,10 +11,11 @@ use elara_base::primitives::digest::Digest;
 use elara_base::primitives::sorted::SortedSet;
 use elara_run::options::RunOptions;
 use elara_run::repeat::{Repeater, Repetition};
-use elara_run::report::{RunReport, Severity, StopCause, ViolationReport};
+use elara_run::report::{RunReport, Severity, StopCause, ViolationReport, ViolationStatus};
 use elara_run::systems::System;
 use elara_run::{RunErrorKind, run_valid};
 use elara_scenario::Scenario;
+use elara_scenario::expectations::Checks;
 use elara_story::is_still_read;
 
 use crate::shrink::{ShrinkError, ShrinkOptions};
@@ -100,15 +101,21 @@ impl<'a> CandidateRunner<'a> {
     /// too, or if the search must stop. `whole` is its run with all checkers.
     pub fn begin_with(
         &mut self,
-        scenario: Scenario,
+        scenario: &Scenario,
         whole: &mut RunReport,
     ) -> Result<Option<FailingRun>, ShrinkError> {
         let stop = self.options.stop;
+        let only =
+            Scenario { checks: Checks::Only(vec![self.checker.clone()]), ..scenario.clone() };
         let original = if violation_by(whole, &self.checker).is_some() {
-            let report = self.repeat(&scenario, whole, &self.run_options());
-            report.map(|report| FailingRun { scenario, report })
+            // Other checkers can end a run or prolong its audit, so the failure may need them.
+            self.repeat(scenario, whole, &self.run_options()).map(|report| {
+                self.original = violation_by(&report, &self.checker).cloned();
+                self.run(only, stop)
+                    .unwrap_or_else(|| FailingRun { scenario: scenario.clone(), report })
+            })
         } else {
-            self.run(scenario, stop)
+            self.run(only, stop)
         };
         let Some(original) = original else { return self.check_errors().map(|()| None) };
         let scenario = &original.scenario;
@@ -292,12 +299,13 @@ impl<'a> CandidateRunner<'a> {
     }
 }
 
-/// The violation that this checker found, unless a broken assumption explains it.
+/// The violation that this checker found, unless it is known or excused.
 pub(super) fn violation_by<'a>(
     report: &'a RunReport,
     checker: &str,
 ) -> Option<&'a ViolationReport> {
-    report.conclusive_violations().find(|found| found.checker == checker && !found.is_known)
+    let mut violations = report.violations.iter();
+    violations.find(|found| found.checker == checker && found.status == ViolationStatus::Counts)
 }
 
 fn without_ablations(scenario: &Scenario) -> Scenario {

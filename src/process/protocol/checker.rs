@@ -10,7 +10,10 @@ use elara_base::primitives::text::Text;
 use elara_base::primitives::time::Instant;
 use elara_base::trace::{Event, Fact, Interest};
 use elara_base::words::format_duration;
-use elara_checkers::{Checker, Evidence, Figure, FigureValue, QuietPeriod, Verdict, Violation};
+use elara_checkers::{
+    Checker, Evidence, Figure, FigureValue, Property, QuietPeriod, Severity, Verdict, Violation,
+    When,
+};
 
 /// The coverage marks from which the checker learns what happens outside of the network.
 pub(crate) const INIT_SENT: &str = "setup.init-sent";
@@ -50,12 +53,16 @@ impl WellFormed {
 }
 
 impl Checker for WellFormed {
-    fn name(&self) -> &'static str {
-        "protocol"
-    }
-
-    fn about(&self) -> &'static str {
-        "Programs answer the requests of the set-up, and each reply has the fields of its function."
+    fn property(&self) -> Property {
+        Property {
+            name: "protocol",
+            about: "Programs answer the requests of the set-up, and each reply has the fields of its function.",
+            when: When::Always,
+            severity: Severity::InternalRule,
+            relies_on_disks: false,
+            needs_final_reads: false,
+            is_required: true,
+        }
     }
 
     fn interest(&self) -> Interest {

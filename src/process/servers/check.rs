@@ -11,7 +11,7 @@ use elara_base::primitives::time::{Instant, LocalTime};
 use elara_base::system::deployment::{CHECK, CommandLine};
 use elara_base::trace::{Event, Fact, Interest};
 use elara_base::words::format_duration;
-use elara_checkers::{Checker, Verdict, Violation};
+use elara_checkers::{Checker, Property, Severity, Verdict, Violation, ViolationKind, When};
 use elara_linux::{StartError, TimeAccount};
 
 use crate::guest::{Activity, Guest, GuestContext};
@@ -124,12 +124,16 @@ pub(super) struct CheckSucceeds {
 }
 
 impl Checker for CheckSucceeds {
-    fn name(&self) -> &'static str {
-        CHECK
-    }
-
-    fn about(&self) -> &'static str {
-        "After the faults, the command in the key `check` succeeds within `recovery`."
+    fn property(&self) -> Property {
+        Property {
+            name: CHECK,
+            about: "After the faults, the command in the key `check` succeeds within `recovery`.",
+            when: When::Always,
+            severity: Severity::InternalRule,
+            relies_on_disks: true,
+            needs_final_reads: false,
+            is_required: true,
+        }
     }
 
     fn interest(&self) -> Interest {
@@ -145,7 +149,9 @@ impl Checker for CheckSucceeds {
                 let message = format!("the check has not succeeded in {time} without faults: ");
                 let message = Text::from(message).quote(&it.text);
                 let violation = Violation::new(event.at, message).because(event);
-                return Err(violation.with_signature(&it.signature));
+                return Err(violation
+                    .with_signature(&it.signature)
+                    .with_kind(ViolationKind::Either));
             }
             _ => {}
         }

@@ -8,7 +8,7 @@ use elara_base::primitives::time::Instant;
 use elara_base::system::deployment::Deployment;
 use elara_base::trace::{Event, Fact, Interest};
 use elara_base::words::log_lines::masked;
-use elara_checkers::{Checker, Verdict, Violation};
+use elara_checkers::{Checker, Property, Severity, Verdict, Violation, ViolationKind, When};
 
 use crate::incidents::{DamagedDisks, violation};
 use crate::servers::check::CheckSucceeds;
@@ -47,12 +47,16 @@ impl CommandsSucceed {
 }
 
 impl Checker for CommandsSucceed {
-    fn name(&self) -> &'static str {
-        "commands"
-    }
-
-    fn about(&self) -> &'static str {
-        "Each client that is a plain command ends with the exit code 0."
+    fn property(&self) -> Property {
+        Property {
+            name: "commands",
+            about: "Each client that is a plain command ends with the exit code 0.",
+            when: When::Always,
+            severity: Severity::InternalRule,
+            relies_on_disks: true,
+            needs_final_reads: false,
+            is_required: true,
+        }
     }
 
     fn interest(&self) -> Interest {
@@ -73,6 +77,7 @@ impl Checker for CommandsSucceed {
                     .quote(history.reason);
                 let violation =
                     Violation::new(event.at, message).because(event).about(history.request);
+                let violation = violation.with_kind(ViolationKind::Unserved);
                 return Err(violation.with_signature(masked(history.reason, &[])));
             }
             Phase::Fail | Phase::Info => {}
@@ -103,12 +108,16 @@ pub struct CleanLogs {
 }
 
 impl Checker for CleanLogs {
-    fn name(&self) -> &'static str {
-        "logs"
-    }
-
-    fn about(&self) -> &'static str {
-        "No line in the log of a server shows a bug, such as a panic or a failed assertion."
+    fn property(&self) -> Property {
+        Property {
+            name: "logs",
+            about: "No line in the log of a server shows a bug, such as a panic or a failed assertion.",
+            when: When::Always,
+            severity: Severity::InternalRule,
+            relies_on_disks: false,
+            needs_final_reads: false,
+            is_required: true,
+        }
     }
 
     fn interest(&self) -> Interest {

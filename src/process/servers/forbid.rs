@@ -13,7 +13,7 @@ use elara_base::trace::notice::NoticeReader;
 use elara_base::trace::{Event, Fact, Interest};
 use elara_base::words::log_lines::masked;
 use elara_base::words::{format_duration, operations};
-use elara_checkers::{Checker, Verdict, Violation};
+use elara_checkers::{Checker, Property, Severity, Verdict, Violation, ViolationKind, When};
 
 use crate::incidents::{DamagedDisks, violation};
 
@@ -89,12 +89,16 @@ impl Forbidden {
 }
 
 impl Checker for Forbidden {
-    fn name(&self) -> &'static str {
-        "forbid"
-    }
-
-    fn about(&self) -> &'static str {
-        "Nothing happens that the key `forbid` lists, such as a client that hangs."
+    fn property(&self) -> Property {
+        Property {
+            name: "forbid",
+            about: "Nothing happens that the key `forbid` lists, such as a client that hangs.",
+            when: When::Always,
+            severity: Severity::InternalRule,
+            relies_on_disks: false,
+            needs_final_reads: false,
+            is_required: true,
+        }
     }
 
     fn interest(&self) -> Interest {
@@ -112,6 +116,7 @@ impl Checker for Forbidden {
         match self.judge(event) {
             Some((kind, found)) if self.is_set_up && self.kinds.contains(&kind) => {
                 let details = found.signature.as_ref().map(|it| format!(": {it}"));
+                let found = found.with_kind(ViolationKind::Unserved);
                 Err(found.with_signature(kind.name().to_owned() + &details.unwrap_or_default()))
             }
             _ => Ok(()),

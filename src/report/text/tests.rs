@@ -112,7 +112,7 @@ fn an_unknown_verdict_has_all_its_reasons_and_a_violation_needs_none() {
     run.unknown_because = vec!["a doubt".into(), "one more ".repeat(20)];
     assert!(!render(&run, None, None, Style::default()).contains("a doubt"));
     run.verdict = RunVerdict::Unknown;
-    run.violations[0].excused = true;
+    run.violations[0].status = elara_run::report::ViolationStatus::Excused(String::new());
     let story = Story { excused: true, ..story(3) };
     let text = render(&run, Some(&story), None, Style::default());
     assert!(text.starts_with("Unknown: a doubt.\n"), "{text}");

@@ -113,7 +113,7 @@ fn more_clients(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> 
 /// only eventually could outlast `recovery`, and reads of a whole set get ever longer, so these
 /// rates stay at most as high as by default.
 fn rate(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
-    let is_eventual = scenario.levels().iter().any(|it| it.is_eventual);
+    let is_eventual = scenario.has_eventual_level();
     let reads_all = scenario.workload.kind.is_some_and(|it| it.reads_every_node);
     // The time between two operations of all clients together.
     let gaps: &[u64] = if is_eventual || reads_all {

@@ -1,6 +1,6 @@
 //! The keys `kind` and `consistency` of the workload, and the levels that judge a run.
 
-use elara_checkers::registry;
+use elara_checkers::When;
 use elara_checkers::transactions::Consistency;
 use elara_workloads::level::Level;
 use elara_workloads::transactions::data_type;
@@ -9,7 +9,6 @@ use serde_json::json;
 
 use crate::codec::Codec;
 use crate::error::{Decoded, Problem};
-use crate::expectations::Checks;
 use crate::json::Json;
 use crate::schema::reference;
 use crate::values::{self, text};
@@ -95,43 +94,41 @@ pub fn assumes_a_model(name: &str) -> bool {
         || WORKLOADS
             .iter()
             .flat_map(|workload| (workload.levels)())
-            .any(|level| level.checker == name)
+            .any(|level| level.property.name == name)
 }
 
 impl Scenario {
-    /// The levels of its workload that judge a run: the stated one, those whose checkers `checks`
-    /// lists, and otherwise the default one.
+    /// The levels for which its workload is run: the stated or default one, and those whose
+    /// checkers `checks` lists. That key may switch off the checker of the first.
     #[must_use]
     #[doc(hidden)]
     pub fn levels(&self) -> Vec<Level> {
         let Some(kind) = self.workload.kind else { return Vec::new() };
-        let mut levels = Vec::from_iter(self.workload.consistency);
-        let mut default = kind.default_level();
-        if let Checks::Only(names) = &self.checks {
-            for level in
-                (kind.levels)().into_iter().filter(|it| names.iter().any(|name| name == it.checker))
-            {
-                levels.extend(levels.iter().all(|it| it.checker != level.checker).then_some(level));
-            }
-            // A list replaces elara's general checkers, and not those that only a workload has.
-            default = default.filter(|level| registry::entry(level.checker).is_none());
-        }
-        levels.extend(default.filter(|_| levels.is_empty()));
-        if let Checks::AllBut(names) = &self.checks {
-            levels.retain(|level| names.iter().all(|name| name != level.checker));
+        let mut levels = Vec::from_iter(self.workload.consistency.or_else(|| kind.default_level()));
+        for level in (kind.levels)().into_iter().filter(|level| self.checks.lists(&level.property))
+        {
+            let is_new = levels.iter().all(|other| other.property != level.property);
+            levels.extend(is_new.then_some(level));
         }
         levels
     }
 
+    /// Whether one of its levels gives the system time after the faults.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn has_eventual_level(&self) -> bool {
+        self.levels().iter().any(|level| level.property.when == When::Eventually)
+    }
+
     /// Rejects a checker or a level that does not fit the workload: it would accuse a correct system.
     pub(crate) fn check_levels(&self, json: &Json) -> Decoded<()> {
-        let (Some(kind), levels) = (self.workload.kind, self.levels()) else { return Ok(()) };
+        let (Some(kind), mut levels) = (self.workload.kind, self.levels()) else { return Ok(()) };
         let place = |key| json.get(key).unwrap_or(json);
-        let listed = if let Checks::Only(names) = &self.checks { &names[..] } else { &[] };
+        levels.retain(|level| !self.checks.removes(&level.property));
         let hint =
             format!("set `workload.consistency`; `elara explain {}` shows the levels", kind.name);
-        for name in listed.iter().filter(|name| assumes_a_model(name)) {
-            let problem = match levels.iter().find(|level| level.checker == name) {
+        for name in self.checks.listed().iter().filter(|name| assumes_a_model(name)) {
+            let problem = match levels.iter().find(|level| level.property.name == name) {
                 None => format!("the checker `{name}` does not fit the workload {}", kind.name),
                 Some(level)
                     if level.bound.is_some() && self.workload.consistency != Some(*level) =>

@@ -313,7 +313,7 @@ impl<'a> Chain<'a> {
     pub(super) fn blamed_by_checker(&mut self, violation: &'a ViolationReport) -> Option<usize> {
         let mut all = [violation].into_iter().chain(self.inquiry.first_broken);
         let blaming = all.find(|it| {
-            !it.excused && it.found.mistake.is_some_and(|it| self.reached.contains(&it))
+            !it.is_excused() && it.found.mistake.is_some_and(|it| self.reached.contains(&it))
         })?;
         let event = self.inquiry.index.event(blaming.found.mistake?)?;
         if matches!(event.fact, Fact::Claimed(Claim::Commit { .. })) {

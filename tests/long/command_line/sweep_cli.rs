@@ -91,7 +91,8 @@ fn the_next_command_of_a_run_works_when_it_is_pasted() {
     assert_eq!(next(&format!("replay {kept}")), format!("shrink {kept}"));
     // `shrink` would look for the recorded violation, which this run does not have.
     let mut changed: Value = serde_json::from_str(&place.read(kept)).expect("it is JSON");
-    changed["checks"] = serde_json::json!(["leader-append-only", "state-machine-safety"]);
+    changed["checks"] =
+        serde_json::json!({ "only": ["leader-append-only", "state-machine-safety"] });
     place.write("changed.json", &changed.to_string());
     let other = next("run changed.json");
     assert!(other.ends_with(" --seed 1 --checker state-machine-safety"), "{other}");

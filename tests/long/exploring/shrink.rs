@@ -14,7 +14,7 @@ use elara_base::primitives::random::Probability;
 use elara_base::primitives::time::Instant;
 use elara_base::system::{Description, OptionKind, OptionSchema};
 use elara_base::trace::{Event, Fact, Interest, Stop};
-use elara_checkers::{Checker, Rule, Verdict, Violation};
+use elara_checkers::{Checker, Property, Rule, Verdict, Violation, When};
 use elara_explore::shrink::{ShrinkError, ShrinkOptions, Shrunk, shrink};
 use elara_run::options::RunOptions;
 use elara_run::pool::Pool;
@@ -57,8 +57,8 @@ impl Node for Yes {
 struct Recipe([bool; 5]);
 
 impl Checker for Recipe {
-    fn name(&self) -> &'static str {
-        "recipe"
+    fn property(&self) -> Property {
+        Property::new("recipe", When::Always)
     }
 
     fn interest(&self) -> Interest {
@@ -116,7 +116,7 @@ fn busy() -> Scenario {
         workload: WorkloadOptions::of(4, &[("write", 3), ("read", 3), ("increment", 1)]),
         faults,
         duration: Duration::from_secs(15),
-        checks: Checks::Only(vec!["panic".into()]), // besides the recipe's
+        checks: Checks::Only(vec!["recipe".into()]),
         ..Scenario::new("busy", SystemChoice::own(), Cluster::of_size(5))
     };
     scenario.network.link.delay =
@@ -198,8 +198,8 @@ fn a_search_that_was_stopped_early_counts_the_operations_that_are_left() {
 struct Late;
 
 impl Checker for Late {
-    fn name(&self) -> &'static str {
-        "late"
+    fn property(&self) -> Property {
+        Property::new("late", When::Always)
     }
 
     fn interest(&self) -> Interest {
@@ -311,7 +311,7 @@ fn no_fault_and_no_operation_of_what_is_left_can_go() {
     let shrunk = shrunk(system, &scenario);
     let fails = |scenario: &Scenario| {
         let report = run_on(system, scenario, &RunOptions::default()).expect("it runs");
-        report.violations.iter().any(|found| found.checker == shrunk.checker && !found.excused)
+        report.violations.iter().any(|found| found.checker == shrunk.checker && !found.is_excused())
     };
     assert!(fails(&shrunk.scenario) && !shrunk.scenario.faults.is_empty());
     for place in 0..shrunk.scenario.faults.len() {

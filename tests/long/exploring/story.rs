@@ -335,7 +335,7 @@ fn a_bounded_read_that_is_too_old_is_explained_by_what_it_had_to_see() {
             { "count": 2, "operations": { "read-bounded": 1 }, "routing": "reads-near" }] },
         "faults": [{ "at": "1s", "clock": { "nodes": "n3", "drift-ppm": -500000 } },
             { "at": "1.5s", "restart": "n1" }, { "at": "2s", "partition": [["n3"], ["n1", "n2"]] }],
-        "checks": ["bounded-staleness"] }"#;
+        "checks": { "only": ["bounded-staleness"] } }"#;
     let scenario = Scenario::parse("slow-clock", text.as_bytes(), &[]).expect("it is right");
     let options = RunOptions { keep_trace: true, ..RunOptions::default() };
     let run = elara_run::run(&scenario, &options).expect("it runs");

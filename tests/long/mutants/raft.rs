@@ -370,7 +370,7 @@ const TROUBLE: &str = r#"{
     { "partition": "random-sides", "every": { "exponential": "200ms" }, "for": { "uniform": ["20ms", "200ms"] } }
   ],
   "duration": "1s", "quiet": "100ms",
-  "checks": ["election-safety", "log-matching", "leader-completeness", "state-machine-safety", "recovery-equivalence"]
+  "checks": { "only": ["election-safety", "log-matching", "leader-completeness", "state-machine-safety", "recovery-equivalence"] }
 }"#;
 
 /// Messages may be on their way for longer than an election.

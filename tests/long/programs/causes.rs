@@ -12,7 +12,7 @@ fn place(think: &serde_json::Value) -> Place {
     let scenario = json!({
         "elara": 1, "name": "two-bugs", "system": { "kind": "echo", "options": { "program": program } },
         "cluster": { "nodes": 1 }, "workload": { "clients": [{ "count": 1 }], "operations": { "echo": 1 }, "think": think },
-        "duration": "1s", "quiet": "0s", "checks": [],
+        "duration": "1s", "quiet": "0s", "checks": "safety",
     });
     place.write("two.json", &scenario.to_string());
     place

@@ -65,7 +65,7 @@ fn a_story_about_transactions_names_the_lost_append() {
     let headline = "a committed append is lost (G-single-process): c0 reads key 1 without 7, ";
     for level in ["strict-serializable", "strong-snapshot-isolation", "strong-session-serializable"]
     {
-        let options = format!(r#"--set 'checks=["{level}"]'"#);
+        let options = format!(r#"--set 'checks={{"only":["{level}"]}}'"#);
         let report = report_with(&options, "txn-list-append", "", steps.clone().map(transaction));
         for part in [headline, ROOT_CAUSE, "store1 answers [8] for key 1"] {
             assert!(report.contains(part), "{part}\n{report}");

@@ -109,9 +109,9 @@ fn matrix(host: &str, levels: fn(&Workload) -> Vec<Level>, verdict: RunVerdict) 
             assert!(check.model == workload.name && check.consistency.starts_with(level.name));
             let violated = run.violations.iter().map(|it| &it.checker);
             let is_by_level = if is_correct {
-                run.held.iter().any(|it| it == level.checker)
+                run.held.iter().any(|it| it == level.property.name)
             } else {
-                violated.eq([level.checker])
+                violated.eq([level.property.name])
             };
             if (run.verdict, check.verdict, is_by_level) != (verdict, verdict, true) {
                 wrong.push(format!("{}: {run}\n  check: {}", run.scenario, check.summary));

@@ -99,7 +99,7 @@ fn the_readme_shows_runs_as_they_are() {
         let file = [&[(*name).to_owned()], &without[..]].concat().join("-without-");
         let options = RunOptions { keep_trace: true, without, ..RunOptions::default() };
         let report = run(&scenario, &options).expect("it runs");
-        let found = report.violations.iter().find(|found| !found.excused);
+        let found = report.violations.iter().find(|found| !found.is_excused());
         let story = found.map(|found| Story::of(&scenario, &report, found));
         // The README tells the steps in its own words.
         let scene = Scene { story: Vec::new(), ..Scene::of(&report, story.as_ref()) };
@@ -241,5 +241,9 @@ fn cut_down(pattern: &str, (scenario, found): &(&Scenario, Failure)) -> Scenario
 
 /// What clients lose if this checker objects. A late answer, and a rule that is broken inside, count alike.
 fn severity(checker: &str) -> Severity {
-    Severity::of(checker).min(Severity::NoAnswer)
+    elara_checkers::registry::entry(checker)
+        .expect("it is built in")
+        .property
+        .severity
+        .min(Severity::NoAnswer)
 }

@@ -13,7 +13,7 @@ use elara_base::primitives::random::Probability;
 use elara_base::primitives::time::Instant;
 use elara_base::system::{DEFAULT_DESCRIPTION, Description};
 use elara_base::trace::{Event, Fact, Interest};
-use elara_checkers::{Checker, Verdict, Violation};
+use elara_checkers::{Checker, Property, Verdict, Violation, When};
 use elara_run::options::RunOptions;
 use elara_run::report::{RunReport, RunVerdict};
 use elara_run::run_on;
@@ -86,8 +86,8 @@ impl Node for Streamer {
 struct Arrivals(u64);
 
 impl Checker for Arrivals {
-    fn name(&self) -> &'static str {
-        "arrivals"
+    fn property(&self) -> Property {
+        Property::new("arrivals", When::Always)
     }
 
     fn interest(&self) -> Interest {

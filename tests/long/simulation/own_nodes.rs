@@ -157,7 +157,7 @@ fn our_checkers_judge_ones_own_nodes_too() {
     };
     let judged = run(&named(&["linearizability"]));
     assert!(judged.violations.iter().any(|found| found.checker == "linearizability"), "{judged}");
-    let apart = run(&named(&["election-safety"]));
+    let apart = run(&named(&["election-safety", "never-twice"]));
     assert_eq!(apart.verdict, RunVerdict::Unknown, "{apart}");
     assert!(apart.unknown_because.iter().any(|why| why.contains("never-twice")), "{apart}");
     assert!(apart.unknown_because.iter().any(|why| why.contains("election-safety")), "{apart}");

@@ -12,7 +12,7 @@ use elara_base::primitives::random::Probability;
 use elara_base::primitives::time::Instant;
 use elara_base::system::SystemConfig;
 use elara_base::trace::{Event, Fact, Interest};
-use elara_checkers::{Checker, Verdict, Violation};
+use elara_checkers::{Checker, Property, Verdict, Violation, When};
 use elara_simulation::Simulation;
 use elara_simulation::outcome::Outcome;
 use elara_simulation::world::fault::{Fault, Partition, PartitionMode, PartitionShape, Target};
@@ -28,8 +28,8 @@ struct CrashIsKnown {
 }
 
 impl Checker for CrashIsKnown {
-    fn name(&self) -> &'static str {
-        "crash-is-known"
+    fn property(&self) -> Property {
+        Property::new("crash-is-known", When::Always)
     }
 
     fn interest(&self) -> Interest {
@@ -71,8 +71,8 @@ struct OneLeader {
 }
 
 impl Checker for OneLeader {
-    fn name(&self) -> &'static str {
-        "one-leader"
+    fn property(&self) -> Property {
+        Property::new("one-leader", When::Always)
     }
 
     fn interest(&self) -> Interest {
@@ -122,7 +122,10 @@ fn a_leader_that_is_cut_off_from_many_gives_up_before_another_one_leads() {
                 .checker(OneLeader::default())
                 .simulate();
             assert_eq!(outcome.violations, [], "{nodes} nodes, seed {seed}");
-            assert_eq!(outcome.ok, ["one-leader"], "{nodes} nodes, seed {seed}");
+            assert!(
+                matches!(outcome.verdicts[..], [(_, Verdict::Ok)]),
+                "{nodes} nodes, seed {seed}"
+            );
         }
     }
 }

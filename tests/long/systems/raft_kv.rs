@@ -79,8 +79,8 @@ impl Situation {
     fn run(self) -> Outcome {
         let mut judged = CheckerOptions::new(self.nodes);
         judged.voters = None;
-        let fitting = checkers().filter(|entry| !ON_REQUEST.contains(&entry.name));
-        let checkers = fitting.fold(Checkers::new(judged), |all, entry| all.with(entry.name));
+        let fitting = checkers().filter(|entry| !ON_REQUEST.contains(&entry.property.name));
+        let checkers = fitting.fold(Checkers::new(judged), Checkers::with);
         let named = |&(name, weight): &(&str, u32)| (name.to_owned(), weight);
         let operations: Vec<_> = OPERATIONS.iter().map(named).collect();
         let group = ClientGroup {

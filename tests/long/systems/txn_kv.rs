@@ -23,7 +23,7 @@ fn report(scenario: &Scenario, seed: u64, without: &[&str]) -> RunReport {
 
 #[test]
 fn without_the_wait_transactions_have_an_order_but_not_that_of_real_time() {
-    let at = |level: &str| lists(&[&format!(r#"checks=["{level}"]"#)]);
+    let at = |level: &str| lists(&[&format!(r#"checks={{"only":["{level}"]}}"#)]);
     let (serializable, strict) = (at("serializable"), at("strict-serializable"));
     let off = ["clock-bound-wait"];
     for seed in 1..=3 {

@@ -14,7 +14,7 @@ use crate::histories::linearizability::segment::{
 use crate::histories::ordering::{Call, Configuration, Failures, Recording, Search};
 use crate::models::{RequiredState, SequentialSpecification};
 use crate::recorded::{HistoryVerdict, SearchOptions};
-use crate::{Checker, Verdict, Violation};
+use crate::{Checker, Property, Verdict, Violation};
 
 /// The minimum number of new operations in a segment while other operations are pending.
 const SEGMENT_MIN: usize = 64;
@@ -343,8 +343,8 @@ impl<T: Clone + Ord + std::fmt::Display> ObjectHistory<T> {
 }
 
 impl<S: SequentialSpecification + ?Sized> Checker for Linearizability<'_, S> {
-    fn name(&self) -> &'static str {
-        "linearizability"
+    fn property(&self) -> Property {
+        super::ENTRY.property
     }
 
     fn interest(&self) -> Interest {

@@ -79,7 +79,10 @@ fn totally_available_transactions_are_read_committed_but_not_serializable() {
                    --nemesis partition --nemesis-interval 0.1";
     let at = |models: &str| format!("{options} --consistency-models {models}");
     assert_ok("local_transactions.py", &at("read-uncommitted,PL-2"));
-    assert_ok("local_transactions.py", &format!(r#"{options} --set checks=["read-uncommitted"]"#));
+    assert_ok(
+        "local_transactions.py",
+        &format!(r#"{options} --set checks={{"only":["read-uncommitted"]}}"#),
+    );
     assert_found("local_transactions.py", options, "strict-serializable", "");
     let delayed = format!("{} --latency 5 --latency-dist uniform", at("read-committed"));
     assert_found("local_transactions.py each-write", &delayed, "read-committed", "(G1b)");

@@ -1,69 +1,61 @@
-//! The doubts that elara's own faults leave: they have hit nothing, or their effects have outlasted
-//! them, so that a correct system could not recover.
-
-use std::time::Duration;
+//! The parts of a scenario that a finished run has not tested. Each makes it *unknown*.
 
 use elara_base::primitives::time::Instant;
-use elara_base::system::deployment::CHECK;
 use elara_base::words::format_duration;
-use elara_checkers::Violation;
-use elara_checkers::registry::{self, PropertyKind};
+use elara_checkers::{Property, Verdict};
 use elara_scenario::Scenario;
-use elara_simulation::outcome::{Downtime, MissedFault, Outcome};
-use elara_simulation::world::assumptions::harms_disk;
+use elara_simulation::outcome::{MissedFault, Outcome};
 use elara_simulation::world::fault::{Fault, Intervention, MachineFault, ScheduledFault, Target};
 
 use crate::report::Overview;
 
 const NEVER_STRUCK: &str = "the nemesis never struck";
 
-/// A server that was started less than this ago may be about to give up again.
-const START_MAX: Duration = Duration::from_secs(5);
-
-/// Turns the violations that only say "it does not serve" into unknown verdicts, if the faults have
-/// left real servers a good reason. Wrong answers and crashes stay violations.
-pub fn withdraw_excused(outcome: &mut Outcome, recovery: Duration) {
-    for (checker, violation) in std::mem::take(&mut outcome.violations) {
-        let excuse = given_up(outcome, violation.at)
-            .or_else(|| set_back(outcome, violation.at, recovery).filter(|_| checker != "forbid"));
-        match excuse.filter(|_| needs_service(checker, &violation)) {
-            Some(excuse) => {
-                outcome.unknown.push((checker, violation.message.then("; but ").then(excuse)));
-            }
-            None => outcome.violations.push((checker, violation)),
+/// Coverage points that were not reached, checkers that could not decide, and faults that missed.
+pub fn of(scenario: &Scenario, outcome: &Outcome, overview: &Overview) -> Vec<String> {
+    let unreached = overview.required_but_not_reached.iter().map(|mark| {
+        format!("the run never reached {mark}, a coverage point that the scenario requires")
+    });
+    let mut gaps: Vec<String> = unreached.collect();
+    let mut vacuous = Vec::new();
+    for (Property { name, is_required, .. }, verdict) in &outcome.verdicts {
+        match verdict {
+            Verdict::Unknown(reason) => gaps.push(format!("{name}: {reason}")),
+            Verdict::Vacuous(reason) if *is_required => vacuous.push(format!("{name}: {reason}")),
+            _ => {}
         }
     }
-}
-
-fn needs_service(checker: &str, violation: &Violation) -> bool {
-    match checker {
-        CHECK | "commands" | "forbid" => true,
-        // A server keeps ending, maybe for want of another one.
-        "exit" => violation.ends_run,
-        _ if violation.assumes_expiry => true,
-        _ => registry::entry(checker).is_some_and(|it| it.kind == PropertyKind::Liveness),
+    gaps.append(&mut vacuous);
+    gaps.iter_mut().for_each(|gap| *gap = overview.with_names(gap));
+    let mut roles = (0..).zip(&overview.cluster.roles);
+    if let Some((_, role)) =
+        roles.find(|(index, _)| overview.roles.iter().all(|it| it.index != *index))
+    {
+        let at = format_duration(role.at.since(Instant::ZERO));
+        let why = if overview.leaders.is_empty() {
+            "; no node has ever reported that it leads"
+        } else {
+            ""
+        };
+        gaps.push(format!(
+            "the roles at {at} were never bound, because no nodes matched all of them{why}"
+        ));
     }
-}
-
-/// A clause about a server with a bad disk that has ended by itself, and is not back at this time.
-fn given_up(outcome: &Outcome, at: Instant) -> Option<String> {
-    let is_away = |it: &&Downtime| it.reason == "exit" && it.from <= at && at <= it.to + START_MAX;
-    outcome.downtimes.iter().filter(is_away).find_map(|Downtime { node, from, .. }| {
-        let mut earlier = outcome.faults.iter().filter(|it| it.from <= *from);
-        let kind =
-            earlier.find(|it| it.nodes.contains(node) && harms_disk(&it.fault))?.fault.kind();
-        Some(format!("{node} has given up after the fault `{kind}`, as it may with a bad disk"))
-    })
-}
-
-/// A clause about a clock that was so far ahead that its deadlines may not pass within the recovery.
-fn set_back(outcome: &Outcome, at: Instant, recovery: Duration) -> Option<String> {
-    let (node, step) = outcome.clock_setback.filter(|&(_, step)| recovery / 2 <= step)?;
-    let is_after = outcome.phases.iter().any(|phase| phase.name == "quiet" && phase.from <= at);
-    let step = format_duration(step);
-    is_after.then(|| {
-        format!("the clock of {node} was set back by {step}, so its leases may still last")
-    })
+    let missed = outcome.missed.iter();
+    gaps.extend(missed.map(|it| why_missed(it, scenario, overview)));
+    let needs_reads = |(property, verdict): &(Property, Verdict)| {
+        property.needs_final_reads && (property.is_required || *verdict == Verdict::Ok)
+    };
+    let unread: u64 = outcome.failed_final_reads.values().sum();
+    if unread > 0 && outcome.verdicts.iter().any(needs_reads) {
+        let reasons =
+            outcome.failed_final_reads.iter().map(|(reason, count)| format!("{count}: {reason}"));
+        let reasons = reasons.collect::<Vec<_>>().join("; ");
+        gaps.push(format!(
+            "{unread} final reads did not end ok ({reasons}), so the final state is not known"
+        ));
+    }
+    gaps
 }
 
 /// The reason of a run in which no random fault took effect, with the fate of the first one.
