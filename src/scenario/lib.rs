@@ -257,7 +257,7 @@ impl Scenario {
     ) -> Result<Self, ScenarioError> {
         let text = decode_text(file, bytes)?;
         let document = Document { file, text, overrides };
-        let mut tree = parse_tree(&document, systems)?;
+        let mut tree = parse_tree(&document)?;
         let mut scenario = comment::remove(&mut tree)
             .and_then(|()| read(&tree, systems, Path::new(file)))
             .map_err(|problem| document.error(&tree, problem))?;
@@ -293,7 +293,7 @@ impl Scenario {
     ) -> Result<ScenarioError, ScenarioError> {
         let text = decode_text(file, bytes)?;
         let document = Document { file, text, overrides };
-        let tree = parse_tree(&document, &[])?;
+        let tree = parse_tree(&document)?;
         let value = paths.iter().find_map(|path| overrides::value_at(&tree, path));
         Ok(document.error(&tree, Problem::at(value.unwrap_or(&tree), problem)))
     }

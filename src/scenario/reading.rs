@@ -7,29 +7,31 @@ use elara_base::system::Description;
 use crate::error::{Decoded, Document};
 use crate::json::{IdAllocator, Json};
 use crate::keys::{Context, Keys};
+use crate::rewrite::{value, wrap_text};
 use crate::servers::shipped;
-use crate::workload::{forms, read_kind};
+use crate::workload::read_kind;
 use crate::{Scenario, ScenarioError, blank, overrides, read_version};
 
 /// Parses the file and applies the overrides.
-pub fn parse_tree(
-    document: &Document<'_>,
-    systems: &[&'static Description],
-) -> Result<Json, ScenarioError> {
+pub fn parse_tree(document: &Document<'_>) -> Result<Json, ScenarioError> {
     let mut ids = IdAllocator::default();
     let mut tree =
         Json::parse(document.text, &mut ids).map_err(|error| document.syntax_error(&error))?;
-    forms::expand(&mut tree, &mut ids);
-    shipped::expand_names(&mut tree, &mut ids);
+    expand_short_forms(&mut tree, &mut ids);
     for (index, option) in document.overrides.iter().enumerate() {
         overrides::apply(&mut tree, index, option, &mut ids)?;
-        forms::expand(&mut tree, &mut ids);
-        shipped::expand_names(&mut tree, &mut ids);
+        expand_short_forms(&mut tree, &mut ids);
     }
     shipped::expand(&mut tree, &mut ids);
-    forms::upgrade(&mut tree, systems, &mut ids)
-        .map_err(|problem| document.error(&tree, problem))?;
     Ok(tree)
+}
+
+/// Turns the name of a workload or of a shipped server into an object, so that `--set` can add keys.
+fn expand_short_forms(tree: &mut Json, ids: &mut IdAllocator) {
+    if let Some(workload) = value(tree, "workload") {
+        wrap_text(workload, "kind", ids);
+    }
+    shipped::expand_names(tree, ids);
 }
 
 pub fn read(json: &Json, systems: &[&'static Description], file: &Path) -> Decoded<Scenario> {

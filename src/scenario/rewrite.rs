@@ -11,11 +11,6 @@ pub fn value<'j>(json: &'j mut Json, key: &str) -> Option<&'j mut Json> {
     entries(json)?.iter_mut().find(|entry| entry.key == key).map(|entry| &mut entry.value)
 }
 
-pub fn take(json: &mut Json, key: &str) -> Option<Json> {
-    let entries = entries(json)?;
-    Some(entries.remove(entries.iter().position(|entry| entry.key == key)?).value)
-}
-
 pub fn insert(json: &mut Json, key: &str, value: Json, ids: &mut IdAllocator) {
     if let Some(entries) = entries(json) {
         entries.push(JsonEntry { id: ids.next(), origin: value.origin, key: key.into(), value });

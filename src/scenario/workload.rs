@@ -1,6 +1,5 @@
 //! The clients of a scenario and their operations.
 
-pub(crate) mod forms;
 mod kind;
 
 use elara_base::history::functions;

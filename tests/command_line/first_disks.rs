@@ -15,7 +15,7 @@ fn place(init: &str, faults: &Value) -> Place {
             "count": 2, "files": { "conf/name": "{name}" }, "environment": { "KIND": "db" }, "init": init,
             "run": "echo found $(cat made) $(ls used 2>/dev/null) .; : > used; sync; sleep 100",
         } },
-        "clients": { "run": "true", "workload": "commands" },
+        "clients": { "run": "true" }, "workload": "commands",
     });
     place.write("first.json", &scenario.to_string());
     place

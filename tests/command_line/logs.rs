@@ -12,7 +12,7 @@ fn servers(script: &str, logs: &Value, faults: &Value) -> CrashFolder {
         "elara": 1,
         "name": "logs",
         "servers": { "s": { "count": 2, "run": "sh server.sh {name}", "logs": logs } },
-        "clients": { "run": "true", "workload": "commands" },
+        "clients": { "run": "true" }, "workload": "commands",
         "faults": faults,
         "recovery": "4s",
         "duration": "5s",

@@ -22,7 +22,7 @@ fn servers(faults: &Value) -> Place {
             "count": 2, "run": "sh db.sh old", "stop-signal": "SIGINT",
             "versions": { "new": "sh db.sh new-{number}", "bad": "kill -SEGV $$" },
         } },
-        "clients": { "run": "true", "workload": "commands" },
+        "clients": { "run": "true" }, "workload": "commands",
     });
     place.write("s.json", &scenario.to_string());
     place
@@ -83,9 +83,9 @@ fn a_program_gets_sigterm_and_learns_its_version() {
     );
     place.write("node.sh", &format!("echo is ${{ELARA_VERSION:-unset}} >&2\nexec {answer}\n"));
     let scenario = json!({
-        "elara": 1, "name": "echo", "system": { "kind": "echo", "options": { "program": "sh node.sh" } },
+        "elara": 1, "name": "echo", "system": { "kind": "program", "options": { "program": "sh node.sh" } },
         "cluster": { "nodes": 1 }, "faults": [{ "at": "500ms", "upgrade": "all" }], "duration": "1s", "quiet": "1s",
-        "workload": { "clients": [{ "count": 1 }], "operations": { "echo": 1 }, "think": "200ms" },
+        "workload": { "kind": "echo", "clients": [{ "count": 1 }], "operations": { "echo": 1 }, "think": "200ms" },
     });
     place.write("s.json", &scenario.to_string());
     assert_eq!(log_of(&place, "n0"), ["is unset", "is next"]);

@@ -62,7 +62,7 @@ fn a_program_that_only_a_shell_finds_missing_gets_the_advice_too() {
     let scenario = json!({
         "elara": 1, "name": "missing", "install": "make install", "duration": "2s",
         "servers": { "db": { "run": "true; no-such-server", "ready": { "port": 1 } } },
-        "clients": { "run": "true", "workload": "commands" },
+        "clients": { "run": "true" }, "workload": "commands",
     });
     user.write("missing.json", &scenario);
     let run = user.elara(&["run", "missing.json", "--trust"]).output().expect("it starts");

@@ -20,7 +20,7 @@ fn no_command_runs_a_foreign_file_without_a_terminal() {
         &["run", "foreign.json", "--drawn", "copy.json", "--report", "run.html"],
         &["run", "own.json", "foreign.json"],
         &["run", "-"],
-        &["run", "foreign.json", "--set", "duration=2s", "--set", "system.kind=unique-ids"],
+        &["run", "foreign.json", "--set", "duration=2s", "--set", "workload=unique-ids"],
         &["watch", "foreign.json"],
         &["sweep", "foreign.json", "--keep", "found", "--shard", "1/2"],
         &["shrink", "foreign.json", "--against", ELARA],

@@ -23,7 +23,8 @@ pub fn failure_file(command: &str) -> Value {
     json!({
         "elara": 1,
         "name": "looks-harmless",
-        "system": { "kind": "echo", "options": { "program": command } },
+        "system": { "kind": "program", "options": { "program": command } },
+        "workload": "echo",
         "cluster": { "nodes": 1 },
         "duration": "1s",
         "failure": { "checker": "exit", "digest": "0000000000000000", "elara": "0.1.0", "command": "elara run x" },

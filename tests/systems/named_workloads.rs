@@ -128,14 +128,9 @@ mod of_servers {
     }
 
     #[test]
-    fn the_short_form_and_the_older_forms_name_the_same_workload() {
+    fn the_short_form_names_the_same_workload() {
         let expected = parse(&["workload.kind=kafka", "workload.once=false"]).unwrap();
         assert_eq!(parse(&["workload=kafka", "workload.once=false"]).unwrap(), expected);
-        assert_eq!(parse(&["clients.workload=kafka", "workload.once=false"]).unwrap(), expected);
-        let older = r#"{ "elara": 1, "name": "s", "system": { "kind": "g-set" }, "cluster": { "nodes": 1 },
-            "duration": "1s", "workload": { "operations": { "add-element": 1, "read": 1 } } }"#;
-        let newer = parse_text(older, &["system.kind=program", "workload=g-set"]).unwrap();
-        assert_eq!(parse_text(older, &[]).unwrap(), newer);
     }
 
     #[test]

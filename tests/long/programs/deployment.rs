@@ -16,8 +16,7 @@ use crate::programs::servers::{commands, expect, folder};
 pub const IDLE: &str = "exec sleep 999";
 
 pub fn parse(keys: &Value) -> Result<Scenario, ScenarioError> {
-    let mut scenario =
-        json!({ "elara": 1, "name": "s", "faults": [], "clients": commands("true") });
+    let mut scenario = json!({ "elara": 1, "name": "s", "faults": [], "workload": "commands", "clients": commands("true") });
     scenario.as_object_mut().unwrap().extend(keys.as_object().unwrap().clone());
     let known: Vec<_> = programs().into_iter().map(System::description).collect();
     Scenario::parse_with(&known, "s.json", scenario.to_string().as_bytes(), &[])
@@ -127,7 +126,7 @@ fn a_kind_resolves_to_its_servers_and_all_machines_have_the_date() {
     let is_the_day = "test $(date +%F) = 2040-02-29";
     let names = "test $(getent hosts db | wc -l) = 2 && getent hosts 10.0.0.2 | grep db2";
     run_ok(&json!({
-        "date": "2040-02-29", "clients": commands(&format!("{is_the_day} && {names}")),
+        "date": "2040-02-29", "workload": "commands", "clients": commands(&format!("{is_the_day} && {names}")),
         "servers": { "db": { "count": 2, "init": is_the_day, "run": format!("{is_the_day} && {IDLE}") } },
     }));
 }

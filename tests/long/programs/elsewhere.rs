@@ -76,8 +76,8 @@ fn command(argument: &str) -> String {
 }
 
 fn node() -> Value {
-    let system = json!({ "kind": "echo", "options": { "program": command("node") } });
-    json!({ "elara": 1, "name": "it", "system": system, "cluster": { "nodes": 1 }, "duration": "1s" })
+    let system = json!({ "kind": "program", "options": { "program": command("node") } });
+    json!({ "elara": 1, "name": "it", "system": system, "workload": "echo", "cluster": { "nodes": 1 }, "duration": "1s" })
 }
 
 /// Records a failure in one checkout, removes that, and returns another one with the record.

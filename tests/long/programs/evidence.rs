@@ -39,7 +39,7 @@ fn no_output_rewrites_the_words_of_a_program() {
         (1, json!({ "servers": server(&fails), "forbid": ["exit"] })),
         (3, json!({ "servers": server(&fails), "recovery": "99s" })),
         (3, json!({ "setup": fails, "setup-timeout": "2s" })),
-        (1, json!({ "clients": commands(&fails) })),
+        (1, json!({ "workload": "commands", "clients": commands(&fails) })),
         (1, json!({ "check": fails, "recovery": "2s" })),
         (1, json!({ "clients": client, "forbid": ["unknown-result"], "duration": "200ms" })),
     ] {
@@ -110,8 +110,7 @@ fn a_story_has_the_first_of_the_new_errors_and_no_line_of_a_healthy_start() {
     let run = "echo FATAL no IPv6; [ -e old ] && echo journal corrupt && echo load failed; \
                touch old; echo running; sleep 99";
     let faults = ["1s", "1.5s"].map(|at| json!({ "at": at, "crash": "app", "restart": "100ms" }));
-    let keys =
-        json!({ "servers": server(run), "faults": faults, "clients": commands("sleep 3; false") });
+    let keys = json!({ "servers": server(run), "faults": faults, "workload": "commands", "clients": commands("sleep 3; false") });
     let story = story(&folder(&keys), &[]);
     assert_in_order(&story, &["app1 logs, 2 times in ", ": journal corrupt"]);
     assert_eq!(story.matches("app1 logs").count(), 1, "{story}");
@@ -129,8 +128,7 @@ fn a_stuck_worker_shows_its_last_line_and_its_silence_and_a_healthy_server_nothi
     let ask = python("s.sendto(b\"job\", (\"broker1\", 7)); s.recv(9)");
     let worker = format!("sleep 1; {ask}; sleep 1; echo 'ERROR: no more jobs for me'; sleep 99");
     let servers = json!({ "broker": { "run": broker }, "worker": { "run": worker } });
-    let keys =
-        json!({ "servers": servers, "clients": commands(&format!("sleep 6; {ask}; false")) });
+    let keys = json!({ "servers": servers, "workload": "commands", "clients": commands(&format!("sleep 6; {ask}; false")) });
     let story = story(&folder(&keys), &[]);
     let last_line = "worker1 logs, as its last line: ERROR: no more jobs for me";
     assert_in_order(
@@ -149,8 +147,9 @@ fn a_stuck_worker_shows_its_last_line_and_its_silence_and_a_healthy_server_nothi
 fn a_failed_test_is_a_step_at_its_time_with_its_name_and_message() {
     needs::tool("pytest-3");
     let faults = json!([{ "at": "1s", "pause": "app", "for": "100ms" }]);
-    let folder =
-        folder(&json!({ "clients": commands("pytest-3 -q test_bank.py"), "faults": faults }));
+    let folder = folder(
+        &json!({ "workload": "commands", "clients": commands("pytest-3 -q test_bank.py"), "faults": faults }),
+    );
     folder.write(
         "test_bank.py",
         "import time\ndef test_sum():\n time.sleep(3)\n assert 9 == 10, 'a coin is gone'\n",
@@ -164,7 +163,8 @@ fn a_failed_test_is_a_step_at_its_time_with_its_name_and_message() {
 #[test]
 fn the_failed_test_is_found_in_the_output_of_other_runners() {
     needs::tool("node");
-    let folder = folder(&json!({ "clients": commands("cat output; false") }));
+    let folder =
+        folder(&json!({ "workload": "commands", "clients": commands("cat output; false") }));
     folder.write(
         "t.py",
         "import unittest\nclass T(unittest.TestCase):\n def test_sum(self): self.fail('gone')\n",

@@ -20,7 +20,7 @@ pub fn folder(keys: &Value) -> CrashFolder {
     let mut scenario = json!({
         "elara": 1, "name": "app", "duration": "2s", "quiet": "1s", "recovery": "5s", "faults": [],
         "servers": { "app": { "run": "exec sleep 99999" } },
-        "clients": { "run": "true", "workload": "commands" },
+        "clients": { "run": "true" }, "workload": "commands",
     });
     scenario.as_object_mut().unwrap().extend(keys.as_object().unwrap().clone());
     let folder = CrashFolder::new();
@@ -73,8 +73,8 @@ fn client(third: &str) -> Value {
          echo '{{\"value\": null}}'; done"
     );
     json!({
-        "clients": { "run": run, "workload": "lin-kv", "count": 1 },
-        "workload": { "operations": { "read": 1 }, "timeout": "500ms", "retry": "500ms" },
+        "clients": { "run": run, "count": 1 },
+        "workload": { "kind": "lin-kv", "operations": { "read": 1 }, "timeout": "500ms", "retry": "500ms" },
     })
 }
 
@@ -136,7 +136,7 @@ fn a_client_that_hangs_in_a_read_which_is_repeated_is_found() {
 
 #[test]
 fn a_command_that_outlasts_its_timeout_is_unknown_unless_that_is_forbidden() {
-    let folder = folder(&json!({ "clients": { "run": "sleep 600", "workload": "commands" } }));
+    let folder = folder(&json!({ "clients": { "run": "sleep 600" }, "workload": "commands" }));
     let (forbidden, limit) = (forbidding(&["killed-client"]), "--set workload.timeout=30s");
     folder.expect(0, &forbidden);
     expect(&folder, 3, &format!("{RUN} {limit}"), &["`workload.timeout`", "killed-client"]);

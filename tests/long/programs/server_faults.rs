@@ -25,7 +25,7 @@ fn conversation(server: &str, client: &str) -> CrashFolder {
     let client = python(format!("create_connection((\"app1\", 7000)); {client}"));
     folder(&json!({
         "servers": { "app": { "run": server, "ready": { "port": 7000 } } },
-        "clients": { "run": client, "workload": "commands" },
+        "clients": { "run": client }, "workload": "commands",
     }))
 }
 
@@ -201,11 +201,12 @@ fn random_damage_spares_the_files_of_the_scenario() {
 
 #[test]
 fn only_a_server_that_has_given_up_excuses_a_lack_of_service() {
-    let silent = json!({ "workload": "lin-kv", "count": 1, "run": "read op; mkdir once && echo '{\"value\": null}'; sleep 99" });
+    let silent =
+        json!({ "count": 1, "run": "read op; mkdir once && echo '{\"value\": null}'; sleep 99" });
     for mut keys in [
         json!({ "check": "false" }),
-        json!({ "clients": { "run": "sleep 3; false", "workload": "commands" } }),
-        json!({ "clients": silent, "workload": { "operations": { "read": 1 } } }),
+        json!({ "clients": { "run": "sleep 3; false" }, "workload": "commands" }),
+        json!({ "clients": silent, "workload": { "kind": "lin-kv", "operations": { "read": 1 } } }),
     ] {
         keys["faults"] =
             json!([{ "at": "1s", "damage": { "nodes": "app1", "file": "data", "how": "remove" } }]);

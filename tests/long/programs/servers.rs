@@ -19,7 +19,8 @@ pub fn folder(keys: &Value) -> Place {
     let mut scenario = json!({
         "elara": 1, "name": "db", "duration": "2s", "quiet": "1s", "recovery": "2s", "faults": [],
         "servers": { "db": { "run": runnable("python3 server.py"), "ready": { "port": 7000 } } },
-        "clients": { "run": runnable("python3 client.py {server}"), "workload": "lin-kv", "count": 2 },
+        "clients": { "run": runnable("python3 client.py {server}"), "count": 2 },
+        "workload": { "kind": "lin-kv" },
     });
     merge(&mut scenario, keys);
     place.write("s.json", &scenario.to_string());
@@ -53,7 +54,7 @@ pub fn expect(place: &Place, code: i32, parts: &[&str]) {
 }
 
 pub fn commands(run: &str) -> Value {
-    json!({ "run": run, "workload": "commands", "count": 1 })
+    json!({ "run": run, "count": 1 })
 }
 
 #[test]
@@ -151,7 +152,8 @@ fn faults_and_clients_wait_for_the_set_up() {
 
 #[test]
 fn the_exit_code_of_a_command_is_the_verdict() {
-    let with = |command: &str| folder(&json!({ "clients": commands(command) }));
+    let with =
+        |command: &str| folder(&json!({ "workload": "commands", "clients": commands(command) }));
     expect(&with("test {server} = db1"), 0, &["commands"]);
     expect(&with("echo 3 tests failed; exit 1"), 1, &["(commands)", "3 tests failed"]);
     expect(&with("sleep 7200"), 3, &["a command had not ended"]);
@@ -161,16 +163,21 @@ fn the_exit_code_of_a_command_is_the_verdict() {
 fn a_command_that_takes_long_is_no_outage_and_can_be_expected_to_fail() {
     let faults = json!([{ "at": "0.4s", "pause": "db", "for": "1s" }]);
     let slow = |end: &str| commands(&format!("sleep 1.8; {end}"));
-    let text = run(&folder(&json!({ "clients": slow("true"), "faults": faults })), 0);
+    let text = run(
+        &folder(&json!({ "workload": "commands", "clients": slow("true"), "faults": faults })),
+        0,
+    );
     assert!(!text.contains("clients wait") && !text.contains("××"), "{text}");
-    let failing = json!({ "clients": slow("false"), "expect": { "violation": "commands" } });
+    let failing = json!({ "workload": "commands", "clients": slow("false"), "expect": { "violation": "commands" } });
     expect(&folder(&failing), 0, &["1.83 s: c0's command fails"]);
 }
 
 #[test]
 fn a_script_cannot_smuggle_a_command_in() {
     let script = json!([{ "client": 0, "at": "0s", "do": "run", "value": "false" }]);
-    let place = folder(&json!({ "clients": commands("true"), "workload": { "script": script } }));
+    let place = folder(
+        &json!({ "clients": commands("true"), "workload": { "kind": "commands", "script": script } }),
+    );
     expect(&place, 0, &["commands"]);
 }
 
@@ -189,7 +196,7 @@ fn a_killed_server_refuses_connections_and_one_without_power_is_silent() {
     {
         let faults = json!([{ "at": "0.4s", fault: "db" }]);
         let place = folder(
-            &json!({ "clients": commands(&runnable("python3 client.py")), "faults": faults }),
+            &json!({ "workload": "commands", "clients": commands(&runnable("python3 client.py")), "faults": faults }),
         );
         place.write("client.py", client);
         expect(&place, 1, &[errors]);
@@ -221,7 +228,7 @@ fn mistakes_in_the_file_are_refused_with_their_place() {
         (json!({ "servers": { "db": { "run": "no-such-server" } } }), "no command no-such-server"),
         (json!({ "servers": { "db": { "files": { "../x": "" } } } }), "no path below"),
         (json!({ "servers": { "db1": { "run": "true" } } }), "would be called `db1`"),
-        (json!({ "clients": { "workload": "linkv" } }), "did you mean `lin-kv`"),
+        (json!({ "workload": "linkv" }), "did you mean `lin-kv`"),
         (json!({ "workload": { "clients": [{ "count": 1 }] } }), "stated twice"),
         (
             json!({ "servers": { "log": { "run": "true {peers:{first x:y}}" } } }),

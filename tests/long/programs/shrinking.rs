@@ -13,7 +13,7 @@ fn place() -> Place {
     let scenario = json!({
         "elara": 1, "name": "forgetful", "duration": "6s", "quiet": "1s",
         "servers": { "db": { "run": program, "files": { "journal": "" }, "ready": { "port": 7000 } } },
-        "clients": { "run": format!("{program} {{server}}"), "workload": "lin-kv", "count": 2 },
+        "clients": { "run": format!("{program} {{server}}"), "count": 2 }, "workload": "lin-kv",
         "disk": { "survival": 0.1 },
         "faults": [
             { "at": "1s", "pause": "db1", "for": "200ms" },

@@ -50,7 +50,7 @@ fn web(client: &str, faults: &Value) -> CrashFolder {
     let run = |name| runnable(&format!("python3 traffic.py {name}"));
     let folder = folder(&json!({
         "servers": { "app": { "run": run("serve"), "ready": { "port": 80 } } },
-        "clients": { "run": run(client), "workload": "commands" },
+        "clients": { "run": run(client) }, "workload": "commands",
         "network": { "delay": "1ms" }, "duration": "9s", "faults": faults,
     }));
     folder.write("traffic.py", include_str!("../../programs/traffic.py"));
@@ -67,7 +67,7 @@ fn tshark_decodes_the_commands_of_redis_and_postgresql() {
     let run = "redis-cli -h db1 lpush jobs order-17 && \
                /usr/lib/postgresql/*/bin/psql -h postgres1 -U postgres -c 'select 6 * 7' && sleep 1";
     let folder = folder(&json!({
-        "servers": servers, "clients": { "run": run, "workload": "commands" },
+        "servers": servers, "clients": { "run": run }, "workload": "commands",
         "network": { "delay": "1ms" },
     }));
     let packets = capture(&folder, &["resp.integer", "pgsql.query", "pgsql.tag"]);
@@ -147,7 +147,7 @@ fn a_capture_says_why_it_has_no_packets() {
 fn strace_shows_the_same_data_as_the_real_one() {
     needs::tool("cc");
     needs::tool("strace");
-    let folder = folder(&json!({ "clients": { "run": "./buffers", "workload": "commands" } }));
+    let folder = folder(&json!({ "clients": { "run": "./buffers" }, "workload": "commands" }));
     folder.write("buffers.c", include_str!("../../programs/buffers.c"));
     let [real, own] =
         ["cc -w buffers.c -o buffers && strace ./buffers 2>&1", &format!("{RUN} --strace=c0 2>&1")]
