@@ -217,20 +217,19 @@ pub fn finish(
     program: &Program<'_>,
 ) -> Result<Exit, Failure> {
     let document = json::render_crash_test(report);
-    if let Some(path) = &output.report {
+    let page = output.report.as_ref().map_or(Ok(()), |path| {
         let is_data = has_extension(path, "json");
         let page = if is_data { document.clone() } else { report::page::render(report) };
-        files::write_atomically(path, &page)?;
-    }
-    if let Some(path) = &output.out {
-        files::write_atomically(path, &document)?;
-    }
+        files::write_atomically(path, &page)
+    });
+    let file = output.out.as_ref().map_or(Ok(()), |path| files::write_atomically(path, &document));
     let style = program.terminal.style(output.verbosity.detail());
     Terminal::print(&match output.format {
         Format::Text => report::render(report, advice, style),
         Format::Json => document,
         Format::Junit => junit::render_crash_test(report),
     })?;
+    page.and(file)?;
     // JSON and XML usually go to a file.
     if output.format != Format::Text {
         if let Some(first) = report.groups.first() {

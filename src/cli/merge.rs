@@ -34,14 +34,14 @@ pub fn merge(arguments: &MergeArguments, program: &Program<'_>) -> Result<Exit, 
         );
         return Err(Failure::Other(message));
     }
-    let mut merged = Vec::new();
+    let (mut merged, mut printed) = (Vec::new(), Ok(()));
     for index in 0..scenario_count {
         let shards: Vec<ShardReport> = files.iter().map(|shards| shards[index].clone()).collect();
         let report = merge::merge(&shards).map_err(Failure::Other)?;
-        sweep::print_text(&report, &arguments.output, program)?;
+        printed = printed.and(sweep::print_text(&report, &arguments.output, program));
         merged.push(report);
     }
-    sweep::finish(&merged, &[], &arguments.output)
+    printed.and(sweep::finish(&merged, &[], &arguments.output))
 }
 
 fn merge_crash_tests(

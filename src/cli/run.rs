@@ -49,6 +49,9 @@ struct Job<'a> {
     check_determinism: bool,
 }
 
+/// A run, and the story of its violation.
+type Explained = (RunReport, Option<Story>);
+
 /// Runs scenarios. All of them are read before the first one runs.
 pub fn run(arguments: &RunArguments, program: &Program<'_>) -> Result<Exit, Failure> {
     check_single_run(arguments)?;
@@ -62,19 +65,23 @@ pub fn run(arguments: &RunArguments, program: &Program<'_>) -> Result<Exit, Fail
     interrupt::catch_interrupts();
     let mut reports = Vec::new();
     let mut exit = Exit::AsExpected;
-    for job in &jobs {
+    // An error is reported after the results so far.
+    let result = jobs.iter().try_for_each(|job| {
+        if interrupt::is_interrupted() && !reports.is_empty() {
+            exit = exit.more_severe(Exit::Unknown);
+            return Ok(());
+        }
         let (explained, job_exit) =
             run_and_report(job, &arguments.output, arguments.program.log, program)?;
-        write_drawn(job, &explained.0, arguments, program)?;
-        exit = exit.more_severe(job_exit);
+        let drawn = write_drawn(job, &explained.0, arguments, program);
         reports.push(explained);
-        if interrupt::is_interrupted() && reports.len() < jobs.len() {
-            exit = exit.more_severe(Exit::Unknown);
-            break;
-        }
+        exit = exit.more_severe(job_exit?);
+        drawn
+    });
+    if !reports.is_empty() {
+        print_document(&reports, &arguments.output)?;
     }
-    print_document(&reports, &arguments.output)?;
-    Ok(exit)
+    result.map(|()| exit)
 }
 
 /// Checks the output files before the run, so that its result is not lost.
@@ -190,16 +197,17 @@ fn run_options(output: &OutputArguments) -> RunOptions {
     }
 }
 
-/// Runs a job, writes its files, and prints its report if the format is text.
+/// Runs a job, writes its files, and prints its report if the format is text. If a file cannot be
+/// written, that error takes the place of the exit code.
 fn run_and_report(
     job: &Job<'_>,
     output: &OutputArguments,
     log: LogArguments,
     program: &Program<'_>,
-) -> Result<((RunReport, Option<Story>), Exit), Failure> {
+) -> Result<(Explained, Result<Exit, Failure>), Failure> {
     let live = Arc::new(LiveOutput::open(output, &job.scenario, job.system)?);
     let mut report = run_job(job, &RunOptions { tap: Some(live.clone()), ..job.options.clone() })?;
-    live.finish(&program.terminal)?;
+    let mut written = live.finish(&program.terminal);
     report.replay.clone_from(&job.command);
     // All repetitions come before the report, because any of them may find a violation.
     let mismatch = replay_mismatch(job, &mut report)?;
@@ -210,10 +218,10 @@ fn run_and_report(
     if report.verdict != RunVerdict::Ok || output.verbosity.verbose {
         debugging::name_functions(&mut report);
     }
-    write_files(job, &report, story.as_ref(), output)?;
+    written = written.and(write_files(job, &report, story.as_ref(), output));
     if let Some(folder) = &output.export {
         let run = (job.system, &job.scenario, &job.options);
-        export::write_disks(run, &report, folder, &program.terminal)?;
+        written = written.and(export::write_disks(run, &report, folder, &program.terminal));
     }
     if output.format == Format::Text {
         let style = program.terminal.style(output.verbosity.detail());
@@ -239,7 +247,7 @@ fn run_and_report(
     } else if job.check_determinism {
         exit = exit.more_severe(Exit::Unknown);
     }
-    Ok(((report, story), exit))
+    Ok(((report, story), written.map(|()| exit)))
 }
 
 fn run_job(job: &Job<'_>, options: &RunOptions) -> Result<RunReport, Failure> {

@@ -59,24 +59,26 @@ pub fn sweep(arguments: &SweepArguments, program: &Program<'_>) -> Result<Exit, 
     interrupt::catch_interrupts();
     let start = WallClock::now();
     let (mut reports, mut examples) = (Vec::new(), Vec::new());
+    // An error is reported after all results have been written.
+    let mut result = Ok(());
     for (index, job) in jobs.iter().enumerate() {
         // The remaining scenarios share the remaining time.
         let remaining = arguments.time.map(|time| time.saturating_sub(start.elapsed()));
         let time = remaining.map(|remaining| remaining / (jobs.len() - index) as u32);
-        let mut report = run_job(job, time, arguments.keep.as_deref(), program)?;
+        let (mut report, ran) = run_job(job, time, arguments.keep.as_deref(), program);
         if let Some(Err(failure)) = job.seed_file.as_ref().map(|seed_file| seed_file.add(&report)) {
             program.terminal.notice(&format!("the failing seeds were not saved: {failure}"));
         }
         if arguments.output.report.is_some() {
             examples.push(trace_examples(job, &mut report, program));
         }
-        print_text(&report, &arguments.output, program)?;
+        result = result.and(ran).and(print_text(&report, &arguments.output, program));
         if arguments.output.format != Format::Text {
             print_cause_notices(&report, program);
         }
         reports.push(report);
     }
-    finish(&reports, &examples, &arguments.output)
+    result.and(finish(&reports, &examples, &arguments.output))
 }
 
 /// Repeats the example of each cause with its trace. If that fails, the page shows the first run,
@@ -163,12 +165,13 @@ fn prepare_outputs(jobs: &[Job<'_>], arguments: &SweepArguments) -> Result<(), F
     files::create_folder(folder)
 }
 
+/// Returns the results, and the error that has ended the sweep, if any.
 fn run_job(
     job: &Job<'_>,
     time: Option<Duration>,
     keep: Option<&Path>,
     program: &Program<'_>,
-) -> Result<SweepReport, Failure> {
+) -> (SweepReport, Result<(), Failure>) {
     let start = WallClock::now();
     let stop = || match time {
         _ if interrupt::is_interrupted() => Some(Stopped::Interrupted),
@@ -192,13 +195,16 @@ fn run_job(
     let mut observer = SweepObserver { stop: &stop, ended: &mut ended };
     let result = sweep_with_observer(job.system, &job.scenario, &job.options, &mut observer);
     bar.clear();
-    let mut report = result.map_err(|error| Failure::cannot_run(&job.name, &error))?;
+    let (mut report, result) = match result {
+        Ok(report) => (report, Ok(())),
+        Err(aborted) => (*aborted.report, Err(Failure::cannot_run(&job.name, &aborted.error))),
+    };
     // A write error is only a notice, because the failure can be reproduced from its seed.
     for error in write_errors {
         program.terminal.notice(&format!("a failure was not written to a file: {error}"));
     }
     report.wall_ns = nanos(start.elapsed());
-    Ok(report)
+    (report, result)
 }
 
 /// Records a failure in a file, and returns the name of the file.
@@ -254,24 +260,25 @@ impl TracedFailure {
     }
 }
 
-/// Writes the page, writes and prints the documents, and returns the exit code.
+/// Writes the page, writes and prints the documents, and returns the exit code. An output that
+/// fails does not keep the others from being written.
 pub fn finish(
     reports: &[SweepReport],
     examples: &[Vec<TracedFailure>],
     output: &SweepOutput,
 ) -> Result<Exit, Failure> {
-    if let Some(path) = &output.report {
+    let page = output.report.as_ref().map_or(Ok(()), |path| {
         let pages = examples.iter().map(|runs| runs.iter().map(TracedFailure::page).collect());
-        write_page(path, &SweepPage { sweep: reports, examples: pages.collect() })?;
-    }
-    if let Some(path) = &output.out {
-        files::write_atomically(path, &elara_report::json::render_sweeps(reports))?;
-    }
-    match output.format {
-        Format::Text => {}
-        Format::Json => Terminal::print(&elara_report::json::render_sweeps(reports))?,
-        Format::Junit => Terminal::print(&elara_report::junit::render_sweeps(reports))?,
-    }
+        write_page(path, &SweepPage { sweep: reports, examples: pages.collect() })
+    });
+    let json = || elara_report::json::render_sweeps(reports);
+    let file = output.out.as_ref().map_or(Ok(()), |path| files::write_atomically(path, &json()));
+    let printed = match output.format {
+        Format::Text => Ok(()),
+        Format::Json => Terminal::print(&json()),
+        Format::Junit => Terminal::print(&elara_report::junit::render_sweeps(reports)),
+    };
+    page.and(file).and(printed)?;
     let exits = reports.iter().map(Exit::of_sweep);
     Ok(exits.fold(Exit::AsExpected, Exit::more_severe))
 }

@@ -177,7 +177,8 @@ fn run_with_all_patterns(
         stop: &|| (options.stop)().then_some(Stopped::Interrupted),
         ended: &mut |_| (options.ended)(),
     };
-    let sweep = sweep_with_observer(system, scenario, &sweep_options, &mut observer)?;
+    let sweep = sweep_with_observer(system, scenario, &sweep_options, &mut observer)
+        .map_err(|aborted| aborted.error)?;
     Ok(RunsWithPattern {
         runs: sweep.runs,
         violations: sweep.violations,

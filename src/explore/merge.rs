@@ -109,7 +109,7 @@ fn shard(part: &ShardReport) -> Shard {
 }
 
 fn add_shard(merged: &mut SweepReport, part: &SweepReport) {
-    merged.stopped = merged.stopped.or(part.stopped);
+    merged.stopped = merged.stopped.max(part.stopped);
     merged.runs += part.runs;
     merged.ok += part.ok;
     merged.violations += part.violations;

@@ -4,6 +4,7 @@
 //! of the runs.
 
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
+use elara_base::words::count_of;
 use elara_run::report::{Exposure, RunReport, RunVerdict};
 use serde::{Deserialize, Serialize};
 
@@ -104,16 +105,18 @@ pub struct SweepReport {
     pub examples: SortedMap<u64, RunReport>,
 }
 
-/// Why a sweep ended early.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+/// Why a sweep ended early. A merged sweep has the greatest reason of its shards.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Stopped {
     /// Its time limit was reached.
     Time,
-    /// It was interrupted.
-    Interrupted,
     /// It found the maximal number of failing seeds.
     MaxFailures,
+    /// It was interrupted.
+    Interrupted,
+    /// A seed could not be run.
+    Error,
 }
 
 /// Counts of remembered seeds outside the range.
@@ -176,16 +179,23 @@ pub struct UnknownReason {
 }
 
 impl SweepReport {
-    /// Whether it stopped before its first run, and so proves nothing.
+    /// Why it has not done what was asked, as a clause. To reach its time limit is to finish.
     #[must_use]
-    pub const fn is_untried(&self) -> bool {
-        self.stopped.is_some() && self.runs + self.remembered.runs == 0
+    pub fn unfinished(&self) -> Option<String> {
+        let runs = self.runs + self.remembered.runs;
+        let after = count_of(runs, "run");
+        match self.stopped? {
+            _ if runs == 0 => Some("it ended before the first run".to_owned()),
+            Stopped::Interrupted => Some(format!("it was interrupted after {after}")),
+            Stopped::Error => Some(format!("an error stopped it after {after}")),
+            Stopped::Time | Stopped::MaxFailures => None,
+        }
     }
 
-    /// Whether every run was as expected, and every repeated run identical.
+    /// Whether it was finished, every run was as expected, and every repeated run identical.
     #[must_use]
     pub fn as_expected(&self) -> bool {
-        !self.is_untried()
+        self.unfinished().is_none()
             && self.failures.is_empty()
             && self.doubts().next().is_none()
             && self.not_deterministic.is_empty()

@@ -72,6 +72,15 @@ pub struct EndedRun<'a> {
     pub runs: u64,
 }
 
+/// A sweep that an error has ended.
+#[derive(Debug)]
+pub struct AbortedSweep {
+    /// Why a seed could not be run.
+    pub error: RunError,
+    /// The results of the seeds before it.
+    pub report: Box<SweepReport>,
+}
+
 /// Runs a scenario with many seeds.
 ///
 /// # Errors
@@ -85,13 +94,13 @@ pub fn sweep(
     options: &SweepOptions,
 ) -> Result<SweepReport, RunError> {
     let mut observer = SweepObserver { stop: &|| None, ended: &mut |_| {} };
-    sweep_with_observer(system, scenario, options, &mut observer)
+    sweep_with_observer(system, scenario, options, &mut observer).map_err(|aborted| aborted.error)
 }
 
 /// Runs a scenario with many seeds, with callbacks that can stop it.
 ///
 /// # Errors
-/// As [`sweep`].
+/// As [`sweep`], with the results so far.
 ///
 /// # Panics
 /// As [`sweep`].
@@ -100,7 +109,7 @@ pub fn sweep_with_observer(
     scenario: &Scenario,
     options: &SweepOptions,
     observer: &mut SweepObserver<'_>,
-) -> Result<SweepReport, RunError> {
+) -> Result<SweepReport, AbortedSweep> {
     let queue =
         SeedQueue::new(options.seeds, options.shard.unwrap_or(Shard::WHOLE), &options.remembered);
     let mut report = empty_report(system, scenario, options);
@@ -141,7 +150,6 @@ pub fn sweep_with_observer(
         }
     });
     report.checkers.retain(|_, runs| runs.held + runs.failed + runs.nothing_to_check > 0);
-    report.stopped = end.break_value().transpose()?;
     report.causes = causes.into_reports(|mut run| {
         let account = Account::repeating(system, scenario, &mut run);
         report.add_difference(&run);
@@ -150,8 +158,13 @@ pub fn sweep_with_observer(
     });
     // If the last run reaches the limit, the sweep is complete, not stopped.
     let is_complete = report.runs + report.remembered.runs == queue.runs();
-    report.stopped = report.stopped.filter(|_| !is_complete);
-    Ok(report)
+    match end.break_value().transpose() {
+        Ok(stopped) => Ok(SweepReport { stopped: stopped.filter(|_| !is_complete), ..report }),
+        Err(error) => {
+            report.stopped = Some(Stopped::Error);
+            Err(AbortedSweep { error, report: Box::new(report) })
+        }
+    }
 }
 
 fn empty_report(system: &dyn System, scenario: &Scenario, options: &SweepOptions) -> SweepReport {

@@ -68,8 +68,10 @@ pub fn render_sweeps(sweeps: &[SweepReport]) -> String {
 #[must_use]
 pub fn render_ablation(report: &AblationReport) -> String {
     let failures = report.rows.iter().filter(|row| !row.as_expected).count();
-    let (tests, time) = (report.rows.len(), in_seconds(report.wall_ns));
-    let totals = format!("tests=\"{tests}\" failures=\"{failures}\" errors=\"0\" time=\"{time}\"");
+    let errors = usize::from(report.interrupted);
+    let (tests, time) = (report.rows.len() + errors, in_seconds(report.wall_ns));
+    let totals =
+        format!("tests=\"{tests}\" failures=\"{failures}\" errors=\"{errors}\" time=\"{time}\"");
     let mut xml = format!("{HEAD}<testsuites {totals}>\n  <testsuite name=\"elara\" {totals}>\n");
     for row in &report.rows {
         let name = escaped(&title(&row.scenario, &row.off));
@@ -85,6 +87,10 @@ pub fn render_ablation(report: &AblationReport) -> String {
         };
         xml += ">\n";
         problem(("failure", "ablation"), &message, &message, &mut xml);
+    }
+    if report.interrupted {
+        xml += "    <testcase classname=\"elara\" name=\"all ablations\">\n";
+        problem(("error", "unknown"), "it was interrupted", "", &mut xml);
     }
     xml + "  </testsuite>\n</testsuites>\n"
 }
@@ -150,8 +156,8 @@ fn sweep_problem(sweep: &SweepReport) -> Option<(&'static str, String)> {
             ),
         ));
     }
-    (errors(sweep) > 0)
-        .then(|| ("error", "some runs have no verdict, for the reasons below".into()))
+    let doubts = || "some runs have no verdict, for the reasons below".into();
+    (!sweep.as_expected()).then(|| ("error", sweep.unfinished().unwrap_or_else(doubts)))
 }
 
 fn sweep_cases(sweep: &SweepReport, xml: &mut String) {

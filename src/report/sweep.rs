@@ -95,6 +95,7 @@ fn runs(sweep: &SweepReport, page: &mut Page) {
         let reason = match stopped {
             Stopped::Time => "the time is up",
             Stopped::Interrupted => "interrupted",
+            Stopped::Error => "a seed could not be run",
             Stopped::MaxFailures => "--max-failures is reached",
         };
         page.line(&page.colors.paint(TextColor::Yellow, &format!("stopped early: {reason}")));
@@ -227,8 +228,8 @@ fn outcome(sweep: &SweepReport, style: Style) -> String {
                 one_line(&worst.headline())
             ),
         )
-    } else if sweep.is_untried() {
-        (TextColor::Yellow, "unknown, because it ended before the first run".to_owned())
+    } else if let Some(reason) = sweep.unfinished() {
+        (TextColor::Yellow, format!("unknown, because {reason}"))
     } else if !sweep.as_expected() && sweep.unknown == 0 {
         (TextColor::Yellow, "unknown, because of a remembered seed".to_owned())
     } else if !sweep.as_expected() {

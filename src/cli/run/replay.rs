@@ -29,7 +29,7 @@ pub fn replay(arguments: &ReplayArguments, program: &Program<'_>) -> Result<Exit
     let (explained, exit) =
         run_and_report(&job, &arguments.output, LogArguments::default(), program)?;
     print_document(std::slice::from_ref(&explained), &arguments.output)?;
-    let (mut report, _) = explained;
+    let ((mut report, _), exit) = (explained, exit?);
     if report.is_partial() {
         return Ok(exit.more_severe(Exit::Unknown));
     }

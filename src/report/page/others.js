@@ -77,7 +77,8 @@ export function sweepPage(element, page, hooks, signal) {
   for (const [position, sweep] of page.sweep.entries()) {
     const examples = page.examples[position] ?? [];
     const { causes, failures } = sweep;
-    const verdict = failures.length > 0 ? "violation" : sweep.unknown > 0 ? "unknown" : "ok";
+    const isUnfinished = ["interrupted", "error"].includes(sweep.stopped) || sweep.runs + sweep.remembered.runs === 0;
+    const verdict = failures.length > 0 ? "violation" : sweep.unknown > 0 || isUnfinished ? "unknown" : "ok";
     const one = failures.length > 1 ? "; for example" : "";
     const what =
       failures.length > 0
