@@ -28,6 +28,11 @@ pub(super) trait BuiltInChecker {
     /// Returns the verdict on the run, which ended at `end`. Not called if `observe` has reported a violation.
     fn finish(&mut self, end: Instant, run: &RunState) -> Verdict;
 
+    /// See [`Checker::can_continue`].
+    fn can_continue(&self) -> bool {
+        false
+    }
+
     /// See [`Checker::is_waiting`].
     fn is_waiting(&self) -> bool {
         false
@@ -63,6 +68,10 @@ impl BuiltInChecker for Box<dyn Checker> {
         (**self).finish(end)
     }
 
+    fn can_continue(&self) -> bool {
+        (**self).can_continue()
+    }
+
     fn is_waiting(&self) -> bool {
         (**self).is_waiting()
     }
@@ -71,6 +80,19 @@ impl BuiltInChecker for Box<dyn Checker> {
         (**self).figures()
     }
 }
+
+/// Whether a violation may be one that does not count, so that its checker should continue.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Novelty {
+    /// It is not known.
+    New,
+    /// It may be known or excused.
+    Tolerated,
+    /// It is known, and adds nothing to an earlier one of this run.
+    Repeated,
+}
+
+type Triage = Box<dyn FnMut(&Property, &Violation) -> Novelty>;
 
 /// A property, and the checker that tests it in one run.
 pub struct Check {
@@ -83,13 +105,13 @@ pub struct Check {
     build: Build,
     /// Whether it looks into the nodes.
     is_invariant: bool,
-    is_violated: bool,
+    is_stopped: bool,
 }
 
 impl From<&RegistryEntry> for Check {
     fn from(&RegistryEntry { property, interest, build, .. }: &RegistryEntry) -> Self {
         let instances = Vec::new();
-        Self { property, interest, instances, build, is_invariant: false, is_violated: false }
+        Self { property, interest, instances, build, is_invariant: false, is_stopped: false }
     }
 }
 
@@ -109,7 +131,7 @@ impl From<&Invariant> for Check {
 impl Check {
     fn new(property: Property, interest: Interest, checker: Box<dyn BuiltInChecker>) -> Self {
         let (instances, build) = (vec![checker], Build::Never);
-        Self { property, interest, instances, build, is_invariant: false, is_violated: false }
+        Self { property, interest, instances, build, is_invariant: false, is_stopped: false }
     }
 
     /// A check of the whole history.
@@ -130,6 +152,14 @@ impl Check {
             self.instances.push(build(&run.options));
         }
         self.instances[run.group].observe(event, run)
+    }
+
+    /// Stops the checker after its violation, unless it should continue.
+    #[cold]
+    fn on_violation(&mut self, violation: &Violation, triage: &mut Triage) -> Novelty {
+        let novelty = triage(&self.property, violation);
+        self.is_stopped = novelty == Novelty::New || !self.instances[0].can_continue();
+        novelty
     }
 
     /// The worst verdict of all groups. It is vacuous only if no group had anything to check.
@@ -158,6 +188,8 @@ pub struct Checkers {
     invariants: Vec<usize>,
     /// All classes that some checker observes.
     pub interest: Interest,
+    /// Classifies each violation during the run. By default all are new.
+    pub triage: Triage,
 }
 
 impl Default for Checkers {
@@ -176,6 +208,7 @@ impl Checkers {
             active: Vec::new(),
             by_class,
             invariants: Vec::new(),
+            triage: Box::new(|_, _| Novelty::New),
             interest,
         }
     }
@@ -200,7 +233,7 @@ impl Checkers {
     /// Whether a checker [waits](Checker::is_waiting) for another round of final operations.
     #[must_use]
     pub fn is_waiting(&self) -> bool {
-        self.active.iter().any(|checker| !checker.is_violated && checker.instances[0].is_waiting())
+        self.active.iter().any(|checker| !checker.is_stopped && checker.instances[0].is_waiting())
     }
 
     /// Whether any checker looks into the nodes.
@@ -211,15 +244,15 @@ impl Checkers {
     }
 
     /// Shows the nodes to the invariants. Returns the new violations.
-    pub fn inspect(&mut self, inspection: Inspection<'_>) -> Vec<(Property, Violation)> {
+    pub fn inspect(&mut self, inspection: Inspection<'_>) -> Vec<(Property, Violation, Novelty)> {
         let mut violations = Vec::new();
         for &index in &self.invariants {
             let checker = &mut self.active[index];
-            if !checker.is_violated
+            if !checker.is_stopped
                 && let Err(violation) = checker.instances[0].inspect(inspection, &self.run)
             {
-                checker.is_violated = true;
-                violations.push((checker.property, violation));
+                let novelty = checker.on_violation(&violation, &mut self.triage);
+                violations.push((checker.property, violation, novelty));
             }
         }
         violations
@@ -235,9 +268,9 @@ impl Checkers {
         &mut self,
         event: &Event,
         class: Interest,
-        mut on_violation: impl FnMut(Property, Violation),
+        mut on_violation: impl FnMut(Property, Violation, Novelty),
     ) {
-        let Self { run, active, by_class, .. } = self;
+        let Self { run, active, by_class, triage, .. } = self;
         let changes_state =
             !active.is_empty() && class.intersects(Interest::CLAIMS.and(Interest::FAULTS));
         if changes_state {
@@ -245,11 +278,11 @@ impl Checkers {
         }
         for &index in &by_class[class.number()] {
             let checker = &mut active[index];
-            if !checker.is_violated
+            if !checker.is_stopped
                 && let Err(violation) = checker.observe(event, run)
             {
-                checker.is_violated = true;
-                on_violation(checker.property, violation);
+                let novelty = checker.on_violation(&violation, triage);
+                on_violation(checker.property, violation, novelty);
             }
         }
         if changes_state {
@@ -264,18 +297,18 @@ impl Checkers {
         }
     }
 
-    /// The measurements of all checkers that have reported no violation. The others have not seen the whole run.
+    /// The measurements of all checkers that no violation has stopped. The others have not seen the whole run.
     #[must_use]
     pub fn figures(&self) -> Vec<Figure> {
-        let unviolated = self.active.iter().filter(|checker| !checker.is_violated);
-        unviolated.flat_map(|checker| &checker.instances).flat_map(|it| it.figures()).collect()
+        let running = self.active.iter().filter(|checker| !checker.is_stopped);
+        running.flat_map(|checker| &checker.instances).flat_map(|it| it.figures()).collect()
     }
 
-    /// The verdicts of all checkers that have reported no violation.
+    /// The verdicts of all checkers that no violation has stopped.
     pub fn finish(&mut self, end: Instant) -> Vec<(Property, Verdict)> {
         let Self { run, active, .. } = self;
-        let unviolated = active.iter_mut().filter(|checker| !checker.is_violated);
-        unviolated.map(|checker| (checker.property, checker.finish(end, run))).collect()
+        let running = active.iter_mut().filter(|checker| !checker.is_stopped);
+        running.map(|checker| (checker.property, checker.finish(end, run))).collect()
     }
 }
 
@@ -293,7 +326,7 @@ mod tests {
         let mut found = Vec::new();
         for (event, group) in script.events().iter().zip(groups.iter().cycle()) {
             let event = Event { group: GroupId(*group), ..event.clone() };
-            checkers.observe(&event, event.fact.class(), |_, violation| found.push(violation));
+            checkers.observe(&event, event.fact.class(), |_, violation, _| found.push(violation));
         }
         let verdicts = checkers.finish(Instant::MAX);
         (found, verdicts.into_iter().next().map_or(Verdict::Ok, |(_, verdict)| verdict))

@@ -35,6 +35,18 @@ pub struct Violation {
     /// Whether it is only a missed deadline. That goes without saying for a property of
     /// [liveness](crate::Property::is_liveness).
     pub kind: ViolationKind,
+    /// The node whose own failure this is, if a fault has struck its disk before.
+    #[doc(hidden)]
+    pub damaged: Option<DamagedNode>,
+}
+
+/// A node that has failed after a fault of its disk. The verdict decides whether that excuses it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct DamagedNode {
+    /// The node.
+    pub node: NodeId,
+    /// Whether it was killed by a signal, without having logged a reason.
+    pub has_crashed: bool,
 }
 
 /// Whether a system that is merely slow or unavailable could cause a violation.
@@ -105,6 +117,18 @@ impl Violation {
     pub const fn with_kind(mut self, kind: ViolationKind) -> Self {
         self.kind = kind;
         self
+    }
+
+    /// The node whose own failure it is: the end of its program, or its report of a bug.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn failed_node(&self) -> Option<NodeId> {
+        let [Evidence { actor: Some(Actor::Node(node)), observation, .. }] = &self.evidence[..]
+        else {
+            return None;
+        };
+        matches!(observation, Observation::Fact(Fact::Stopped(_) | Fact::Incident(_)))
+            .then_some(*node)
     }
 
     /// The facts as lines of text.

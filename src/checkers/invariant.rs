@@ -200,6 +200,10 @@ impl BuiltInChecker for InvariantChecker {
         Ok(())
     }
 
+    fn can_continue(&self) -> bool {
+        true
+    }
+
     fn finish(&mut self, end: Instant, run: &RunState) -> Verdict {
         match self.when {
             When::Always => Verdict::ok_if(self.has_held, "no node ran"),

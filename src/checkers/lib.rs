@@ -34,12 +34,12 @@ pub(crate) mod testing;
 pub mod transactions;
 pub mod versions;
 
-pub use checker_set::{Check, Checkers};
+pub use checker_set::{Check, Checkers, Novelty};
 pub use client_calls::{ClientCall, ClientCalls};
 pub use elara_base::figure::{Figure, FigureValue};
 use elara_base::primitives::time::Instant;
 use elara_base::trace::{Event, Interest};
-pub use evidence::{Actor, Evidence, Observation, Violation, ViolationKind};
+pub use evidence::{Actor, DamagedNode, Evidence, Observation, Violation, ViolationKind};
 pub use options::{Bounds, CheckerOptions, PartitionedMinority, ScenarioKey, ServiceLevel};
 pub use patience::{CONVERGES_WITHIN, Patience};
 pub use property::{Property, Severity, When};
@@ -89,11 +89,18 @@ pub trait Checker {
     /// Observes one event.
     ///
     /// # Errors
-    /// The violation that this event proves. The checker gets no further events.
+    /// The violation that this event proves. The checker gets no further events, unless it
+    /// [can continue](Self::can_continue).
     fn observe(&mut self, event: &Event) -> Result<(), Violation>;
 
-    /// Returns the verdict on the run, which ended at `end`. Not called if `observe` has reported a violation.
+    /// Returns the verdict on the run, which ended at `end`. Not called if a violation has stopped it.
     fn finish(&mut self, end: Instant) -> Verdict;
+
+    /// Whether it can go on after a violation, and then reports only independent ones. If so, it
+    /// does after a violation that the scenario lists as `known`. If not, such a run is *unknown*.
+    fn can_continue(&self) -> bool {
+        false
+    }
 
     /// Whether the final operations of the clients should be repeated, because they lack something
     /// that still has time to come.

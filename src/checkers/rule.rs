@@ -76,6 +76,10 @@ impl<F: FnMut(NodeId, u64, u64) -> Result<(), String>> Checker for Rule<F> {
         }
     }
 
+    fn can_continue(&self) -> bool {
+        true
+    }
+
     fn finish(&mut self, _: Instant) -> Verdict {
         Verdict::ok_if(!self.last_claims.is_empty(), &format!("nobody claimed `{}`", self.claim))
     }

@@ -326,7 +326,7 @@ impl Script {
             .with(crate::registry::entry(name).expect("the checker is registered"));
         let mut found = None;
         for event in &self.events {
-            checkers.observe(event, event.fact.class(), |_, violation| found = Some(violation));
+            checkers.observe(event, event.fact.class(), |_, violation, _| found = Some(violation));
         }
         let end = Instant::from_nanos(self.now * 1_000_000);
         found.map_or_else(|| checkers.finish(end).remove(0).1, Verdict::Violation)

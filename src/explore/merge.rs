@@ -132,6 +132,7 @@ fn add_shard(merged: &mut SweepReport, part: &SweepReport) {
     merged.wall_ns = merged.wall_ns.max(part.wall_ns);
     for (sum, more) in [
         (&mut merged.known, &part.known),
+        (&mut merged.caveats, &part.caveats),
         (&mut merged.faults, &part.faults),
         (&mut merged.held_back, &part.held_back),
         (&mut merged.notices, &part.notices),

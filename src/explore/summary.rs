@@ -50,6 +50,9 @@ pub struct SweepReport {
     /// The number of runs with each of the scenario's known failures.
     #[serde(default, skip_serializing_if = "SortedMap::is_empty")]
     pub known: SortedMap<String, u64>,
+    /// The number of runs that are ok with each [caveat](RunReport::caveats).
+    #[serde(default, skip_serializing_if = "SortedMap::is_empty")]
+    pub caveats: SortedMap<String, u64>,
     /// Runs of remembered seeds outside the range.
     #[doc(hidden)]
     pub remembered: RememberedRuns,
@@ -172,10 +175,10 @@ pub struct UnknownReason {
     pub runs: u64,
     /// The smallest of their seeds.
     pub first_seed: u64,
-    /// Whether they are unknown only because no random fault took effect.
+    /// Whether they have a known failure, or are unknown only because no random fault took effect.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[doc(hidden)]
-    pub lacks_only_faults: bool,
+    pub is_tolerated: bool,
 }
 
 impl SweepReport {
@@ -201,12 +204,12 @@ impl SweepReport {
             && self.not_deterministic.is_empty()
     }
 
-    /// The reasons that leave the whole sweep unknown. By chance the nemesis misses in some runs.
-    /// These are unknown, but count only if no run has a verdict.
+    /// The reasons that leave the whole sweep unknown. By chance the nemesis misses in some runs,
+    /// or a known failure leaves them partly unchecked. These count only if no run has a verdict.
     #[doc(hidden)]
     pub fn doubts(&self) -> impl Iterator<Item = (&String, &UnknownReason)> {
         let has_verdict = self.ok + self.violations > 0;
-        self.unknown_because.iter().filter(move |(_, it)| !(has_verdict && it.lacks_only_faults))
+        self.unknown_because.iter().filter(move |(_, it)| !(has_verdict && it.is_tolerated))
     }
 
     /// Counts a run of the range.
@@ -219,6 +222,9 @@ impl SweepReport {
         }
         for name in &run.known {
             *self.known.entry(name.clone()).or_default() += 1;
+        }
+        for caveat in run.caveats.iter().filter(|_| run.verdict == RunVerdict::Ok) {
+            *self.caveats.entry(caveat.clone()).or_default() += 1;
         }
         self.exposure.add(&run.exposure);
         self.events += run.events;
@@ -239,9 +245,10 @@ impl SweepReport {
         self.never_reached.retain(|mark| !self.coverage.contains_key(mark));
         let held =
             run.held.iter().map(|name| (name, CheckerRuns { held: 1, ..Default::default() }));
-        let failed = run.conclusive_violations();
+        let failed: SortedSet<&String> =
+            run.conclusive_violations().map(|found| &found.checker).collect();
         let failed =
-            failed.map(|found| (&found.checker, CheckerRuns { failed: 1, ..Default::default() }));
+            failed.into_iter().map(|name| (name, CheckerRuns { failed: 1, ..Default::default() }));
         let vacuous = run.nothing_to_check.iter().map(|(name, why)| {
             let why = Some(why.clone());
             (name, CheckerRuns { nothing_to_check: 1, why, ..Default::default() })
@@ -255,8 +262,8 @@ impl SweepReport {
         if run.verdict == RunVerdict::Unknown && !run.as_expected {
             let reasons: SortedSet<&String> = run.unknown_because.iter().collect();
             for reason in reasons {
-                let (first_seed, lacks_only_faults) = (run.seed, run.lacks_only_faults);
-                let runs = UnknownReason { runs: 1, first_seed, lacks_only_faults };
+                let (first_seed, is_tolerated) = (run.seed, run.is_tolerated);
+                let runs = UnknownReason { runs: 1, first_seed, is_tolerated };
                 self.add_unknown_reason(reason, runs);
             }
         }
@@ -285,6 +292,7 @@ impl SweepReport {
             .entry(reason.to_owned())
             .or_insert(UnknownReason { runs: 0, ..runs });
         total.runs += runs.runs;
+        total.is_tolerated &= runs.is_tolerated;
         total.first_seed = total.first_seed.min(runs.first_seed);
         if self.unknown_because.len() > REASONS_MAX {
             self.unknown_because.pop_last();
@@ -309,7 +317,7 @@ mod tests {
         let summary = |seeds: &mut dyn Iterator<Item = &u64>| {
             let mut report = SweepReport::default();
             for &seed in seeds {
-                let runs = UnknownReason { runs: 1, first_seed: seed, lacks_only_faults: false };
+                let runs = UnknownReason { runs: 1, first_seed: seed, is_tolerated: false };
                 report.add_unknown_reason(&format!("reason {}", seed * 7 % 150), runs);
             }
             report

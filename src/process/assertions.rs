@@ -134,12 +134,16 @@ impl Checker for AssertionsHold {
 
     fn observe(&mut self, event: &Event) -> Result<(), Violation> {
         self.has_checked |= matches!(event.fact, Fact::Marked(CHECKED));
-        match self.damaged.unexcused(event) {
+        match self.damaged.observe(event) {
             Some(incident) if incident.kind == IncidentKind::Assertion => {
-                Err(violation(event, incident))
+                Err(self.damaged.mark(violation(event, incident), incident.kind))
             }
             _ => Ok(()),
         }
+    }
+
+    fn can_continue(&self) -> bool {
+        true
     }
 
     fn finish(&mut self, _: Instant) -> Verdict {

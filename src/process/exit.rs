@@ -67,7 +67,7 @@ impl Exit {
             |words: String| Violation::new(event.at, Text::from(words).quote(&text)).because(event);
         let (IncidentKind::Exit, Some(recovery)) = (kind, self.recovery) else {
             let message = format!("the program of {node} ended: ");
-            return Err(violation(message).with_signature(signature));
+            return Err(self.damaged.mark(violation(message).with_signature(signature), kind));
         };
         let lifetime = event.at.since(ends.started_at);
         ends.lifetime = lifetime;
@@ -80,12 +80,13 @@ impl Exit {
         }
         let problem = if lifetime < START_MAX { "refuses to start" } else { "keeps ending" };
         let violation = violation(format!("{node} {problem}{}: ", ends.after));
-        Err(Violation {
+        let violation = Violation {
             ends_run: true,
             // It may only lack another server.
             kind: ViolationKind::Either,
             ..violation.with_signature(format!("{problem}: {signature}"))
-        })
+        };
+        Err(self.damaged.mark(violation, kind))
     }
 }
 
@@ -110,7 +111,9 @@ impl Checker for Exit {
         if matches!(event.fact, Fact::PhaseBegan("quiet")) {
             self.quiet_since = Some(event.at);
         }
-        let is_excused = self.damaged.unexcused(event).is_none() && self.recovery.is_some();
+        if self.recovery.is_some() {
+            self.damaged.observe(event);
+        }
         let Some(node) = event.node else { return Ok(()) };
         let ends = self.nodes.entry(node).or_default();
         match &event.fact {
@@ -120,7 +123,7 @@ impl Checker for Exit {
             Fact::Incident(incident)
                 if matches!(incident.kind, IncidentKind::Crash | IncidentKind::Exit) =>
             {
-                ends.incident = (!is_excused).then(|| (**incident).clone());
+                ends.incident = Some((**incident).clone());
             }
             Fact::Stopped(Stop::Exit(_)) => return self.on_end(node, event),
             // A later fault cannot be the reason for ends that have begun before it.
@@ -135,11 +138,16 @@ impl Checker for Exit {
         Ok(())
     }
 
+    fn can_continue(&self) -> bool {
+        true
+    }
+
     fn finish(&mut self, end: Instant) -> Verdict {
         for (node, Ends { started_at, is_up, row, lifetime, .. }) in &self.nodes {
             // A server that takes a while to fail has not recovered until it has run for longer.
             if let Some((count @ 2.., _, reason)) = row
                 && self.quiet_since.is_some()
+                && !self.damaged.contains(*node)
                 && (!is_up || end.since(*started_at) < (*lifetime).min(START_MAX) + JUST_STARTED)
             {
                 return Verdict::Unknown(format!(

@@ -1,29 +1,39 @@
-//! The parts that the checkers of incidents share: the excuse of a damaged disk, and the form of a violation.
+//! The parts that the checkers of incidents share: the damaged disks, and the form of a violation.
 
-use elara_base::node::incident::Incident;
+use elara_base::node::incident::{Incident, IncidentKind};
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::sorted::SortedSet;
 use elara_base::primitives::text::Text;
 use elara_base::trace::{Event, Fact};
-use elara_checkers::Violation;
+use elara_checkers::{DamagedNode, Violation};
 
 /// The nodes from whose disks a fault may have taken durable data. To give up is a correct reaction to that.
 #[derive(Debug, Default)]
 pub(crate) struct DamagedDisks(SortedSet<NodeId>);
 
 impl DamagedDisks {
-    /// Observes an event. Returns its incident, unless a damaged disk excuses it.
-    pub fn unexcused<'a>(&mut self, event: &'a Event) -> Option<&'a Incident> {
+    /// Observes an event, and returns its incident.
+    pub fn observe<'a>(&mut self, event: &'a Event) -> Option<&'a Incident> {
         match &event.fact {
-            Fact::DiskSuspect | Fact::Wiped | Fact::Restored(_) | Fact::Damaged(_) => {
-                self.0.extend(event.node);
-            }
-            Fact::Incident(incident) if event.node.is_none_or(|node| !self.0.contains(&node)) => {
-                return Some(incident);
-            }
+            Fact::DiskSuspect | Fact::Wiped => self.0.extend(event.node),
+            Fact::Incident(incident) => return Some(incident),
             _ => {}
         }
         None
+    }
+
+    pub fn contains(&self, node: NodeId) -> bool {
+        self.0.contains(&node)
+    }
+
+    /// Marks the failure of a node that is among them. It does not end the run, since it may be
+    /// excused.
+    pub fn mark(&self, violation: Violation, kind: IncidentKind) -> Violation {
+        let Some(node) = violation.failed_node().filter(|node| self.contains(*node)) else {
+            return violation;
+        };
+        let damaged = Some(DamagedNode { node, has_crashed: kind == IncidentKind::Crash });
+        Violation { damaged, ends_run: false, ..violation }
     }
 }
 

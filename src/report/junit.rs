@@ -289,7 +289,7 @@ mod tests {
     #[test]
     fn case_names_are_unique() {
         let mut sweep = sample::sweep();
-        let occurrences = UnknownReason { runs: 2, first_seed: 12, lacks_only_faults: false };
+        let occurrences = UnknownReason { runs: 2, first_seed: 12, is_tolerated: false };
         sweep.unknown_because.insert("the budget is spent".into(), occurrences);
         sweep.unknown_because.insert("too few reads".into(), occurrences);
         let xml = render_sweeps(&[sweep]);

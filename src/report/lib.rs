@@ -154,10 +154,9 @@ mod tests {
         assert_eq!(Exit::of_sweep(&sweep), Exit::Unknown, "nothing was run");
         sweep.runs = 1;
         assert_eq!(Exit::of_sweep(&sweep), Exit::AsExpected);
-        sweep.unknown_because.insert(
-            "why".into(),
-            UnknownReason { runs: 1, first_seed: 1, lacks_only_faults: false },
-        );
+        sweep
+            .unknown_because
+            .insert("why".into(), UnknownReason { runs: 1, first_seed: 1, is_tolerated: false });
         assert_eq!(Exit::of_sweep(&sweep), Exit::Unknown);
         sweep.failures.push(Failure::default());
         assert_eq!(Exit::of_sweep(&sweep), Exit::Unexpected);

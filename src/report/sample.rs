@@ -131,7 +131,7 @@ pub fn sweep() -> SweepReport {
         ]),
         unknown_because: SortedMap::from([(
             reason,
-            UnknownReason { runs: 1, first_seed: 9, lacks_only_faults: false },
+            UnknownReason { runs: 1, first_seed: 9, is_tolerated: false },
         )]),
         run_twice: 4,
         not_deterministic: vec![12],

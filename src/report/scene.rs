@@ -223,7 +223,8 @@ fn explained_violation<'a>(
     run: &'a RunReport,
     story: Option<&Story>,
 ) -> Option<&'a ViolationReport> {
-    run.violations.iter().find(|it| story.is_some_and(|story| story.checker == it.checker))
+    let mut violations = run.conclusive_violations().chain(&run.violations);
+    violations.find(|found| story.is_some_and(|story| story.checker == found.checker))
 }
 
 /// The evidence of a violation, each fact with its event. For an operation, that is its last event.

@@ -235,16 +235,21 @@ fn outcome(sweep: &SweepReport, style: Style) -> String {
     } else if !sweep.as_expected() {
         let unknown = with_thousands_separators(sweep.unknown);
         (TextColor::Yellow, format!("unknown, {unknown} of {total} runs"))
-    } else if !sweep.without.is_empty() && sweep.violations == 0 {
+    } else if !sweep.without.is_empty()
+        && sweep.violations == 0
+        && sweep.known.is_empty()
+        && sweep.caveats.is_empty()
+    {
         let off = sweep.without.join(" and ");
         let text = format!("ok, though {off} is off: none of the {total} runs needed it");
         (TextColor::Yellow, text)
     } else if !sweep.known.is_empty() {
-        let failed = with_thousands_separators(sweep.violations);
-        (
-            TextColor::Yellow,
-            format!("no new failure; {failed} of {total} runs had a known or expected one"),
-        )
+        let [failed, unknown] = [sweep.violations, sweep.unknown].map(with_thousands_separators);
+        let text = match sweep.unknown {
+            0 => format!("{failed} of {total} runs had a known or expected one"),
+            _ => format!("some are known, and {unknown} of {total} runs were not fully checked"),
+        };
+        (TextColor::Yellow, format!("no new failure; {text}"))
     } else if sweep.unknown > 0 {
         let unknown = with_thousands_separators(sweep.unknown);
         (
@@ -254,7 +259,13 @@ fn outcome(sweep: &SweepReport, style: Style) -> String {
     } else {
         (TextColor::Green, format!("as expected, all {total} runs"))
     };
-    style.colors.paint(color, &text)
+    match sweep.caveats.iter().max_by_key(|(_, runs)| **runs).filter(|_| sweep.as_expected()) {
+        Some((caveat, runs)) => {
+            let text = format!("{text}; but in {}, {}", count_of(*runs, "run"), one_line(caveat));
+            style.colors.paint(TextColor::Yellow, &text)
+        }
+        None => style.colors.paint(color, &text),
+    }
 }
 
 #[cfg(test)]

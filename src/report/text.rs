@@ -12,7 +12,7 @@ use elara_base::primitives::time::Instant;
 pub(super) use elara_base::words::count_of;
 pub(super) use elara_base::words::with_thousands_separators;
 use elara_explore::account::also_violated;
-use elara_run::report::{Expectation, RunReport, RunVerdict};
+use elara_run::report::{Expectation, RunReport, RunVerdict, ViolationReport, ViolationStatus};
 use elara_story::Story;
 
 use crate::shrink::story_text;
@@ -137,6 +137,9 @@ fn quiet(run: &RunReport, story: Option<&Story>, colors: ColorMode) -> String {
         (RunVerdict::Violation, Some((checker, problem))) => {
             format!("violation of {checker}, {expected}: {problem}")
         }
+        (RunVerdict::Ok, _) if !run.caveats.is_empty() && run.as_expected => {
+            format!("ok, but {}", run.caveats.join("; "))
+        }
         (RunVerdict::Ok, _) => format!("ok, {expected}"),
         _ => format!("unknown, {expected}: {}", first_doubt(run)),
     };
@@ -176,6 +179,9 @@ fn answer(run: &RunReport, story: Option<&Story>) -> String {
         (RunVerdict::Ok, _, Expectation::Violation(checker)) => {
             format!("Not as expected: no violation of {checker} was found; {}.", checked())
         }
+        (RunVerdict::Ok, ..) if !run.caveats.is_empty() => {
+            format!("Ok: {}, but {}.", checked(), run.caveats.join("; "))
+        }
         (RunVerdict::Ok, ..) if run.without.is_empty() => format!("Ok: {}.", checked()),
         (RunVerdict::Ok, ..) => format!("Ok: {}, {}.", checked(), expectation(run)),
         _ => format!("Unknown: {}.", first_doubt(run)),
@@ -209,8 +215,27 @@ fn head(run: &RunReport, story: Option<&Story>, style: Style) -> String {
         notes.push(format!("Note: {stop}."));
     }
     if let Some(story) = story {
-        // The answer has the violation already, unless it is excused.
-        notes.extend(story.summary().into_iter().skip(usize::from(!story.excused)));
+        // The answer has the violation already, unless the run is unknown.
+        notes.extend(
+            story.summary().into_iter().skip(usize::from(run.verdict == RunVerdict::Violation)),
+        );
+    }
+    if run.verdict == RunVerdict::Unknown {
+        notes.extend(run.caveats.iter().map(|caveat| format!("Note: {caveat}.")));
+    }
+    let all = run.violations.iter().chain(&run.withdrawn);
+    for ViolationReport { checker, message, status, .. } in
+        all.filter(|_| style.detail == Detail::Verbose)
+    {
+        match status {
+            ViolationStatus::Counts => {}
+            ViolationStatus::Known(name) => {
+                notes.push(format!("Known as {name}: {message} ({checker})."))
+            }
+            ViolationStatus::Excused(why) => {
+                notes.push(format!("Excused ({why}): {message} ({checker})."))
+            }
+        }
     }
     notes.extend(violation(run, story).and_then(|(checker, _)| also_violated(run, checker)));
     format!(

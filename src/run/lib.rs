@@ -250,7 +250,8 @@ fn simulate<T>(
     let first_disks = first_disks.transpose().map_err(RunError::new)?.unwrap_or_default();
     let bounds = checker_selection::options(scenario, &config);
     let (staleness, settle) = (bounds.staleness_bound, bounds.bounds.settle);
-    let checkers = checker_selection::select(scenario, &config, system, bounds)?;
+    let mut checkers = checker_selection::select(scenario, &config, system, bounds)?;
+    checkers.triage = Box::new(verdict::triage(scenario));
     let is_off = |name: &&String| checkers.names().chain([PANIC.name]).all(|on| on != **name);
     if let Some(name) = options.stop_at.as_ref().filter(is_off) {
         let message =
@@ -340,6 +341,7 @@ fn simulation_options(scenario: &Scenario, options: &RunOptions) -> SimulationOp
         limits: scenario.limits,
         events_max: options.events_max,
         stop_at: options.stop_at.clone(),
+        watched_lines: scenario.known.iter().filter_map(|known| known.log).collect(),
         ..SimulationOptions::default()
     }
 }

@@ -74,7 +74,8 @@ pub struct RunReport {
     pub verdict: RunVerdict,
     /// Whether the verdict is the one that the scenario expects.
     pub as_expected: bool,
-    /// The scenario's known failures that the run has, if it has no other.
+    /// The scenario's known failures that the run has, if it has no other. The verdict is then
+    /// *violation*, or *unknown* if they have left something unchecked.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub known: Vec<String>,
     /// The violations, in the order of time.
@@ -85,6 +86,9 @@ pub struct RunReport {
     pub withdrawn: Vec<ViolationReport>,
     /// Reasons why the verdict is unknown, and checkers that could not decide.
     pub unknown_because: Vec<String>,
+    /// What limits an Ok, as clauses: a node that is lost for good, or a level that is switched off.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub caveats: Vec<String>,
     /// Why the run was stopped before its end, if it was. Then it is unknown, unless it has a violation.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[doc(hidden)]
@@ -148,10 +152,11 @@ pub struct RunReport {
     pub never_reached: Vec<String>,
     /// The command that repeats the run. The command line fills it in.
     pub replay: String,
-    /// Whether it is unknown only because no random fault took effect.
+    /// Whether a sweep accepts that it is unknown, if another run has a verdict: it has a known
+    /// failure, or no random fault took effect.
     #[serde(skip)]
     #[doc(hidden)]
-    pub lacks_only_faults: bool,
+    pub is_tolerated: bool,
     /// Further data for the text report.
     #[serde(skip)]
     #[doc(hidden)]

@@ -1,22 +1,30 @@
 //! The verdict on a run: one pure function of the checkers' results and the circumstances.
 //!
-//! Each violation gets one status: it counts, it is known, or it is [excused](excuses) for a stated
+//! Each violation gets one status: it counts, it is [known], or it is [excused](excuses) for a stated
 //! reason. A run has a *violation* if one counts. Otherwise it is *unknown* if an excuse or a
 //! [gap](gaps) leaves a doubt, and else *ok*. Commands, sweeps, tests and the shrinker all read this
 //! answer from the report.
 
+mod damage;
 mod excuses;
 mod gaps;
+mod known;
+#[cfg(test)]
+mod tests;
 
 use elara_base::primitives::sorted::SortedSet;
-use elara_checkers::{Verdict, When};
+use elara_base::primitives::time::Instant;
+use elara_checkers::{Verdict, Violation, ViolationKind, When};
 use elara_scenario::Scenario;
 use elara_scenario::expectations::Expectation;
 use elara_simulation::outcome::Outcome;
 use elara_simulation::world::assumptions::BrokenAssumption;
 
+use crate::checker_selection::checks_liveness;
 use crate::report::{EarlyStop, Overview, RunReport, RunVerdict, ViolationReport, ViolationStatus};
+use crate::verdict::damage::LostNode;
 use crate::verdict::excuses::Excuse;
+pub(super) use crate::verdict::known::triage;
 use crate::warnings::Warning;
 
 /// All that decides what the checkers' results are worth.
@@ -55,19 +63,29 @@ pub(super) fn judge(run: &Circumstances<'_>, violations: Vec<ViolationReport>) -
         _ => None,
     });
     report.known = known.collect::<SortedSet<_>>().into_iter().collect();
+    if !report.known.is_empty() {
+        // Known failures often leave gaps. A limit or a broken assumption is not their doing.
+        report.is_tolerated = report.stopped.is_none() && run.broken.is_none();
+        let names = report.known.join("`, `");
+        for reason in &mut report.unknown_because {
+            *reason = format!(
+                "the run has the known failure `{names}`, and was not fully checked: {reason}"
+            );
+        }
+    }
     let is_certain = report.unknown_because.is_empty();
     report.as_expected = match &scenario.expect {
-        Expectation::Ok => !has_new && (is_certain || !report.known.is_empty()),
+        Expectation::Ok => !has_new && is_certain,
         Expectation::Violation(name) => {
             report.violations.iter().any(|found| found.checker == *name && !found.is_excused())
         }
     };
-    report.verdict = if has_new || !report.known.is_empty() {
-        RunVerdict::Violation
-    } else if is_certain {
-        RunVerdict::Ok
-    } else {
+    report.verdict = if !has_new && !is_certain && !report.as_expected {
         RunVerdict::Unknown
+    } else if has_new || !report.known.is_empty() {
+        RunVerdict::Violation
+    } else {
+        RunVerdict::Ok
     };
     report
 }
@@ -76,30 +94,32 @@ pub(super) fn judge(run: &Circumstances<'_>, violations: Vec<ViolationReport>) -
 fn add_violation(
     report: &mut RunReport,
     run: &Circumstances<'_>,
-    mut violation: ViolationReport,
+    violation: ViolationReport,
     is_final: bool,
 ) {
-    let ViolationReport { property, found, .. } = &violation;
-    // This wording does not depend on whether the trace was kept.
-    let (name, message) = (property.name, run.overview.words().resolve(&found.message));
-    let (status, list) = match run.excuse(property, found, is_final) {
-        Some(Excuse::Explains(reason)) => {
-            (ViolationStatus::Excused(reason), &mut report.violations)
-        }
-        Some(Excuse::Dismisses(reason)) => {
-            (ViolationStatus::Excused(reason), &mut report.withdrawn)
-        }
-        Some(Excuse::LeavesOpen(reason)) => {
-            report.unknown_because.push(format!("{name}: {message}; but {reason}"));
-            (ViolationStatus::Excused(reason), &mut report.withdrawn)
-        }
-        None => match run.scenario.known.iter().find(|known| known.matches(name, &message)) {
-            Some(known) => (ViolationStatus::Known(known.name.clone()), &mut report.violations),
-            None => (ViolationStatus::Counts, &mut report.violations),
-        },
-    };
-    violation.status = status;
-    list.push(violation);
+    use ViolationStatus::{Counts, Excused, Known};
+    let ViolationReport { checker, property, found, .. } = &violation;
+    // A checker reports a missed deadline at the end only if it has found nothing worse.
+    let has_seen_all = run.outcome.verdicts.iter().any(|(finished, _)| finished == property)
+        || (is_final && excuses::kind_of(property, found, is_final) != ViolationKind::Safety);
+    let unchecked = (!has_seen_all && run.early_end().is_none())
+        .then(|| format!("{checker} cannot continue after its first violation"));
+    let (list, status, doubt) =
+        match (run.excuse(property, found, is_final), run.known_as(property, found)) {
+            (Some(Excuse::Explains(why)), _) => (&mut report.violations, Excused(why), None),
+            (Some(Excuse::Dismisses(why)), _) => (&mut report.withdrawn, Excused(why), unchecked),
+            (_, Some(known)) => (&mut report.violations, Known(known.name.clone()), unchecked),
+            (Some(Excuse::LeavesOpen(why)), None) => {
+                let doubt = format!("{checker}: {}; but {why}", run.message(found));
+                (&mut report.withdrawn, Excused(why), Some(doubt))
+            }
+            (None, None) => (&mut report.violations, Counts, None),
+        };
+    // A checker that continues may find the same again and again.
+    if list.iter().all(|earlier| (&earlier.property, &earlier.status) != (property, &status)) {
+        report.unknown_because.extend(doubt);
+        list.push(ViolationReport { status, ..violation });
+    }
 }
 
 /// Adds the properties that have held in a finished run, and all that it has not tested.
@@ -109,6 +129,7 @@ fn add_other_results(report: &mut RunReport, run: &Circumstances<'_>) {
     for (property, verdict) in &outcome.verdicts {
         let name = property.name.to_owned();
         match verdict {
+            _ if report.violations.iter().any(|found| found.property == *property) => {}
             Verdict::Ok => {
                 has_checked |= property.when != When::Sometimes;
                 report.held.push(name);
@@ -119,6 +140,18 @@ fn add_other_results(report: &mut RunReport, run: &Circumstances<'_>) {
             Verdict::Unknown(_) | Verdict::Violation(_) => {}
         }
     }
+    for LostNode { text, is_unexplained } in
+        overview.cluster.nodes().filter_map(|node| run.lost_node(node))
+    {
+        // For servers, the checker of their ends decides that.
+        let is_doubt = is_unexplained && !overview.has_servers && checks_liveness(scenario);
+        if is_doubt { &mut report.unknown_because } else { &mut report.caveats }.push(text);
+    }
+    let first_level = scenario.levels().into_iter().next();
+    let off = first_level.filter(|level| scenario.checks.removes(&level.property));
+    report.caveats.extend(
+        off.map(|level| format!("`checks` switches off the workload's level `{}`", level.name)),
+    );
     report.unknown_because.append(&mut gaps::of(scenario, outcome, overview));
     if !report.violations.is_empty() || !report.unknown_because.is_empty() {
         return;
@@ -127,7 +160,7 @@ fn add_other_results(report: &mut RunReport, run: &Circumstances<'_>) {
         report.unknown_because.push("no checker had anything to check".to_owned());
     } else if run.has_nemesis && !outcome.has_nemesis_struck {
         report.unknown_because.push(gaps::why_never_struck(scenario, overview));
-        report.lacks_only_faults = true;
+        report.is_tolerated = true;
     }
 }
 
@@ -141,6 +174,15 @@ impl Circumstances<'_> {
                 let name = ended_by.as_ref()?.name;
                 Some(format!("the run ended at a violation of {name}; others have no verdict"))
             })
+    }
+
+    fn quiet_since(&self) -> Option<Instant> {
+        self.overview.phases.iter().find(|phase| phase.name == "quiet").map(|phase| phase.from)
+    }
+
+    /// The message of a violation, in a wording that does not depend on whether the trace was kept.
+    fn message(&self, found: &Violation) -> String {
+        self.overview.words().resolve(&found.message)
     }
 
     fn broken_assumption(&self) -> Option<String> {

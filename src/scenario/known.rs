@@ -17,10 +17,12 @@ pub struct KnownFailure {
     pub checker: String,
     /// A valid regular expression that matches in the violation's message; `None`: any message.
     pub matching: Option<&'static str>,
+    /// A valid regular expression for a line that some node must have logged since its last start.
+    pub log: Option<&'static str>,
 }
 
 impl KnownFailure {
-    /// Whether a violation is this failure.
+    /// Whether a violation has the checker and the message of this failure.
     #[must_use]
     pub fn matches(&self, checker: &str, message: &str) -> bool {
         let is_in_message = |pattern| Regex::new(pattern).is_ok_and(|it| it.is_match(message));
@@ -49,5 +51,7 @@ impl Object for KnownFailure {
         keys.key("matching", "a regular expression that matches in the violation's message")
             .synonyms(&["message", "pattern"])
             .optional(&mut self.matching, EXPRESSION);
+        keys.key("log", "a regular expression for a line that a node has logged since its start")
+            .optional(&mut self.log, EXPRESSION);
     }
 }

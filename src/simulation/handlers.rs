@@ -226,6 +226,7 @@ impl Simulation {
             Effect::Intervened(fault, result) => self.on_intervened(node, fault, result),
             Effect::Tap(item) => self.tap(node.into(), &item),
             Effect::Log(line) => {
+                self.observer.read_log(node, self.now, &line);
                 // If a trace is kept, the note of the line has just been recorded.
                 self.check_sign_triggers(
                     node,
@@ -304,7 +305,9 @@ impl Simulation {
         if let Some(symptoms) = run_node_code(node, || self.host.symptoms(node, now)) {
             let outcome = &mut self.observer.outcome;
             // A server may end and start again without any harm.
-            if self.options.deployment.is_some() && outcome.violations.is_empty() {
+            if self.options.deployment.is_some()
+                && outcome.violations.iter().all(|(_, found)| found.damaged.is_some())
+            {
                 outcome.symptoms.remove(&node);
             }
             outcome.symptoms.entry(node).or_insert(symptoms);

@@ -226,7 +226,8 @@ impl Simulation {
             effects: Effects {
                 tracing: options.recording >= RecordingLevel::Events
                     || options.watches(|sign| matches!(sign, TriggerSign::File(..))),
-                watches_logs: options.watches(|sign| matches!(sign, TriggerSign::Log(_))),
+                watches_logs: !options.watched_lines.is_empty()
+                    || options.watches(|sign| matches!(sign, TriggerSign::Log(_))),
                 tap_interest: options.tap.as_ref().map(|tap| tap.interest()).unwrap_or_default(),
                 ..Effects::default()
             },

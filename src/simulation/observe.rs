@@ -14,7 +14,8 @@ use elara_base::trace::notice::NoticeReader;
 use elara_base::trace::{Endpoint, Event, Fact, FactOrigin, Interest, Moment, Stop, Trace};
 use elara_base::words::Words;
 use elara_checkers::invariant::Inspection;
-use elara_checkers::{Checkers, PANIC, Property, Verdict, Violation};
+use elara_checkers::{Checkers, Novelty, PANIC, Property, Verdict, Violation};
+use regex_lite::Regex;
 
 use crate::Simulation;
 use crate::limits::Tally;
@@ -51,6 +52,7 @@ pub(super) struct Observer {
     pub tally: Option<Tally>,
     pub cutoff: Option<Cutoff>,
     stop_at: Option<String>,
+    watched_lines: Vec<(&'static str, Regex)>,
     pub recording: RecordingLevel,
     /// The index of each client's group in the workload.
     client_groups: Vec<usize>,
@@ -71,6 +73,8 @@ impl Observer {
         let step = timeline_step(options);
         let servers = options.deployment.iter().flat_map(Deployment::nodes);
         let silent = servers.filter(|(_, kind, _)| !kind.logs_role(Role::Follower));
+        let compiled =
+            |&pattern| (pattern, Regex::new(pattern).expect("it was checked with the scenario"));
         Self {
             silent_leaders: silent.map(|(server, ..)| server).collect(),
             notices: options.deployment.as_ref().map(|it| (NoticeReader::default(), it.size())),
@@ -90,6 +94,7 @@ impl Observer {
             tally: None,
             cutoff: None,
             stop_at: options.stop_at.clone(),
+            watched_lines: options.watched_lines.iter().map(compiled).collect(),
             recording: options.recording,
             invoked_at: vec![Instant::ZERO; client_groups.len()],
             client_groups,
@@ -128,8 +133,8 @@ impl Observer {
         self.summarize(event);
         self.count_notice(event);
         let Self { checkers, outcome, stop_at, .. } = self;
-        checkers.observe(event, class, |property, violation| {
-            outcome.add_violation(property, violation, stop_at.as_deref());
+        checkers.observe(event, class, |property, violation, novelty| {
+            outcome.add_violation(property, violation, novelty, stop_at.as_deref());
         });
     }
 
@@ -270,6 +275,11 @@ impl Observer {
         *self.outcome.coverage.entry(mark).or_default() += 1;
     }
 
+    pub fn read_log(&mut self, node: NodeId, at: Instant, line: &str) {
+        let matching = self.watched_lines.iter().filter(|(_, regex)| regex.is_match(line));
+        self.outcome.logged.extend(matching.map(|&(pattern, _)| (pattern, node, at)));
+    }
+
     pub fn has_panicked(&self) -> bool {
         self.outcome.violations.iter().any(|(property, _)| *property == PANIC)
     }
@@ -283,8 +293,8 @@ impl Observer {
         let place = location.as_ref().map(|it| format!(", at {it}")).unwrap_or_default();
         let message = Text::from(format!("{node} panicked: ")).quote(message).quote(place);
         let violation = Violation::new(at, message);
-        let violation = Violation { signature: location.clone(), ..violation };
-        self.outcome.add_violation(PANIC, violation, self.stop_at.as_deref());
+        let violation = Violation { signature: location.clone(), ends_run: true, ..violation };
+        self.outcome.add_violation(PANIC, violation, Novelty::New, self.stop_at.as_deref());
     }
 
     pub fn into_outcome(mut self, end: Instant, network: NetworkStatistics) -> Outcome {
@@ -322,11 +332,19 @@ impl Observer {
 }
 
 impl Outcome {
-    fn add_violation(&mut self, property: Property, violation: Violation, stop_at: Option<&str>) {
-        if violation.ends_run || stop_at == Some(property.name) {
+    fn add_violation(
+        &mut self,
+        property: Property,
+        violation: Violation,
+        novelty: Novelty,
+        stop_at: Option<&str>,
+    ) {
+        if violation.ends_run || (novelty == Novelty::New && stop_at == Some(property.name)) {
             self.ended_by = Some(property);
         }
-        self.violations.push((property, violation));
+        if novelty != Novelty::Repeated {
+            self.violations.push((property, violation));
+        }
     }
 }
 
@@ -343,8 +361,15 @@ impl Simulation {
         // An invariant catches its own panics. As node code, it does not print them.
         let observer = &mut self.observer;
         let node = handled_by.unwrap_or(NodeId(0));
-        for (property, violation) in run_node_code(node, || observer.checkers.inspect(inspection)) {
-            observer.outcome.add_violation(property, violation, observer.stop_at.as_deref());
+        for (property, violation, novelty) in
+            run_node_code(node, || observer.checkers.inspect(inspection))
+        {
+            observer.outcome.add_violation(
+                property,
+                violation,
+                novelty,
+                observer.stop_at.as_deref(),
+            );
         }
     }
 

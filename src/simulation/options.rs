@@ -68,6 +68,8 @@ pub struct SimulationOptions {
     pub events_max: Option<u64>,
     /// The checker whose first violation ends the run, without a verdict from the others; `None`: no early end.
     pub stop_at: Option<String>,
+    /// Valid regular expressions. The outcome lists the lines of logs that match them.
+    pub watched_lines: Vec<&'static str>,
     /// The parts of the run to keep.
     pub recording: RecordingLevel,
     /// The reader of system calls and packets.
@@ -99,6 +101,7 @@ impl Default for SimulationOptions {
             limits: Limits::default(),
             events_max: None,
             stop_at: None,
+            watched_lines: Vec::new(),
             recording: RecordingLevel::Digest,
             tap: None,
         }

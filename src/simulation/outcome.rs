@@ -38,6 +38,8 @@ pub struct Outcome {
     pub ended_by: Option<Property>,
     /// The verdicts of the checkers that found no violation at the end of the run.
     pub verdicts: Vec<(Property, Verdict)>,
+    /// The watched lines of logs: the pattern that has matched, the node, and the time.
+    pub logged: Vec<(&'static str, NodeId, Instant)>,
     /// The digest over every fact of the run.
     pub digest: u64,
     /// The number of handled events.

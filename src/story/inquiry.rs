@@ -112,7 +112,7 @@ impl<'a> Inquiry<'a> {
         let first = run
             .violations
             .iter()
-            .filter(|it| it.is_excused() == violation.is_excused() && it.at_ns <= violation.at_ns)
+            .filter(|it| it.status == violation.status && it.at_ns <= violation.at_ns)
             .filter(|it| it.severity() == Severity::InternalRule)
             .min_by_key(|it| it.at_ns);
         let end = Instant::from_nanos(violation.at_ns);

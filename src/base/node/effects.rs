@@ -68,7 +68,7 @@ pub enum Effect {
     Background(DiskTicket, Instant, Traced<DiskFile>),
     /// The node stops itself, like a process that exits. It restarts only if the scenario says so.
     Stop(Stop),
-    /// The node has written a line to its log. This effect exists only if a trigger [watches logs](Effects::watches_logs).
+    /// The node has written a line to its log. This effect exists only if the run [watches logs](Effects::watches_logs).
     Log(Box<str>),
     /// The kernel has carried out the fault with this number.
     Intervened(u32, InterventionResult),

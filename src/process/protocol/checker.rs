@@ -117,6 +117,10 @@ impl Checker for WellFormed {
         Ok(())
     }
 
+    fn can_continue(&self) -> bool {
+        true
+    }
+
     fn finish(&mut self, end: Instant) -> Verdict {
         // A program may need its disk or its peers for the answer, so only time without faults counts.
         let is_late = |since: Instant, limit: Duration| {

@@ -158,6 +158,10 @@ impl Checker for CheckSucceeds {
         Ok(())
     }
 
+    fn can_continue(&self) -> bool {
+        true
+    }
+
     fn finish(&mut self, _: Instant) -> Verdict {
         Verdict::ok_if(self.has_succeeded, "the run ended before the check did")
     }

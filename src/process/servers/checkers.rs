@@ -32,6 +32,7 @@ pub fn of_servers(deployment: Option<&Deployment>) -> Vec<Box<dyn Checker>> {
 pub struct CommandsSucceed {
     started: u64,
     succeeded: u64,
+    failed: u64,
     /// Whether the commands are meant to test something. The command `true` leaves the verdict to the other checkers.
     are_tests: bool,
     /// The number of commands that had succeeded when the first fault began.
@@ -73,6 +74,7 @@ impl Checker for CommandsSucceed {
             Phase::Invoke => self.started += 1,
             Phase::Ok => self.succeeded += 1,
             Phase::Fail if history.ended_by == EndedBy::Answer => {
+                self.failed += 1;
                 let message = Text::from(format!("the command of {} failed: ", history.actor()))
                     .quote(history.reason);
                 let violation =
@@ -85,8 +87,12 @@ impl Checker for CommandsSucceed {
         Ok(())
     }
 
+    fn can_continue(&self) -> bool {
+        true
+    }
+
     fn finish(&mut self, _: Instant) -> Verdict {
-        if self.succeeded < self.started {
+        if self.succeeded + self.failed < self.started {
             return Verdict::Unknown(
                 "a command had not ended within `workload.timeout`; raise that, or make this a violation \
                  with `\"forbid\": [\"killed-client\"]`".into(),
@@ -125,10 +131,16 @@ impl Checker for CleanLogs {
     }
 
     fn observe(&mut self, event: &Event) -> Result<(), Violation> {
-        match self.damaged.unexcused(event) {
-            Some(incident) if incident.kind == IncidentKind::Log => Err(violation(event, incident)),
+        match self.damaged.observe(event) {
+            Some(incident) if incident.kind == IncidentKind::Log => {
+                Err(self.damaged.mark(violation(event, incident), incident.kind))
+            }
             _ => Ok(()),
         }
+    }
+
+    fn can_continue(&self) -> bool {
+        true
     }
 
     fn finish(&mut self, _: Instant) -> Verdict {

@@ -24,7 +24,7 @@ pub(super) struct Forbidden {
     notices: NoticeReader,
     damaged: DamagedDisks,
     is_set_up: bool,
-    /// The signature of the end of a server whose stop comes next, unless its disk excuses it.
+    /// The signature of the end of a server whose stop comes next.
     end: Option<String>,
     /// A server whose grace was cut short, as the end of the faults does.
     killed_early: Option<NodeId>,
@@ -50,7 +50,7 @@ impl Forbidden {
 
     /// The kind of an event's notice, and the violation that it is if that kind is forbidden.
     fn judge(&mut self, event: &Event) -> Option<(NoticeKind, Violation)> {
-        let incident = self.damaged.unexcused(event);
+        let incident = self.damaged.observe(event);
         if let Some(end) =
             incident.filter(|it| it.kind == IncidentKind::Exit && it.client.is_none())
         {
@@ -84,7 +84,11 @@ impl Forbidden {
             }
             (NoticeKind::Exit | NoticeKind::UncaughtException, _) => violation(event, incident?),
         };
-        Some((kind, found))
+        let is_giving_up = matches!(kind, NoticeKind::Exit | NoticeKind::UncaughtException);
+        Some((
+            kind,
+            if is_giving_up { self.damaged.mark(found, IncidentKind::Exit) } else { found },
+        ))
     }
 }
 
@@ -121,6 +125,10 @@ impl Checker for Forbidden {
             }
             _ => Ok(()),
         }
+    }
+
+    fn can_continue(&self) -> bool {
+        true
     }
 
     fn finish(&mut self, _: Instant) -> Verdict {

@@ -5,24 +5,21 @@
 //! | the run was stopped | what checkers find at its end, except wrong answers |
 //! | only safety is checked | violations of liveness |
 //! | its time limits cannot work | missed deadlines |
-//! | a server has given up on a bad disk | missed deadlines, until it is back |
-//! | a clock was set back | missed deadlines |
+//! | a fault has [damaged](super::damage) a node's disk | that it gives up, until it has recovered |
+//! | a server is away for that, or a known failure | missed deadlines and failed clients meanwhile |
+//! | a clock was set back | missed deadlines, until its leases have expired |
 //! | an assumption is broken | later violations of properties that rely on disks |
 
 use std::time::Duration;
 
 use elara_base::primitives::time::Instant;
 use elara_base::words::format_duration;
-use elara_checkers::{Property, Severity, Violation, ViolationKind};
-use elara_simulation::outcome::Downtime;
-use elara_simulation::world::assumptions::harms_disk;
+use elara_checkers::{DamagedNode, Property, Severity, Violation, ViolationKind};
 
 use crate::checker_selection::checks_liveness;
 use crate::verdict::Circumstances;
+use crate::verdict::damage::Damage;
 use crate::warnings::Warning;
-
-/// A server that was started less than this ago may be about to give up again.
-const START_MAX: Duration = Duration::from_secs(5);
 
 /// What a circumstance does to a violation, with the reason as a clause.
 pub enum Excuse {
@@ -53,6 +50,18 @@ impl Circumstances<'_> {
         {
             return Some(Excuse::Dismisses(reason));
         }
+        if let Some(DamagedNode { node, has_crashed }) = found.damaged
+            && let Some(Damage { cause, has_recovered }) = self.damage(node, found.at)
+        {
+            let node = self.overview.name(node);
+            return Some(if has_crashed || has_recovered {
+                Excuse::LeavesOpen(format!(
+                    "{cause} has struck the disk of {node}, which may be why"
+                ))
+            } else {
+                Excuse::Dismisses(format!("{node} may give up after {cause}"))
+            });
+        }
         if kind == ViolationKind::Liveness && !checks_liveness(self.scenario) {
             return Some(Excuse::Dismisses("only safety is checked".to_owned()));
         }
@@ -74,34 +83,34 @@ impl Circumstances<'_> {
             return Some(format!("these times cannot work ({}: {message})", paths[0]));
         }
         let recovery = self.scenario.system.deployment.as_ref()?.recovery;
-        self.given_up(found.at).or_else(|| self.set_back(found.at, recovery))
+        self.given_up(found.at).or_else(|| self.set_back(found, recovery))
     }
 
-    /// A clause about a server with a bad disk that has ended by itself, and is not back at this time.
+    /// A clause about a server that may end by itself, has done so, and is not back at this time.
     fn given_up(&self, at: Instant) -> Option<String> {
-        let is_away =
-            |it: &&Downtime| it.reason == "exit" && it.from <= at && at <= it.to + START_MAX;
-        self.overview.downtimes.iter().filter(is_away).find_map(
-            |Downtime { node, from, .. }| {
-                let mut earlier = self.overview.faults.iter().filter(|it| it.from <= *from);
-                let kind = earlier
-                    .find(|it| it.nodes.contains(node) && harms_disk(&it.fault))?
-                    .fault
-                    .kind();
-                Some(format!(
-                    "{node} has given up after the fault `{kind}`, as it may with a bad disk"
-                ))
-            },
-        )
+        self.overview.cluster.nodes().find_map(|node| {
+            let exit = self.recent_exit(node, at)?;
+            if let Some(Damage { cause, .. }) = self.damage(node, exit.from) {
+                return Some(format!(
+                    "{node} has given up after {cause}, as it may with a bad disk"
+                ));
+            }
+            let earlier = self.outcome.violations.iter().filter(|(_, found)| found.at < at);
+            let mut own = earlier.filter(|(_, found)| found.failed_node() == Some(node));
+            let known = own.find_map(|(property, found)| self.known_as(property, found))?;
+            Some(format!("{node} is down after the known failure `{}`", known.name))
+        })
     }
 
-    /// A clause about a clock that was so far ahead that its deadlines may not pass within the recovery.
-    fn set_back(&self, at: Instant, recovery: Duration) -> Option<String> {
+    /// A clause about a clock that was so far ahead that its deadlines may not pass within the
+    /// recovery.
+    fn set_back(&self, found: &Violation, recovery: Duration) -> Option<String> {
         let (node, step) = self.outcome.clock_setback.filter(|&(_, step)| recovery / 2 <= step)?;
-        let is_after =
-            self.overview.phases.iter().any(|phase| phase.name == "quiet" && phase.from <= at);
-        let step = format_duration(step);
-        is_after.then(|| {
+        let quiet = self.quiet_since()?;
+        // A checker may report at the end of the run what it has seen much earlier.
+        let seen = found.evidence.iter().filter_map(|fact| fact.at).max().unwrap_or(found.at);
+        (quiet <= found.at && seen <= quiet + step + recovery).then(|| {
+            let step = format_duration(step);
             format!("the clock of {node} was set back by {step}, so its leases may still last")
         })
     }

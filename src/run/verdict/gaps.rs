@@ -18,10 +18,13 @@ pub fn of(scenario: &Scenario, outcome: &Outcome, overview: &Overview) -> Vec<St
     });
     let mut gaps: Vec<String> = unreached.collect();
     let mut vacuous = Vec::new();
-    for (Property { name, is_required, .. }, verdict) in &outcome.verdicts {
+    for (property @ Property { name, is_required, .. }, verdict) in &outcome.verdicts {
+        let is_violated = outcome.violations.iter().any(|(violated, _)| violated == property);
         match verdict {
             Verdict::Unknown(reason) => gaps.push(format!("{name}: {reason}")),
-            Verdict::Vacuous(reason) if *is_required => vacuous.push(format!("{name}: {reason}")),
+            Verdict::Vacuous(reason) if *is_required && !is_violated => {
+                vacuous.push(format!("{name}: {reason}"))
+            }
             _ => {}
         }
     }

@@ -164,10 +164,11 @@ pub(crate) fn damages_or_reconfigures(fault: &Fault) -> bool {
     matches!(fault, Fault::Reconfigure { .. }) || !silent_damage(fault).is_empty()
 }
 
-/// Whether this fault may take durable data from a disk.
+/// Whether this fault may take durable data from a disk. A disk that lies about syncs does so only
+/// in a [`SilentLoss`].
 #[must_use]
 pub fn harms_disk(fault: &Fault) -> bool {
-    has_lying_sync(fault) || !silent_damage(fault).is_empty()
+    !silent_damage(fault).is_empty()
 }
 
 /// Why the nemesis must never inject this fault into a system with these assumptions; `None` if it may.

@@ -1,0 +1,114 @@
+//! Nodes that stop themselves, and the damage to their disks that entitles them to.
+//!
+//! To give up is a correct reaction to lost or corrupt data. A node has *recovered* once it has run
+//! for the recovery time, not counting the time under faults. After that, an empty or older disk
+//! explains nothing. Corruption may be found at any time, so it still leaves a doubt.
+
+use std::time::Duration;
+
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::time::Instant;
+use elara_simulation::outcome::{Downtime, FaultSpan};
+use elara_simulation::world::assumptions::harms_disk;
+use elara_simulation::world::fault::{Fault, MachineFault};
+
+use crate::verdict::Circumstances;
+
+/// A node that was started less than this ago may be about to give up again.
+const START_MAX: Duration = Duration::from_secs(5);
+
+/// Something that may have taken durable data from a node.
+pub struct Damage {
+    /// The fault, as a noun.
+    pub cause: String,
+    pub has_recovered: bool,
+}
+
+/// A node that has stopped itself, and is not back at the end of the run.
+pub struct LostNode {
+    /// The node and its own reason, as a clause.
+    pub text: String,
+    /// Whether it refuses to start, though nothing is wrong with its disk.
+    pub is_unexplained: bool,
+}
+
+impl Circumstances<'_> {
+    /// The damage that best explains a failure of this node at this time.
+    pub(super) fn damage(&self, node: NodeId, at: Instant) -> Option<Damage> {
+        let faults = self.faults_of(node).filter(|span| harms_disk(&span.fault)).map(|span| {
+            let is_latent = !matches!(span.fault, Fault::Wipe { .. } | Fault::Restore { .. });
+            (span.from, span.fault.kind(), is_latent)
+        });
+        let losses = self.outcome.silent_losses.iter().filter(|loss| loss.node == node);
+        let all = faults.chain(losses.map(|loss| (loss.at, "lying-sync", true)));
+        all.filter(|&(from, ..)| from <= at)
+            .filter_map(|(from, kind, is_latent)| {
+                let has_recovered = self.has_recovered(node, from, at);
+                let cause = format!("the fault `{kind}`");
+                (is_latent || !has_recovered).then_some(Damage { cause, has_recovered })
+            })
+            .min_by_key(|damage| damage.has_recovered)
+    }
+
+    /// Whether one life of the node has had the recovery time without faults, between these times.
+    fn has_recovered(&self, node: NodeId, since: Instant, until: Instant) -> bool {
+        let faults = self.overview.faults.iter().filter(|span| !span.moves_clocks());
+        let mut obstacles: Vec<_> = faults.map(|span| (span.from, span.to, false)).collect();
+        obstacles.extend(self.stops_of(node).map(|stop| (stop.from, stop.to, true)));
+        obstacles.push((until, until, true));
+        obstacles.sort_unstable();
+        let (mut now, mut undisturbed) = (since, Duration::ZERO);
+        for (from, to, ends_life) in obstacles {
+            undisturbed += from.min(until).since(now);
+            if undisturbed >= self.overview.patience {
+                return true;
+            }
+            if ends_life {
+                undisturbed = Duration::ZERO;
+            }
+            now = now.max(to);
+        }
+        false
+    }
+
+    /// The latest time that a node has stopped itself, unless it is surely back at this time.
+    pub(super) fn recent_exit(&self, node: NodeId, at: Instant) -> Option<&Downtime> {
+        let exits = self.stops_of(node).filter(|stop| stop.reason == "exit");
+        exits.filter(|exit| exit.from <= at && at <= exit.to + START_MAX).last()
+    }
+
+    /// Whether the run ends without this node, because it has stopped itself after the faults.
+    pub(super) fn lost_node(&self, node: NodeId) -> Option<LostNode> {
+        let (quiet, end) = (self.quiet_since()?, self.outcome.end);
+        let exit = self.recent_exit(node, end).filter(|exit| quiet <= exit.from)?;
+        let previous = self.stops_of(node).take_while(|stop| *stop != exit).last();
+        let previous = previous.filter(|stop| exit.from < stop.to + START_MAX);
+        let is_lost = if self.overview.has_servers {
+            // Its supervisor may just have started it once more.
+            previous.is_some_and(|stop| {
+                stop.reason == "exit" && end.since(exit.to) <= exit.from.since(stop.to)
+            })
+        } else {
+            exit.to == end
+        };
+        let has_faulty_disk = self.faults_of(node).any(|span| {
+            matches!(span.fault, Fault::Machine { effect: MachineFault::Disk(_), .. })
+                && exit.from <= span.to
+        });
+        let damage = self.damage(node, exit.from);
+        let is_unexplained = previous.is_some() && damage.is_none() && !has_faulty_disk;
+        let verb = if previous.is_some() { "cannot start again" } else { "has stopped for good" };
+        let after = damage.map(|damage| format!(" after {}", damage.cause)).unwrap_or_default();
+        let text = format!("{} {verb}{after}: {}", self.overview.name(node), exit.exit_reason);
+        is_lost.then_some(LostNode { text, is_unexplained })
+    }
+
+    /// The times in which a node was down, in order.
+    pub(super) fn stops_of(&self, node: NodeId) -> impl Iterator<Item = &Downtime> {
+        self.overview.downtimes.iter().filter(move |stop| stop.node == node && !stop.is_pause())
+    }
+
+    fn faults_of(&self, node: NodeId) -> impl Iterator<Item = &FaultSpan> {
+        self.overview.faults.iter().filter(move |span| span.nodes.contains(&node))
+    }
+}

@@ -1,0 +1,175 @@
+//! Every property under every circumstance, with synthetic results.
+
+use std::time::Duration;
+
+use elara_base::primitives::ids::NodeId;
+use elara_checkers::{Checker, Property, Rule, Severity, registry};
+use elara_scenario::expectations::Checks;
+use elara_scenario::known::KnownFailure;
+use elara_scenario::systems::SystemChoice;
+use elara_simulation::outcome::{Cutoff, Downtime, FaultSpan, StopCause};
+use elara_simulation::world::cluster::Cluster;
+use elara_simulation::world::fault::{Fault, MachineFault, Target};
+use elara_workloads::WORKLOADS;
+
+use super::*;
+
+fn at(seconds: u64) -> Instant {
+    Instant::ZERO + Duration::from_secs(seconds)
+}
+
+fn of_levels() -> impl Iterator<Item = Property> {
+    WORKLOADS.iter().flat_map(|workload| (workload.levels)()).map(|level| level.property)
+}
+
+fn properties() -> Vec<Property> {
+    let mut all: Vec<Property> = registry::checkers().map(|entry| entry.property).collect();
+    all.extend(of_levels());
+    all.extend(crate::programs::programs().iter().flat_map(|host| host.properties()));
+    all.extend([When::Always, When::Eventually].map(|when| Property::new("closure", when)));
+    all.push(Rule::new("rule", "claim", |_, _, _| Ok(())).property());
+    all
+}
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Case {
+    Plain,
+    Stopped,
+    CannotWork,
+    BrokenBefore,
+    BrokenAfter,
+    Known,
+    OtherKnown,
+}
+
+const CASES: [Case; 7] = {
+    use Case::*;
+    [Plain, Stopped, CannotWork, BrokenBefore, BrokenAfter, Known, OtherKnown]
+};
+
+fn scenario() -> Scenario {
+    Scenario::new("synthetic", SystemChoice::own(), Cluster::of_size(3))
+}
+
+fn judged(property: Property, kind: ViolationKind, is_final: bool, case: Case) -> RunReport {
+    let found = Violation::new(at(5), "the bug").with_kind(kind);
+    let known = KnownFailure {
+        checker: property.name.into(),
+        matching: Some(if case == Case::Known { "the bug" } else { "another" }),
+        ..KnownFailure::default()
+    };
+    let known = matches!(case, Case::Known | Case::OtherKnown).then_some(known);
+    let cutoff = Cutoff { cause: StopCause::Events, counted_events: 0, busiest: Vec::new() };
+    let broken = |seconds| Some(BrokenAssumption { at: at(seconds), reason: String::new() });
+    let run = Circumstances {
+        scenario: &Scenario { known: Vec::from_iter(known), ..scenario() },
+        outcome: &Outcome {
+            violations: vec![(property, found.clone())],
+            found_under_way: usize::from(!is_final),
+            verdicts: vec![(Property::new("other", When::Always), Verdict::Ok)],
+            cutoff: (case == Case::Stopped).then_some(cutoff),
+            ..Outcome::default()
+        },
+        overview: &Overview::default(),
+        broken: match case {
+            Case::BrokenBefore => broken(5),
+            Case::BrokenAfter => broken(6),
+            _ => None,
+        },
+        cannot_work: (case == Case::CannotWork)
+            .then(|| Warning { paths: vec!["network".into()], message: String::new() }),
+        has_nemesis: false,
+    };
+    judge(&run, vec![ViolationReport { property, found, ..ViolationReport::default() }])
+}
+
+#[test]
+fn no_violation_vanishes_and_only_a_known_one_can_pass() {
+    let kinds = [ViolationKind::Safety, ViolationKind::Liveness, ViolationKind::Either];
+    for (property, case) in properties().into_iter().flat_map(|one| CASES.map(|case| (one, case))) {
+        for (kind, is_final) in kinds.into_iter().flat_map(|kind| [(kind, false), (kind, true)]) {
+            let report = judged(property, kind, is_final, case);
+            let input = (property.name, kind, is_final, case);
+            assert_eq!(report.violations.len() + report.withdrawn.len(), 1, "{input:?}");
+            assert!(!report.as_expected || (case == Case::Known && is_final), "{input:?}");
+            let is_wrong = kind == ViolationKind::Safety && !property.is_liveness();
+            let fails = match case {
+                Case::Plain | Case::BrokenAfter | Case::OtherKnown => true,
+                Case::Known => false,
+                Case::BrokenBefore => !property.relies_on_disks,
+                Case::Stopped => {
+                    !is_final || (is_wrong && property.severity == Severity::WrongAnswer)
+                }
+                Case::CannotWork => {
+                    is_wrong && (!is_final || property.severity != Severity::InternalRule)
+                }
+            };
+            assert_eq!(report.fails(), fails, "{input:?}");
+        }
+    }
+}
+
+#[test]
+fn a_wrong_answer_has_the_same_verdict_at_every_level() {
+    for (property, case) in of_levels().flat_map(|level| CASES.map(|case| (level, case))) {
+        let is_open = matches!(case, Case::BrokenBefore | Case::Known);
+        let expected = if is_open { RunVerdict::Unknown } else { RunVerdict::Violation };
+        for is_final in [false, true] {
+            let verdict = judged(property, ViolationKind::Safety, is_final, case).verdict;
+            assert_eq!(verdict, expected, "{} {case:?}", property.name);
+        }
+    }
+}
+
+#[test]
+fn each_form_of_checks_treats_all_properties_alike() {
+    for property in properties() {
+        let (own, other) = (vec![property.name.to_owned()], vec!["other".to_owned()]);
+        let keeping = [
+            Checks::Default,
+            Checks::Also(other.clone()),
+            Checks::Only(own.clone()),
+            Checks::AllBut(other.clone()),
+        ];
+        assert!(!keeping.iter().any(|checks| checks.removes(&property)));
+        assert!(Checks::Only(other).removes(&property) && Checks::AllBut(own).removes(&property));
+    }
+    assert!(!of_levels().any(|property| Checks::Safety.removes(&property)));
+}
+
+#[test]
+fn a_wipe_expires_after_one_life_with_enough_time_without_faults() {
+    let node = NodeId(0);
+    let span = |fault, from, to| FaultSpan {
+        index: 0,
+        fault,
+        nodes: vec![node],
+        cut_off: Vec::new(),
+        from: at(from),
+        to: at(to),
+    };
+    let wipe = Fault::Wipe { nodes: Target::Node(node), restart: None };
+    let overview = &Overview {
+        patience: Duration::from_secs(10),
+        faults: vec![span(wipe, 1, 2), span(MachineFault::Pause.on(Target::All), 12, 17)],
+        downtimes: vec![Downtime {
+            node,
+            reason: "exit",
+            exit_reason: "",
+            from: at(9),
+            to: at(10),
+        }],
+        ..Overview::default()
+    };
+    let (scenario, outcome) = (&scenario(), &Outcome::default());
+    let run = Circumstances {
+        scenario,
+        outcome,
+        overview,
+        broken: None,
+        cannot_work: None,
+        has_nemesis: false,
+    };
+    assert!((0..40).filter(|&second| run.damage(node, at(second)).is_some()).eq(1..25));
+    assert!(run.damage(NodeId(1), at(5)).is_none());
+}
