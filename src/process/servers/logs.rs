@@ -19,6 +19,9 @@ use crate::protocol::excerpt;
 /// A line that is older than this is taken to have nothing to do with the end of its server.
 const AGE_MAX: Duration = Duration::from_secs(2);
 
+/// A server that outlives the sign of a bug by this time has survived it, unless it then aborts.
+const DYING_MAX: Duration = Duration::from_millis(100);
+
 /// The reader of one process's log.
 pub(super) struct Log {
     patterns: Vec<(LogMeaning, Regex)>,
@@ -120,9 +123,10 @@ impl Log {
     }
 
     /// The line that is most likely to explain an end `now`, and whether it has the form of a bug.
-    pub fn last_error(&self, now: LocalTime) -> Option<(String, bool)> {
-        let (gravity, _, line) = self.error.as_ref().filter(|(_, at, _)| now <= *at + AGE_MAX)?;
-        Some((message(line), *gravity == Gravity::Bug))
+    pub fn last_error(&self, now: LocalTime, is_deliberate: bool) -> Option<(String, bool)> {
+        let (gravity, at, line) = self.error.as_ref().filter(|(_, at, _)| now <= *at + AGE_MAX)?;
+        let is_bug = *gravity == Gravity::Bug;
+        (!is_bug || is_deliberate || now <= *at + DYING_MAX).then(|| (message(line), is_bug))
     }
 }
 

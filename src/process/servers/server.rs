@@ -165,7 +165,9 @@ impl Server {
     /// A server may exit on purpose, for its supervisor to start it again. Only a crash is a violation by itself, unless the log
     /// has announced it: then the line is the violation, or the scenario ignores it.
     fn on_end(&mut self, end: &ProgramEnd, ctx: &mut GuestContext<'_>) {
-        let (error, is_announced) = self.log.last_error(ctx.now()).unwrap_or_default();
+        let is_deliberate = end.crash_signal().is_none_or(|signal| signal == "SIGABRT");
+        let (error, is_announced) =
+            self.log.last_error(ctx.now(), is_deliberate).unwrap_or_default();
         self.guest.set_last_error(&error, ctx);
         let (incident, has_disk_error) = self.guest.finish(end, &self.site.host_names(ctx));
         let mut state = self.site.state.borrow_mut();
