@@ -42,6 +42,8 @@ pub enum IncidentKind {
     Unreadable,
     /// A reply does not fit its function. The client gets the text as the reason of an error.
     Malformed,
+    /// The command of the key `check` has succeeded, but an earlier attempt had failed like this.
+    RetriedCheck,
 }
 
 impl Incident {

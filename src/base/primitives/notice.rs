@@ -13,16 +13,19 @@ pub enum NoticeKind {
     IgnoredSignal,
     /// An operation has ended with an unknown outcome.
     UnknownResult,
+    /// The command of the key `check` has failed before it succeeded.
+    RetriedCheck,
 }
 
 impl NoticeKind {
     /// All kinds in order, with their names in scenarios and reports.
-    pub const ALL: [(&str, Self); 5] = [
+    pub const ALL: [(&str, Self); 6] = [
         ("uncaught-exception", Self::UncaughtException),
         ("exit", Self::Exit),
         ("killed-client", Self::KilledClient),
         ("ignored-signal", Self::IgnoredSignal),
         ("unknown-result", Self::UnknownResult),
+        ("retried-check", Self::RetriedCheck),
     ];
 
     /// Its name.

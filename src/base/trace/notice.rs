@@ -51,6 +51,7 @@ impl NoticeReader {
             (Fact::Incident(incident), node) => {
                 let kind = match incident.kind {
                     IncidentKind::Exception => NoticeKind::UncaughtException,
+                    IncidentKind::RetriedCheck => NoticeKind::RetriedCheck,
                     IncidentKind::Killed => NoticeKind::KilledClient,
                     IncidentKind::Overdue if self.stopping.remove(&node?) => {
                         NoticeKind::IgnoredSignal

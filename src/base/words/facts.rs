@@ -169,6 +169,7 @@ fn incident(Incident { kind, text, .. }: &Incident) -> String {
         IncidentKind::Overdue => format!("has not shut down in time: {text}"),
         IncidentKind::Unreadable => text.clone(),
         IncidentKind::Malformed => format!("prints a {text}"),
+        IncidentKind::RetriedCheck => format!("has had to repeat the check: {text}"),
         IncidentKind::Check => format!("gives up the check: {text}"),
     }
 }

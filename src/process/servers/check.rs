@@ -80,6 +80,9 @@ impl CheckCommand {
         if !end.is_success() {
             return self.retry(incident, ctx);
         }
+        if let Some((failure, _)) = self.failure.take() {
+            ctx.machine().report(Incident { kind: IncidentKind::RetriedCheck, ..failure });
+        }
         ctx.cancel_timer(NEXT);
         ctx.mark(SUCCEEDED);
         ctx.reply(self.token, Reply::ok(Value::Nil));

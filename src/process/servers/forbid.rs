@@ -82,7 +82,9 @@ impl Forbidden {
                 of_server(Text::from(format!("{node} ends by itself: ")).quote(reason))
                     .with_signature(self.end.take()?)
             }
-            (NoticeKind::Exit | NoticeKind::UncaughtException, _) => violation(event, incident?),
+            (NoticeKind::Exit | NoticeKind::UncaughtException | NoticeKind::RetriedCheck, _) => {
+                violation(event, incident?)
+            }
         };
         let is_giving_up = matches!(kind, NoticeKind::Exit | NoticeKind::UncaughtException);
         Some((
