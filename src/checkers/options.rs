@@ -17,6 +17,8 @@ pub struct CheckerOptions {
     pub progress_within: Duration,
     /// Whether clients never retry an update whose outcome is unknown.
     pub once: bool,
+    /// Whether the nodes are real servers.
+    pub has_servers: bool,
     /// The bound of `bounded-staleness`: the maximum age of a bounded read.
     pub staleness_bound: Duration,
     /// The bounds of all other checkers.
@@ -43,6 +45,7 @@ impl CheckerOptions {
             voters: Some(nodes),
             progress_within: within,
             once: false,
+            has_servers: false,
             staleness_bound: Duration::from_millis(500),
             bounds: Bounds::all(within),
             lossless: true,

@@ -151,6 +151,7 @@ pub(super) fn options(scenario: &Scenario, config: &SystemConfig) -> CheckerOpti
         nodes: cluster.size(),
         voters: (!reconfigured).then(|| voters(scenario, config).len()),
         progress_within: within,
+        has_servers: scenario.system.deployment.is_some(),
         once: scenario.workload.once,
         bounds,
         // To a node whose time limits are too short, a late message is a lost one.

@@ -45,13 +45,6 @@ fn problem(inquiry: &Inquiry<'_>, violation: &ViolationReport) -> Option<String>
     let (client, operation) =
         (inquiry.words.client(first.invoked.client), &first.invoked.operation);
     let noun = noun(operation);
-    // Only the clocks of real servers are set right at the end of the faults.
-    let overview = &inquiry.run.overview;
-    let over = if !overview.has_servers && overview.faults.iter().any(FaultSpan::moves_clocks) {
-        "all faults but those of clocks are over"
-    } else {
-        "all faults are over"
-    };
     Some(match &*violation.checker {
         "linearizability" => match StaleRead::of(inquiry, first) {
             Some(stale) => stale_read(inquiry, first, &stale)?,
@@ -77,22 +70,6 @@ fn problem(inquiry: &Inquiry<'_>, violation: &ViolationReport) -> Option<String>
                 (false, _) => format!("{lost} are lost{or_else}"),
             }
         }
-        "progress" => match first.ended().map(|ended| (ended.phase, ended.reason)) {
-            None if inquiry.run.overview.has_servers => {
-                format!("{client}'s {noun} never gets a result, though {over}")
-            }
-            None => format!("{client}'s {noun} is never answered, though {over}"),
-            Some((Phase::Fail, reason)) => {
-                format!("{client}'s {noun} fails, though {over}: {reason}")
-            }
-            Some((Phase::Ok, _)) => {
-                let after = elapsed(first.invoked.at, first.ended()?.at);
-                format!("{client}'s {noun} is answered only after {after}, though {over}")
-            }
-            Some((_, reason)) => {
-                format!("{client}'s {noun} has an unknown outcome, though {over}: {reason}")
-            }
-        },
         _ => return None,
     })
 }

@@ -20,6 +20,8 @@ use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::text::Text;
 use elara_base::primitives::time::Instant;
 use elara_base::trace::{Event, Fact, Interest};
+use elara_base::words::format_duration;
+use elara_base::words::operations::noun;
 
 use crate::checker_set::BuiltInChecker;
 use crate::registry::{AppliesTo, Build, RegistryEntry, new_checker};
@@ -47,11 +49,13 @@ pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
 const EVIDENCE_MAX: usize = 5;
 
 /// An operation without an answer so far.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct PendingOperation {
     since: Instant,
     request: RequestId,
     operation: Operation,
+    /// The end of its first attempt.
+    first_end: Option<(Instant, Phase, &'static str)>,
 }
 
 /// Checks that operations are answered in the quiet phase.
@@ -62,6 +66,8 @@ struct Progress {
     pending: SortedMap<ClientId, Option<PendingOperation>>,
     answered: u64,
     missed: u64,
+    first_missed: Option<(ClientId, PendingOperation)>,
+    has_clock_fault: bool,
     evidence: Vec<(RequestId, Evidence)>,
 }
 
@@ -70,14 +76,20 @@ impl Progress {
         if !self.final_reads_began {
             // A retried operation is pending since its first invocation.
             let HistoryEvent { at: since, request, .. } = *event;
-            let first = || PendingOperation { since, request, operation: event.operation.clone() };
+            let first = || PendingOperation {
+                since,
+                request,
+                operation: event.operation.clone(),
+                first_end: None,
+            };
             self.pending.entry(event.client).or_default().get_or_insert_with(first);
         }
     }
 
     fn on_completion(&mut self, event: &HistoryEvent, run: &RunState) {
         let pending = self.pending.get_mut(&event.client).and_then(Option::take);
-        let Some(pending) = pending else { return };
+        let Some(mut pending) = pending else { return };
+        pending.first_end.get_or_insert((event.at, event.phase, event.reason));
         let within = run.options.progress_within;
         let Some(deadline) = deadline(&pending, run) else { return };
         let is_answer = event.ended_by == EndedBy::Answer && event.phase != Phase::Info;
@@ -105,10 +117,31 @@ impl Progress {
         );
     }
 
+    /// The sentence about an operation that has missed its deadline. Reports print it, and `known`
+    /// matches it.
+    fn describe(&self, client: ClientId, missed: &PendingOperation, run: &RunState) -> Text {
+        // Only the clocks of real servers are set right at the end of the faults.
+        let has_servers = run.options.has_servers;
+        let but = if self.has_clock_fault && !has_servers { " but those of clocks" } else { "" };
+        let though = format!("though all faults{but} are over");
+        let fate = match missed.first_end {
+            None if has_servers => format!("never gets a result, {though}"),
+            None => format!("is never answered, {though}"),
+            Some((at, Phase::Ok, _)) => format!(
+                "is answered only after {}, {though}",
+                format_duration(at.since(missed.since))
+            ),
+            Some((_, Phase::Fail, reason)) => format!("fails, {though}: {reason}"),
+            Some((_, _, reason)) => format!("has an unknown outcome, {though}: {reason}"),
+        };
+        Text::from(format!("{client}'s ")).quote(format!("{} {fate}", noun(&missed.operation)))
+    }
+
     fn record_miss(&mut self, client: ClientId, pending: &PendingOperation, outcome: &str) {
         self.missed += 1;
+        self.first_missed.get_or_insert_with(|| (client, pending.clone()));
         if self.evidence.len() < EVIDENCE_MAX {
-            let PendingOperation { since, request, operation } = pending;
+            let PendingOperation { since, request, operation, .. } = pending;
             let text = Text::quotation(format!("invokes {operation}: {outcome}"));
             self.evidence.push((*request, Evidence::quoting(*since, client, text).about(*request)));
         }
@@ -139,6 +172,7 @@ fn may_fail(operation: &Operation) -> bool {
 impl BuiltInChecker for Progress {
     fn observe(&mut self, event: &Event, run: &RunState) -> Result<(), Violation> {
         match &event.fact {
+            Fact::FaultBegan { kind: "clock", .. } => self.has_clock_fault = true,
             Fact::PhaseBegan("audit") => self.final_reads_began = true,
             Fact::History(history) if history.phase == Phase::Invoke => self.on_invoke(history),
             Fact::History(history) => self.on_completion(history, run),
@@ -163,15 +197,16 @@ impl BuiltInChecker for Progress {
             let reason = "no operation was sent in the quiet phase (`\"checks\": \"safety\"` skips this checker)";
             return Verdict::Vacuous(reason.into());
         }
-        if self.missed == 0 {
-            return Verdict::Ok;
-        }
-        let message = format!(
+        let Some((client, first)) = &self.first_missed else { return Verdict::Ok };
+        let message = self.describe(*client, first, run);
+        let count = format!(
             "{} of {total} operations in the quiet phase were not answered within {:?}",
             self.missed, run.options.progress_within
         );
         let (requests, evidence) = std::mem::take(&mut self.evidence).into_iter().unzip();
-        Verdict::Violation(Violation { evidence, requests, ..Violation::new(end, message) })
+        Verdict::Violation(
+            Violation { evidence, requests, ..Violation::new(end, message) }.because(count),
+        )
     }
 }
 
@@ -293,7 +328,7 @@ mod tests {
         let verdict = check(&(0..EVIDENCE_MAX as u64 + 3).fold(quiet(), invoke).at(200));
         assert_violation(&verdict, "8 of 8 operations");
         let Verdict::Violation(violation) = verdict else { panic!("not {verdict:?}") };
-        assert_eq!(violation.evidence.len(), EVIDENCE_MAX);
+        assert_eq!(violation.evidence.len(), EVIDENCE_MAX + 1);
     }
 
     #[test]

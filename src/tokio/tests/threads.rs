@@ -155,7 +155,7 @@ fn an_endless_loop_is_a_node_that_does_not_answer() {
         while black_box(true) {}
         Ok(())
     };
-    expect_end(&cluster(check).nodes(1), "were not answered");
+    expect_end(&cluster(check).nodes(1), "though all faults are over");
 }
 
 #[test]
