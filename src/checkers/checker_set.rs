@@ -124,7 +124,8 @@ impl From<Box<dyn Checker>> for Check {
 impl From<&Invariant> for Check {
     fn from(invariant: &Invariant) -> Self {
         let checker = Box::new(invariant.checker());
-        Self { is_invariant: true, ..Self::new(invariant.property, Interest::FAULTS, checker) }
+        let interest = Interest::FAULTS.and(Interest::HISTORY);
+        Self { is_invariant: true, ..Self::new(invariant.property, interest, checker) }
     }
 }
 

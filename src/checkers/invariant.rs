@@ -14,7 +14,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use elara_base::node::hosted::panic_text;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::time::Instant;
-use elara_base::trace::{Event, Moment};
+use elara_base::trace::{Event, Fact, Moment};
 use elara_base::words::format_duration;
 
 use crate::checker_set::BuiltInChecker;
@@ -111,7 +111,17 @@ impl Invariant {
     /// The checker for one run.
     pub(super) fn checker(&self) -> InvariantChecker {
         let (Property { name, when, .. }, condition) = (self.property, (self.new_condition)());
-        InvariantChecker { name, when, condition, has_held: false, false_since: None }
+        InvariantChecker {
+            name,
+            when,
+            condition,
+            has_held: false,
+            false_since: None,
+            lapse: None,
+            last_operation: None,
+            is_audit: false,
+            was_settled: false,
+        }
     }
 }
 
@@ -133,6 +143,13 @@ pub(super) struct InvariantChecker {
     has_held: bool,
     /// If it is false now: since when, and the latest problem.
     false_since: Option<(Instant, String)>,
+    /// The verdict on an eventual invariant that was false after its deadline.
+    lapse: Option<Verdict>,
+    /// The last time at which a client began or ended an operation, before the audit.
+    last_operation: Option<Instant>,
+    is_audit: bool,
+    /// Whether it was true when the audit began, and its deadline had passed by then.
+    was_settled: bool,
 }
 
 impl InvariantChecker {
@@ -150,30 +167,67 @@ impl InvariantChecker {
         self.false_since = problem.map(|problem| (since, problem));
     }
 
-    /// It must have held in the quiet phase, and must not have become false for good afterwards.
-    /// It need not hold at the very end, because clients are still at work then.
-    fn finish_eventually(&self, end: Instant, run: &RunState) -> Verdict {
-        let Some((since, problem)) = &self.false_since else {
-            return Verdict::ok_if(self.has_held, "no node ran in the quiet phase");
+    /// An eventual invariant must be true once the system has had its time to recover, and stay so.
+    fn check_deadline(&mut self, now: Instant, run: &RunState) {
+        let Some((since, problem)) = &self.false_since else { return };
+        let (back, recovery) = (run.quiet.last_node_back(), run.options.progress_within);
+        if !is_due(now, run) || matches!(self.lapse, Some(Verdict::Violation(_))) {
+            return;
+        }
+        // While clients write, even correct replicas differ for a moment again and again.
+        let disturbance = if self.last_operation.is_some_and(|last| now < last + recovery) {
+            Some("clients were at work; set `workload.until` to `quiet`")
+        } else {
+            (!run.options.lossless).then_some("the network loses messages; make that a fault")
         };
-        let (name, time) = (self.name, format_duration(end.since(*since)));
-        let state = format!("`{name}` has been false for {time} after the faults");
-        let recovery = run.options.progress_within;
-        if run.quiet.overdue(run.quiet.last_node_back().max(*since), recovery, end) {
-            Verdict::Violation(Violation::new(end, with_problem(state, problem)))
-        } else if self.has_held {
-            Verdict::Ok
+        let name = self.name;
+        let state = if run.quiet.overdue(back.max(*since), recovery, now) {
+            format!(
+                "`{name}` has been false for {} after the faults",
+                format_duration(now.since(*since))
+            )
+        } else if self.is_audit {
+            return; // the final reads may disturb it too
+        } else if let Some(why) = disturbance {
+            self.lapse.get_or_insert_with(|| {
+                Verdict::Unknown(format!("it does not stay true, perhaps because {why}"))
+            });
+            return;
         } else {
             let recovery = format_duration(recovery);
+            format!("`{name}` does not stay true, though the system has had {recovery} to recover")
+        };
+        self.lapse = Some(Verdict::Violation(Violation::new(now, with_problem(state, problem))));
+    }
+
+    fn finish_eventually(&mut self, end: Instant, run: &RunState) -> Verdict {
+        self.check_deadline(end, run);
+        let recovery = run.options.progress_within;
+        self.lapse.take().unwrap_or_else(|| {
+            if self.false_since.is_none() || self.was_settled {
+                return Verdict::ok_if(self.has_held, "no node ran in the quiet phase");
+            }
+            let recovery = format_duration(recovery);
             Verdict::Unknown(format!(
-                "it has not held yet, but the system has {recovery} to recover; raise `quiet`"
+                "it is false at the end, but the system has {recovery} to recover; raise `quiet`"
             ))
-        }
+        })
     }
 }
 
 impl BuiltInChecker for InvariantChecker {
-    fn observe(&mut self, _: &Event, _: &RunState) -> Result<(), Violation> {
+    fn observe(&mut self, event: &Event, run: &RunState) -> Result<(), Violation> {
+        match event.fact {
+            _ if self.when != When::Eventually => {}
+            Fact::History(_) if !self.is_audit => self.last_operation = Some(event.at),
+            Fact::PhaseBegan("audit") => {
+                self.check_deadline(event.at, run);
+                self.is_audit = true;
+                self.was_settled = self.false_since.is_none() && is_due(event.at, run);
+            }
+            // A node that comes back moves the deadline.
+            _ => self.check_deadline(event.at, run),
+        }
         Ok(())
     }
 
@@ -190,6 +244,7 @@ impl BuiltInChecker for InvariantChecker {
             }
             (When::Eventually, _) if run.quiet.has_begun() => {
                 let healed = nodes.iter().filter(|(node, _)| run.quiet.live_since(*node).is_some());
+                self.check_deadline(moment.at, run);
                 self.evaluate(moment.at, &healed.copied().collect::<Vec<_>>());
             }
             (When::Sometimes, Some(_)) if !self.has_held => {
@@ -211,6 +266,11 @@ impl BuiltInChecker for InvariantChecker {
             When::Sometimes => Verdict::ok_if(self.has_held, "it was never true"),
         }
     }
+}
+
+/// Whether the system has had its time to recover.
+fn is_due(now: Instant, run: &RunState) -> bool {
+    run.quiet.overdue(run.quiet.last_node_back(), run.options.progress_within, now)
 }
 
 fn with_problem(message: String, problem: &str) -> String {

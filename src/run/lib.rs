@@ -234,13 +234,21 @@ fn simulate<T>(
 ) -> Result<T, RunError> {
     let seed = options.seed.unwrap_or(scenario.seed);
     let Experiment { scenario, swarm, lines, possible_kinds } = Experiment::draw(scenario, seed)?;
-    let scenario = &notices::with_patient_clients(scenario);
+    let mut scenario = notices::with_patient_clients(scenario);
     let without = scenario.without_also(&options.without);
     let mut config = scenario.system.config(&without).map_err(RunError::new)?;
     config = config.with_workload(scenario.workload.kind.map_or("", |kind| kind.name));
     if let Some(deployment) = &scenario.system.deployment {
         config = config.with_deployment(deployment.clone(), scenario.workload.groups().count());
     }
+    // The default quiet phase must be long enough for an `eventually` to fail.
+    if scenario.quiet == scenario.system.description.quiet
+        && system.invariants().iter().any(|invariant| invariant.property.is_liveness())
+    {
+        let recovery = checker_selection::progress_within(&scenario, &config);
+        scenario.quiet = scenario.quiet.max(recovery + recovery / 5);
+    }
+    let scenario = &scenario;
     system.check_options(&config).map_err(RunError::of_machine)?;
     // Other commands run among the files of a server, which may include their programs.
     for (_, command) in scenario.commands_of_faults().iter().filter(|it| it.0 == "administer") {

@@ -162,11 +162,12 @@ impl<N: Node> OwnSystem<N> {
         self
     }
 
-    /// Adds a liveness property: `holds` must become true when the faults are over. It sees the
-    /// nodes that the quiet phase has healed.
+    /// Adds a liveness property: when the faults are over, `holds` must become true and stay true.
+    /// It sees the nodes that the quiet phase has healed. `"checks": "safety"` leaves it out.
     ///
-    /// It is violated if, at the end of the run, it has been false for longer than the system may
-    /// take to recover ([`Description::times`]). `"checks": "safety"` leaves it out.
+    /// It is violated if it is false after the time that the system may take to recover
+    /// ([`Description::times`]). If clients are still at work then, a short lapse may be their
+    /// doing, and makes the run *unknown*; `"workload": { "until": "quiet" }` stops them.
     #[must_use]
     pub fn eventually<R: InvariantResult>(
         mut self,

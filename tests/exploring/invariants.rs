@@ -98,13 +98,19 @@ fn a_node_that_has_not_started_or_has_given_up_is_not_shown() {
 }
 
 #[test]
-fn eventually_needs_a_state_that_comes_after_the_faults_and_is_not_lost_for_good() {
+fn eventually_needs_a_state_that_comes_after_the_faults_and_stays() {
     let verdict = |holds: fn(u64) -> bool, changes: &[&str]| {
         let system = started().eventually("goal", move |nodes| nodes.iter().all(|it| holds(it.0)));
         run(&system, changes).verdict
     };
     assert_eq!(verdict(|count| count > 9, &[]), RunVerdict::Ok);
-    assert_eq!(verdict(|count| count % 5 == 0, &[]), RunVerdict::Ok);
+    assert_eq!(verdict(|count| count % 5 == 0, &[]), RunVerdict::Violation);
+    assert_eq!(verdict(|count| count != 20, &[]), RunVerdict::Violation);
+    assert_eq!(verdict(|count| count != 6, &[]), RunVerdict::Ok);
+    assert_eq!(verdict(|count| count < 5, &["quiet=4s"]), RunVerdict::Unknown);
+    assert_eq!(verdict(|count| count != 20, &["network.loss=0.1"]), RunVerdict::Unknown);
+    // The default quiet phase grows with the time that the system may take.
+    assert_eq!(verdict(|_| false, &["quiet=10s", "workload.timeout=9s"]), RunVerdict::Violation);
     assert_eq!(verdict(|count| count < 2, &[]), RunVerdict::Violation);
     assert_eq!(verdict(|count| count < 6, &[]), RunVerdict::Violation);
     assert_eq!(verdict(|count| count > 9, &["quiet=2s"]), RunVerdict::Unknown);
