@@ -156,3 +156,61 @@ fn a_name_that_is_taken_or_a_misspelled_fault_is_refused() {
     let typo = error(OwnSystem::described(&TYPO, |_, _| Ticker::default()));
     assert!(typo.ends_with("did you mean `partition`?"), "{typo}");
 }
+
+#[test]
+fn clients_that_may_disturb_an_eventually_make_it_unknown_until_they_are_stopped() {
+    let system = tickers().eventually("goal", |nodes| nodes.iter().all(|node| node.0 != 20));
+    let busy = [r#"workload={ "clients": [{ "count": 1 }] }"#, r#"checks={ "only": ["goal"] }"#];
+    let report = run(&system, &busy);
+    assert!(report.unknown_because[0].contains("`workload.until`"), "{report}");
+    assert!(run(&system, &[busy[0], busy[1], "workload.until=quiet"]).fails());
+}
+
+#[test]
+fn a_known_failure_passes_every_kind_of_test_and_hides_no_later_one() {
+    let until = |limit: u64| {
+        tickers().always("small", move |nodes| match nodes.iter().map(|node| node.0).max() {
+            Some(count) if count > limit => Err("a new bug".to_owned()),
+            count => Err(format!("the old bug, at {count:?}")),
+        })
+    };
+    let known = r#"known=[{ "name": "reported", "checker": "small", "matching": "old bug" }]"#;
+    expect_ok_on(&until(99), &scenario(&[known]), 1..=2);
+    proptest!(Config { max_shrink_iters: 0, ..few_cases() }, |(case in cases_of(&scenario(&[known])))| {
+        case.check(&until(99))?;
+    });
+    let message = failure_of(|| expect_ok_on(&until(9), &scenario(&[known]), 1..=1));
+    assert!(message.contains("a new bug") && message.contains("shrunk from"), "{message}");
+}
+
+#[test]
+fn a_broken_assumption_excuses_a_closure() {
+    let system = tickers().always("small", |nodes| nodes.iter().all(|node| node.0 < 5));
+    let report = run(&system, &[r#"faults=[{ "at": "1s", "wipe": "all", "restart": "1ms" }]"#]);
+    assert!(report.verdict == RunVerdict::Unknown && report.violations[0].is_excused(), "{report}");
+}
+
+/// Refuses to start on a disk that it has used before.
+struct Fussy;
+
+impl Node for Fussy {
+    type Message = ();
+    type Timer = ();
+
+    fn on_start(&mut self, ctx: &mut Context<'_, Self>) {
+        let (mut journal, records) = Journal::open(&mut ctx.disk(), "starts").unwrap();
+        journal.append(&mut ctx.disk(), b"start").unwrap();
+        journal.sync(&mut ctx.disk()).unwrap();
+        if !records.is_empty() {
+            ctx.stop("the journal is not empty");
+        }
+    }
+}
+
+#[test]
+fn a_node_that_cannot_start_again_is_the_first_doubt() {
+    let system = OwnSystem::new(|_| Fussy).always("true", |_| true);
+    let crash = scenario(&[r#"faults=[{ "at": "1s", "crash": "n3", "restart": "1ms" }]"#]);
+    let report = run_on(&system, &crash, &RunOptions::default()).unwrap();
+    assert_eq!(report.unknown_because, ["n3 cannot start again: the journal is not empty"]);
+}

@@ -28,6 +28,7 @@ mod servers;
 mod shrinking;
 mod threads;
 mod traffic;
+mod verdicts;
 mod workloads;
 
 use std::process::Command;
