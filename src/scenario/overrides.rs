@@ -76,16 +76,21 @@ impl Editor<'_> {
         steps: &[Step],
     ) -> Result<&'j mut Json, String> {
         let mut path = String::new();
-        for step in steps {
+        for (position, step) in steps.iter().enumerate() {
+            let missing = match steps.get(position + 1) {
+                Some(Step::Index(_)) => JsonContent::List(Vec::new()),
+                _ => JsonContent::Object(Vec::new()),
+            };
             json = match step {
                 Step::Key(key) => {
-                    let next = self.entry(json, key).ok_or_else(|| not_an_object(&path))?;
+                    let next =
+                        self.entry(json, key, missing).ok_or_else(|| not_an_object(&path))?;
                     path = if path.is_empty() { key.clone() } else { format!("{path}.{key}") };
                     next
                 }
                 Step::Index(index) => {
                     let next = self
-                        .item(json, *index)
+                        .item(json, *index, missing)
                         .map_err(|reason| format!("there is no {path}[{index}]: {reason}"))?;
                     path = format!("{path}[{index}]");
                     next
@@ -96,32 +101,47 @@ impl Editor<'_> {
     }
 
     /// The value of a key, created if it is missing; `None` if `json` is not an object.
-    fn entry<'j>(&mut self, json: &'j mut Json, key: &str) -> Option<&'j mut Json> {
+    fn entry<'j>(
+        &mut self,
+        json: &'j mut Json,
+        key: &str,
+        missing: JsonContent,
+    ) -> Option<&'j mut Json> {
         let JsonContent::Object(entries) = &mut json.content else { return None };
         let index = entries.iter().position(|entry| entry.key == key).unwrap_or_else(|| {
             let (id, origin) = (self.ids.next(), Origin::Override(self.option_index));
-            entries.push(JsonEntry { id, origin, key: key.to_owned(), value: self.empty_object() });
+            entries.push(JsonEntry {
+                id,
+                origin,
+                key: key.to_owned(),
+                value: self.create(missing),
+            });
             entries.len() - 1
         });
         Some(&mut entries[index].value)
     }
 
     /// The item at an index. The index after the last item appends one.
-    fn item<'j>(&mut self, json: &'j mut Json, index: usize) -> Result<&'j mut Json, String> {
+    fn item<'j>(
+        &mut self,
+        json: &'j mut Json,
+        index: usize,
+        missing: JsonContent,
+    ) -> Result<&'j mut Json, String> {
         let JsonContent::List(items) = &mut json.content else {
             return Err("it is not a list".into());
         };
         let length = items.len();
         if index == length {
-            items.push(self.empty_object());
+            items.push(self.create(missing));
         }
         let noun = if length == 1 { "entry" } else { "entries" };
         items.get_mut(index).ok_or_else(|| format!("the list has {length} {noun}"))
     }
 
-    fn empty_object(&mut self) -> Json {
+    fn create(&mut self, content: JsonContent) -> Json {
         let origin = Origin::Override(self.option_index);
-        Json { id: self.ids.next(), origin, content: JsonContent::Object(Vec::new()) }
+        Json { id: self.ids.next(), origin, content }
     }
 }
 

@@ -191,7 +191,13 @@ fn reject_overlap(json: &Json, first: &Target, second: &Target, cluster: &Cluste
 }
 
 fn read_pair(json: &Json, cluster: &Cluster) -> Decoded<(NodeId, NodeId)> {
-    let nodes = non_empty_list_of(target::read_node(cluster))(json)?;
+    let nodes = non_empty_list_of(target::read_node(cluster))(json).map_err(|problem| {
+        let Ok(targets) = non_empty_list_of(target::read(cluster))(json) else { return problem };
+        let sides = write_shape(&PartitionShape::Sides(targets), cluster);
+        problem.hint(format!(
+            "write the pair as two sides, in a fault of its own: \"partition\": {sides}"
+        ))
+    })?;
     match nodes.as_slice() {
         &[a, b] if a != b => Ok((a, b)),
         &[a, _] => {

@@ -109,7 +109,14 @@ fn read_short_or_long(cluster: &Cluster) -> impl Fn(&Json) -> Decoded<Target> {
 pub fn read_node(cluster: &Cluster) -> impl Fn(&Json) -> Decoded<NodeId> {
     move |json| {
         let name = json.as_str().ok_or_else(|| Problem::expected(json, "the name of a node"))?;
-        cluster.node(name).ok_or_else(|| unknown_name(json, "node", name, node_names(cluster)))
+        cluster.node(name).ok_or_else(|| {
+            let unknown = unknown_name(json, "node", name, node_names(cluster));
+            if read_name(json, name, cluster).is_err() {
+                return unknown;
+            }
+            Problem::at(json, format!("`{name}` is a role or a group, but this needs a fixed node"))
+                .hint(format!("name one, such as `{}`", cluster.name(NodeId(0))))
+        })
     }
 }
 

@@ -30,6 +30,24 @@ fn it_answers_with_the_pages_of_run_and_compare() {
     }
 }
 
+/// The page appends its fault to a list that these files do not have.
+#[test]
+fn the_plug_can_be_pulled_in_each_lesson_without_faults() {
+    let place = Place::new();
+    let playground = Playground::start(&mut place.command("playground"));
+    let files =
+        std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/scenarios/lessons")).unwrap();
+    let mut lessons: Vec<_> =
+        files.map(|file| std::fs::read_to_string(file.unwrap().path()).unwrap()).collect();
+    lessons.retain(|text| text.parse::<Value>().is_ok_and(|json| json.get("faults").is_none()));
+    assert!(lessons.len() > 10);
+    let set = [r#"faults[0]={"at":"1ms","power-failure":"all","restart":"500ms"}"#];
+    for text in lessons {
+        let request = json!({ "want": "verdict", "name": "lesson", "text": text, "set": set });
+        expect_response(playground.post(&request), r#""digest":"#);
+    }
+}
+
 #[test]
 fn it_answers_only_its_own_page() {
     let place = Place::new();

@@ -114,3 +114,28 @@ fn a_scenario_begun_in_code_is_the_shortest_file() {
     let begun = Scenario::new("short", SystemChoice::named("raft-kv"), Cluster::of_size(3));
     assert_eq!(parse(text), Ok(begun));
 }
+
+fn with_changes(changes: &[&str]) -> Result<Scenario, String> {
+    let text =
+        br#"{ "elara": 1, "name": "s", "system": { "kind": "raft-kv" }, "cluster": { "nodes": 3 },
+        "roles": { "A": { "is": "leader" } }, "duration": "2s" }"#;
+    let changes: Vec<String> = changes.iter().map(ToString::to_string).collect();
+    Scenario::parse("s", text, &changes).map_err(|error| error.to_string())
+}
+
+#[test]
+fn an_override_creates_the_lists_on_its_path() {
+    let steps = ["faults[0].partition[0][0]=n1", "faults[0].partition[1]=n2", "faults[0].at=1s"];
+    let whole = r#"faults=[{"at":"1s","partition":[["n1"],"n2"]}]"#;
+    assert_eq!(with_changes(&steps).unwrap(), with_changes(&[whole]).unwrap());
+    assert!(with_changes(&["faults[1].at=1s"]).unwrap_err().contains("the list has 0 entries"));
+}
+
+#[test]
+fn the_error_for_a_role_in_a_pair_suggests_sides_that_work() {
+    let cut = |shape| with_changes(&["faults[0].at=1s", &format!("faults[0].partition={shape}")]);
+    let error = cut(r#"{"pairs":[["A","follower"]]}"#).unwrap_err();
+    let sides = r#"["A","follower"]"#;
+    assert!(error.contains("`A` is a role") && error.contains(&format!(": {sides}")), "{error}");
+    cut(sides).unwrap();
+}
