@@ -202,9 +202,12 @@ impl Sections {
 
     fn on_acquired(&mut self, owner: &Value, call: ClientCall) -> Result<(), Violation> {
         // A lease begins no earlier than its request. So it is certain only from then on.
-        let is_valid = |owner: &Value| call.end.at.since(self.requested[owner]) < self.lease;
-        if let Some((other, held)) = self.holders.iter().find(|(it, _)| is_valid(it))
-            && is_valid(owner)
+        let holds_at =
+            |owner: &Value, grant: &ClientCall| grant.end.at < self.requested[owner] + self.lease;
+        // The later answer may be that of the earlier grant, if its lease had ended by the other.
+        let mut holders = self.holders.iter();
+        if let Some((other, held)) =
+            holders.find(|(other, held)| holds_at(other, &call) && holds_at(owner, held))
         {
             let [age, lease] =
                 [call.end.at.since(self.requested[other]), self.lease].map(format_duration);
@@ -274,6 +277,18 @@ impl Sections {
         self.on_written(value, call)
     }
 
+    fn on_refused(&mut self, owner: &Value, write: &ClientCall) -> Result<(), Violation> {
+        // If it repeats a write of unknown outcome, that one stays.
+        self.writes.retain(|_, first| first.invoked != write.invoked);
+        match self.reads.values().find(|read| read.result() == owner) {
+            Some(read) if !self.writes.contains_key(owner) => {
+                let text = format!("the write of {owner} fails, though a read has returned it");
+                Err(write.contradicts(read, text).with_signature("garbage read"))
+            }
+            _ => Ok(()),
+        }
+    }
+
     /// The violation if the lock has stayed held for all the time that a recovery may take.
     fn stuck(&self) -> Option<Violation> {
         let (refusal, last) = (self.refusal.as_ref()?, self.acquisitions.last()?);
@@ -314,8 +329,7 @@ impl Checker for Sections {
             ("read", Phase::Ok) => self.on_read(&owner, &call)?,
             ("write", Phase::Invoke) => _ = self.writes.entry(owner).or_insert(call),
             ("write", Phase::Ok) => self.on_written(&owner, &call)?,
-            // If it repeats a write of unknown outcome, that one stays.
-            ("write", Phase::Fail) => self.writes.retain(|_, it| it.invoked != call.invoked),
+            ("write", Phase::Fail) => self.on_refused(&owner, &call)?,
             ("release", Phase::Invoke) => _ = self.holders.remove(&owner),
             ("release", _) => (self.released, self.refusal) = (call.end.event, None),
             _ => {}

@@ -8,6 +8,8 @@
 //!
 //! Source: Jepsen's checker `total-queue`, which is the level `at-least-once`.
 
+mod fate;
+
 use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
@@ -28,6 +30,7 @@ use elara_checkers::{
 use crate::Workload;
 use crate::generator::{Choices, OperationGenerator};
 use crate::level::{Conditions, Level};
+use crate::queue::fate::{Delivery, Fate, overtaken};
 
 pub(crate) static QUEUE: Workload = Workload {
     // The backlog grows, so that a fault finds messages to lose.
@@ -182,20 +185,6 @@ enum Promise {
     Fifo,
 }
 
-/// All that has happened to one message.
-#[derive(Default)]
-struct Fate {
-    /// The number of its enqueues that have not failed.
-    attempts: usize,
-    /// Those that were acknowledged.
-    enqueued: Vec<ClientCall>,
-    /// Each delivery, and whether it counts as consumed: its ack succeeded, or it needed none, or the
-    /// message had been acked before.
-    deliveries: Vec<(ClientCall, bool)>,
-    /// Its acks that succeeded.
-    acks: Vec<ClientCall>,
-}
-
 struct Deliveries {
     promise: Promise,
     patience: Patience,
@@ -210,6 +199,7 @@ struct Deliveries {
     /// The time for missing messages starts anew when a dequeue of unknown outcome may have hidden
     /// one, and while workers still finish jobs.
     restarted: Instant,
+    has_acks: bool,
 }
 
 impl Deliveries {
@@ -225,6 +215,7 @@ impl Deliveries {
             exhausted,
             counted,
             restarted,
+            has_acks: false,
         })
     }
 
@@ -241,7 +232,10 @@ impl Deliveries {
             }
             // Each read of the finished jobs repeats those of the one before.
             if !function.is(&DONE) || *count > deliveries.len() {
-                deliveries.push((call.clone(), true));
+                deliveries.push(Delivery {
+                    call: call.clone(),
+                    removal: (!is_single).then(|| call.clone()),
+                });
             }
         }
         if function.is(&DONE) {
@@ -254,13 +248,15 @@ impl Deliveries {
 
     /// The acknowledged enqueues of the messages that were not delivered.
     fn missing(&self) -> impl Iterator<Item = &ClientCall> {
-        self.messages.values().flat_map(|it| it.enqueued.iter().skip(it.deliveries.len()))
+        self.messages.values().flat_map(|fate| fate.enqueued().skip(fate.deliveries.len()))
     }
 
     fn unexpected(&self) -> Option<Violation> {
-        let unsent = self.messages.iter().filter(|(_, fate)| fate.attempts == 0);
-        let delivered = unsent.filter_map(|(it, fate)| Some((it, &fate.deliveries.first()?.0)));
-        let (message, call) = delivered.min_by_key(|(_, call)| call.end.event)?;
+        let unsent = self.messages.iter().filter_map(|(message, fate)| {
+            let call = &fate.deliveries.first()?.call;
+            (fate.copies_for(call) == 0).then_some((message, call))
+        });
+        let (message, call) = unsent.min_by_key(|(_, call)| call.end.event)?;
         let text =
             format!("message {message} is delivered, but no enqueue of it can have taken effect");
         Some(call.violation(text).with_signature("unexpected"))
@@ -277,7 +273,7 @@ impl Deliveries {
         let (noun, verb) = if is_job { ("job", "done") } else { ("message", "delivered") };
         let (message, when) = (&first.argument, self.patience.limit_in_words());
         let is_later = |it: &&ClientCall| it.invoked.event > first.end.event;
-        let later = self.messages.values().flat_map(|it| &it.enqueued).filter(is_later).count();
+        let later = self.messages.values().flat_map(Fate::enqueued).filter(is_later).count();
         let more = match self.missing().count() as u64 - 1 {
             0 => String::new(),
             _ if later > 1 && self.missing().filter(is_later).count() == later => {
@@ -291,16 +287,18 @@ impl Deliveries {
     }
 
     fn duplicated(&self) -> Option<Violation> {
-        let counts = |is_consumed: bool| match self.promise {
-            Promise::AtMostOnce => true,
-            Promise::ExactlyOnce => is_consumed,
-            Promise::AtLeastOnce | Promise::Fifo => false,
+        let may_redeliver = match self.promise {
+            Promise::AtMostOnce => false,
+            Promise::ExactlyOnce => true,
+            Promise::AtLeastOnce | Promise::Fifo => return None,
         };
-        let surplus = self.messages.iter().filter_map(|(message, fate)| {
-            let mut calls = fate.deliveries.iter().filter(|it| counts(it.1)).map(|it| &it.0);
-            Some((message, fate.attempts, calls.clone().next()?, calls.nth(fate.attempts)?))
-        });
-        let (message, attempts, first, again) = surplus.min_by_key(|it| it.3.end.event)?;
+        let surplus = self
+            .messages
+            .iter()
+            .filter_map(|(message, fate)| Some((message, fate.surplus(may_redeliver)?)));
+        let (message, (earlier, last)) =
+            surplus.min_by_key(|(_, (_, last))| last.call.end.event)?;
+        let (first, again, attempts) = (&earlier.first()?.call, &last.call, earlier.len());
         let is_job = again.ended.operation.function.is(&DONE);
         let (noun, verb) = if is_job { ("job", "done") } else { ("message", "delivered") };
         let text = match attempts {
@@ -309,34 +307,11 @@ impl Deliveries {
                 "{noun} {message} is {verb} more than the {attempts} times that it was enqueued"
             ),
         };
-        let Fate { enqueued, acks, .. } = &self.messages[message];
-        let acks = acks.iter().filter(|_| self.promise == Promise::ExactlyOnce).take(attempts + 1);
-        let others = enqueued.iter().chain(acks).map(|it| it.ended.request);
+        let removals = earlier.iter().chain([&last]).flat_map(|delivery| &delivery.removal);
+        let acks = removals.filter(|call| may_redeliver && call.ended.operation.function.is(&ACK));
+        let others = self.messages[message].enqueued().chain(acks).map(|call| call.ended.request);
         let violation = again.contradicts(first, text).with_signature("duplicated");
         Some(others.fold(violation, Violation::about))
-    }
-
-    /// The enqueue and the first delivery of each message that was overtaken, and those of the first
-    /// one that overtook it; in the order in which that happened.
-    fn overtaken(&self) -> Vec<[(&ClientCall, &ClientCall); 2]> {
-        let once = self.messages.values().filter(|fate| fate.attempts == 1);
-        let mut trips: Vec<_> =
-            once.filter_map(|it| Some((it.enqueued.first()?, &it.deliveries.first()?.0))).collect();
-        trips.sort_by_key(|(enqueue, _)| enqueue.invoked.event);
-        // For each position, the message from there on that was delivered first.
-        let mut fastest = trips.clone();
-        for index in (1..fastest.len()).rev() {
-            fastest[index - 1] =
-                std::cmp::min_by_key(fastest[index - 1], fastest[index], |it| it.1.end.event);
-        }
-        let pairs = trips.iter().filter_map(|&slow| {
-            let fast =
-                *fastest.get(trips.partition_point(|it| it.0.invoked.event < slow.0.end.event))?;
-            (fast.1.end.event < slow.1.invoked.event).then_some([slow, fast])
-        });
-        let mut pairs: Vec<_> = pairs.collect();
-        pairs.sort_by_key(|[_, fast]| fast.1.end.event);
-        pairs
     }
 
     /// Each dequeue without an answer may have been the first delivery of one message.
@@ -345,7 +320,7 @@ impl Deliveries {
             return None;
         }
         let mut excuses = self.unanswered.iter();
-        let [slow, fast] = self.overtaken().into_iter().find(|[_, fast]| {
+        let [slow, fast] = overtaken(self.messages.values()).into_iter().find(|[_, fast]| {
             excuses.next().is_none_or(|dequeue| dequeue.event > fast.1.end.event)
         })?;
         let (early, late) = (&slow.0.argument, &fast.0.argument);
@@ -376,22 +351,17 @@ impl Checker for Deliveries {
         let (function, phase) = (call.ended.operation.function, call.ended.phase);
         if function == ENQUEUE.name {
             let fate = self.messages.entry(call.argument.clone()).or_default();
-            match phase {
-                Phase::Invoke => fate.attempts += 1,
-                Phase::Fail => fate.attempts -= 1,
-                Phase::Ok => fate.enqueued.push(call),
-                Phase::Info => {}
-            }
+            fate.attempts.retain(|attempt| attempt.invoked != call.invoked);
+            fate.attempts.extend((phase != Phase::Fail).then_some(call));
         } else if function.is(&ACK) {
+            self.has_acks = true;
             // A repeated ack comes from a new process, and may have found nothing to remove.
-            let Fate { deliveries, acks, attempts, .. } =
-                self.messages.entry(call.argument.clone()).or_default();
-            let own = deliveries.iter_mut().rfind(|it| it.0.ended.process == call.ended.process);
-            if let Some((delivery, is_consumed)) = own {
-                let earlier =
-                    acks.iter().filter(|ack| ack.end.event < delivery.invoked.event).count();
-                *is_consumed = phase == Phase::Ok || earlier >= *attempts;
-                acks.extend((phase == Phase::Ok).then_some(call));
+            let deliveries =
+                &mut self.messages.entry(call.argument.clone()).or_default().deliveries;
+            let own =
+                deliveries.iter_mut().rfind(|own| own.call.ended.process == call.ended.process);
+            if let Some(delivery) = own {
+                delivery.removal = (phase == Phase::Ok).then_some(call);
             }
         } else if function.is(&DEQUEUE) || function.is(&DRAIN) || function.is(&DONE) {
             match phase {
@@ -426,6 +396,15 @@ impl Checker for Deliveries {
                 "{missing} did not arrive, but no answer shows a loss {when}; if the system is slow, raise `recovery`"
             ));
         }
+        if self.promise == Promise::ExactlyOnce
+            && !self.has_acks
+            && let Some((message, _)) =
+                self.messages.iter().find(|(_, fate)| fate.surplus(false).is_some())
+        {
+            return Verdict::Unknown(format!(
+                "message {message} is delivered again, and the history has no `ack`; if the queue needs none, check `at-most-once`"
+            ));
+        }
         let has_delivered = self.messages.values().any(|fate| !fate.deliveries.is_empty());
         Verdict::ok_if(has_delivered, "no message was delivered")
     }
@@ -435,8 +414,8 @@ impl Checker for Deliveries {
         let counts = [
             ("delivered-messages", count(|it| !it.deliveries.is_empty())),
             ("undelivered-messages", self.missing().count()),
-            ("duplicated-messages", count(|it| it.deliveries.len() > it.attempts.max(1))),
-            ("reordered-messages", self.overtaken().len()),
+            ("duplicated-messages", count(|it| it.deliveries.len() > it.attempts.len().max(1))),
+            ("reordered-messages", overtaken(self.messages.values()).len()),
         ];
         let counts = counts.into_iter().filter(|(_, count)| *count > 0);
         counts.map(|(name, it)| Figure { name, value: FigureValue::Count(it as u64) }).collect()

@@ -47,6 +47,11 @@ fn each_level_of_a_queue_forbids_its_anomalies_and_no_others() {
             "1 dequeue nil ok 1; 1 ack 1 ok; 1 dequeue nil ok 1; 1 ack 1 fail; 2 drain nil ok [2]",
             "ovvo",
         ),
+        // The first consumer has died before its ack. Without any ack, the queue may have none.
+        ("1 dequeue nil ok 1; 2 dequeue nil ok 1; 2 ack 1 ok; 2 drain nil ok [2]", "ovoo"),
+        ("1 dequeue nil ok 1; 2 dequeue nil ok 1; 2 drain nil ok [2]", "ovuo"),
+        ("1 drain nil ok [1,2,3]; 0 enqueue 3 ok", "vvvv"),
+        ("0 enqueue 3 info; 1 dequeue nil ok 3; 1 drain nil ok [1,2]", "ooov"),
         ("1 drain nil ok [1]; 2 drain nil info", "uouu"),
         ("1 dequeue nil ok 2; 1 dequeue nil ok 1", "ooov"),
         // The first consumer may have held message 1 meanwhile, but not message 2 as well.
@@ -127,6 +132,20 @@ fn events(events: &str) -> String {
         format!("{{:process {process} :type :{phase} :f :{function} :value {value}}}")
     });
     lines.collect::<Vec<_>>().join("\n")
+}
+
+#[test]
+fn a_late_answer_neither_hides_a_bug_nor_makes_one() {
+    let set = "0:invoke:add:1 1:invoke:read:nil 1:ok:read:[1] 0:fail:add:1";
+    let lock = "0:invoke:write:[1,5] 1:invoke:read:[2,6] 1:ok:read:1 0:fail:write:[1,5]";
+    for (arguments, history) in
+        [("--model set --consistency every-read", set), ("--model lock", lock)]
+    {
+        assert_says(arguments, &events(history), "1 fails, though a read has returned it");
+    }
+    let queue = "0:invoke:enqueue:1 0:ok:enqueue:1 0:invoke:enqueue:2 0:ok:enqueue:2 1:invoke:dequeue:nil \
+        0:invoke:dequeue:nil 0:ok:dequeue:2 0:invoke:dequeue:nil 0:ok:dequeue:1 1:ok:dequeue:1";
+    assert_eq!(verdict("--model queue --consistency fifo", &events(queue)), "ok");
 }
 
 /// The histories and verdicts are those of `set-full-test` and `total-queue-test` in Jepsen's

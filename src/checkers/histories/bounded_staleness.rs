@@ -55,7 +55,8 @@ pub fn check<S: SequentialSpecification + ?Sized>(
     options: SearchOptions,
 ) -> HistoryVerdict {
     let recording = Recording::from_history(history, specification);
-    let is_read = |call: &Call| call.effect == Effect::ReadOnly;
+    // To the models of banks and of transactions, every operation is an update.
+    let is_read = |call: &Call| call.effect == Effect::ReadOnly || call.operation.is_read();
     check_relaxed(recording, specification, bound, is_read, options)
 }
 

@@ -161,8 +161,8 @@ impl Reads {
 
 #[derive(Debug, Default)]
 struct Element {
-    /// The number of its additions that have not failed.
-    additions: u64,
+    /// Its additions that have not failed, with the events of their invocations.
+    additions: Vec<(RequestId, u64)>,
     /// The last one that has failed.
     failed: Option<RequestId>,
     /// The first answer that acknowledged or returned it.
@@ -214,7 +214,7 @@ impl Union {
         for &value in &returned {
             let (why, failed) = match self.elements.get(value) {
                 None => ("which nobody added", None),
-                Some(Element { additions: 0, failed, .. }) => {
+                Some(Element { additions, failed, .. }) if additions.is_empty() => {
                     ("though adding it had failed", *failed)
                 }
                 Some(_) => continue,
@@ -268,12 +268,23 @@ impl Checker for Union {
     fn observe(&mut self, event: &Event) -> Result<(), Violation> {
         match self.reads.observe(self.function, event) {
             Some(Step::Update(value, history)) => {
-                let element = self.elements.entry(value).or_default();
+                let element = self.elements.entry(value.clone()).or_default();
                 match history.phase {
-                    Phase::Invoke => element.additions += 1,
+                    Phase::Invoke => element.additions.push((history.request, event.number)),
                     Phase::Fail => {
-                        element.additions -= 1;
+                        let own =
+                            element.additions.iter().rposition(|(id, _)| *id == history.request);
+                        element.additions.remove(own.expect("it was invoked"));
                         element.failed = Some(history.request);
+                        if let Some((read, reader)) = &element.known
+                            && element.additions.iter().all(|(_, invoked)| *invoked > read.number)
+                        {
+                            let text =
+                                format!("adding {value} fails, though a read has returned it");
+                            let violation =
+                                Violation::new(event.at, text).because_both(read, event);
+                            return Err(violation.about(history.request).about(*reader));
+                        }
                     }
                     Phase::Ok if element.known.is_none() => {
                         element.known = Some((event.clone(), history.request));
