@@ -229,7 +229,7 @@ fn replace(
     reads[which.index(count)].value = value;
 }
 
-pub(super) fn runner(cases: u32) -> TestRunner {
+fn runner(cases: u32) -> TestRunner {
     TestRunner::new_with_rng(
         Config { cases, failure_persistence: None, ..Config::default() },
         TestRng::deterministic_rng(RngAlgorithm::ChaCha),
@@ -289,7 +289,7 @@ fn list_append_agrees_with_brute_force_on_serializability() {
 
 /// Whether two transactions may have appended to a key what nobody read: then nobody knows their order, and whether
 /// they were concurrent.
-fn has_unread_writes(history: &[TransactionEvent]) -> bool {
+pub(super) fn has_unread_writes(history: &[TransactionEvent]) -> bool {
     let read = |key: &Value, value: &Value| {
         history.iter().filter(|event| event.phase == Phase::Ok).any(|event| {
             event.operations.iter().any(|o| {

@@ -6,14 +6,13 @@ use std::collections::BTreeMap;
 
 use elara_base::history::{Phase, Value};
 use elara_checkers::transactions::{
-    CONSISTENCIES, DataType, MicroFunction, TransactionEvent, TransactionsVerdict, check,
+    Consistency, DataType, MicroFunction, MicroOperation, TransactionEvent, TransactionsVerdict,
+    check,
 };
 use proptest::prelude::*;
 
-use super::brute_force::{Placed, histories, placed, runner};
-
-/// Histories that are judged at each level.
-const CASES: u32 = 1_500;
+use super::brute_force::{Placed, has_unread_writes, histories, placed};
+use crate::checkers::cross_check::sample;
 
 /// The order of transactions: `edges[one][other]`.
 type Edges = Vec<Vec<bool>>;
@@ -29,7 +28,19 @@ struct Seen {
 /// The writes and reads of a transaction, unless it disagrees with itself: the levels differ about that in other ways.
 fn seen(transaction: &Placed) -> Option<Seen> {
     let mut seen = Seen { writes: BTreeMap::new(), reads: Vec::new() };
-    for it in &transaction.operations {
+    for (position, mut it) in transaction.operations.iter().cloned().enumerate() {
+        let is_foreseen = |later: &MicroOperation| {
+            later.function != MicroFunction::Read
+                && later.key == it.key
+                && (later.value == it.value || it.value.elements().contains(&later.value))
+        };
+        if transaction.operations[position + 1..].iter().any(is_foreseen) {
+            return None;
+        }
+        // The last element of a list names its version.
+        if let Value::List(list) = &it.value {
+            it.value = list.last().cloned().unwrap_or_default();
+        }
         if it.function != MicroFunction::Read {
             seen.writes.insert(it.key.clone(), it.value.clone());
         } else if let Some(own) = seen.writes.get(&it.key) {
@@ -44,13 +55,7 @@ fn seen(transaction: &Placed) -> Option<Seen> {
             seen.reads.push(read);
         }
     }
-    let is_own = |(key, value): &(Value, Value)| {
-        transaction
-            .operations
-            .iter()
-            .any(|it| it.function != MicroFunction::Read && (&it.key, &it.value) == (key, value))
-    };
-    (!seen.reads.iter().any(is_own)).then_some(seen)
+    Some(seen)
 }
 
 /// All orders of these.
@@ -81,13 +86,39 @@ fn counted(history: &[TransactionEvent]) -> Option<Vec<(Placed, Seen)>> {
     let all = placed(history);
     let reads = |value: &Value| {
         let committed = all.iter().filter(|it| it.committed).flat_map(|it| &it.operations);
-        committed.into_iter().any(|it| it.function == MicroFunction::Read && it.value == *value)
+        let mut reads = committed.filter(|step| step.function == MicroFunction::Read);
+        reads.any(|read| read.value == *value || read.value.elements().contains(value))
     };
     let is_seen = |it: &Placed| {
         let mut writes = it.operations.iter().filter(|it| it.function != MicroFunction::Read);
         it.committed || writes.any(|it| reads(&it.value))
     };
     all.iter().filter(|it| is_seen(it)).map(|it| Some((it.clone(), seen(it)?))).collect()
+}
+
+/// Whether each list that was read is a prefix of the appends of these transactions, in this order.
+fn explains_lists(all: &[(Placed, Seen)], key: &Value, order: &[usize]) -> bool {
+    let steps = |number: usize| all[number].0.operations.iter().filter(|step| step.key == *key);
+    let appends = order.iter().flat_map(|number| steps(*number));
+    let appends = appends.filter(|step| step.function == MicroFunction::Append);
+    let list: Vec<Value> = appends.map(|append| append.value.clone()).collect();
+    (0..all.len()).flat_map(steps).all(|step| list.starts_with(step.value.elements()))
+}
+
+/// Whether a list has an element of a transaction that failed, or two lists of a key diverge. As in
+/// Elle, read uncommitted allows both.
+fn shows_rollback(history: &[TransactionEvent]) -> bool {
+    let steps = |phase| {
+        history.iter().filter(move |event| event.phase == phase).flat_map(|event| &event.operations)
+    };
+    let diverge = |one: &MicroOperation, other: &MicroOperation| {
+        let mut pairs = one.value.elements().iter().zip(other.value.elements());
+        one.key == other.key && pairs.any(|(first, second)| first != second)
+    };
+    steps(Phase::Ok).any(|one| steps(Phase::Ok).any(|other| diverge(one, other)))
+        || steps(Phase::Fail).any(|append| {
+            steps(Phase::Ok).any(|read| read.value.elements().contains(&append.value))
+        })
 }
 
 /// Whether the history satisfies the level; `None` if this brute force does not decide it.
@@ -100,6 +131,9 @@ fn satisfies(history: &[TransactionEvent], level: &str) -> Option<bool> {
             let is_same = one.process == other.process;
             earlier && (if level.contains("session") { is_same } else { level.starts_with("str") })
         });
+    if !reads_matter && shows_rollback(history) {
+        return None;
+    }
     let mut keys: BTreeMap<&Value, Vec<usize>> = BTreeMap::new();
     for (number, (_, seen)) in all.iter().enumerate() {
         seen.writes.keys().for_each(|key| keys.entry(key).or_default().push(number));
@@ -133,10 +167,11 @@ fn satisfies(history: &[TransactionEvent], level: &str) -> Option<bool> {
     }
     let mut orders = vec![Vec::new()];
     for (key, writers) in &keys {
-        let all = permutations(writers);
+        let mut possible = permutations(writers);
+        possible.retain(|order| explains_lists(&all, key, order));
         let longer = |order: &Vec<(Value, Vec<usize>)>| {
             let with = |next: &Vec<usize>| [&order[..], &[((*key).clone(), next.clone())]].concat();
-            all.iter().map(with).collect::<Vec<_>>()
+            possible.iter().map(with).collect::<Vec<_>>()
         };
         orders = orders.iter().flat_map(longer).collect();
     }
@@ -188,35 +223,43 @@ fn satisfies(history: &[TransactionEvent], level: &str) -> Option<bool> {
     }))
 }
 
-#[test]
-fn rw_register_agrees_with_the_definition_of_every_level() {
-    let (known, unknown) = (Cell::new(0), Cell::new(0));
-    for level in CONSISTENCIES {
-        let verdicts = [Cell::new(0), Cell::new(0)];
-        let run = runner(CASES).run(&histories(DataType::RwRegister, 4), |history| {
-            let Some(expected) = satisfies(&history, level.name) else { return Ok(()) };
-            let verdict = check(&history, DataType::RwRegister, level).expect("it is well formed");
-            // Without a committed read there is nothing to check, which is *unknown* as well.
+/// Compares the checker of a level with its definition.
+pub fn compare(cases: u32, data_type: DataType, level: &'static Consistency) -> Result<(), String> {
+    let defined = [
+        "read-uncommitted",
+        "read-committed",
+        "cursor-stability",
+        "snapshot-isolation",
+        "repeatable-read",
+        "serializable",
+    ];
+    assert!(defined.iter().any(|name| level.name.ends_with(name)), "{} has no oracle", level.name);
+    let (unknown, missed) = (Cell::new(0), Cell::new(0));
+    sample(cases, &histories(data_type, 4), |history| {
+        let Some(expected) = satisfies(&history, level.name) else { return Ok(None) };
+        let verdict = check(&history, data_type, level).expect("it is well formed");
+        if matches!(verdict, TransactionsVerdict::Vacuous(_) | TransactionsVerdict::Unknown(_)) {
+            // Without a committed read there is nothing to check.
             let is_read = |event: &TransactionEvent| {
-                let mut functions = event.operations.iter().map(|it| it.function);
-                event.phase == Phase::Ok && functions.any(|it| it == MicroFunction::Read)
+                let mut steps = event.operations.iter();
+                event.phase == Phase::Ok && steps.any(|step| step.function == MicroFunction::Read)
             };
             let is_known = history.iter().all(|event| event.phase != Phase::Info)
                 && history.iter().any(is_read);
-            known.set(known.get() + u32::from(is_known));
-            if matches!(verdict, TransactionsVerdict::Vacuous(_) | TransactionsVerdict::Unknown(_))
-            {
-                unknown.set(unknown.get() + u32::from(is_known));
-                return Ok(());
-            }
-            let found = !matches!(verdict, TransactionsVerdict::Violation(_));
-            verdicts[usize::from(found)].set(verdicts[usize::from(found)].get() + 1);
-            prop_assert!(found == expected, "{}: {} {:#?}", level.name, expected, history);
-            Ok(())
-        });
-        run.unwrap_or_else(|error| panic!("{error}"));
-        let [wrong, right] = verdicts.map(|count| count.get());
-        assert!(wrong > CASES / 100 && right > CASES / 20, "{}: {wrong} and {right}", level.name);
+            unknown.update(|count| count + u32::from(is_known));
+            return Ok(None);
+        }
+        let found = verdict == TransactionsVerdict::Ok;
+        // Like Elle, the checker tries no orders of the appends that nobody has read.
+        let may_miss = data_type == DataType::ListAppend
+            && level.name.ends_with("snapshot-isolation")
+            && has_unread_writes(&history);
+        prop_assert!(found == expected || found && may_miss, "wrong: {verdict:?}");
+        missed.update(|count| count + u32::from(found != expected));
+        Ok(Some(found))
+    })?;
+    match (unknown.get(), missed.get()) {
+        (unknown, missed) if unknown <= cases / 100 && missed <= cases / 20 => Ok(()),
+        (unknown, missed) => Err(format!("{unknown} unknown and {missed} missed in {cases}")),
     }
-    assert!(unknown.get() * 100 < known.get(), "{} of {}", unknown.get(), known.get());
 }

@@ -1,7 +1,7 @@
 //! The judge of transactions, against brute force and against a little store with planted bugs.
 
 mod brute_force;
-mod levels;
+pub(super) mod levels;
 #[path = "../../../bench/store.rs"]
 mod store;
 

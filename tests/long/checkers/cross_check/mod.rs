@@ -1,0 +1,120 @@
+//! Compares the checker of every workload and level with brute force, on small random histories
+//! with failed operations and unknown outcomes. The oracles share no code with the checkers, not
+//! even the models. A level without an oracle fails the test.
+//!
+//! `ELARA_HISTORIES` is the number of histories for each level.
+
+mod objects;
+mod oracles;
+mod play;
+
+use std::cell::Cell;
+use std::time::Duration;
+
+use elara_base::history::HistoryEvent;
+use elara_checkers::histories::linearizability::Linearizability;
+use elara_checkers::recorded::Settling;
+use elara_checkers::{Patience, Verdict};
+use elara_workloads::WORKLOADS;
+use elara_workloads::key_value::KEY_VALUE;
+use elara_workloads::level::{Conditions, Level, Method};
+use proptest::prelude::*;
+use proptest::test_runner::{Config, TestRunner};
+
+use self::play::{Odds, Played, play, time_of};
+use super::transactions::levels;
+
+/// The time in the name of a level, in lines.
+const BOUND: usize = 5;
+
+/// Runs a comparison, which returns whether the level holds if the checker has decided that. Both
+/// answers must be frequent.
+pub(super) fn sample<S: Strategy>(
+    cases: u32,
+    inputs: &S,
+    compare: impl Fn(S::Value) -> Result<Option<bool>, TestCaseError>,
+) -> Result<(), String> {
+    let counts = [Cell::new(0), Cell::new(0)];
+    let config = Config { cases, failure_persistence: None, ..Config::default() };
+    let run = TestRunner::new(config).run(inputs, |input| {
+        if let Some(holds) = compare(input)? {
+            counts[usize::from(holds)].update(|count| count + 1);
+        }
+        Ok(())
+    });
+    run.map_err(|error| error.to_string())?;
+    match counts.map(Cell::into_inner) {
+        [violated, ok] if violated > cases / 100 && ok > cases / 20 => Ok(()),
+        [violated, ok] => Err(format!("{violated} violations and {ok} ok in {cases} histories")),
+    }
+}
+
+const fn decision<V>(verdict: &Verdict<V>) -> Option<bool> {
+    match verdict {
+        Verdict::Ok => Some(true),
+        Verdict::Violation(_) => Some(false),
+        Verdict::Vacuous(_) | Verdict::Unknown(_) => None,
+    }
+}
+
+/// Compares the checker of a level with the expected answer.
+fn compare(level: Level, played: &Played, holds: bool) -> Result<Option<bool>, TestCaseError> {
+    let bound = level.bound.map(|_| time_of(BOUND).since(time_of(0)));
+    let quiet = Settling::Quiet { since: time_of(played.quiet), within: Duration::ZERO };
+    let conditions =
+        Conditions { patience: Patience::stated(quiet), bound, ..Conditions::default() };
+    let lines = played.lines();
+    let verdict = Level { bound, ..level }.check(&lines, &conditions).remove(0).1;
+    let found = decision(&verdict);
+    prop_assert!(found.unwrap_or(true) == holds, "wrong: {verdict:?}\n{played}");
+    prop_assert!(!(level.is_search() && matches!(verdict, Verdict::Unknown(_))), "{played}");
+    if matches!(level.method, Method::Linearizable) {
+        prop_assert!(holds_online(level, &lines, 3) == holds, "wrong in a run:\n{played}");
+    }
+    Ok(found)
+}
+
+/// The verdict of a run, which checks linearizability in segments.
+fn holds_online(level: Level, lines: &[HistoryEvent], segment_max: usize) -> bool {
+    let segment = 1 + lines.len() / 2 % segment_max;
+    let mut checker = Linearizability::new(level.model.unwrap()).with_segment_min(segment);
+    lines.iter().all(|line| checker.observe_line(line).is_ok()) && {
+        let verdict = checker.finish_history();
+        assert!(!matches!(verdict, Verdict::Unknown(_)), "{verdict:?}");
+        decision(&verdict) != Some(false)
+    }
+}
+
+#[test]
+#[allow(clippy::disallowed_methods, reason = "the nightly build asks for more histories")]
+fn every_level_of_every_workload_agrees_with_brute_force() {
+    let cases = std::env::var("ELARA_HISTORIES").map_or(1_000, |count| count.parse().unwrap());
+    let mut failures = Vec::new();
+    for workload in WORKLOADS {
+        for level in (workload.levels)() {
+            let result = if let Method::Isolation(data_type, isolation) = level.method {
+                levels::compare(cases, data_type, isolation)
+            } else {
+                sample(cases, &(2..=7_usize, any::<u64>().no_shrink()), |(size, seed)| {
+                    let odds = Odds { trouble: 3, bug: 2 + seed % 6 };
+                    let played = play(workload, &level, size, odds, seed);
+                    compare(level, &played, oracles::holds(workload.name, level.name, &played))
+                })
+            };
+            let named = |error| format!("{}, {}: {error}", workload.name, level.name);
+            failures.extend(result.err().map(named));
+        }
+    }
+    assert!(failures.is_empty(), "{}", failures.join("\n\n"));
+}
+
+/// These histories are too long for brute force.
+#[test]
+fn both_checkers_of_linearizability_agree_on_long_histories() {
+    let level = KEY_VALUE.default_level().unwrap();
+    let result = sample(300, &(120..180_usize, any::<u64>().no_shrink()), |(size, seed)| {
+        let played = play(&KEY_VALUE, &level, size, Odds { trouble: 20, bug: 100 }, seed);
+        compare(level, &played, holds_online(level, &played.lines(), 60))
+    });
+    result.unwrap_or_else(|error| panic!("{error}"));
+}

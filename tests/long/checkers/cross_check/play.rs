@@ -1,0 +1,318 @@
+//! Random histories: clients call a correct object through a server with bugs. So most histories
+//! are legal or nearly so.
+
+use std::fmt;
+
+use elara_base::history::{EndedBy, HistoryEvent, Operation, Phase, Value};
+use elara_base::primitives::ids::{ClientId, RequestId};
+use elara_base::primitives::random::{Purpose, Stream};
+use elara_base::primitives::time::Instant;
+use elara_workloads::Workload;
+use elara_workloads::level::Level;
+
+use super::objects::{argument, execute, has_result, initial, number};
+
+/// An operation with its two lines in the history. If it never ends, `end` is `Invoke`.
+#[derive(Clone, Debug)]
+pub struct Call {
+    pub process: u64,
+    pub operation: Operation,
+    pub from: usize,
+    pub to: usize,
+    pub end: Phase,
+    pub result: Value,
+}
+
+impl Call {
+    pub fn is(&self, function: &str) -> bool {
+        &*self.operation.function == function
+    }
+
+    pub fn is_ok(&self) -> bool {
+        self.end == Phase::Ok
+    }
+
+    pub const fn argument(&self) -> &Value {
+        &self.operation.value
+    }
+
+    pub fn precedes(&self, later: &Self) -> bool {
+        self.is_ok() && self.to < later.from
+    }
+}
+
+/// Lines are one millisecond apart.
+pub const fn time_of(line: usize) -> Instant {
+    Instant::from_nanos(line as u64 * 1_000_000)
+}
+
+/// A history.
+pub struct Played {
+    /// In the order of their invocations.
+    pub calls: Vec<Call>,
+    /// The first line of the final reads.
+    pub quiet: usize,
+    /// Whether polls have the form that consumers of several logs use.
+    pub has_consumers: bool,
+}
+
+impl Played {
+    pub fn lines(&self) -> Vec<HistoryEvent> {
+        let line = |call: &Call, line, phase| {
+            let Operation { function, mut key, mut value } = call.operation.clone();
+            if phase == Phase::Ok {
+                value = call.result.clone();
+            }
+            if function.ends_with("offsets") || call.is("poll") && self.has_consumers {
+                value = Value::list([Value::list([std::mem::take(&mut key), value])]);
+            }
+            HistoryEvent {
+                at: time_of(line),
+                process: call.process,
+                client: ClientId(call.process as u32),
+                request: RequestId { session: call.process, sequence: call.from as u64 },
+                phase,
+                operation: Operation { function, key, value },
+                version: 0,
+                reason: "",
+                ended_by: if phase == Phase::Invoke { EndedBy::Nothing } else { EndedBy::Answer },
+            }
+        };
+        let mut lines = Vec::new();
+        for call in &self.calls {
+            lines.push(line(call, call.from, Phase::Invoke));
+            lines.extend((call.end != Phase::Invoke).then(|| line(call, call.to, call.end)));
+        }
+        lines.sort_by_key(|line| line.at);
+        lines
+    }
+}
+
+impl fmt::Display for Played {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for Call { process, operation, from, to, end, result } in &self.calls {
+            writeln!(f, "  {from}..{to} p{process} {operation}: {end} {result}")?;
+        }
+        write!(f, "  quiet from {}; consumers: {}", self.quiet, self.has_consumers)
+    }
+}
+
+/// One operation in so many fails or has no answer, and one in so many meets a bug.
+#[derive(Clone, Copy)]
+pub struct Odds {
+    pub trouble: u64,
+    pub bug: u64,
+}
+
+#[derive(Clone, Copy)]
+enum Stage {
+    /// With the client's last call.
+    Idle(Option<usize>),
+    Invoked(usize),
+    Executed(usize),
+}
+
+struct Game<'a> {
+    workload: &'a Workload,
+    level: &'a Level,
+    odds: Odds,
+    stream: Stream,
+    /// All states that each key has had.
+    states: Vec<Vec<Value>>,
+    calls: Vec<Call>,
+    /// The calls that were given up, and may still take effect.
+    late: Vec<usize>,
+    line: usize,
+    is_quiet: bool,
+}
+
+/// A history of `size` operations, their follow-ups, and final reads.
+pub fn play(workload: &Workload, level: &Level, mut size: usize, odds: Odds, seed: u64) -> Played {
+    let mut stream = Stream::new(seed, Purpose::User, 0, 0);
+    let has_keys = level.name == "sequential" || level.looks_up_writers();
+    let keys = if has_keys { 1 + stream.below(2) as usize } else { 1 };
+    let mut clients = vec![Stage::Idle(None); 2 + stream.below(3) as usize];
+    let states = vec![vec![initial(workload.name)]; keys];
+    let (calls, late, line, is_quiet) = Default::default();
+    let mut game = Game { workload, level, odds, stream, states, calls, late, line, is_quiet };
+    let mut turn = 0;
+    while !clients.is_empty() {
+        if turn >= clients.len() || game.one_in(2) {
+            turn = game.stream.below(clients.len() as u64) as usize;
+        }
+        match game.advance(clients[turn], &mut size) {
+            Some(stage) => clients[turn] = stage,
+            None => _ = clients.remove(turn),
+        }
+        if game.one_in(4)
+            && let Some(call) = game.late.pop()
+        {
+            game.serve(call);
+        }
+    }
+    let quiet = game.line;
+    game.is_quiet = true;
+    let (mut stage, mut left) = (Stage::Idle(None), 1);
+    while let Some(next) = game.advance(stage, &mut left) {
+        let last = game.calls.last().unwrap();
+        left |= usize::from(last.is("dequeue") && last.result != Value::Nil && game.line < 40);
+        stage = next;
+    }
+    if game.one_in(odds.bug) {
+        game.mix_up_results();
+    }
+    Played { has_consumers: game.one_in(2), calls: game.calls, quiet }
+}
+
+impl Game<'_> {
+    fn one_in(&mut self, count: u64) -> bool {
+        self.stream.below(count) == 0
+    }
+
+    /// The next step of a client; `None` if it has finished. `left` operations may still be drawn.
+    fn advance(&mut self, stage: Stage, left: &mut usize) -> Option<Stage> {
+        match stage {
+            Stage::Idle(last) => {
+                let last = last.map(|call| self.calls[call].clone());
+                let follow_up = last.as_ref().and_then(|last| self.follow_up(last));
+                let operation = follow_up.or_else(|| {
+                    *left = left.checked_sub(1)?;
+                    Some(self.draw(last.as_ref()))
+                })?;
+                let answered = last.filter(|last| matches!(last.end, Phase::Ok | Phase::Fail));
+                let process = answered.map_or(self.calls.len() as u64, |last| last.process);
+                let troubles = [Phase::Fail, Phase::Fail, Phase::Info, Phase::Info, Phase::Invoke];
+                let is_calm = self.is_quiet || !self.one_in(self.odds.trouble);
+                let end = if is_calm { Phase::Ok } else { *self.stream.pick(&troubles).unwrap() };
+                let from = self.line;
+                self.line += 1;
+                self.calls.push(Call { process, operation, from, to: 0, end, result: Value::Nil });
+                Some(Stage::Invoked(self.calls.len() - 1))
+            }
+            Stage::Invoked(call) => {
+                let end = self.calls[call].end;
+                match end {
+                    Phase::Ok => match self.serve(call) {
+                        Some(result) => self.calls[call].result = result,
+                        None => self.calls[call].end = Phase::Fail,
+                    },
+                    Phase::Fail if !self.one_in(self.odds.bug) => {}
+                    Phase::Info | Phase::Invoke if self.one_in(2) => self.late.push(call),
+                    _ => _ = self.serve(call),
+                }
+                Some(Stage::Executed(call))
+            }
+            // Others get time to see what it should not have done.
+            Stage::Executed(call) if self.calls[call].end == Phase::Fail && !self.one_in(8) => {
+                Some(stage)
+            }
+            Stage::Executed(call) => {
+                self.calls[call].to = self.line;
+                self.line += 1;
+                Some(Stage::Idle(Some(call)))
+            }
+        }
+    }
+
+    fn follow_up(&mut self, last: &Call) -> Option<Operation> {
+        let (function, value) = match (self.workload.name, &*last.operation.function, last.end) {
+            // The client dies.
+            _ if self.one_in(8) => return None,
+            (_, "dequeue", _) if last.result != Value::Nil => ("ack", &last.result),
+            ("lock", "acquire", Phase::Ok) => ("read", last.argument()),
+            ("lock", "read", Phase::Ok) => ("write", last.argument()),
+            ("lock", "read" | "write", _) | ("lock", "acquire", Phase::Info) => {
+                ("release", last.argument())
+            }
+            _ => return None,
+        };
+        let function = self.workload.function(function).unwrap();
+        Some(Operation::new(function, last.operation.key.clone(), value.clone()))
+    }
+
+    fn draw(&mut self, last: Option<&Call>) -> Operation {
+        let Self { workload, level, .. } = *self;
+        let needs_unique =
+            level.looks_up_writers() || level.name == "fifo" || workload.name == "lock";
+        if let Some(last) = last.filter(|last| last.end == Phase::Info && !last.is("ack"))
+            && !needs_unique
+            && self.one_in(3)
+        {
+            return last.operation.clone();
+        }
+        let reads = ["read", "get", "balances", "dequeue", "done", "poll"];
+        let mut functions: Vec<_> = workload.drawn_functions().collect();
+        if workload.name != "lock" {
+            functions.extend(
+                ["release", "commit-offsets"].iter().find_map(|name| workload.function(name)),
+            );
+            let read = reads.iter().find_map(|name| workload.function(name));
+            if let Some(read) =
+                read.filter(|_| self.is_quiet || functions.len() > 4 && self.one_in(4))
+            {
+                functions = vec![read];
+            }
+        }
+        functions.retain(|function| level.judges(function.name));
+        let function = *self.stream.pick(&functions).unwrap();
+        let fresh = if level.is_search() { self.stream.below(3) } else { self.calls.len() as u64 };
+        let value = argument(workload.name, function.name, fresh as i64, &mut self.stream);
+        Operation::new(function, self.stream.below(self.states.len() as u64) as i64, value)
+    }
+
+    /// Executes a call. A bug uses an old state, forgets the effect, does both, or executes it twice.
+    fn serve(&mut self, call: usize) -> Option<Value> {
+        let bug = self.one_in(self.odds.bug).then(|| self.stream.below(4));
+        let call = &self.calls[call];
+        let states = &mut self.states[number(&call.operation.key) as usize];
+        let state =
+            if matches!(bug, Some(0 | 1)) { self.stream.pick(states) } else { states.last() };
+        let mut state = state.unwrap().clone();
+        let result = execute(self.workload.name, &mut state, &call.operation)?;
+        if bug == Some(3) {
+            execute(self.workload.name, &mut state, &call.operation);
+        }
+        if call.is("dequeue") && !call.is_ok() && result != Value::Nil && !self.level.is_search() {
+            // The message becomes visible again.
+            state = Value::list(state.elements().iter().chain([&result]).cloned());
+        }
+        if !matches!(bug, Some(1 | 2)) && states.last() != Some(&state) {
+            states.push(state);
+        }
+        Some(result)
+    }
+
+    /// A call gets the result of another one, which may be later; or a list is torn.
+    fn mix_up_results(&mut self) {
+        let calls = &mut self.calls;
+        let mut answered: Vec<usize> = (0..calls.len()).collect();
+        answered.retain(|&call| calls[call].is_ok() && has_result(&calls[call].operation));
+        self.stream.shuffle(&mut answered);
+        let Some(one) = answered.pop() else { return };
+        let function = calls[one].operation.function;
+        let other = answered.into_iter().find(|&other| calls[other].is(&function)).unwrap_or(one);
+        let [own, foreign] = [one, other].map(|call| calls[call].result.clone());
+        let mut items = own.elements().to_vec();
+        if !items.is_empty() && self.stream.below(2) == 0 {
+            let index = self.stream.below(items.len() as u64) as usize;
+            if calls[one].is("balances") {
+                items[index] = Value::list([(index as i64).into(), 1.into()]);
+            } else {
+                items.remove(index);
+            }
+            calls[one].result = items.into();
+        } else {
+            calls[one].result = foreign;
+            if self.stream.below(2) == 0 {
+                calls[other].result = own;
+            }
+        }
+        for changed in [one, other] {
+            let Call { process, result, .. } = calls[changed].clone();
+            let next = calls[changed + 1..].iter_mut().find(|next| next.process == process);
+            if let Some(ack) = next.filter(|next| next.is("ack")) {
+                (ack.operation.value, ack.result) = (result.clone(), result);
+            }
+        }
+    }
+}
