@@ -337,6 +337,9 @@ impl Page {
 /// The checks that passed; in a verbose report also those that had nothing to check.
 fn passed_checks(run: &RunReport, style: Style, page: &mut Page) {
     page.wrapped_field("Held", &comma_list(&run.held));
+    if let Some(open) = run.overview.left_open() {
+        page.wrapped_line(&format!("not checked: {open}"));
+    }
     if style.detail == Detail::Verbose {
         for (checker, reason) in &run.nothing_to_check {
             page.wrapped_line(&format!("nothing to check for {checker}: {reason}"));

@@ -10,6 +10,7 @@ pub mod inputs;
 pub mod minimize;
 mod nemesis;
 mod notices;
+mod workload;
 pub mod options;
 #[cfg_attr(
     not(all(
@@ -234,7 +235,7 @@ fn simulate<T>(
 ) -> Result<T, RunError> {
     let seed = options.seed.unwrap_or(scenario.seed);
     let Experiment { scenario, swarm, lines, possible_kinds } = Experiment::draw(scenario, seed)?;
-    let mut scenario = notices::with_patient_clients(scenario);
+    let mut scenario = notices::with_patient_clients(workload::with_unique_writes(scenario));
     let without = scenario.without_also(&options.without);
     let mut config = scenario.system.config(&without).map_err(RunError::new)?;
     config = config.with_workload(scenario.workload.kind.map_or("", |kind| kind.name));

@@ -103,7 +103,9 @@ fn a_system_of_the_book_takes_only_the_workloads_that_it_serves() {
     };
     for (system, workload) in [("raft-kv", "lin-kv"), ("txn-kv", "bank"), ("txn-kv", "rw-register")]
     {
-        assert!(violated(&common::run(&with(system, workload).unwrap(), 1, &[])).is_empty());
+        let run = common::run(&with(system, workload).unwrap(), 1, &[]);
+        assert!(violated(&run).is_empty());
+        assert_eq!(run.overview.left_open().is_some(), workload == "bank");
     }
     // It has functions of these names, with other meanings.
     let error = with("quorum-kv", "set").unwrap_err();

@@ -148,6 +148,20 @@ fn an_update_in_doubt_can_be_left_alone() {
     assert_eq!(repeated(asked("write", true)), 0);
 }
 
+#[test]
+fn no_update_is_repeated_if_a_checker_needs_unique_values() {
+    static CAUSAL: Description =
+        Description { promises: Some(&["causal-consistency"]), ..Description::new("causal") };
+    for (description, function) in [(&LISTS, "txn"), (&LISTS, "txn-rw"), (&CAUSAL, "write")] {
+        let system = OwnSystem::described(description, |_, _| Silent);
+        let report = run(&system, description, WorkloadOptions::of(8, &[(function, 1)]));
+        let mut updates = report.recording.history;
+        updates.retain(|event| event.phase == Phase::Invoke && !event.operation.is_read());
+        let values: BTreeSet<_> = updates.iter().map(|event| &event.operation.value).collect();
+        assert!(values.len() == updates.len() && values.len() > 8, "{function}: {values:?}");
+    }
+}
+
 /// A minute of final reads is more than the usual limit.
 #[test]
 fn final_reads_go_on_as_long_as_clients_get_them_done() {

@@ -48,7 +48,7 @@ pub struct WorkloadOptions {
     /// The pause of a client between a refusal and its next attempt.
     pub backoff: Duration,
     /// Whether an update with an unknown outcome is never invoked again. Otherwise clients invoke it again in the quiet phase,
-    /// until it is answered.
+    /// until it is answered. A run sets it if its checkers need unique values.
     pub once: bool,
     /// The maximum number of operations of each client; `None`: no limit.
     pub limit: Option<u64>,

@@ -1,0 +1,37 @@
+//! What the checkers of a workload ask of its clients, and what they leave open.
+
+use elara_checkers::histories::causal_consistency;
+use elara_scenario::Scenario;
+use elara_workloads::bank::BANK;
+use elara_workloads::level::Level;
+use elara_workloads::resolve;
+use elara_workloads::transactions::data_type;
+
+use crate::report::Overview;
+
+/// A checker that looks up the write behind each read cannot judge a value that is written twice.
+/// So its clients repeat no update, however the scenario has come by that checker.
+pub(crate) fn with_unique_writes(mut scenario: Scenario) -> Scenario {
+    let (workload, system) = (&scenario.workload, scenario.system.description);
+    let is_transaction = |name| data_type(&resolve(workload.kind.as_ref(), name).0).is_some();
+    let mut functions = workload.called_functions();
+    functions.sort_unstable();
+    functions.dedup();
+    let promised = system.promises.into_iter().flatten().chain(system.invariants).copied();
+    let mut checkers = promised.chain(scenario.checks.listed().iter().map(String::as_str));
+    scenario.workload.once |= functions.into_iter().any(is_transaction)
+        || scenario.levels().iter().any(Level::looks_up_writers)
+        || checkers.any(|name| name == causal_consistency::NAME);
+    scenario
+}
+
+impl Overview {
+    /// What a reader might take for checked, though the level of the workload does not ask it.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn left_open(&self) -> Option<&'static str> {
+        (self.workload == Some(BANK) && !self.levels.iter().any(Level::is_search)).then_some(
+            "whether each transfer took effect; `--set workload.consistency=linearizable` checks that",
+        )
+    }
+}
