@@ -36,9 +36,9 @@ impl Errno {
         Self(number)
     }
 
-    /// The error of a call that elara has made for itself. A shortage also fails the whole run.
+    /// The error of a call that elara has made for itself. If the machine is to blame, the whole run fails.
     fn of_own_call(number: i32) -> Self {
-        host_error::report_shortage(number);
+        host_error::report_errno(number);
         Self(number)
     }
 
@@ -54,7 +54,13 @@ pub(crate) const fn ensure(condition: bool, error: Errno) -> Result {
 
 impl From<nix::Error> for Errno {
     fn from(error: nix::Error) -> Self {
-        Self::of_own_call(error as i32)
+        match error {
+            // For `ptrace` this is a bad address.
+            nix::Error::EIO => EIO,
+            // These calls take no path, so a security module has refused.
+            nix::Error::EACCES => Self::of_own_call(libc::EPERM),
+            _ => Self::of_own_call(error as i32),
+        }
     }
 }
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 use nix::sys::uio::{RemoteIoVec, process_vm_readv, process_vm_writev};
 use nix::unistd::Pid;
 
-use crate::errno::{EFAULT, EINVAL, ENAMETOOLONG, Result, ensure};
+use crate::errno::{EFAULT, EINVAL, ENAMETOOLONG, Errno, Result, ensure};
 
 /// A divisor of every page size, in bytes.
 pub(crate) const PAGE: u64 = 4_096;
@@ -126,13 +126,13 @@ impl Memory {
         let len = buffer.len();
         let from = [RemoteIoVec { base: at.0 as usize, len }];
         let read = || process_vm_readv(self.0, &mut [IoSliceMut::new(buffer)], &from);
-        ensure(len == 0 || { read }() == Ok(len), EFAULT)
+        ensure(len == 0 || { read }().map_err(Errno::from) == Ok(len), EFAULT)
     }
 
     pub fn write(self, at: Pointer, bytes: &[u8]) -> Result {
         let to = [RemoteIoVec { base: at.0 as usize, len: bytes.len() }];
         let write = || process_vm_writev(self.0, &[IoSlice::new(bytes)], &to);
-        ensure(bytes.is_empty() || write() == Ok(bytes.len()), EFAULT)
+        ensure(bytes.is_empty() || write().map_err(Errno::from) == Ok(bytes.len()), EFAULT)
     }
 
     /// Reads `length` bytes. The caller must bound the length if the program has chosen it.

@@ -325,7 +325,7 @@ impl Tracer {
     fn send_kill(&mut self, leader: RealPid) {
         self.ended_time += processor_time(leader);
         // Only SIGKILL takes a thread out of its stop. So if this fails, somebody else was first.
-        if ptrace::getevent(leader).is_ok() {
+        if ptrace::getevent(leader).map_err(Errno::from).is_ok() {
             self.killed.insert(leader);
         }
         // It fails only if the process is already dying.

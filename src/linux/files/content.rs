@@ -18,6 +18,7 @@ use crate::files::disk::{self, Handle};
 use crate::files::inode::{Inode, Volume};
 use crate::files::pages::Pages;
 use crate::files::{MEMORY_VOLUME_BYTES, real};
+use crate::host_error::checked;
 
 #[derive(Debug)]
 pub(crate) struct Content {
@@ -231,7 +232,7 @@ impl Inode {
             cache.changes().expect("a memfd can be read").into_iter().flat_map(chunks)
         {
             let mut bytes = vec![0; length];
-            cache.file.read_exact_at(&mut bytes, offset).expect("a memfd can be read");
+            checked(cache.file.read_exact_at(&mut bytes, offset));
             if disk.write(handle.id, offset, &bytes).is_ok() {
                 cache.clean.as_mut().expect("it has changes").write(offset, &bytes);
             }

@@ -18,6 +18,7 @@ use crate::files::inode::{Body, Directory, Inode, Volume};
 use crate::files::pages::{Pages, Usage};
 use crate::files::real::INSTALLED_AT;
 use crate::files::{disk, real};
+use crate::host_error::checked;
 use crate::memory::PAGE;
 use crate::network::{LastPackets, Packet};
 
@@ -198,7 +199,7 @@ fn write_some_changes(machine: &mut Machine<'_>, cache: &Cache, inode: &Inode) -
     // A page that the disk refuses is one more that was lost.
     for page in pages {
         let mut bytes = [0; PAGE as usize];
-        let count = cache.file.read_at(&mut bytes, page * PAGE).expect("a memfd can be read");
+        let count = checked(cache.file.read_at(&mut bytes, page * PAGE)).unwrap_or(0);
         _ = disk.write(file, page * PAGE, &bytes[..count]);
     }
     _ = disk.sync(file);

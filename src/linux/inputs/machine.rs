@@ -94,9 +94,9 @@ pub(super) fn look_up(path: &Path) -> RealFile {
 
 /// The entries of a directory, sorted.
 pub(super) fn list(directory: &Path) -> Vec<ListedName> {
-    let entries = checked(fs::read_dir(directory)).into_iter().flatten().flatten();
+    let entries = checked(fs::read_dir(directory)).into_iter().flatten().filter_map(checked);
     let names = entries.filter_map(|entry| {
-        let kind = match entry.file_type().ok()? {
+        let kind = match checked(entry.file_type())? {
             it if it.is_dir() => ListedKind::Directory,
             it if it.is_file() => ListedKind::File,
             it if it.is_symlink() => ListedKind::Link,

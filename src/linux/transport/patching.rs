@@ -19,6 +19,7 @@ use nix::libc;
 use nix::sys::ptrace::{self, AddressType};
 
 use crate::errno::Result;
+use crate::host_error::checked;
 use crate::memory::{Pointer, Structure};
 use crate::transport::decoder::{LENGTH_MAX, decode};
 use crate::transport::{Mapping, Tracee, check_machine};
@@ -176,7 +177,7 @@ fn search(file: &File) -> Option<Sites> {
 
 fn read(file: &File, offset: u64, size: u64) -> Option<Vec<u8>> {
     let mut bytes = vec![0; size as usize];
-    file.read_exact_at(&mut bytes, offset).ok().map(|()| bytes)
+    checked(file.read_exact_at(&mut bytes, offset)).map(|()| bytes)
 }
 
 /// The positions of a byte in a section, after the first, whose surroundings pass a test.

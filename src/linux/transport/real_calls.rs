@@ -13,7 +13,7 @@ use nix::sys::wait::WaitStatus;
 use nix::unistd::Pid as RealPid;
 use rustix::net::{SendAncillaryBuffer, SendAncillaryMessage, SendFlags};
 
-use crate::errno::{EAGAIN, EFAULT, ENOMEM, ESRCH, Result, ensure};
+use crate::errno::{EAGAIN, EFAULT, ENOMEM, ENOSYS, EPERM, ESRCH, Errno, Result, ensure};
 use crate::host_error;
 use crate::identity::{GROUP, USER};
 use crate::memory::{Pointer, Structure};
@@ -22,11 +22,23 @@ use crate::transport::{CONTROL_FD, LENT_FD, Mapping, STUB_FD, Tracee, Tracer, ar
 /// The device, the inode and the flags of a real file. While it is open, no other file has them.
 pub(super) type FileKey = (u64, u64, i32);
 
+/// Reports a call that the filter of the real machine has refused: threads inherit that from elara.
+fn noted(error: Errno) -> Errno {
+    if [EPERM, ENOSYS].contains(&error) {
+        host_error::report(host_error::FORBIDDEN);
+    }
+    error
+}
+
 impl Tracer {
     /// Gives a thread's process a file as [`LENT_FD`], until it gets another one or loads a program.
     fn lend(&mut self, tracee: &mut Tracee, file: BorrowedFd<'_>) -> Result {
-        let status = fstat(file)?;
-        let key = (status.st_dev, status.st_ino, fcntl(file, FcntlArg::F_GETFL)?);
+        let status = fstat(file).map_err(std::io::Error::from)?;
+        let key = (
+            status.st_dev,
+            status.st_ino,
+            fcntl(file, FcntlArg::F_GETFL).map_err(std::io::Error::from)?,
+        );
         if self.lent.get(&tracee.leader) == Some(&key) {
             return Ok(());
         }
@@ -49,7 +61,7 @@ impl Tracer {
         self.stub
             .write_scratch(&Structure::zeroed(56).set(32, (header + 56).0).set(40, 24_u64).0)?;
         let flags = (libc::MSG_CMSG_CLOEXEC | libc::MSG_DONTWAIT) as u64;
-        self.execute(tracee, libc::SYS_recvmsg, &[CONTROL_FD, header.0, flags])?;
+        self.execute(tracee, libc::SYS_recvmsg, &[CONTROL_FD, header.0, flags]).map_err(noted)?;
         self.lent.insert(tracee.leader, key);
         Ok(())
     }
@@ -100,7 +112,7 @@ impl Tracer {
         // The processors differ in whether the thread pointer is the fourth or the fifth argument.
         let id = self.execute(parent, libc::SYS_clone, &[flags as u64, stack.0, 0, tls, tls]);
         // The limits of the node were checked before, so these are the real machine's.
-        let id = id.inspect_err(|&error| match error {
+        let id = id.map_err(noted).inspect_err(|&error| match error {
             EAGAIN => host_error::report(host_error::NO_PROCESSES),
             ENOMEM => host_error::report(host_error::NO_MEMORY),
             _ => {}
@@ -140,7 +152,7 @@ impl Tracer {
         // The zero that ends the first vector is also the empty path.
         let path = vectors + 8 * arguments.len();
         let call = [LENT_FD, path.0, vectors.0, (path + 8).0, libc::AT_EMPTY_PATH as u64];
-        self.execute(tracee, libc::SYS_execveat, &call)?;
+        self.execute(tracee, libc::SYS_execveat, &call).map_err(noted)?;
         tracee.registers = arch::with_result(ptrace::getregs(tracee.id)?, 0);
         self.map_stub(tracee)?;
         // The stack has the number of arguments, the two vectors with their zeros, and then the auxiliary vector.
@@ -180,7 +192,9 @@ impl Tracer {
         let protection = (libc::PROT_READ | libc::PROT_WRITE | libc::PROT_EXEC) as u64;
         let map = [0, stub::SIZE as u64, protection, libc::MAP_SHARED as u64, STUB_FD, 0];
         tracee.stub = Pointer(self.execute_at(tracee, at, libc::SYS_mmap, &map)?);
-        ptrace::write(tracee.id, at.0 as AddressType, instructions).or(Err(EFAULT))
+        ptrace::write(tracee.id, at.0 as AddressType, instructions)
+            .map_err(Errno::from)
+            .or(Err(EFAULT))
     }
 
     /// Ends a thread whose process goes on.

@@ -74,7 +74,8 @@ fn try_machine() -> std::result::Result<bool, String> {
     let (started, host_error) = catch_host_error(|| Tracer::start_confined().map(|it| it.2));
     match (started, host_error) {
         // A process that could not be traced always seems to have been killed by somebody else.
-        (_, Some(error)) if error != host_error::KILLED => Err(error),
+        // And `problem` says better which call is forbidden.
+        (_, Some(error)) if ![host_error::KILLED, host_error::FORBIDDEN].contains(&&*error) => Err(error),
         (started, _) => started.map_err(|problem| {
             format!("elara cannot trace programs here, because {problem}; in a container, add `--cap-add SYS_PTRACE`")
         }),
@@ -173,7 +174,8 @@ impl Tracer {
     /// Sets all that the processes of the node inherit. Returns whether their addresses are the same in each run.
     fn confine(&mut self, tracee: &mut Tracee) -> std::result::Result<bool, String> {
         let scratch = tracee.stub + stub::SCRATCH;
-        tracee.memory().set(scratch, 0_u64).map_err(failed("`process_vm_writev`"))?;
+        tracee.memory().set(scratch, 0_u64).map_err(|_| "`process_vm_writev` failed")?;
+        tracee.memory().get::<u64>(scratch).map_err(|_| "`process_vm_readv` failed")?;
         set_limit(tracee.memory(), Resource::Stack, STACK_BYTES);
         set_limit(tracee.memory(), Resource::Core, 0);
         set_limit(tracee.memory(), Resource::As, u64::MAX);

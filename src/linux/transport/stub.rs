@@ -18,6 +18,7 @@ use nix::libc;
 use nix::sys::memfd::{MFdFlags, memfd_create};
 
 use crate::errno::Result;
+use crate::host_error::checked;
 use crate::memory::{Pointer, Structure};
 use crate::transport::arch;
 
@@ -74,7 +75,7 @@ impl ClockPage {
     pub fn show(&mut self, monotonic: Duration, wall: Duration) {
         if self.shown != [monotonic, wall] || self.reads >= READS_MAX {
             let page = [0, nanos(monotonic), nanos(wall)].map(u64::to_le_bytes);
-            self.stub.write_all_at(page.as_flattened(), CLOCK as u64).expect("the page exists");
+            checked(self.stub.write_all_at(page.as_flattened(), CLOCK as u64));
             (self.reads, self.shown) = (0, [monotonic, wall]);
         }
     }
@@ -82,7 +83,7 @@ impl ClockPage {
     /// The time that the reads since the last call have taken.
     pub fn take_elapsed(&mut self) -> Duration {
         let mut reads = [0; 8];
-        self.stub.read_exact_at(&mut reads, CLOCK as u64).expect("the page exists");
+        checked(self.stub.read_exact_at(&mut reads, CLOCK as u64));
         // A program may have overwritten the page.
         let reads = u64::from_le_bytes(reads).clamp(self.reads, READS_MAX + 1);
         let elapsed = READ_TIME * (reads - self.reads) as u32;

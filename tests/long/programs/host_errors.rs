@@ -115,3 +115,25 @@ fn a_kill_from_outside_is_not_the_programs_crash() {
         }
     }
 }
+
+#[test]
+fn a_failed_system_call_of_elara_is_not_the_programs_failure() {
+    needs::tool("strace");
+    let user = User::new();
+    let [run, ..] = commands(&user, "ls /usr | grep bin");
+    for (injection, remedy) in [
+        ("process_vm_readv:error=EPERM", "`process_vm_readv` failed"),
+        ("process_vm_readv:error=EACCES:when=50", "forbids a system call"),
+        ("process_vm_writev:error=ENOMEM:when=20", "out of memory"),
+        ("ptrace:error=EPERM:when=300", "forbids a system call"),
+        ("sendmsg:error=ENOSYS", "forbids a system call"),
+        ("pwrite64:error=ENOSPC:when=30+", "out of memory"),
+        ("pread64:error=EIO:when=20+", "I/O error"),
+        ("getdents64:error=ESTALE", "I/O error"),
+    ] {
+        let injection = format!("inject={injection}");
+        let mut command = user.command("strace", &["-o", "/dev/null", "-e", &injection, ELARA]);
+        let output = command.args(&run).env("ELARA_TRUST", "1").output().expect("it starts");
+        assert_remedy(&command, &output, remedy);
+    }
+}

@@ -17,6 +17,7 @@ use crate::arguments::Fd;
 use crate::call::Call;
 use crate::errno::{ENOEXEC, ENOMEM, Result, ensure};
 use crate::files::{self, Cache};
+use crate::host_error::checked;
 use crate::identity::MEMORY_BYTES;
 use crate::memory::{PATH_MAX, Structure};
 
@@ -64,7 +65,7 @@ pub(super) fn with_loader(
 
 fn read(program: &File, offset: u64, length: usize) -> Result<Structure> {
     let mut part = Structure::zeroed(length);
-    program.read_exact_at(&mut part.0, offset).or(Err(ENOEXEC))?;
+    checked(program.read_exact_at(&mut part.0, offset)).ok_or(ENOEXEC)?;
     Ok(part)
 }
 
