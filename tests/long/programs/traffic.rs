@@ -64,8 +64,10 @@ fn tshark_decodes_the_commands_of_redis_and_postgresql() {
     let shipped = include_str!("../../../scenarios/servers/postgresql/safe.json");
     let mut servers = shipped.parse::<Value>().unwrap()["servers"].take();
     servers["db"] = json!({ "run": "redis-server --protected-mode no", "ready": { "port": 6379 } });
+    // The query has a row only if the shipped server has the encoding of its machine.
     let run = "redis-cli -h db1 lpush jobs order-17 && \
-               /usr/lib/postgresql/*/bin/psql -h postgres1 -U postgres -c 'select 6 * 7' && sleep 1";
+               /usr/lib/postgresql/*/bin/psql -h postgres1 -U postgres \
+               -c \"select 6 * 7 where getdatabaseencoding() = 'UTF8'\" && sleep 1";
     let folder = folder(&json!({
         "servers": servers, "clients": { "run": run }, "workload": "commands",
         "network": { "delay": "1ms" },
