@@ -17,7 +17,7 @@ use crate::distribution::DISTRIBUTION;
 use crate::error::{Decoded, Problem};
 use crate::json::Json;
 use crate::keys::{Context, Keys};
-use crate::named::Named;
+use crate::named::{Named, write_named};
 use crate::schema;
 use crate::servers::{COMMAND, check_command_text};
 use crate::suggest::{KnownName, name_hint};
@@ -41,27 +41,43 @@ impl Scenario {
             .into_iter()
             .map(|(option, it)| ShellCommand { option, text: it.into() });
         let of_inputs = self.inputs.iter().flat_map(ShellCommand::of_inputs);
-        self.system.commands().into_iter().chain(of_faults).chain(of_inputs).collect()
+        let edits = self.stated_faults().filter_map(|fault| self.edit_of_files(fault));
+        self.system.commands().into_iter().chain(of_faults).chain(edits).chain(of_inputs).collect()
+    }
+
+    /// Damage to the `files` of a server can turn an accepted script into another one.
+    fn edit_of_files(&self, fault: &Fault) -> Option<ShellCommand> {
+        let Fault::Damage(damage) = fault else { return None };
+        let files = self.system.deployment.as_ref()?.servers.iter().flat_map(|kind| &kind.files);
+        let paths = files.map(|(path, _)| path).filter(|path| damage.can_hit_settings(path));
+        let paths: Vec<_> = paths.collect();
+        let FileDamage { kind, offset, bytes, .. } = damage;
+        let edit =
+            json!({ "files": paths, "how": write_named(kind), "offset": offset, "bytes": bytes });
+        (!paths.is_empty()).then(|| ShellCommand { option: fault.kind(), text: edit.to_string() })
+    }
+
+    /// The faults at stated times, and those of generators.
+    fn stated_faults(&self) -> impl Iterator<Item = &Fault> {
+        let generators = match &self.nemesis {
+            Nemesis::Generators(generators) => &generators[..],
+            Nemesis::Swarm(_) => &[],
+        };
+        let faults = self.faults.iter().map(|scheduled| &scheduled.fault);
+        faults.chain(generators.iter().map(|generator| &generator.fault))
     }
 
     /// The different commands of its faults, also of the random ones, each after its kind of fault.
     #[must_use]
     #[doc(hidden)]
     pub fn commands_of_faults(&self) -> SortedSet<(&'static str, &str)> {
-        let generators = match &self.nemesis {
-            Nemesis::Generators(generators) => &generators[..],
-            Nemesis::Swarm(_) => &[],
-        };
-        let faults = self.faults.iter().map(|it| &it.fault);
-        let commands =
-            faults.chain(generators.iter().map(|it| &it.fault)).filter_map(|it| match it {
-                Fault::Administer { command, .. } => Some((it.kind(), command.as_str())),
-                Fault::Machine {
-                    effect: MachineFault::Kernel(Intervention::Execute(command)),
-                    ..
-                } => Some((it.kind(), *command)),
-                _ => None,
-            });
+        let commands = self.stated_faults().filter_map(|it| match it {
+            Fault::Administer { command, .. } => Some((it.kind(), command.as_str())),
+            Fault::Machine {
+                effect: MachineFault::Kernel(Intervention::Execute(command)), ..
+            } => Some((it.kind(), *command)),
+            _ => None,
+        });
         commands.collect()
     }
 }

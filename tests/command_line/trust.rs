@@ -134,3 +134,30 @@ fn only_lists_and_shipped_scenarios_get_a_system_without_the_question() {
         "use `Program::load_scenario`"
     );
 }
+
+#[test]
+fn damage_to_an_accepted_script_must_be_accepted_too() {
+    let user = User::new();
+    let run = |key: &str, file: &str, offset: u64| {
+        let damage =
+            json!({ "nodes": "db", "file": file, "how": "zero", "offset": offset, "bytes": 1 });
+        let time = if key == "faults" { "at" } else { "every" };
+        let server =
+            json!({ "run": "sh bin/start", "files": { "bin/start": ["#echo new", "sleep 99"] } });
+        let scenario = json!({
+            "elara": 1, "name": "s", "servers": { "db": server }, "clients": { "run": "true" },
+            "workload": "commands", "duration": "100ms", key: [{ time: "50ms", "damage": damage }],
+        });
+        user.write("it.json", &scenario);
+        user.elara(&["run", "it.json"])
+    };
+    let code = |command: &mut std::process::Command| command.output().unwrap().status.code();
+    assert_ne!(code(run("faults", "start", 3).arg("--trust")), Some(2));
+    for (file, offset) in [("start", 3), ("*.wal", 0), ("bin/*", 0)] {
+        assert_ne!(code(&mut run("faults", file, offset)), Some(2), "{file}");
+    }
+    for (key, file) in [("faults", "start"), ("faults", "./b*/?*"), ("nemesis", "***")] {
+        let error = assert_refused(&mut run(key, file, 0));
+        assert!(error.contains("damage: {") && error.contains(r#""offset":0"#), "{error}");
+    }
+}

@@ -108,11 +108,10 @@ impl SimulatedDisk {
     fn candidates(&self, damage: &FileDamage) -> Vec<Candidate> {
         let (pattern, paths) =
             (compile(damage.file), self.tree.last_paths(self.tree.pending().len()));
-        let is_any_name = matches!(damage.file.rsplit('/').next(), Some("*" | "**"));
         let candidates = self.tree.files().filter_map(|(file, content)| {
             let path = paths.of(file)?;
             let matches = pattern.is_match(known_path(&path)?)
-                && !(is_any_name && self.spared.contains(&path));
+                && !(damage.spares_settings() && self.spared.contains(&path));
             matches.then(|| Candidate { path, file, data_end: data_end(content.bytes()) })
         });
         let has_place = |it: &Candidate| {

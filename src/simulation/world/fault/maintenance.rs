@@ -6,6 +6,7 @@ use elara_base::primitives::distribution::Distribution;
 use elara_base::trace::DamageKind;
 
 use crate::world::fault::Target;
+use crate::world::path_pattern::{compile, known_path};
 
 /// The usual time that a process gets to shut down. It is that of `docker stop`.
 pub const DEFAULT_GRACE: Duration = Duration::from_secs(10);
@@ -63,5 +64,18 @@ impl FileDamage {
     #[must_use]
     pub const fn of(target: Target, file: &'static str, kind: DamageKind) -> Self {
         Self { target, file, kind, offset: None, bytes: None, restart: None }
+    }
+
+    /// Whether its pattern ends in any name, and so spares the `files` of a server.
+    pub(crate) fn spares_settings(&self) -> bool {
+        matches!(self.file.rsplit('/').next(), Some("*" | "**"))
+    }
+
+    /// Whether it can hit this one of the `files` of a server.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn can_hit_settings(&self, path: &str) -> bool {
+        !self.spares_settings()
+            && known_path(path).is_some_and(|path| compile(self.file).is_match(path))
     }
 }
