@@ -9,7 +9,8 @@ use crate::registry::{Build, RegistryEntry};
 use crate::run_state::RunState;
 use crate::{Checker, CheckerOptions, Figure, Property, Verdict, Violation};
 
-/// A built-in checker. Unlike a [`Checker`], it can read the shared [`RunState`], and its property and interest are in the registry.
+/// A built-in checker. Unlike a [`Checker`], it can read the shared [`RunState`], and its
+/// property and interest are in the registry.
 pub(super) trait BuiltInChecker {
     /// Observes one event, which `run` does not include yet.
     ///

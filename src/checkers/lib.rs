@@ -80,7 +80,7 @@ impl<V> Verdict<V> {
 
 /// Checks one property of runs.
 pub trait Checker {
-    /// What it checks.
+    /// The property that it checks.
     fn property(&self) -> Property;
 
     /// The classes of events that it observes.

@@ -45,7 +45,7 @@ pub(super) enum Build {
 /// The registry's entry for a checker.
 #[derive(Clone, Copy, Debug)]
 pub struct RegistryEntry {
-    /// What it checks.
+    /// The property that it checks.
     pub property: Property,
     /// The systems that it applies to by default.
     pub applies_to: AppliesTo,

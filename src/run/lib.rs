@@ -31,6 +31,7 @@ mod stop;
 pub mod systems;
 mod usage;
 mod verdict;
+mod violation;
 pub mod warnings;
 
 use std::fmt;

@@ -55,6 +55,7 @@ use crate::programs::RunInputs;
 pub use crate::recording::RunRecording;
 pub use crate::stop::{Busy, Deed, EarlyStop, StopCause};
 pub use crate::usage::ProcessorUsage;
+pub use crate::violation::{ViolationReport, ViolationStatus};
 
 /// The result of one run.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
@@ -80,13 +81,13 @@ pub struct RunReport {
     pub known: Vec<String>,
     /// The violations, in the order of time.
     pub violations: Vec<ViolationReport>,
-    /// What checkers have reported, but may be no harm at all: for example, work that was
+    /// Findings of checkers that may be no harm at all: for example, work that was
     /// unfinished when the run was stopped. Each is excused.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub withdrawn: Vec<ViolationReport>,
     /// Reasons why the verdict is unknown, and checkers that could not decide.
     pub unknown_because: Vec<String>,
-    /// What limits an Ok, as clauses: a node that is lost for good, or a level that is switched off.
+    /// Limits of an Ok, as clauses: a node that is lost for good, or a level that is switched off.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub caveats: Vec<String>,
     /// Why the run was stopped before its end, if it was. Then it is unknown, unless it has a violation.
@@ -181,63 +182,6 @@ pub enum RunVerdict {
     /// No violation was found, but the run does not prove that there is none.
     #[default]
     Unknown,
-}
-
-/// A violation that a checker found.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "kebab-case")]
-pub struct ViolationReport {
-    /// The checker's name.
-    pub checker: String,
-    /// The virtual time of the violation, in nanoseconds.
-    pub at_ns: u64,
-    /// The problem.
-    pub message: String,
-    /// The evidence, in order.
-    pub evidence: Vec<String>,
-    /// Whether it counts against the system.
-    pub status: ViolationStatus,
-    /// The violated property.
-    #[serde(skip)]
-    pub property: Property,
-    /// The checker's own data, with the events and requests that it refers to.
-    #[serde(skip)]
-    #[doc(hidden)]
-    pub found: Violation,
-}
-
-/// What a violation means for the verdict.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum ViolationStatus {
-    /// It counts against the system.
-    #[default]
-    Counts,
-    /// The scenario lists it in `known`, under this name.
-    Known(String),
-    /// It proves nothing about the system, for this reason.
-    Excused(String),
-}
-
-impl ViolationReport {
-    /// How much harm the violation does.
-    #[must_use]
-    #[doc(hidden)]
-    pub const fn severity(&self) -> Severity {
-        self.property.severity
-    }
-
-    /// Whether it proves nothing about the system.
-    #[must_use]
-    pub const fn is_excused(&self) -> bool {
-        matches!(self.status, ViolationStatus::Excused(_))
-    }
-
-    /// Whether another violation, of any run, is the same failure: it has the same checker and the same signature.
-    #[must_use]
-    pub fn is_same_failure(&self, other: &Self) -> bool {
-        (&self.checker, &self.found.signature) == (&other.checker, &other.found.signature)
-    }
 }
 
 /// A node that stopped itself or no longer answers.

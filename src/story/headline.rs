@@ -7,7 +7,7 @@ use elara_base::primitives::time::Instant;
 use elara_base::trace::index::TracedOperation;
 use elara_base::words::operations::{answer, noun};
 use elara_base::words::{format_duration, with_thousands_separators};
-use elara_run::report::{Bank, Event, FaultSpan, LeaderSpan, RunReport, Severity, ViolationReport};
+use elara_run::report::{Bank, Event, LeaderSpan, RunReport, Severity, ViolationReport};
 
 use crate::StoryStep;
 use crate::answers::{ServedAnswer, log_entry_of};

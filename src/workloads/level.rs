@@ -31,7 +31,7 @@ pub struct Level {
     pub name: &'static str,
     /// The promise, in a sentence.
     pub about: &'static str,
-    /// What its checker checks. An eventual property gives the system time after the faults: see
+    /// The property of its checker. An eventual one gives the system time after the faults: see
     /// [`Conditions::patience`].
     pub property: Property,
     /// The only functions that it can judge; empty: all of its workload.

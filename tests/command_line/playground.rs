@@ -140,7 +140,7 @@ mod processes {
             "clients": { "run": "true" }, "workload": "lin-kv" });
         let split: Value = SPLIT.parse().expect("it is JSON");
         let (mut harmless, mut inputs) = (program.clone(), split.clone());
-        harmless["system"] = split["system"].clone();
+        (harmless["system"], harmless["workload"]) = (split["system"].clone(), json!("lin-kv"));
         inputs["inputs"] = json!({ "directory": "/", "files": {} });
         let fault = |keys| vec![format!(r#"faults=[{{"at":"1s",{keys}}}]"#)];
         for (text, set, because) in [

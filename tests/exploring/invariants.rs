@@ -24,6 +24,10 @@ impl Node for Ticker {
         }
     }
 
+    fn on_request(&mut self, request: Request, ctx: &mut Context<'_, Self>) {
+        ctx.reply(request.token, Reply::ok(Value::Nil));
+    }
+
     fn on_timer(&mut self, (): (), ctx: &mut Context<'_, Self>) {
         self.0 += 1;
         ctx.set_timer((), Duration::from_secs(1));

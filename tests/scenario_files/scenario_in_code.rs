@@ -139,7 +139,7 @@ const SLIPS: &[Slip] = &[
     ("cluster.nodes[1]: the node `n1` is declared twice", |it| it.cluster.names[1] = "n1".into()),
     ("cluster: no scenario file can express this", |it| it.cluster.regions[1].name = "east".into()),
     ("checks[0]: unknown checker \"linearisability\"", |it| {
-        it.checks = Checks::Only(vec!["linearisability".into()]);
+        it.checks = Checks::Also(vec!["linearisability".into()]);
     }),
     ("coverage[0]: raft-kv has no coverage point `elected`", |it| {
         it.coverage.push("elected".into());

@@ -21,7 +21,7 @@ use crate::verdict::Circumstances;
 use crate::verdict::damage::Damage;
 use crate::warnings::Warning;
 
-/// What a circumstance does to a violation, with the reason as a clause.
+/// The effect of a circumstance on a violation, with the reason as a clause.
 pub enum Excuse {
     /// It is no violation, and adds no doubt.
     Dismisses(String),

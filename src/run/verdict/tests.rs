@@ -148,7 +148,7 @@ fn a_wipe_expires_after_one_life_with_enough_time_without_faults() {
         from: at(from),
         to: at(to),
     };
-    let wipe = Fault::Wipe { nodes: Target::Node(node), restart: None };
+    let wipe = Fault::Wipe { target: Target::Node(node), restart: None };
     let overview = &Overview {
         patience: Duration::from_secs(10),
         faults: vec![span(wipe, 1, 2), span(MachineFault::Pause.on(Target::All), 12, 17)],

@@ -1,0 +1,61 @@
+//! A violation as reports show it: in words, and with its status.
+
+use elara_checkers::{Property, Severity, Violation};
+use serde::Serialize;
+
+/// A violation that a checker found.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct ViolationReport {
+    /// The checker's name.
+    pub checker: String,
+    /// The virtual time of the violation, in nanoseconds.
+    pub at_ns: u64,
+    /// The problem.
+    pub message: String,
+    /// The evidence, in order.
+    pub evidence: Vec<String>,
+    /// Whether it counts against the system.
+    pub status: ViolationStatus,
+    /// The violated property.
+    #[serde(skip)]
+    pub property: Property,
+    /// The checker's own data, with the events and requests that it refers to.
+    #[serde(skip)]
+    #[doc(hidden)]
+    pub found: Violation,
+}
+
+/// The weight of a violation in the verdict.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum ViolationStatus {
+    /// It counts against the system.
+    #[default]
+    Counts,
+    /// The scenario lists it in `known`, under this name.
+    Known(String),
+    /// It proves nothing about the system, for this reason.
+    Excused(String),
+}
+
+impl ViolationReport {
+    /// How much harm the violation does.
+    #[must_use]
+    #[doc(hidden)]
+    pub const fn severity(&self) -> Severity {
+        self.property.severity
+    }
+
+    /// Whether it proves nothing about the system.
+    #[must_use]
+    pub const fn is_excused(&self) -> bool {
+        matches!(self.status, ViolationStatus::Excused(_))
+    }
+
+    /// Whether another violation, of any run, is the same failure: it has the same checker and the same signature.
+    #[must_use]
+    pub fn is_same_failure(&self, other: &Self) -> bool {
+        (&self.checker, &self.found.signature) == (&other.checker, &other.found.signature)
+    }
+}
