@@ -65,6 +65,8 @@ struct Reads {
     checked: SortedMap<Option<NodeId>, bool>,
     /// The real servers that have clients. Those of other kinds answer no reads.
     addressed: SortedSet<NodeId>,
+    /// Whether the last read was too early only because a node has restarted in the quiet phase.
+    is_postponed: bool,
 }
 
 impl Reads {
@@ -104,6 +106,13 @@ impl Reads {
         }
         let node = nodes.first().copied().filter(|_| nodes.len() == 1);
         let is_read = function == functions::READ && history.phase == Phase::Ok;
+        if is_read {
+            let quiet = &self.patience.quiet;
+            self.is_postponed = !self.checked.contains_key(&node)
+                && !quiet.is_any_node_away()
+                && quiet.overdue(Instant::ZERO, self.within(), invoked)
+                && !self.patience.should_show(Instant::ZERO, history, invoked);
+        }
         is_read.then_some(Step::Read(Read { answer: history, invoked, node }))
     }
 
@@ -299,7 +308,7 @@ impl Checker for Union {
     }
 
     fn is_waiting(&self) -> bool {
-        self.reads.is_behind()
+        self.reads.is_behind() || self.reads.is_postponed
     }
 
     fn finish(&mut self, _: Instant) -> Verdict {
@@ -430,7 +439,7 @@ impl Checker for Sum {
     }
 
     fn is_waiting(&self) -> bool {
-        self.reads.is_behind()
+        self.reads.is_behind() || self.reads.is_postponed
     }
 
     fn finish(&mut self, _: Instant) -> Verdict {

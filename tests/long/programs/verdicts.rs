@@ -267,3 +267,16 @@ fn the_results_so_far_are_written_before_an_error() {
     expect(&folder, 2, &line, &["runs failed"]);
     assert!(folder.read("killed.json").contains(r#""stopped": "error""#));
 }
+
+#[test]
+fn final_reads_wait_for_a_server_that_has_restarted_in_the_quiet_phase() {
+    let client = r#"n=0; while read op; do
+        case $op in *add*) n=1; echo '{}';; *) echo "{\"value\": $n}";; esac; done"#;
+    let script = json!([{ "client": 0, "at": "0s", "do": "add", "value": 1 }]);
+    let folder = folder(&json!({
+        "servers": { "app": { "run": "mkdir once && exec sleep 4; exec sleep 999" } },
+        "clients": { "run": client, "count": 1 }, "quiet": "6s",
+        "workload": { "kind": "g-counter", "script": script },
+    }));
+    folder.expect(0, RUN);
+}
