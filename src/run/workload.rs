@@ -1,4 +1,4 @@
-//! What the checkers of a workload ask of its clients, and what they leave open.
+//! The demands of a workload's checkers on its clients, and the questions that they leave open.
 
 use elara_checkers::histories::causal_consistency;
 use elara_scenario::Scenario;
@@ -26,7 +26,7 @@ pub(crate) fn with_unique_writes(mut scenario: Scenario) -> Scenario {
 }
 
 impl Overview {
-    /// What a reader might take for checked, though the level of the workload does not ask it.
+    /// A property that a reader might take for checked, though the workload's level leaves it out.
     #[must_use]
     #[doc(hidden)]
     pub fn left_open(&self) -> Option<&'static str> {

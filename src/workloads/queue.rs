@@ -402,7 +402,8 @@ impl Checker for Deliveries {
                 self.messages.iter().find(|(_, fate)| fate.surplus(false).is_some())
         {
             return Verdict::Unknown(format!(
-                "message {message} is delivered again, and the history has no `ack`; if the queue needs none, check `at-most-once`"
+                "message {message} is delivered again, and the history has no `ack`; \
+                 if the queue needs none, check `at-most-once`"
             ));
         }
         let has_delivered = self.messages.values().any(|fate| !fate.deliveries.is_empty());

@@ -13,9 +13,12 @@ use crate::common::{needs, stderr};
 
 /// Commands of elara that pass on a sound machine. All of them execute `work`.
 fn commands(user: &User, work: &str) -> [Vec<String>; 4] {
-    let clients = json!({ "run": work, "workload": "commands", "count": 1 });
+    let clients = json!({ "run": work, "count": 1 });
     let servers = json!({ "db": { "run": "sleep 1000" } });
-    let scenario = json!({ "elara": 1, "name": "it", "servers": servers, "clients": clients, "nemesis": [], "duration": "1s" });
+    let scenario = json!({
+        "elara": 1, "name": "it", "servers": servers, "clients": clients, "workload": "commands",
+        "nemesis": [], "duration": "1s",
+    });
     user.write("it.json", &scenario);
     [
         &["run", "it.json"][..],

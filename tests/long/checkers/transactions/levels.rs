@@ -131,9 +131,6 @@ fn satisfies(history: &[TransactionEvent], level: &str) -> Option<bool> {
             let is_same = one.process == other.process;
             earlier && (if level.contains("session") { is_same } else { level.starts_with("str") })
         });
-    if !reads_matter && shows_rollback(history) {
-        return None;
-    }
     let mut keys: BTreeMap<&Value, Vec<usize>> = BTreeMap::new();
     for (number, (_, seen)) in all.iter().enumerate() {
         seen.writes.keys().for_each(|key| keys.entry(key).or_default().push(number));
@@ -208,8 +205,7 @@ fn satisfies(history: &[TransactionEvent], level: &str) -> Option<bool> {
             }
         }
         let mut edges = before.clone();
-        let is_snapshot = level.ends_with("snapshot-isolation");
-        if is_snapshot {
+        if level.ends_with("snapshot-isolation") {
             // No cycle but those in which two anti-dependencies stand side by side.
             for one in 0..size {
                 for by in (0..size).filter(|by| before[one][*by]) {
@@ -236,6 +232,9 @@ pub fn compare(cases: u32, data_type: DataType, level: &'static Consistency) -> 
     assert!(defined.iter().any(|name| level.name.ends_with(name)), "{} has no oracle", level.name);
     let (unknown, missed) = (Cell::new(0), Cell::new(0));
     sample(cases, &histories(data_type, 4), |history| {
+        if level.name.ends_with("read-uncommitted") && shows_rollback(&history) {
+            return Ok(None);
+        }
         let Some(expected) = satisfies(&history, level.name) else { return Ok(None) };
         let verdict = check(&history, data_type, level).expect("it is well formed");
         if matches!(verdict, TransactionsVerdict::Vacuous(_) | TransactionsVerdict::Unknown(_)) {
