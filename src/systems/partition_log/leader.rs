@@ -62,6 +62,8 @@ impl Broker {
         let producers = Producers::of(&self.log);
         self.leadership = Some(Leadership { epoch, followers, required, producers });
         ctx.peers().for_each(|peer| self.connect(peer, ctx));
+        // The only replica gets no acknowledgement that would commit its old events.
+        self.commit_replicated(ctx);
         self.log.start_sync(ctx.machine())
     }
 
