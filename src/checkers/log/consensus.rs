@@ -11,7 +11,7 @@
 
 use elara_base::claim::Claim;
 use elara_base::claim::agreement::Agreement;
-use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::ids::{GroupId, NodeId};
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::Instant;
 use elara_base::trace::{Event, Interest, Moment};
@@ -78,14 +78,16 @@ struct Consensus {
     instances: Recent<u64, Instance>,
     /// The last instance that each node's installed snapshot includes: the node need not learn the values up to it.
     caught_up: SortedMap<NodeId, u64>,
-    has_chosen: bool,
+    /// The highest instance in which a value is chosen.
+    last_chosen: Option<u64>,
+    group: GroupId,
 }
 
 impl Consensus {
     /// Checks validity, integrity and agreement.
     fn on_chosen(&mut self, id: u64, new: LearnedValue) -> Result<(), Violation> {
         let LearnedValue { value, node, at } = new;
-        self.has_chosen = true;
+        self.last_chosen = self.last_chosen.max(Some(id));
         let has_evicted = self.instances.has_evicted();
         let instance = self.instances.entry(id);
         if !instance.proposed.contains_key(&value) && !has_evicted {
@@ -115,7 +117,12 @@ impl Consensus {
         for (&id, instance) in self.instances.iter() {
             for (&node, &proposed) in &instance.proposers {
                 let live_since = run.quiet.live_since(node).unwrap_or(end);
-                if run.quiet.running_since(node).is_some_and(|since| since <= proposed.at)
+                // A new leader may never see the last proposals of an old one. Their instances stay
+                // open until clients send more.
+                let is_abandoned = self.last_chosen < Some(id)
+                    && run.log_of(self.group).leader().is_some_and(|leader| leader != node);
+                if !is_abandoned
+                    && run.quiet.running_since(node).is_some_and(|since| since <= proposed.at)
                     && !instance.learned.contains_key(&node)
                     && self.caught_up.get(&node).is_none_or(|&through| through < id)
                     && run.had_time_to_settle(live_since.max(proposed.at), end)
@@ -137,6 +144,7 @@ impl Consensus {
 impl BuiltInChecker for Consensus {
     fn observe(&mut self, event: &Event, _: &RunState) -> Result<(), Violation> {
         let Some((node, &Claim::Agreement(claim))) = event.claim() else { return Ok(()) };
+        self.group = event.group;
         match claim {
             Agreement::Proposed { instance, value } => {
                 let instance = self.instances.entry(instance);
@@ -159,7 +167,7 @@ impl BuiltInChecker for Consensus {
         if let Err(violation) = self.check_termination(end, run) {
             return Verdict::Violation(violation.with_kind(ViolationKind::Liveness));
         }
-        Verdict::ok_if(self.has_chosen, "no node ever learned that a value is chosen")
+        Verdict::ok_if(self.last_chosen.is_some(), "no node ever learned that a value is chosen")
     }
 }
 
@@ -188,6 +196,13 @@ mod tests {
     fn chosen() -> Script {
         let script = Script::new().start(0).start(1).start(2);
         script.proposes(0, 3, 10).proposes(1, 3, 11).learns(1, 3, 11)
+    }
+
+    #[test]
+    fn the_last_proposal_of_a_deposed_leader_may_stay_open() {
+        let set = Script::new().start(0).start(1).leader(0, 1).proposes(0, 1, 7).phase("quiet");
+        assert_violation(&check(&set.clone().at(60_000).start(2)), "has not learned");
+        assert_unknown(&check(&set.leader(1, 2).at(60_000).start(2)), "no node ever learned");
     }
 
     #[test]
