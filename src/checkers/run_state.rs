@@ -76,6 +76,11 @@ impl RunState {
         &log.expect("the group has made a claim").1
     }
 
+    /// When a node last became leader, in any group.
+    pub fn last_election(&self) -> Instant {
+        self.logs.iter().filter_map(|(_, log)| log.last_leader_since).max().unwrap_or_default()
+    }
+
     /// The time that the system may take to settle after the faults.
     pub const fn settle(&self) -> Duration {
         self.options.bounds.settle

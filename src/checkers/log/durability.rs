@@ -43,6 +43,8 @@ pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
 
 const NO_LEADER: &str =
     "no leader serves clients at the end, and the nodes do not claim their logs";
+const NOT_YET_APPLIED: &str =
+    "the run ended before an acknowledged write was applied; a longer `quiet` shows if it is lost";
 const EVIDENCE_WRITES_MAX: usize = 5;
 /// The minimum number of new writes between two searches for settled ones.
 const SETTLE_INTERVAL_MIN: usize = 5;
@@ -106,6 +108,18 @@ impl Durability {
             let mut fates = record.entries.iter().map(|entry| self.fate(entry, run));
             fates.any(|fate| fate == EntryFate::Unknown)
         })
+    }
+
+    /// Whether a write may still be on its way to the log: it was acknowledged recently, and no
+    /// later write, restart or election has come in between.
+    fn may_yet_be_applied(&self, record: &WriteRecord, end: Instant, run: &RunState) -> bool {
+        let last_change =
+            self.records.newest_applied.max(run.last_election()).max(run.quiet.last_node_back());
+        let is_recent = |acknowledged: Instant| {
+            let deadline = run.quiet.deadline(acknowledged, run.options.progress_within);
+            last_change < acknowledged && deadline.is_some_and(|deadline| end <= deadline)
+        };
+        record.entries.is_empty() && record.acknowledged.is_some_and(is_recent)
     }
 
     /// The lost writes, in the order of their acknowledgements.
@@ -172,11 +186,13 @@ impl BuiltInChecker for Durability {
             return Verdict::Vacuous(reason.into());
         }
         self.settle(run);
-        let lost = self.lost_writes(run);
+        let (pending, lost): (Vec<_>, Vec<_>) = (self.lost_writes(run).into_iter())
+            .partition(|write| self.may_yet_be_applied(write.record, end, run));
         let Some(LostWrite { acknowledged, request, record, reason }) = lost.first() else {
             return match self.lost_settled_write(end, run) {
                 Some(violation) => Verdict::Violation(violation),
                 None if self.has_unknown_fate(run) => Verdict::Unknown(NO_LEADER.into()),
+                None if !pending.is_empty() => Verdict::Unknown(NOT_YET_APPLIED.into()),
                 None => Verdict::Ok,
             };
         };

@@ -207,7 +207,7 @@ pub(crate) struct ReplicatedLog {
     /// The generation of the last claim to lead.
     last_leader_generation: Option<Generation>,
     /// The time of that claim.
-    pub(super) last_leader_since: Option<Instant>,
+    pub last_leader_since: Option<Instant>,
     /// All nodes have the entries through this index in a snapshot, except for nodes that lag far behind. No checker needs them
     /// any more.
     pub(super) floor: LogIndex,

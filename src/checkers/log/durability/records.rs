@@ -15,6 +15,7 @@ pub(super) const UNAPPLIED_MAX: usize = 4096;
 pub(super) struct WriteRecord {
     pub client: ClientId,
     pub operation: Operation,
+    invoked: Instant,
     pub acknowledged: Option<Instant>,
     /// The entries that applied it: more than one only if the nodes disagree or the write was executed twice.
     pub entries: Vec<AppliedEntry>,
@@ -33,6 +34,8 @@ pub(super) struct WriteRecords {
     writes: SortedMap<RequestId, WriteRecord>,
     acknowledged_count: u64,
     applied_count: u64,
+    /// The latest invocation of a write that was applied.
+    pub newest_applied: Instant,
     /// The number of writes that were acknowledged before any node claimed to apply them.
     unapplied_count: usize,
     /// The settled write with the highest index in each group.
@@ -58,6 +61,7 @@ impl WriteRecords {
             let record = WriteRecord {
                 client: history.client,
                 operation: history.operation.clone(),
+                invoked: history.at,
                 acknowledged: None,
                 entries: Vec::new(),
             };
@@ -84,6 +88,7 @@ impl WriteRecords {
     pub fn on_apply(&mut self, request: RequestId, entry: AppliedEntry) {
         self.applied_count += 1;
         let Some(record) = self.writes.get_mut(&request) else { return };
+        self.newest_applied = self.newest_applied.max(record.invoked);
         let is_same = |other: &AppliedEntry| {
             (other.group, other.index, other.digest) == (entry.group, entry.index, entry.digest)
         };

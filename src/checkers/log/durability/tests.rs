@@ -277,3 +277,12 @@ fn memory_is_bounded_if_no_node_claims_whose_requests_it_applies() {
     script.pass_to(&mut checker);
     assert_eq!(checker.records.len(), records::UNAPPLIED_MAX);
 }
+
+#[test]
+fn a_write_that_is_not_yet_applied_is_not_lost() {
+    let early = acknowledged().phase("quiet").invoke(8, write(6)).ok(8, 6);
+    assert!(matches!(early.check(NAME), Verdict::Unknown(_)));
+    for later in [early.clone().at(600_000).phase("audit"), early.start(1)] {
+        assert_violation(&later.check(NAME), "no node ever applied it");
+    }
+}
