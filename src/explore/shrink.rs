@@ -30,6 +30,7 @@
 mod error;
 pub(crate) mod explicit;
 mod guesses;
+mod harsher;
 mod lists;
 mod node_removal;
 mod operations;
@@ -62,6 +63,7 @@ pub use size::Size;
 use crate::diagnosis::{DiagnosisEffort, add_diagnosis};
 use crate::failure::{file_name, violations_by_harm};
 use crate::shrink::explained::{ExplainedRun, explain_run};
+use crate::shrink::harsher::FaultOrigins;
 use crate::shrink::runner::{CandidateRunner, FailingRun, violation_by};
 
 /// The default limit of runs.
@@ -137,6 +139,8 @@ pub struct Shrunk {
     pub checker: String,
     /// Other checkers that found violations in the original run.
     pub also: Vec<String>,
+    /// The settings and the faults that shrinking has made harsher, in words.
+    pub harsher: Vec<String>,
     /// The size of the original run.
     pub before: Size,
     /// The size of the shrunk run.
@@ -195,7 +199,16 @@ pub fn shrink(
             let file_name =
                 format!("{}-{checker}.json", name.strip_suffix(".json").unwrap_or(&name));
             let (seeds, seeds_max) = (1, u64::MAX);
-            failing = Some(Shrinker { runner, best, seeds, seeds_max, file_name, options });
+            failing = Some(Shrinker {
+                original: &start,
+                origins: FaultOrigins::of(&start),
+                runner,
+                best,
+                seeds,
+                seeds_max,
+                file_name,
+                options,
+            });
             break;
         }
     }
@@ -214,7 +227,7 @@ pub fn shrink(
     shrinker.show_progress();
     passes::run_all(&mut shrinker, system);
     shrinker.runner.check_errors()?;
-    shrinker.finish(system, &violated, start.seed, before)
+    shrinker.finish(system, &violated, before)
 }
 
 /// Removes the parts of a scenario that only sweeps, paired runs and lessons need.
@@ -250,6 +263,9 @@ fn edit(change: impl Fn(&mut Scenario) + Sync + 'static) -> ScenarioEdit {
 
 /// The shortest failing scenario so far, and the runner for shorter candidates.
 struct Shrinker<'a> {
+    /// The scenario of the original run, with all that its seed has drawn.
+    original: &'a Scenario,
+    origins: FaultOrigins,
     runner: CandidateRunner<'a>,
     best: FailingRun,
     /// The number of seeds to try each candidate with.
@@ -346,6 +362,7 @@ impl Shrinker<'_> {
         let found = self.runner.first_failing(count * seeds.len(), &with_seed);
         let index = found.map(|(index, failing)| {
             let index = index / seeds.len();
+            self.origins.follow(&self.best.scenario.faults, &failing.scenario.faults);
             self.best = failing;
             index
         });
@@ -364,7 +381,6 @@ impl Shrinker<'_> {
         mut self,
         system: &dyn System,
         violated: &[String],
-        seed: u64,
         before: Size,
     ) -> Result<Shrunk, ShrinkError> {
         let complete = !self.runner.must_stop();
@@ -391,14 +407,17 @@ impl Shrinker<'_> {
         let after = Size::of(&scenario, &report);
         let also = violated.iter().filter(|name| **name != checker).cloned().collect();
         let runs = self.runner.runs();
+        let mut harsher = harsher::settings(self.original, &scenario);
+        harsher.extend(self.origins.harsher(self.original, &scenario));
         Ok(Shrunk {
             scenario,
             report,
             story,
             finding,
-            seed,
+            seed: self.original.seed,
             checker,
             also,
+            harsher,
             before,
             after,
             runs,

@@ -33,6 +33,13 @@ pub fn text(shrunk: &Shrunk, saved: &SavedRecord, style: Style) -> String {
             text.push('\n');
         }
     }
+    if !shrunk.harsher.is_empty() {
+        text += &format!("{}\n", colors.paint(TextColor::Bold, "Harsher than the original"));
+        for line in story_text(&shrunk.harsher, style.width - 2).lines() {
+            text += &format!("  {line}\n");
+        }
+        text.push('\n');
+    }
     if let Some(stop) = &shrunk.report.stopped {
         text += &story_text(&[stop.to_string()], style.width);
     }
@@ -112,6 +119,7 @@ pub fn json(shrunk: &Shrunk, saved: &SavedRecord) -> String {
         "without": scenario.without,
         "checker": shrunk.checker,
         "also": shrunk.also,
+        "harsher": shrunk.harsher,
         "before": size(&shrunk.before),
         "after": size(&shrunk.after),
         "runs": shrunk.runs,
@@ -177,6 +185,7 @@ mod tests {
             seed: 57,
             checker: "durability".into(),
             also: vec!["linearizability".into()],
+            harsher: vec!["network.loss 0.5 (was 0.01)".into()],
             before: Size { faults: 14, operations: 9_000, clients: 6, ..after },
             after,
             runs: 321,
@@ -209,6 +218,9 @@ What happens
   Violation: c0's write of 7 to key 0 was acknowledged, and is lost
     (durability).
   1. 1 s: n1 is paused for 2s.
+
+Harsher than the original
+  network.loss 0.5 (was 0.01)
 
 321 runs in 4.2s; stopped at the limit of runs or time; a shorter one may exist
 Written to short.json

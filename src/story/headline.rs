@@ -1,6 +1,6 @@
 //! The violation in a few words, as a client sees it: an old value, lost writes, or no answer.
 
-use elara_base::history::{Phase, Value, functions};
+use elara_base::history::{Operation, Phase, Value, functions, logs};
 use elara_base::primitives::ids::RequestId;
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_base::primitives::time::Instant;
@@ -127,22 +127,44 @@ pub(super) fn stale_read(
 #[must_use]
 pub fn is_still_read(run: &RunReport, violation: &ViolationReport) -> bool {
     let (history, audit) = (&run.recording.history, run.audit());
-    let (before, during) = history.split_at(history.partition_point(|event| event.at < audit));
-    let (mut readers, mut read) = (SortedSet::new(), SortedMap::new());
-    for event in during.iter().filter(|event| functions::is_read(&event.operation.function)) {
+    let lost: SortedSet<RequestId> = violation.found.requests.iter().copied().collect();
+    let (mut invoked, mut updates, mut last_updates) =
+        (SortedMap::new(), Vec::new(), SortedMap::new());
+    for event in history {
+        let Operation { key, value: result, .. } = &event.operation;
         if event.phase == Phase::Invoke {
-            readers.insert(event.process);
-        } else if readers.remove(&event.process) && event.phase == Phase::Ok {
-            read.entry(&event.operation.key).or_insert_with(Vec::new).push(&event.operation.value);
+            invoked.insert(event.process, event);
+        } else if let Some(call) =
+            invoked.remove(&event.process).filter(|_| event.phase == Phase::Ok)
+        {
+            if !call.operation.is_read() {
+                last_updates.insert(key, call.request);
+                updates.extend(lost.contains(&call.request).then_some((call, result)));
+            } else if call.at >= audit
+                && updates.iter().any(|(update, answer)| {
+                    let is_last = last_updates.get(key) == Some(&update.request);
+                    update.operation.key == *key
+                        && shows(result, &update.operation, answer, is_last)
+                })
+            {
+                return true;
+            }
         }
     }
-    let writes = before.iter().filter(|event| {
-        event.phase == Phase::Invoke && event.operation.function == functions::WRITE
-    });
-    let is_read = |key, value| read.get(key).is_some_and(|values: &Vec<_>| values.contains(&value));
-    let still_read = writes.filter(|event| is_read(&event.operation.key, &event.operation.value));
-    let still_read: SortedSet<RequestId> = still_read.map(|event| event.request).collect();
-    violation.found.requests.iter().any(|request| still_read.contains(request))
+    false
+}
+
+/// Whether the result of a read shows an update that had this answer. Sums and deletions are not
+/// unique, so they show only the last update of a key.
+fn shows(read: &Value, update: &Operation, answer: &Value, is_last: bool) -> bool {
+    match &*update.function {
+        functions::CAS => update.value.elements().last() == Some(read),
+        functions::APPEND => read.elements().contains(&update.value),
+        functions::SEND => logs::events(read).any(|(_, event)| *event == update.value),
+        functions::INCREMENT => is_last && read == answer,
+        functions::DELETE => is_last && *read == Value::Nil,
+        _ => *read == update.value,
+    }
 }
 
 /// Whether a step tells of a power failure that has taken a copy of the first lost write.

@@ -49,6 +49,7 @@ fn run_passes(shrinker: &mut Shrinker<'_>, system: &dyn System) {
     if explicit::fix_message_fates(shrinker, system) {
         run_rounds(shrinker);
     }
+    simplify::restore_limits(shrinker);
     explicit::fix_fault_targets(shrinker);
     simplify::normalize(shrinker);
     times::round(shrinker);

@@ -6,9 +6,12 @@
 use std::ops::ControlFlow::{self, Break, Continue};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
+use elara_base::history::{Phase, functions};
 use elara_base::primitives::digest::Digest;
 use elara_base::primitives::sorted::SortedSet;
+use elara_base::primitives::time::Instant;
 use elara_run::options::RunOptions;
 use elara_run::repeat::{Repeater, Repetition};
 use elara_run::report::{RunReport, Severity, StopCause, ViolationReport, ViolationStatus};
@@ -34,12 +37,35 @@ pub(super) struct FailingRun {
     pub report: RunReport,
 }
 
+/// How well a run shows its harm, from worst to best.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Visibility {
+    /// Clients still read a write that the checker calls lost.
+    StillRead,
+    /// Later writes have replaced all lost ones, so no final read misses them.
+    Overwritten,
+    Shown,
+}
+
 impl FailingRun {
-    /// Whether clients still read the write that the checker calls lost.
-    fn is_still_read(&self, checker: &str) -> bool {
-        let lost = violation_by(&self.report, checker)
-            .filter(|found| found.severity() == Severity::DataLoss);
-        lost.is_some_and(|found| is_still_read(&self.report, found))
+    fn visibility(&self, checker: &str) -> Visibility {
+        let found = violation_by(&self.report, checker);
+        let Some(loss) = found.filter(|found| found.severity() == Severity::DataLoss) else {
+            return Visibility::Shown;
+        };
+        if is_still_read(&self.report, loss) {
+            return Visibility::StillRead;
+        }
+        let lost: SortedSet<_> = loss.found.requests.iter().collect();
+        let mut harmed_keys = SortedSet::new();
+        for event in self.report.recording.history.iter().filter(|event| event.phase == Phase::Ok) {
+            if lost.contains(&event.request) {
+                harmed_keys.insert(&event.operation.key);
+            } else if matches!(&*event.operation.function, functions::WRITE | functions::DELETE) {
+                harmed_keys.remove(&&event.operation.key);
+            }
+        }
+        if harmed_keys.is_empty() { Visibility::Overwritten } else { Visibility::Shown }
     }
 }
 
@@ -60,9 +86,10 @@ pub(super) struct CandidateRunner<'a> {
     /// Whether the original scenario passes with all patterns on. If so, candidates must too. Otherwise they may fail for another
     /// reason, such as a checker that does not fit the shrunk scenario.
     needs_ablations: bool,
-    /// Whether no client reads the lost write again in the original run. This must hold for candidates too, or the loss is not
-    /// visible.
-    stays_lost: bool,
+    /// That of the best run so far. No candidate may show its harm less well.
+    visibility: Visibility,
+    /// The quiet phase of the original scenario.
+    quiet: Duration,
     /// The error that ends the search, because its result would mean nothing.
     error: OnceLock<ShrinkError>,
 }
@@ -92,7 +119,8 @@ impl<'a> CandidateRunner<'a> {
             events_max: None,
             passing: SortedSet::new(),
             needs_ablations: false,
-            stays_lost: false,
+            visibility: Visibility::StillRead,
+            quiet: Duration::ZERO,
             error: OnceLock::new(),
         }
     }
@@ -119,10 +147,11 @@ impl<'a> CandidateRunner<'a> {
         };
         let Some(original) = original else { return self.check_errors().map(|()| None) };
         let scenario = &original.scenario;
-        self.stays_lost = !original.is_still_read(&self.checker);
+        self.visibility = original.visibility(&self.checker);
+        self.quiet = scenario.quiet;
         self.original = violation_by(&original.report, &self.checker).cloned();
         self.needs_ablations =
-            !scenario.without.is_empty() && self.run(without_ablations(scenario), stop).is_none();
+            !scenario.without.is_empty() && !self.fails_with_patterns(scenario, stop);
         let fails_there = self.fails_in_other_program(scenario);
         if self.must_stop() {
             return self.check_errors().map(|()| None);
@@ -193,6 +222,7 @@ impl<'a> CandidateRunner<'a> {
         match end {
             Break(SearchEnd::Found(index, failing)) => {
                 self.runs += 1;
+                self.visibility = failing.visibility(&self.checker);
                 Some((index, *failing))
             }
             Break(SearchEnd::OtherProgramError(message)) => {
@@ -220,9 +250,11 @@ impl<'a> CandidateRunner<'a> {
         // Few candidates fail, so only those are validated.
         match self.run(scenario, stop) {
             Some(failing)
-                if failing.scenario.validate().is_ok()
+                if failing.visibility(&self.checker) >= self.visibility
+                    && failing.scenario.validate().is_ok()
                     && !(self.needs_ablations
-                        && self.run(without_ablations(&failing.scenario), stop).is_some()) =>
+                        && self.fails_with_patterns(&failing.scenario, stop))
+                    && self.fails_with_original_quiet(&failing, stop) =>
             {
                 match self.fails_in_other_program(&failing.scenario) {
                     // The run with all patterns on may have been stopped before its violation.
@@ -236,6 +268,21 @@ impl<'a> CandidateRunner<'a> {
             }
             _ => Continue(Some(digest)),
         }
+    }
+
+    /// A run that is cut short may only have ended before the system has done its work. One that
+    /// fails before its final reads is the same with any quiet phase.
+    fn fails_with_original_quiet(&self, failing: &FailingRun, stop: &dyn Fn() -> bool) -> bool {
+        let FailingRun { scenario, report } = failing;
+        scenario.quiet == self.quiet
+            || (scenario.quiet < self.quiet && report.audit() == Instant::MAX)
+            || self.run(Scenario { quiet: self.quiet, ..scenario.clone() }, stop).is_some()
+    }
+
+    /// Whether the checker finds any violation with all patterns on.
+    fn fails_with_patterns(&self, scenario: &Scenario, stop: &dyn Fn() -> bool) -> bool {
+        let report = self.report_of(&Scenario { without: Vec::new(), ..scenario.clone() }, stop);
+        report.is_some_and(|report| violation_by(&report, &self.checker).is_some())
     }
 
     fn fails_in_other_program(&self, scenario: &Scenario) -> Result<bool, String> {
@@ -276,10 +323,9 @@ impl<'a> CandidateRunner<'a> {
         }
     }
 
-    /// Runs a scenario up to the violation. `None` if there is none, if it is another failure, or if a broken assumption
-    /// explains it.
-    fn run(&self, scenario: Scenario, stop: &dyn Fn() -> bool) -> Option<FailingRun> {
-        let report = match run_valid(self.system, &scenario, &self.run_options(), stop) {
+    /// `None` if the scenario cannot be run, or the run was interrupted.
+    fn report_of(&self, scenario: &Scenario, stop: &dyn Fn() -> bool) -> Option<RunReport> {
+        let report = match run_valid(self.system, scenario, &self.run_options(), stop) {
             Ok(report) => report,
             Err(error) if error.kind == RunErrorKind::Machine => {
                 self.fail(error.into());
@@ -287,15 +333,18 @@ impl<'a> CandidateRunner<'a> {
             }
             Err(_) => return None,
         };
-        if report.was_stopped_by(StopCause::Interrupted) {
-            return None;
-        }
+        (!report.was_stopped_by(StopCause::Interrupted)).then_some(report)
+    }
+
+    /// Runs a scenario up to the violation. `None` if there is none, if it is another failure, or if a broken assumption
+    /// explains it.
+    fn run(&self, scenario: Scenario, stop: &dyn Fn() -> bool) -> Option<FailingRun> {
+        let report = self.report_of(&scenario, stop)?;
         let found = violation_by(&report, &self.checker)?;
         if self.original.as_ref().is_some_and(|original| !original.is_same_failure(found)) {
             return None;
         }
-        let failing = FailingRun { scenario, report };
-        (!self.stays_lost || !failing.is_still_read(&self.checker)).then_some(failing)
+        Some(FailingRun { scenario, report })
     }
 }
 
@@ -306,8 +355,4 @@ pub(super) fn violation_by<'a>(
 ) -> Option<&'a ViolationReport> {
     let mut violations = report.violations.iter();
     violations.find(|found| found.checker == checker && found.status == ViolationStatus::Counts)
-}
-
-fn without_ablations(scenario: &Scenario) -> Scenario {
-    Scenario { without: Vec::new(), ..scenario.clone() }
 }

@@ -16,7 +16,7 @@ use elara_simulation::world::fault::{
 };
 use elara_simulation::world::options::{ClockOptions, CpuOptions, DiskOptions};
 
-use crate::shrink::{ScenarioEdit, Shrinker, edit};
+use crate::shrink::{ScenarioEdit, Shrinker, edit, harsher};
 
 /// Removes all randomness from the network and the machines at once.
 pub(super) fn remove_randomness(shrinker: &mut Shrinker<'_>) -> bool {
@@ -90,6 +90,20 @@ pub(super) fn lower_all_limits(shrinker: &mut Shrinker<'_>) -> bool {
 /// Lowers only the limits that differ from their default, because fewer operations may reach an even lower one.
 pub(super) fn lower_custom_limits(shrinker: &mut Shrinker<'_>) -> bool {
     lower_limits(shrinker, false)
+}
+
+/// Gives each limit its original value again, unless the failure needs the lower one.
+pub(super) fn restore_limits(shrinker: &mut Shrinker<'_>) {
+    let limits = harsher::limits(shrinker.original, shrinker.best());
+    let edits = limits.into_iter().filter(|(_, old, new)| new < old).map(|(limit, ..)| {
+        let stated =
+            shrinker.original.system.options.iter().find(|(name, _)| name == limit).cloned();
+        edit(move |scenario| {
+            scenario.system.options.retain(|(name, _)| name != limit);
+            scenario.system.options.extend(stated.clone());
+        })
+    });
+    shrinker.apply_all(edits.collect());
 }
 
 fn lower_limits(shrinker: &mut Shrinker<'_>, include_defaults: bool) -> bool {
@@ -267,7 +281,7 @@ fn property_edits(index: usize) -> Vec<ScenarioEdit> {
     edits
 }
 
-fn restart_of(fault: &mut Fault) -> Option<&mut Option<Distribution>> {
+pub(super) fn restart_of(fault: &mut Fault) -> Option<&mut Option<Distribution>> {
     match fault {
         Fault::Crash { restart, .. }
         | Fault::Wipe { restart, .. }

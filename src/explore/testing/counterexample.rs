@@ -119,7 +119,8 @@ fn shortened(mut lines: Vec<String>) -> Vec<String> {
 }
 
 /// The size of the shrunk run, and its faults.
-fn counterexample(Shrunk { scenario, before, after, complete, .. }: &Shrunk) -> Vec<String> {
+fn counterexample(shrunk: &Shrunk) -> Vec<String> {
+    let Shrunk { scenario, before, after, complete, harsher, .. } = shrunk;
     let size = |size: &Size| {
         let parts = [(size.nodes, "node"), (size.operations, "operation"), (size.faults, "fault")];
         parts.map(|(count, noun)| count_of(count as u64, noun)).join(", ")
@@ -132,6 +133,7 @@ fn counterexample(Shrunk { scenario, before, after, complete, .. }: &Shrunk) -> 
     if after.faults > FAULTS_MAX {
         lines.splice(FAULTS_MAX.., [format!("  and {} more", after.faults + 1 - FAULTS_MAX)]);
     }
+    lines.extend((!harsher.is_empty()).then(|| format!("made harsher: {}", harsher.join("; "))));
     lines
 }
 

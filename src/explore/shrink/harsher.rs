@@ -1,0 +1,173 @@
+//! Lists what shrinking has made harsher. A tiny limit or a certain loss shortens a run, but a
+//! reader must not take it for a setting of the original scenario.
+
+use std::fmt::Display;
+
+use elara_base::primitives::distribution::Distribution;
+use elara_base::primitives::random::Probability;
+use elara_base::system::OptionKind;
+use elara_scenario::{Scenario, duration_text};
+use elara_simulation::world::fault::{
+    DiskFault, Fault, MachineFault, PartitionShape, ScheduledFault,
+};
+
+use crate::shrink::simplify::restart_of;
+
+/// The settings that are harsher in `new`, each as `key value (was value)`.
+pub(super) fn settings(old: &Scenario, new: &Scenario) -> Vec<String> {
+    let mut found = Vec::new();
+    let mut add = |key: &str, is_harsher: bool, old: &dyn Display, new: &dyn Display| {
+        found.extend(is_harsher.then(|| format!("{key} {new} (was {old})")));
+    };
+    for (name, old, new) in limits(old, new) {
+        add(&format!("system.options.{name}"), new < old, &old, &new);
+    }
+    let (old_link, new_link) = (old.network.link, new.network.link);
+    let shown = |chance: Probability| (chance.as_f64() * 1e6).round() / 1e6;
+    for (key, old, new) in [
+        ("network.loss", old_link.loss, new_link.loss),
+        ("network.duplication", old_link.duplication, new_link.duplication),
+        ("network.corruption", old_link.corruption, new_link.corruption),
+    ] {
+        add(key, new > old, &shown(old), &shown(new));
+    }
+    if new.faults.iter().any(|scheduled| matches!(scheduled.fault, Fault::PowerFailure(_))) {
+        let (old, new) = (old.disk, new.disk);
+        add("disk.tearing", new.tearing > old.tearing, &shown(old.tearing), &shown(new.tearing));
+        let (old, new) = (old.survival, new.survival);
+        add("disk.survival", new < old, &shown(old), &shown(new));
+    }
+    for (key, old, new) in [
+        ("network.delay", old_link.delay, new_link.delay),
+        ("disk.access", old.disk.access, new.disk.access),
+        ("disk.sync", old.disk.sync, new.disk.sync),
+    ] {
+        let up_to = if matches!(old, Distribution::Constant(_)) { "" } else { "up to " };
+        let (old, new) = (old.upper_bound(), new.upper_bound());
+        add(key, new > old, &format!("{up_to}{}", duration_text(old)), &duration_text(new));
+    }
+    for (key, old, new) in [
+        ("workload.timeout", old.workload.timeout, new.workload.timeout),
+        ("workload.retry", old.workload.retry, new.workload.retry),
+        ("workload.backoff", old.workload.backoff, new.workload.backoff),
+    ] {
+        add(key, new < old, &duration_text(old), &duration_text(new));
+    }
+    found
+}
+
+/// The limits of the system, each with its old and its new value.
+pub(super) fn limits(old: &Scenario, new: &Scenario) -> Vec<(&'static str, u64, u64)> {
+    let options = old.system.description.options.iter();
+    let [old, new] = [old, new]
+        .map(|scenario| scenario.system.config(&[]).expect("only an unknown pattern is an error"));
+    options
+        .filter(|option| matches!(option.kind, OptionKind::Limit(_) | OptionKind::Size(_)))
+        .map(|option| (option.name, old.number(option.name), new.number(option.name)))
+        .collect()
+}
+
+/// For each fault of the best scenario, the index of the original one that it comes from.
+pub(super) struct FaultOrigins(Vec<usize>);
+
+impl FaultOrigins {
+    pub fn of(original: &Scenario) -> Self {
+        Self((0..original.faults.len()).collect())
+    }
+
+    /// Follows an edit. It may change faults, remove some, or sort them.
+    pub fn follow(&mut self, old: &[ScheduledFault], new: &[ScheduledFault]) {
+        let origin = |(index, fault): (usize, &ScheduledFault)| {
+            let has_stream =
+                |at: &usize| fault.stream_id == old[*at].stream_id.or(Some(*at as u64));
+            let unchanged = old.iter().position(|other| other == fault);
+            let position = unchanged.or_else(|| (index..old.len()).find(has_stream));
+            self.0[position.unwrap_or(index)]
+        };
+        self.0 = new.iter().enumerate().map(origin).collect();
+    }
+
+    /// The faults that are harsher in `new`.
+    pub fn harsher(&self, old: &Scenario, new: &Scenario) -> Vec<String> {
+        let pairs = self.0.iter().map(|&origin| &old.faults[origin]).zip(&new.faults);
+        let described = pairs.enumerate().filter_map(|(index, (was, is))| {
+            let changes = changes(was, is, new).join(" and ");
+            (!changes.is_empty())
+                .then(|| format!("faults[{index}] ({}) now {changes}", is.fault.kind()))
+        });
+        described.collect()
+    }
+}
+
+/// The ways in which a fault of this scenario is harsher than it was.
+fn changes(old: &ScheduledFault, new: &ScheduledFault, scenario: &Scenario) -> Vec<&'static str> {
+    let restart = |scheduled: &ScheduledFault| *restart_of(&mut scheduled.fault.clone())?;
+    let time_left = scenario.chaos().to.since(new.at);
+    let would_restart = restart(old).is_some_and(|delay| delay.tenth_percentile() < time_left);
+    let would_end = old.lasts.is_some_and(|lasts| lasts < time_left);
+    let mut changes = vec![
+        (would_restart && restart(new).is_none(), "has no restart"),
+        (would_end && new.lasts > old.lasts, "lasts longer"),
+    ];
+    match (&old.fault, &new.fault) {
+        (Fault::Link(old), Fault::Link(new)) => {
+            changes.push((new.change.loss > old.change.loss, "loses every message"));
+        }
+        (Fault::Partition(old), Fault::Partition(new)) => {
+            let isolates = |shape: &_| matches!(shape, PartitionShape::Isolate(_));
+            let is_plainer = (old.mode, old.flapping, old.keeps_in_flight)
+                != (new.mode, new.flapping, new.keeps_in_flight);
+            changes.push((is_plainer, "loses every message"));
+            changes.push((isolates(&new.shape) && !isolates(&old.shape), "isolates a node"));
+        }
+        (
+            Fault::Machine { effect: MachineFault::Disk(old), .. },
+            Fault::Machine { effect: MachineFault::Disk(new), .. },
+        ) => {
+            let mut pairs = chances(old).into_iter().zip(chances(new));
+            changes.push((pairs.any(|(old, new)| new > old), "strikes every time"));
+        }
+        _ => {}
+    }
+    changes.into_iter().filter_map(|(applies, text)| applies.then_some(text)).collect()
+}
+
+const fn chances(disk: &DiskFault) -> [Option<Probability>; 5] {
+    [disk.sync_failure, disk.lying_sync, disk.read_error, disk.write_error, disk.misdirected_write]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn scenario(keys: &str) -> Scenario {
+        let text = format!(
+            r#"{{ "elara": 1, "name": "a", "cluster": {{ "nodes": 3 }}, "duration": "9s", {keys} }}"#
+        );
+        Scenario::parse("a", text.as_bytes(), &[]).unwrap()
+    }
+
+    #[test]
+    fn only_what_has_become_harsher_is_listed() {
+        let old = scenario(
+            r#""system": { "kind": "raft-kv", "options": { "log-kept": 50 } },
+            "network": { "loss": 0.01, "duplication": 0.1 },
+            "faults": [{ "at": "1s", "crash": "n1" }, { "at": "2s", "crash": "n2", "restart": "1s" }]"#,
+        );
+        let new = scenario(
+            r#""system": { "kind": "raft-kv", "options": { "log-kept": 2 } },
+            "network": { "loss": 0.3 }, "disk": { "access": "10ms" },
+            "faults": [{ "at": "1s", "crash": "n2", "draws": 1 }]"#,
+        );
+        let expected = [
+            "system.options.log-kept 2 (was 50)",
+            "network.loss 0.3 (was 0.01)",
+            "disk.access 10ms (was 0s)",
+        ];
+        assert_eq!(settings(&old, &new), expected);
+        let mut origins = FaultOrigins::of(&old);
+        assert!(origins.harsher(&old, &old).is_empty());
+        origins.follow(&old.faults, &new.faults);
+        assert_eq!(origins.harsher(&old, &new), ["faults[0] (crash) now has no restart"]);
+    }
+}
