@@ -109,7 +109,7 @@ pub mod system {
     pub use elara_base::primitives::file_system::FileSystem;
     pub use elara_base::system::{
         Ablation, Assumption, Description, LatencyBounds, LowerBound, OptionKind, OptionSchema,
-        SessionSupport, SystemConfig, TimeBounds,
+        ServedBy, SessionSupport, SystemConfig, TimeBounds,
     };
     pub use elara_checkers::invariant::{InvariantResult, NodeStates};
     #[cfg(feature = "programs")]

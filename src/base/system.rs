@@ -97,6 +97,8 @@ pub struct Description {
     pub nodes_min: Option<usize>,
     /// The rules of its disks, unless the scenario states others.
     pub file_system: FileSystem,
+    /// The nodes that serve clients.
+    pub served_by: ServedBy,
     /// Whether clients open sessions.
     pub sessions: SessionSupport,
     /// The checkers of the guarantees for clients. They check each run; if one of them has nothing to check, the run is
@@ -164,6 +166,7 @@ impl Description {
             keys_max: u64::MAX,
             first_node_number: None,
             nodes_min: None,
+            served_by: ServedBy::AnyNode,
             sessions: SessionSupport::None,
             promises: None,
             invariants: &[],
@@ -217,6 +220,17 @@ pub enum SessionSupport {
     None,
     /// A client opens a session before its first update, and retries an unanswered update with the same request id.
     Opened,
+}
+
+/// The nodes that serve clients. Unless all do, elara warns about clients with a fixed node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ServedBy {
+    /// Each node answers, or forwards the request.
+    AnyNode,
+    /// The other nodes only refer clients to a leader.
+    Leader,
+    /// The other nodes have no data, and refer clients to the first one.
+    FirstNode,
 }
 
 /// An assumption of a system. Random faults respect it. A scheduled fault that violates it makes the run *unknown*, because the

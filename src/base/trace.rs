@@ -222,6 +222,11 @@ pub enum Fact {
     /// The end of the faults set a wall clock right, by a step of this many nanoseconds.
     #[doc(hidden)]
     ClockCorrected(i64),
+    /// The faults are over, but the links and machines that they have slowed still have a backlog.
+    Backlog {
+        /// When its last message arrives, or its last work ends.
+        until: Instant,
+    },
 }
 
 impl Fact {
@@ -360,7 +365,8 @@ impl Trace {
         let part = u64::from(group.0) << 32;
         let origin = node.map_or(u64::MAX, |node| part | u64::from(node.0));
         match *fact {
-            Fact::Note(_) => {}
+            // These only describe the run.
+            Fact::Note(_) | Fact::Backlog { .. } => {}
             // Half of all facts are sent or delivered messages, so these are packed into four words. The type of a message is
             // left out, because its digest covers it.
             Fact::Sent { from, to, number, digest, .. } => {

@@ -1,7 +1,8 @@
 //! The quiet phase of a run, in which liveness is checked: when it began, and which nodes are live.
 //!
-//! A time limit starts at the latest of these moments: the action became due, the quiet phase began, or a node involved started,
-//! resumed or reconnected. The action is *overdue* if it has not happened when the limit has passed.
+//! A time limit starts at the latest of these moments: the action became due, the quiet phase began,
+//! the backlog of the faults ended, or a node involved started, resumed or reconnected.
+//! The action is *overdue* if it has not happened when the limit has passed.
 
 use std::time::Duration;
 
@@ -79,6 +80,7 @@ enum NodeState {
 /// A `QuietPeriod` needs the events of the class [`Interest::FAULTS`](elara_base::trace::Interest::FAULTS).
 #[derive(Clone, Debug, Default)]
 pub struct QuietPeriod {
+    /// When the quiet phase began, or the later end of the backlog that the faults have left.
     began: Option<Instant>,
     nodes: SortedMap<NodeId, NodeState>,
     /// The nodes that are still partitioned in the quiet phase, each with the index of a fault that partitions it.
@@ -99,6 +101,10 @@ impl QuietPeriod {
                 self.began = Some(event.at);
                 return;
             }
+            Fact::Backlog { until } => {
+                (self.began, self.last_fault_end) = (Some(until), until);
+                return;
+            }
             Fact::LeftCutOff { index } => {
                 self.cut_off.extend(event.node.map(|node| (node, index)));
                 return;
@@ -109,7 +115,7 @@ impl QuietPeriod {
             }
             Fact::FaultEnded { index, .. } => {
                 self.active_faults.remove(&index);
-                self.last_fault_end = event.at;
+                self.last_fault_end = self.last_fault_end.max(event.at);
                 let ended = self.cut_off.iter().filter(|(_, fault)| *fault == index);
                 let count_before = self.cut_off.len();
                 self.reconnected.extend(ended.map(|&(node, _)| (node, event.at)));

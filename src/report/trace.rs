@@ -101,6 +101,7 @@ pub(super) fn kind(fact: &Fact) -> &'static str {
         Fact::Marked(_) => "mark",
         Fact::FaultBegan { .. } => "fault-began",
         Fact::FaultEnded { .. } => "fault-ended",
+        Fact::Backlog { .. } => "backlog",
         Fact::LeftCutOff { .. } => "left-cut-off",
         Fact::PhaseBegan(_) => "phase",
         Fact::History(_) => "operation",
@@ -167,6 +168,7 @@ fn fields(event: &Event, run: &RunReport) -> Fields {
         Fact::FaultBegan { index, kind } | Fact::FaultEnded { index, kind } => {
             vec![("fault", json!(kind)), ("index", json!(index))]
         }
+        Fact::Backlog { until } => vec![("until-ns", json!(until.as_nanos()))],
         Fact::LeftCutOff { index } => vec![("index", json!(index))],
         Fact::PhaseBegan(phase) => vec![("phase", json!(phase))],
         Fact::History(history) => operation_fields(history),

@@ -5,7 +5,7 @@ use std::time::Duration;
 use elara_base::primitives::ids::{ClientId, NodeId};
 use elara_base::primitives::random::Probability;
 use elara_base::primitives::sorted::SortedSet;
-use elara_base::system::{LatencyBounds, SessionSupport, SystemConfig, TimeBounds};
+use elara_base::system::{LatencyBounds, ServedBy, SessionSupport, SystemConfig, TimeBounds};
 use elara_checkers::registry::{self, AppliesTo, ELECTION_SAFETY, PROGRESS, RegistryEntry};
 use elara_checkers::{
     Bounds, CONVERGES_WITHIN, Check, CheckerOptions, Checkers, PartitionedMinority, Patience,
@@ -201,30 +201,44 @@ fn is_lossless(scenario: &Scenario) -> bool {
 pub(super) fn voters(scenario: &Scenario, config: &SystemConfig) -> SortedSet<NodeId> {
     match config.voters() {
         Some(members) => members.iter().copied().collect(),
+        None if scenario.system.description.served_by == ServedBy::FirstNode => [NodeId(0)].into(),
         // Servers of further kinds, such as proxies, may have no copy of the data.
         None => scenario.cluster.served().collect(),
     }
 }
 
 /// The time limit of the `progress` checker: the recovery time, three attempts of a client, and one more attempt for each node
-/// that the quiet phase leaves faulty.
+/// that the quiet phase leaves faulty. A lossy network may need more attempts.
 pub(super) fn progress_within(scenario: &Scenario, config: &SystemConfig) -> Duration {
     let still_faulty = match scenario.tail.unwrap_or_default() {
         HealScope::All => 0,
         HealScope::Core => (scenario.cluster.size() as u32 - 1) / 2,
     };
-    let attempt = match scenario.system.description.sessions {
-        SessionSupport::Opened => scenario.workload.retry,
-        SessionSupport::None => scenario.workload.timeout,
-    };
-    // The client of a real server tries no other one.
-    let attempts = if scenario.system.deployment.is_some() { 1 } else { 3 + still_faulty };
-    time_bounds(scenario, config).recovery + attempts * attempt
+    let (workload, recovery) = (&scenario.workload, time_bounds(scenario, config).recovery);
+    // The client of a real server tries no other one, and TCP repeats what is lost.
+    if scenario.system.deployment.is_some() {
+        return recovery + workload.timeout;
+    }
+    let attempt = workload.backoff.max(match scenario.system.description.sessions {
+        SessionSupport::Opened => workload.retry,
+        SessionSupport::None => workload.retry.max(workload.timeout),
+    });
+    (recovery + 3 * attempt).max(unlucky_attempts(scenario) * attempt) + still_faulty * attempt
+}
+
+/// The number of attempts that the network makes fail in a row once in 10^8 operations; at most 64.
+fn unlucky_attempts(scenario: &Scenario) -> u32 {
+    let link = scenario.network.link;
+    let arrives = (1.0 - link.loss.as_f64()) * (1.0 - link.corruption.as_f64());
+    let fails = 1.0 - arrives * arrives;
+    let all_fail = std::iter::successors(Some(1.0), |chance| Some(chance * fails));
+    all_fail.take(64).take_while(|chance| *chance > 1e-8).count() as u32
 }
 
 /// The system's recovery time and staleness on these machines.
 fn time_bounds(scenario: &Scenario, config: &SystemConfig) -> TimeBounds {
     let delays = scenario.network.regions.iter().filter_map(|region| region.change.delay);
+    let delays = delays.chain(scenario.network.client_delay);
     let delays = delays.chain([scenario.network.link.delay]).map(|delay| delay.upper_bound());
     let delay = delays.max().expect("there is at least the default link");
     let write = scenario.disk.sync.upper_bound() + scenario.disk.access.upper_bound();

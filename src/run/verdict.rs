@@ -152,6 +152,12 @@ fn add_other_results(report: &mut RunReport, run: &Circumstances<'_>) {
     report.caveats.extend(
         off.map(|level| format!("`checks` switches off the workload's level `{}`", level.name)),
     );
+    if let Some(end) = outcome.unawaited_backlog.filter(|_| checks_liveness(scenario)) {
+        report.unknown_because.push(format!(
+            "the faults have delayed messages or work until {end}, too long to wait for a \
+             recovery; make them milder"
+        ));
+    }
     report.unknown_because.append(&mut gaps::of(scenario, outcome, overview));
     if !report.violations.is_empty() || !report.unknown_because.is_empty() {
         return;

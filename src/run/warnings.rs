@@ -6,9 +6,10 @@
 use std::time::Duration;
 
 use elara_base::primitives::random::Probability;
-use elara_base::system::{LatencyBounds, LowerBound, SystemConfig, TooLow};
+use elara_base::system::{LatencyBounds, LowerBound, ServedBy, SystemConfig, TooLow};
+use elara_scenario::expectations::Checks;
 use elara_scenario::{Scenario, duration_text};
-use elara_simulation::world::fault::Fault;
+use elara_simulation::world::fault::{Fault, PartitionShape};
 use elara_simulation::world::nemesis::Nemesis;
 use elara_workloads::commands::COMMANDS;
 
@@ -39,6 +40,7 @@ pub fn warnings(scenario: &Scenario) -> Vec<Warning> {
         warnings.check_pauses(scenario);
         warnings.check_quiet_phase(scenario, &config);
     }
+    warnings.check_promises(scenario, &config);
     warnings.check_scheduled_faults(scenario);
     warnings.check_random_faults(scenario);
     warnings.check_lesson(scenario);
@@ -62,6 +64,14 @@ fn fast_latencies(scenario: &Scenario) -> LatencyBounds {
     }
 }
 
+/// A fast round trip of a client, and the key that sets it.
+fn client_round_trip(Scenario { network, .. }: &Scenario) -> (Duration, &'static str) {
+    match network.client_delay {
+        Some(delay) => (2 * delay.tenth_percentile(), "network.client-delay"),
+        None => (2 * network.fast_delay(), "network.delay"),
+    }
+}
+
 struct Warnings(Vec<Warning>);
 
 impl Warnings {
@@ -71,7 +81,8 @@ impl Warnings {
         let latencies = fast_latencies(scenario);
         config.too_low(latencies).iter().for_each(|option| warnings.check_option(option));
         if !scenario.workload.clients.is_empty() {
-            warnings.check_clients(scenario, latencies.round_trip);
+            warnings.check_routing(scenario);
+            warnings.check_clients(scenario);
             warnings.check_updates(scenario, latencies);
         }
         warnings
@@ -105,7 +116,21 @@ impl Warnings {
         self.add(&[&path(option), &other_path, "system"], message);
     }
 
-    fn check_clients(&mut self, scenario: &Scenario, round_trip: Duration) {
+    fn check_routing(&mut self, scenario: &Scenario) {
+        let (system, size) = (scenario.system.description, scenario.cluster.size());
+        let has_fixed_clients = !scenario.workload.fixed_nodes(size).is_empty();
+        if has_fixed_clients && size > 1 && system.served_by != ServedBy::AnyNode {
+            let message = format!(
+                "nodes of {} refer clients to another node, and those with the routing `fixed` do \
+                 not follow: some may never be answered; use `leader`",
+                system.name
+            );
+            self.add(&["workload.routing", "workload.clients"], message);
+        }
+    }
+
+    fn check_clients(&mut self, scenario: &Scenario) {
+        let (round_trip, delay_path) = client_round_trip(scenario);
         let Scenario { workload, service_level, network, .. } = scenario;
         let within = service_level.map(|level| level.within);
         let times = [
@@ -126,7 +151,7 @@ impl Warnings {
                 let (time, round_trip_text) = (duration_text(time), rounded_text(round_trip));
                 let message =
                     format!("{time} is not longer than a round trip ({round_trip_text}): {effect}");
-                self.add(&[path, "network.delay"], message);
+                self.add(&[path, delay_path], message);
             }
         }
         if network.link.loss == Probability::ALWAYS && network.regions.is_empty() {
@@ -137,13 +162,17 @@ impl Warnings {
 
     fn check_updates(&mut self, scenario: &Scenario, latencies: LatencyBounds) {
         let (system, timeout) = (scenario.system.description, scenario.workload.timeout);
-        let update = (system.update_time)(latencies);
+        let (round_trip, _) = client_round_trip(scenario);
+        let update_time = |latencies: LatencyBounds| {
+            ((system.update_time)(latencies) + round_trip).saturating_sub(latencies.round_trip)
+        };
+        let update = update_time(latencies);
         // A shorter timeout has its own warning.
-        if timeout <= latencies.round_trip || update < timeout {
+        if timeout <= round_trip || update < timeout {
             return;
         }
         let exact_clocks = LatencyBounds { clock_error: Duration::ZERO, ..latencies };
-        let (cause, path) = if (system.update_time)(exact_clocks) < timeout {
+        let (cause, path) = if update_time(exact_clocks) < timeout {
             ("the error of these clocks", "clock")
         } else {
             ("this network and these disks", "disk")
@@ -195,9 +224,42 @@ impl Warnings {
         }
     }
 
+    /// A promise that no run can check makes each run unknown.
+    fn check_promises(&mut self, scenario: &Scenario, config: &SystemConfig) {
+        let promises = scenario.system.description.promises.unwrap_or_default();
+        if scenario.checks != Checks::Default || !promises.contains(&"convergence") {
+            return;
+        }
+        let settle = progress_within(scenario, config);
+        if scenario.cluster.size() == 1 {
+            let message = "`convergence` needs two nodes: it is not checked".to_owned();
+            self.add(&["cluster.nodes"], message);
+        } else if scenario.quiet <= settle {
+            let (settle, quiet) = (rounded_text(settle), duration_text(scenario.quiet));
+            let message = format!(
+                "the nodes may take {settle} to agree, and the quiet phase lasts {quiet}: \
+                 `convergence` is not checked"
+            );
+            self.add(&["quiet", "duration"], message);
+        }
+    }
+
     fn check_scheduled_faults(&mut self, scenario: &Scenario) {
-        let end = scenario.chaos().to;
+        let (end, cluster) = (scenario.chaos().to, &scenario.cluster);
+        // A region includes its clients.
+        let is_alone = cluster.size() == 1
+            && cluster.regions.is_empty()
+            && scenario.system.deployment.is_none();
         for (index, scheduled) in scenario.faults.iter().enumerate() {
+            let needs_peers = match &scheduled.fault {
+                Fault::Partition(cut) => !matches!(cut.shape, PartitionShape::Isolate(_)),
+                fault => matches!(fault, Fault::Link(_)),
+            };
+            if needs_peers && is_alone {
+                let message =
+                    "one node has no link to another: this fault has no effect".to_owned();
+                self.add(&[&format!("faults[{index}]"), "cluster.nodes"], message);
+            }
             let Some(lasts) = scheduled.lasts else { continue };
             if scheduled.at >= end {
                 let end = duration_text(scenario.duration);

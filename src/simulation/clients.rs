@@ -69,7 +69,7 @@ impl Simulation {
     /// a long recovery costs few rounds.
     fn repeat_audit(&mut self) -> bool {
         let audit = self.observer.outcome.phases.last().expect("the audit has begun");
-        let elapsed = self.now.since(audit.from);
+        let elapsed = self.now.since(audit.from.max(self.faults.backlog_end));
         let repeats = elapsed < self.options.audit_max && self.observer.checkers.is_waiting();
         if repeats {
             self.begin_audit((elapsed / 8).max(ROUND_PAUSE_MIN));
@@ -128,12 +128,14 @@ impl Simulation {
         }
     }
 
-    /// The later time at which the audit must begin, if the quiet phase is free of operations and one has ended in it.
+    /// The later time at which the audit must begin: after a long backlog of the faults, or if the
+    /// quiet phase is free of operations and one has ended in it.
     pub(super) fn postponed_audit(&self) -> Option<Instant> {
         let workload = &self.options.workload;
         let clients = self.clients[..workload.groups().count()].iter();
-        let due = clients.map(|slot| slot.client.busy_until()).max()? + self.options.quiet;
-        (workload.until == WorkloadEnd::Quiet && due > self.now).then_some(due)
+        let rested = clients.map(|slot| slot.client.busy_until() + self.options.quiet).max();
+        let rested = rested.filter(|_| workload.until == WorkloadEnd::Quiet);
+        rested.max(self.quiet_end_after_backlog()).filter(|due| *due > self.now)
     }
 
     /// Distributes the final reads among the clients, which begin after a pause.

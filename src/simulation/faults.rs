@@ -2,6 +2,7 @@
 
 mod administration;
 mod aim;
+mod backlog;
 mod budget;
 mod intervention;
 mod machine;
@@ -95,6 +96,10 @@ pub(super) struct Faults {
     pub held_back: Vec<HeldBackFault>,
     /// The longest step back with which the quiet phase has set a clock right.
     pub clock_setback: Option<(NodeId, Duration)>,
+    /// The end of the backlog that the faults have left to the quiet phase.
+    pub backlog_end: Instant,
+    /// From this time on, full mailboxes are no longer put down to the faults.
+    catch_up_by: Option<Instant>,
     pub silent_losses: Vec<SilentLoss>,
     pub power_losses: Vec<NodePowerLoss>,
     /// The nodes that the quiet phase heals; `None`: all.

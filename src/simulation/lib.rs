@@ -123,6 +123,8 @@ enum QueuedEvent {
     Backup(ScheduleIndex),
     /// The roles are bound that have the same time as the one with this index.
     Bind(u32),
+    /// The backlog of the faults is over, unless it has filled mailboxes.
+    BacklogEnds,
     /// A swarm looks at the cluster.
     Look,
     /// The set-up of real servers has had its time.
@@ -305,6 +307,11 @@ impl Simulation {
             QueuedEvent::Backup(index) => self.make_backup(index),
             QueuedEvent::Bind(first) => self.bind_roles(first),
             QueuedEvent::SetupTimeout => self.give_up_setup(" within `setup-timeout`"),
+            // It only observes, so it does not count.
+            QueuedEvent::BacklogEnds => {
+                self.events -= 1;
+                self.wait_for_mailboxes();
+            }
             // The replay of a swarm's schedule lacks these two, so they do not count.
             QueuedEvent::Look => {
                 self.events -= 1;
@@ -341,6 +348,7 @@ impl Simulation {
             SimulationPhase::Quiet => {
                 self.cause = self.record(0, None, Fact::PhaseBegan("quiet"));
                 self.begin_quiet_phase();
+                self.record_backlog();
                 self.begin_check();
                 self.clients.iter_mut().for_each(|slot| slot.client.begin_quiet_phase());
                 // Idle nodes may never run a handler again.
@@ -349,7 +357,7 @@ impl Simulation {
             }
             SimulationPhase::Audit => {
                 self.record(0, None, Fact::PhaseBegan("audit"));
-                let end = self.now + self.options.audit_max;
+                let end = self.now.max(self.faults.backlog_end) + self.options.audit_max;
                 self.queue.push(end, QueuedEvent::Phase(SimulationPhase::End));
                 self.begin_audit(Duration::ZERO);
             }

@@ -76,6 +76,8 @@ pub struct Outcome {
     pub operations_in_faults: u64,
     /// The longest step back with which the quiet phase has set a clock right.
     pub clock_setback: Option<(NodeId, Duration)>,
+    /// The end of the backlog of the faults, if it is too late to wait for.
+    pub unawaited_backlog: Option<Instant>,
     /// The faults that were held back, in order.
     pub held_back: Vec<HeldBackFault>,
     /// Power failures that lost data which a sync had reported as durable.

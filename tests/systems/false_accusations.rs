@@ -60,7 +60,7 @@ fn times_that_cannot_work_get_a_warning_and_no_accusation() {
         assert!(warnings.iter().any(|it| it.contains(expected)), "{set}: {warnings:?}");
         assert_eq!(run.verdict, RunVerdict::Unknown, "{set}: {run}");
         assert!(
-            run.unknown_because.iter().any(|it| it.contains("these times cannot work")),
+            run.unknown_because.iter().any(|it| it.contains("these settings cannot work")),
             "{run}"
         );
     }
@@ -146,4 +146,57 @@ fn a_change_that_waits_for_an_administrator_is_reported_when_it_is_sent() {
     let (reported, sent) = changes_in_a_partition(9);
     assert_eq!(reported, sent);
     assert!(sent[7] == 3_700 && sent[8] > 6_000, "{sent:?}");
+}
+
+#[test]
+fn the_quiet_phase_heals_the_only_node_of_a_client() {
+    let crash = r#"faults=[{"at":"0.5s","crash":"n1"}]"#;
+    for seed in ["seed=1", "seed=2", "seed=3", "seed=4", "seed=5", "seed=6"] {
+        let (_, run) =
+            run("quorum-kv", &["workload.routing=fixed", "tail=core", "quiet=1s", crash, seed]);
+        assert_eq!(run.verdict, RunVerdict::Ok, "{run}");
+    }
+}
+
+#[test]
+fn clients_that_cannot_follow_a_referral_get_a_warning_and_no_accusation() {
+    let (warnings, run) =
+        run("raft-kv", &["workload.routing=fixed", "workload.clients[0].count=3"]);
+    assert!(warnings[0].contains("the routing `fixed` do not follow"), "{warnings:?}");
+    assert_eq!(run.verdict, RunVerdict::Unknown, "{run}");
+}
+
+#[test]
+fn deadlines_start_after_the_backlog_of_a_fault() {
+    for (fault, verdict) in [
+        (r#""link":{"from":"all","to":"all","delay":"20s"}"#, RunVerdict::Ok),
+        (r#""slow-cpu":{"nodes":"all","handler":"20s"}"#, RunVerdict::Ok),
+        (r#""disk":{"nodes":"all","slower":10000}"#, RunVerdict::Ok),
+        (r#""link":{"from":"all","to":"all","delay":"1h"}"#, RunVerdict::Unknown),
+    ] {
+        let faults = format!(r#"faults=[{{"at":"0.2s","for":"0.7s",{fault}}}]"#);
+        let (_, run) = run("quorum-kv", &["network.ordered=true", "disk.sync=2ms", &faults]);
+        assert_eq!(run.verdict, verdict, "{fault}: {run}");
+        let has_quiet_phase_after_it = run.audit().as_nanos() > 30_000_000_000;
+        assert_eq!(has_quiet_phase_after_it, verdict == RunVerdict::Ok, "{fault}: {run}");
+    }
+}
+
+#[test]
+fn a_node_gets_time_for_the_inputs_that_have_piled_up_in_a_pause() {
+    let pause = r#"faults=[{"at":"0.1s","pause":"n3"}]"#;
+    let clients =
+        r#"workload={"clients":[{"count":3}],"routing":"fixed","think":"50ms","timeout":"300ms"}"#;
+    let (_, run) = run("quorum-kv", &[pause, clients, "duration=20s", "cpu.handler=3ms"]);
+    assert_eq!(run.verdict, RunVerdict::Ok, "{run}");
+}
+
+#[test]
+fn a_backlog_hides_no_system_that_never_recovers() {
+    let faults = r#"faults=[{"at":"0.5s","link":{"from":"all","to":"all","delay":"30s"}}]"#;
+    let never_elects = r#"system.options.members=["n1","n2"]"#;
+    let apart = r#"network.links=[{"between":["a","b"],"loss":1}]"#;
+    let regions = r#"cluster.regions={"a":["n1"],"b":["n2"]}"#;
+    let (_, run) = run("raft-kv", &[faults, never_elects, regions, apart]);
+    assert!(run.conclusive_violations().any(|found| found.checker == "progress"), "{run}");
 }

@@ -69,6 +69,11 @@ impl<T: Copy> EventQueue<T> {
         self.buckets[bucket].push((at, item));
     }
 
+    /// All items, not sorted by time.
+    pub fn items(&self) -> impl Iterator<Item = &(Instant, T)> {
+        self.buckets.iter().flatten().skip(self.front)
+    }
+
     /// The number of items. It is computed in each call, so that a push and a pop count nothing.
     #[must_use]
     pub fn count(&self) -> usize {

@@ -100,6 +100,7 @@ impl Fact {
             | Self::FaultBegan { .. }
             | Self::FaultEnded { .. }
             | Self::LeftCutOff { .. }
+            | Self::Backlog { .. }
             | Self::Incident(_)
             | Self::StopRequested
             | Self::Upgraded(_)

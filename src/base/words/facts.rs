@@ -114,6 +114,7 @@ impl Words<'_> {
             Fact::Marked(mark) => format!("reaches the coverage point {mark}"),
             Fact::FaultBegan { .. } | Fact::PhaseBegan(_) => "begins".into(),
             Fact::FaultEnded { .. } => "ends".into(),
+            Fact::Backlog { until } => format!("the backlog of the faults lasts until {until}"),
             Fact::LeftCutOff { .. } => "stays cut off in the quiet phase".into(),
             Fact::History(history) => {
                 detail = history.reason.into();

@@ -98,7 +98,8 @@ fn next_fact(fact: &Fact) -> Option<Fact> {
         Fact::Marked(_) => Fact::FaultBegan { index: 0, kind },
         Fact::FaultBegan { .. } => Fact::FaultEnded { index: 0, kind },
         Fact::FaultEnded { .. } => Fact::LeftCutOff { index: 0 },
-        Fact::LeftCutOff { .. } => Fact::PhaseBegan("calm"),
+        Fact::LeftCutOff { .. } => Fact::Backlog { until: Instant::ZERO },
+        Fact::Backlog { .. } => Fact::PhaseBegan("calm"),
         Fact::PhaseBegan(_) => Fact::History(Box::new(HistoryEvent {
             at: Instant::ZERO,
             process: 0,

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | the run was stopped | what checkers find at its end, except wrong answers |
 //! | only safety is checked | violations of liveness |
-//! | its time limits cannot work | missed deadlines |
+//! | its time limits or its routing cannot work | missed deadlines |
 //! | a fault has [damaged](super::damage) a node's disk | that it gives up, until it has recovered |
 //! | a server is away for that, or a known failure | missed deadlines and failed clients meanwhile |
 //! | a clock was set back | missed deadlines, until its leases have expired |
@@ -80,7 +80,7 @@ impl Circumstances<'_> {
             return self.given_up(found.at);
         }
         if let Some(Warning { paths, message }) = &self.cannot_work {
-            return Some(format!("these times cannot work ({}: {message})", paths[0]));
+            return Some(format!("these settings cannot work ({}: {message})", paths[0]));
         }
         let recovery = self.scenario.system.deployment.as_ref()?.recovery;
         self.given_up(found.at).or_else(|| self.set_back(found, recovery))

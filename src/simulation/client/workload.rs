@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use elara_base::primitives::distribution::Distribution;
+use elara_base::primitives::ids::NodeId;
 use elara_workloads::generator::{Mix, MixOptions};
 use elara_workloads::level::Level;
 use elara_workloads::{Workload, resolve};
@@ -66,6 +67,20 @@ impl WorkloadOptions {
     pub fn groups(&self) -> impl Iterator<Item = usize> + '_ {
         let groups = self.clients.iter().enumerate();
         groups.flat_map(|(index, group)| std::iter::repeat_n(index, group.count as usize))
+    }
+
+    /// The nodes to which clients with the routing `fixed` are bound, in a cluster of this size.
+    #[must_use]
+    pub fn fixed_nodes(&self, size: usize) -> Vec<NodeId> {
+        let mut nodes = Vec::new();
+        for (client, group) in (0..).zip(self.groups()) {
+            if self.clients[group].routing.unwrap_or(self.routing) == Routing::Fixed {
+                nodes.push(NodeId(client % size as u32));
+                let entries = self.script.iter().flatten().filter(|entry| entry.client == client);
+                nodes.extend(entries.filter_map(|entry| entry.to?.fixed()));
+            }
+        }
+        nodes
     }
 
     /// The operations of one group of clients, with weights.

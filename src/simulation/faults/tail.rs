@@ -54,7 +54,8 @@ impl Simulation {
         }
     }
 
-    /// A random majority of the voters, with a node in each region that has clients. `None`: all nodes must be healed.
+    /// A random majority of the voters, with a node in each region that has clients, and the nodes
+    /// of clients that can ask no other. `None`: all nodes must be healed.
     fn pick_core(&self, stream: &mut Stream) -> Option<Vec<NodeId>> {
         let spans = &self.faults.spans;
         let needs_all_nodes =
@@ -80,7 +81,12 @@ impl Simulation {
                 core.extend(stream.pick(region));
             }
         }
+        // The program of a client decides for itself whether it asks other servers.
+        if self.options.deployment.is_none() {
+            core.extend(self.options.workload.fixed_nodes(self.options.cluster.size()));
+        }
         core.sort_unstable();
+        core.dedup();
         Some(core)
     }
 

@@ -300,6 +300,11 @@ impl SimulatedDisk {
         }
     }
 
+    /// When the device has done all that was asked of it.
+    pub(crate) const fn free_at(&self) -> Instant {
+        self.device_free_at
+    }
+
     /// Queues a fault for the next handler. It ends at the first handler after [`end_fault`](Self::end_fault). `stream_id`
     /// selects its random draws. A stalled operation ends at `until`, the planned end of the fault.
     pub fn begin_fault(&mut self, id: u32, stream_id: u64, fault: DiskFault, until: Instant) {

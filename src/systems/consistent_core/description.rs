@@ -6,7 +6,7 @@ use elara_base::history::functions;
 use elara_base::primitives::ids::NodeId;
 use elara_base::system::{
     Ablation, Assumption, Description, LatencyBounds, LowerBound, OptionKind, OptionSchema,
-    SystemConfig, TimeBounds,
+    ServedBy, SystemConfig, TimeBounds,
 };
 
 use crate::components::engine::EngineOptions;
@@ -40,6 +40,7 @@ pub static DESCRIPTION: Description = Description {
         "fencing-token",
     ],
     options: &OPTIONS,
+    served_by: ServedBy::Leader,
     promises: Some(&[
         "linearizability",
         "mutual-exclusion",

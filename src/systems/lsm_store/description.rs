@@ -5,8 +5,8 @@ use std::time::Duration;
 use elara_base::history::functions;
 use elara_base::primitives::ids::NodeId;
 use elara_base::system::{
-    Ablation, Assumption, Description, LatencyBounds, OptionKind, OptionSchema, SystemConfig,
-    TimeBounds,
+    Ablation, Assumption, Description, LatencyBounds, OptionKind, OptionSchema, ServedBy,
+    SystemConfig, TimeBounds,
 };
 
 use crate::components::lsm::{self, LsmOptions};
@@ -53,6 +53,7 @@ pub static DESCRIPTION: Description = Description {
             exceeds: &[],
         },
     ],
+    served_by: ServedBy::FirstNode,
     promises: Some(&["linearizability", "durability", "progress"]),
     relies_on: &[Assumption::FixedMembers, Assumption::NoWipedDisks],
     // A node reads its disk, with retries, and replays its log.

@@ -3,7 +3,8 @@
 use elara_base::history::functions;
 use elara_base::primitives::ids::NodeId;
 use elara_base::system::{
-    Ablation, Assumption, Description, LatencyBounds, SessionSupport, SystemConfig, TimeBounds,
+    Ablation, Assumption, Description, LatencyBounds, ServedBy, SessionSupport, SystemConfig,
+    TimeBounds,
 };
 
 use crate::components::engine::EngineOptions;
@@ -48,6 +49,7 @@ pub static DESCRIPTION: Description = Description {
     sessions: SessionSupport::Opened,
     // It is one partition.
     keys_max: 1,
+    served_by: ServedBy::Leader,
     promises: Some(&["consistent-offsets", "durability", "no-dirty-read", "progress"]),
     invariants: &["leader-append-only", "log-matching", "leader-completeness"],
     relies_on: &[Assumption::FixedMembers, Assumption::NoWipedDisks],

@@ -3,7 +3,8 @@
 use elara_base::history::functions;
 use elara_base::primitives::ids::NodeId;
 use elara_base::system::{
-    Ablation, Assumption, Description, LatencyBounds, SessionSupport, SystemConfig, TimeBounds,
+    Ablation, Assumption, Description, LatencyBounds, ServedBy, SessionSupport, SystemConfig,
+    TimeBounds,
 };
 
 use crate::components::paxos::{self, PaxosSettings};
@@ -39,6 +40,7 @@ pub static DESCRIPTION: Description = Description {
     ],
     options: &options::COMMON,
     sessions: SessionSupport::Opened,
+    served_by: ServedBy::Leader,
     promises: Some(&[
         "linearizability",
         "durability",

@@ -3,8 +3,8 @@
 use elara_base::history::functions;
 use elara_base::primitives::ids::NodeId;
 use elara_base::system::{
-    Ablation, Assumption, Description, LatencyBounds, OptionKind, OptionSchema, SessionSupport,
-    SystemConfig, TimeBounds,
+    Ablation, Assumption, Description, LatencyBounds, OptionKind, OptionSchema, ServedBy,
+    SessionSupport, SystemConfig, TimeBounds,
 };
 
 use crate::components::raft::{self, RaftSettings};
@@ -42,6 +42,7 @@ pub static DESCRIPTION: Description = Description {
     ],
     options: &options::concat::<14>(&options::COMMON, &[MEMBERS]),
     sessions: SessionSupport::Opened,
+    served_by: ServedBy::Leader,
     promises: Some(&["linearizability", "durability", "state-machine-safety", "progress"]),
     invariants: &[
         "leader-append-only",

@@ -57,11 +57,13 @@ pub static DESCRIPTION: Description = Description {
     relies_on: &[Assumption::BoundedClockError, Assumption::NoRestoredDisks],
     // After the election, unfinished transactions keep their locks until a leader looks up the decision. That may take two
     // attempts.
-    times: |config, latencies| TimeBounds {
-        recovery: options::election_time(config)
+    times: |config, latencies| {
+        let unlocked = options::election_time(config)
             + 4 * config.duration("transaction-deadline")
-            + 16 * latencies.exchange(),
-        staleness: Duration::ZERO,
+            + 16 * latencies.exchange();
+        // Locks have no queue, so a transaction may lose the race for a busy key many times.
+        let lost_races = 60 * (4 * latencies.exchange() + 2 * latencies.clock_error);
+        TimeBounds { recovery: unlocked.max(lost_races), staleness: Duration::ZERO }
     },
     message_names: &[raft::MESSAGE_NAMES],
     marks: &[storage::MARKS, raft::MARKS, txn_kv::MARKS],
