@@ -14,6 +14,7 @@ mod mutants;
 #[cfg(target_os = "linux")]
 mod programs;
 mod project;
+mod sample;
 mod scenario_files;
 mod simulation;
 mod systems;

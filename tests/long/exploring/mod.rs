@@ -6,6 +6,7 @@ mod crash_points;
 mod crash_states;
 mod proofs;
 mod properties;
+mod random_shrinks;
 mod shrink;
 mod shrink_causes;
 mod story;

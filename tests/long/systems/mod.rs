@@ -5,6 +5,7 @@ mod assumptions;
 mod gossip_membership;
 mod options;
 mod raft_properties;
+mod random_scenarios;
 mod recovery;
 mod stories;
 mod switches;

@@ -1,0 +1,80 @@
+//! Shrinking keeps a failure real: random failures of systems that lack a pattern are shrunk, and
+//! each result is judged by further runs. `ELARA_SHRINKS` sets the size of the sample.
+
+use elara_explore::shrink::{ShrinkOptions, Shrunk, shrink};
+use elara_run::systems::shipped;
+use elara_scenario::Scenario;
+use proptest::prelude::*;
+use proptest::sample::{Index, select};
+
+use crate::common;
+use crate::sample::{SYSTEMS, command, sample, sample_size, swarm};
+
+fn violated(scenario: &Scenario) -> Vec<String> {
+    let run = common::run(scenario, scenario.seed, &[]);
+    run.conclusive_violations().map(|found| found.checker.clone()).collect()
+}
+
+fn shrunk(scenario: &Scenario, checker: &str, runs_max: u64) -> Shrunk {
+    let checker = Some(checker.to_owned());
+    let options = ShrinkOptions { checker, runs_max, ..ShrinkOptions::default() };
+    let result = shrink(shipped(&scenario.system).unwrap(), scenario, &options);
+    result.unwrap_or_else(|error| panic!("{error}: {}", scenario.to_json()))
+}
+
+/// What is wrong with the result of shrinking a scenario.
+fn flaw(original: &Scenario, Shrunk { scenario, checker, .. }: &Shrunk) -> Option<&'static str> {
+    let record = Scenario::parse("record", scenario.to_json().as_bytes(), &[]).unwrap();
+    let patient = Scenario { quiet: original.quiet, ..record.clone() };
+    let correct = Scenario { without: Vec::new(), ..record.clone() };
+    if !violated(&record).contains(checker) {
+        Some("it does not fail")
+    } else if !violated(&patient).contains(checker) {
+        Some("it does not fail with the original quiet phase")
+    } else {
+        (!violated(&correct).is_empty()).then_some("the correct system fails too")
+    }
+}
+
+#[test]
+fn a_shrunk_run_fails_with_the_original_quiet_phase_and_passes_on_the_correct_system() {
+    // A search that is stopped early must have a true result too.
+    let cases = (select(&SYSTEMS[..]), any::<[Index; 2]>(), 1..1_000_000_u64, 10..400_u64);
+    let results = sample(cases).filter_map(|(system, [pattern, checker], seed, runs)| {
+        let pattern = pattern.get(swarm(system, &[]).unwrap().system.description.ablations).name;
+        let without = format!(r#"without=["{pattern}"]"#);
+        let set = [&without, "duration=5s", r#"workload.think={"exponential":"200ms"}"#];
+        let set = set.map(str::to_owned);
+        let scenario = Scenario { seed, ..swarm(system, &set).unwrap() };
+        let checkers = Some(violated(&scenario)).filter(|checkers| !checkers.is_empty())?;
+        let checker = checker.get(&checkers);
+        let command = command(system, &set, seed);
+        let flaw = flaw(&scenario, &shrunk(&scenario, checker, runs));
+        println!("elara shrink {command} --checker {checker} --runs {runs}: {flaw:?}");
+        Some(flaw)
+    });
+    let flaws: Vec<_> = results.take(sample_size("ELARA_SHRINKS", 4)).flatten().collect();
+    assert!(flaws.is_empty(), "{flaws:?}");
+}
+
+#[test]
+fn no_read_of_a_shrunk_run_returns_the_update_that_it_calls_lost() {
+    for (function, value) in [("increment", "1"), ("append", "1"), ("cas", "[null,1]")] {
+        let text = format!(
+            r#"{{ "elara": 1, "name": "split", "without": ["majority-quorum"], "duration": "5s",
+                "system": {{ "kind": "raft-kv", "options": {{ "first-leader": "n1" }} }},
+                "cluster": {{ "nodes": 3 }}, "network": {{ "delay": "1ms" }}, "quiet": "2s",
+                "faults": [{{ "at": "1s", "partition": [["n1", "n2"], ["n3"]] }}],
+                "workload": {{ "clients": [{{ "count": 1 }}], "script": [{{ "client": 0,
+                    "at": "1.1s", "to": "n1", "do": "{function}", "key": 0, "value": {value} }}] }} }}"#
+        );
+        let scenario = Scenario::parse("split", text.as_bytes(), &[]).unwrap();
+        let shrunk = shrunk(&scenario, "durability", 2_000);
+        let read = &shrunk.report.recording.history.last().unwrap().operation;
+        let story = shrunk.explanation().join("\n");
+        assert!(read.is_read());
+        assert_ne!(read.value.to_string().contains('1'), story.contains("is lost"), "{story}");
+        assert_eq!(flaw(&scenario, &shrunk), None);
+        assert_eq!(shrunk.scenario.system, scenario.system, "it needs no lower limit");
+    }
+}
