@@ -61,7 +61,6 @@ pub enum ViolationKind {
     /// missed deadline makes the run *unknown*, but `"checks": "safety"` still reports it.
     Either,
     /// A program has failed. A server that stays away can explain that, but a slow one cannot.
-    #[doc(hidden)]
     Unserved,
 }
 

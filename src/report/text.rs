@@ -230,10 +230,10 @@ fn head(run: &RunReport, story: Option<&Story>, style: Style) -> String {
         match status {
             ViolationStatus::Counts => {}
             ViolationStatus::Known(name) => {
-                notes.push(format!("Known as {name}: {message} ({checker})."))
+                notes.push(format!("Known as {name}: {message} ({checker})."));
             }
             ViolationStatus::Excused(why) => {
-                notes.push(format!("Excused ({why}): {message} ({checker})."))
+                notes.push(format!("Excused ({why}): {message} ({checker})."));
             }
         }
     }

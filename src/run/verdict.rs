@@ -135,7 +135,7 @@ fn add_other_results(report: &mut RunReport, run: &Circumstances<'_>) {
                 report.held.push(name);
             }
             Verdict::Vacuous(why) => {
-                _ = report.nothing_to_check.insert(name, overview.with_names(why))
+                report.nothing_to_check.insert(name, overview.with_names(why));
             }
             Verdict::Unknown(_) | Verdict::Violation(_) => {}
         }

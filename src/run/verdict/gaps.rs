@@ -23,13 +23,15 @@ pub fn of(scenario: &Scenario, outcome: &Outcome, overview: &Overview) -> Vec<St
         match verdict {
             Verdict::Unknown(reason) => gaps.push(format!("{name}: {reason}")),
             Verdict::Vacuous(reason) if *is_required && !is_violated => {
-                vacuous.push(format!("{name}: {reason}"))
+                vacuous.push(format!("{name}: {reason}"));
             }
             _ => {}
         }
     }
     gaps.append(&mut vacuous);
-    gaps.iter_mut().for_each(|gap| *gap = overview.with_names(gap));
+    for gap in &mut gaps {
+        *gap = overview.with_names(gap);
+    }
     let mut roles = (0..).zip(&overview.cluster.roles);
     if let Some((_, role)) =
         roles.find(|(index, _)| overview.roles.iter().all(|it| it.index != *index))

@@ -107,8 +107,11 @@ fn a_failure_of_a_node_replays_and_shrinks_in_another_checkout() {
 #[test]
 fn a_failure_of_a_server_replays_in_another_checkout() {
     let server = json!({ "init": command("init"), "run": format!("sleep 1; {}; kill -SEGV $$", command("run")) });
-    let clients = json!({ "run": "sleep 2", "workload": "commands", "count": 1 });
-    let scenario = json!({ "elara": 1, "name": "it", "servers": { "db": server }, "clients": clients, "duration": "2s" });
+    let clients = json!({ "run": "sleep 2", "count": 1 });
+    let scenario = json!({
+        "elara": 1, "name": "it", "servers": { "db": server }, "clients": clients,
+        "workload": "commands", "duration": "2s",
+    });
     recorded_elsewhere(&scenario).expect(1, &format!("replay {RECORD} --trust"));
 }
 

@@ -12,8 +12,8 @@ use crate::programs::notices::{RUN, expect, folder};
 
 /// A folder in which this line has built `./p` from the source.
 fn build(source: (&str, &str), line: &str) -> CrashFolder {
-    let clients = json!({ "run": "./p", "workload": "commands", "count": 1 });
-    let folder = folder(&json!({ "clients": clients }));
+    let clients = json!({ "run": "./p", "count": 1 });
+    let folder = folder(&json!({ "clients": clients, "workload": "commands" }));
     folder.write(source.0, source.1);
     folder.expect(0, line);
     folder

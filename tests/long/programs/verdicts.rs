@@ -11,7 +11,8 @@ use crate::programs::notices::{RUN, expect, folder};
 const SWEEP: &str = "ELARA_TRUST=1 elara sweep s.json --jobs 1";
 
 fn config() -> ProptestConfig {
-    let cases = std::env::var("ELARA_SECOND_BUGS").map_or(24, |text| text.parse().unwrap());
+    let cases = std::env::var_os("ELARA_SECOND_BUGS")
+        .map_or(24, |text| text.to_str().unwrap().parse().unwrap());
     ProptestConfig { cases, failure_persistence: None, ..ProptestConfig::default() }
 }
 
@@ -66,19 +67,20 @@ fn servers_with(masks: &[Mask], bug: Option<Bug>) -> CrashFolder {
                 "at": "3s", "disk": { "nodes": "app3", "lying-sync": 1 }, "for": "1s",
             })),
             Mask::ClockStep => {
-                faults.push(json!({ "at": "1s", "clock": { "nodes": "app", "step": "1h" } }))
+                faults.push(json!({ "at": "1s", "clock": { "nodes": "app", "step": "1h" } }));
             }
             Mask::ListedChecker => keys["checks"] = json!(["panic"]),
             Mask::SafetyOnly => keys["checks"] = json!("safety"),
             Mask::EventLimit => keys["limits"] = json!({ "events": 30 }),
         }
     }
-    script += &format!("sleep 18; {shortly_before} sleep 1;");
+    script = format!("{script} sleep 18; {shortly_before} sleep 1;");
     match bug {
         Some(Bug::Panic) => script += "echo 'panic: a new bug';",
         Some(Bug::Segfault) => script += "kill -SEGV $$;",
         Some(Bug::ForbiddenExit) => {
-            (keys["forbid"], script) = (json!(["exit"]), script + "exit 1;")
+            keys["forbid"] = json!(["exit"]);
+            script += "exit 1;";
         }
         Some(Bug::WrongAnswer) => keys["clients"] = json!({ "run": "sleep 20; exit 1" }),
         Some(Bug::FailedCheck) => keys["check"] = json!("false"),

@@ -235,7 +235,10 @@ fn a_retry_is_answered_and_not_executed() {
     assert_sound(&outcome);
     assert!(reached(&outcome, "client.duplicate-suppressed") > 0);
     let violations = lossy(&["idempotent-receiver"]).violations;
-    assert!(violations.iter().any(|(name, _)| *name == "at-most-once"), "{violations:?}");
+    assert!(
+        violations.iter().any(|(property, _)| property.name == "at-most-once"),
+        "{violations:?}"
+    );
 }
 
 /// §6: from three members to five, and on to three others, the leader not among them.
@@ -265,7 +268,10 @@ fn a_jump_to_new_members_splits_the_cluster_and_joint_consensus_does_not() {
     };
     assert_sound(&torn(&[]));
     let violations = torn(&["joint-consensus"]).violations;
-    assert!(violations.iter().any(|(name, _)| *name == "state-machine-safety"), "{violations:?}");
+    assert!(
+        violations.iter().any(|(property, _)| property.name == "state-machine-safety"),
+        "{violations:?}"
+    );
 }
 
 /// The essay of `recovery`: a node that lost its disk counts again only when the others have committed that it may.
@@ -345,7 +351,10 @@ fn a_voter_that_forgets_its_vote_makes_two_leaders_in_one_generation() {
     };
     assert_sound(&election(&[]));
     let violations = election(&["durable-vote"]).violations;
-    assert!(violations.iter().any(|(name, _)| *name == "election-safety"), "{violations:?}");
+    assert!(
+        violations.iter().any(|(property, _)| property.name == "election-safety"),
+        "{violations:?}"
+    );
 }
 
 /// §5.1: a leader that is paused while another is elected comes back with an update that it still has to send.
@@ -359,5 +368,8 @@ fn a_leader_that_was_paused_is_refused_by_its_generation() {
     };
     assert_sound(&paused(&[]));
     let violations = paused(&["generation-clock"]).violations;
-    assert!(violations.iter().any(|(name, _)| *name == "state-machine-safety"), "{violations:?}");
+    assert!(
+        violations.iter().any(|(property, _)| property.name == "state-machine-safety"),
+        "{violations:?}"
+    );
 }
