@@ -142,7 +142,10 @@ pub(super) fn options(scenario: &Scenario, config: &SystemConfig) -> CheckerOpti
     let reconfigured =
         scenario.faults.iter().any(|fault| matches!(fault.fault, Fault::Reconfigure { .. }));
     let mut bounds = match scenario.budget {
-        Budget::Assumptions => Bounds::all(within),
+        // A failure detector must cope with a lossy network by itself.
+        Budget::Assumptions => {
+            Bounds { settle: within, ..Bounds::all(time_limit(scenario, config, 0)) }
+        }
         Budget::Unlimited => Bounds::none(),
     };
     // A timestamp may come from the upper end of a clock's uncertainty interval.
@@ -210,6 +213,11 @@ pub(super) fn voters(scenario: &Scenario, config: &SystemConfig) -> SortedSet<No
 /// The time limit of the `progress` checker: the recovery time, three attempts of a client, and one more attempt for each node
 /// that the quiet phase leaves faulty. A lossy network may need more attempts.
 pub(super) fn progress_within(scenario: &Scenario, config: &SystemConfig) -> Duration {
+    time_limit(scenario, config, unlucky_attempts(scenario))
+}
+
+/// The same limit, if it must allow for this many lost attempts.
+fn time_limit(scenario: &Scenario, config: &SystemConfig, lost_attempts: u32) -> Duration {
     let still_faulty = match scenario.tail.unwrap_or_default() {
         HealScope::All => 0,
         HealScope::Core => (scenario.cluster.size() as u32 - 1) / 2,
@@ -223,7 +231,7 @@ pub(super) fn progress_within(scenario: &Scenario, config: &SystemConfig) -> Dur
         SessionSupport::Opened => workload.retry,
         SessionSupport::None => workload.retry.max(workload.timeout),
     });
-    (recovery + 3 * attempt).max(unlucky_attempts(scenario) * attempt) + still_faulty * attempt
+    (recovery + 3 * attempt).max(lost_attempts * attempt) + still_faulty * attempt
 }
 
 /// The number of attempts that the network makes fail in a row once in 10^8 operations; at most 64.
