@@ -84,7 +84,8 @@ fn the_next_command_of_a_run_works_when_it_is_pasted() {
     assert_eq!(shrink, "shrink calm.json --without majority-quorum --set quiet=5s --seed 2");
     let shrunk = place.elara(&format!("{shrink} --runs 10 -o short.json"));
     assert_eq!(shrunk.status.code(), Some(0), "{}", stderr(&shrunk));
-    place.elara(&next("replay short.json"));
+    assert_eq!(next("replay short.json"), "shrink short.json", "it is only partly shrunk");
+    place.elara(&next("replay without/majority-quorum"));
     assert!(place.path("run.html").exists(), "what is short already is better looked at");
     place.elara("sweep split.json --seeds 1 --keep found");
     let kept = "found/split-seed-1-without-majority-quorum.json";

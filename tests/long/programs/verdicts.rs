@@ -7,12 +7,12 @@ use serde_json::{Value, json};
 
 use crate::common::crash_test::CrashFolder;
 use crate::programs::notices::{RUN, expect, folder};
+use crate::sample::sample_size;
 
 const SWEEP: &str = "ELARA_TRUST=1 elara sweep s.json --jobs 1";
 
 fn config() -> ProptestConfig {
-    let cases = std::env::var_os("ELARA_SECOND_BUGS")
-        .map_or(24, |text| text.to_str().unwrap().parse().unwrap());
+    let cases = sample_size("ELARA_SECOND_BUGS", 24) as u32;
     ProptestConfig { cases, failure_persistence: None, ..ProptestConfig::default() }
 }
 
