@@ -71,6 +71,15 @@ impl Circumstances<'_> {
         false
     }
 
+    /// Whether a failure at this time has ended a node, which has not recovered until this exit.
+    pub(super) fn has_led_to(&self, failure: Instant, exit: &Downtime) -> bool {
+        let is_result = |stop: &Downtime| {
+            stop.reason == "exit" && stop.from <= exit.from.min(failure + START_MAX)
+        };
+        self.stops_of(exit.node).find(|stop| failure <= stop.from).is_some_and(is_result)
+            && !self.has_recovered(exit.node, failure, exit.from)
+    }
+
     /// The latest time that a node has stopped itself, unless it is surely back at this time.
     pub(super) fn recent_exit(&self, node: NodeId, at: Instant) -> Option<&Downtime> {
         let exits = self.stops_of(node).filter(|stop| stop.reason == "exit");

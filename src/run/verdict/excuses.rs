@@ -77,26 +77,29 @@ impl Circumstances<'_> {
     /// Why even a correct system could have missed this deadline.
     fn reason_to_be_late(&self, found: &Violation) -> Option<String> {
         if found.kind == ViolationKind::Unserved {
-            return self.given_up(found.at);
+            return self.given_up(found);
         }
         if let Some(Warning { paths, message }) = &self.cannot_work {
             return Some(format!("these settings cannot work ({}: {message})", paths[0]));
         }
         let recovery = self.scenario.system.deployment.as_ref()?.recovery;
-        self.given_up(found.at).or_else(|| self.set_back(found, recovery))
+        self.given_up(found).or_else(|| self.set_back(found, recovery))
     }
 
-    /// A clause about a server that may end by itself, has done so, and is not back at this time.
-    fn given_up(&self, at: Instant) -> Option<String> {
-        self.overview.cluster.nodes().find_map(|node| {
-            let exit = self.recent_exit(node, at)?;
+    /// A clause about another server that may end by itself, has done so, and is not back.
+    fn given_up(&self, late: &Violation) -> Option<String> {
+        let mut others =
+            self.overview.cluster.nodes().filter(|node| late.failed_node() != Some(*node));
+        others.find_map(|node| {
+            let exit = self.recent_exit(node, late.at)?;
             if let Some(Damage { cause, .. }) = self.damage(node, exit.from) {
                 return Some(format!(
                     "{node} has given up after {cause}, as it may with a bad disk"
                 ));
             }
-            let earlier = self.outcome.violations.iter().filter(|(_, found)| found.at < at);
-            let mut own = earlier.filter(|(_, found)| found.failed_node() == Some(node));
+            let mut own = self.outcome.violations.iter().filter(|(_, found)| {
+                found.failed_node() == Some(node) && self.has_led_to(found.at, exit)
+            });
             let known = own.find_map(|(property, found)| self.known_as(property, found))?;
             Some(format!("{node} is down after the known failure `{}`", known.name))
         })

@@ -17,12 +17,16 @@ pub fn triage(scenario: &Scenario) -> impl FnMut(&Property, &Violation) -> Novel
         let words = Words::of_cluster(&nodes, clients)
             .with_protocol(system.generation_name, system.message_names);
         let message = words.resolve(&found.message);
-        let actor = found.failed_node();
+
         match known.iter().position(|known| known.matches(property.name, &message)) {
             _ if found.damaged.is_some() => Novelty::Tolerated,
             None => Novelty::New,
-            // An invariant may be false after every step.
-            Some(index) if known[index].log.is_none() && !seen.insert((index, actor)) => {
+            // An invariant may be false after every step. But each crash may explain an outage.
+            Some(index)
+                if known[index].log.is_none()
+                    && found.failed_node().is_none()
+                    && !seen.insert(index) =>
+            {
                 Novelty::Repeated
             }
             Some(_) => Novelty::Tolerated,
