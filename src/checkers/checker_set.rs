@@ -4,7 +4,7 @@ use elara_base::primitives::time::Instant;
 use elara_base::trace::{Event, Fact, Interest};
 
 use crate::invariant::{Inspection, Invariant};
-use crate::recorded::HistoryChecker;
+use crate::recorded::{HistoryChecker, Losses};
 use crate::registry::{Build, RegistryEntry};
 use crate::run_state::RunState;
 use crate::{Checker, CheckerOptions, Figure, Property, Verdict, Violation};
@@ -139,7 +139,7 @@ impl Check {
     /// A check of the whole history.
     #[must_use]
     pub fn of_history(property: Property, checker: HistoryChecker) -> Self {
-        Self::new(property, Interest::HISTORY, Box::new(checker))
+        Self::new(property, Losses::INTEREST, Box::new(checker))
     }
 
     #[inline]

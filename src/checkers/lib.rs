@@ -68,6 +68,10 @@ impl<V> Verdict<V> {
         if checked { Self::Ok } else { Self::Vacuous(reason.into()) }
     }
 
+    pub(crate) const fn is_violation(&self) -> bool {
+        matches!(self, Self::Violation(_))
+    }
+
     pub(crate) fn map<W>(self, convert: impl FnOnce(V) -> W) -> Verdict<W> {
         match self {
             Self::Ok => Verdict::Ok,

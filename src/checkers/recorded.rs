@@ -7,7 +7,7 @@ use elara_base::history::{HistoryEvent, Phase};
 use elara_base::primitives::ids::{GroupId, RequestId};
 use elara_base::primitives::sorted::SortedSet;
 use elara_base::primitives::time::Instant;
-use elara_base::trace::{Event, Fact};
+use elara_base::trace::{Event, Fact, Interest, Stop};
 
 use crate::checker_set::BuiltInChecker;
 use crate::run_state::RunState;
@@ -101,24 +101,53 @@ pub fn replay(checker: &mut dyn Checker, history: &[HistoryEvent]) -> HistoryVer
     checker.finish(end).map(|violation| counterexample(violation, None))
 }
 
+/// The lengths of a history at the moments when a disk may have lost data. A checker of whole
+/// histories reports one violation of many, and the loss may excuse that one but no earlier one.
+#[derive(Debug, Default)]
+pub(crate) struct Losses(Vec<usize>);
+
+impl Losses {
+    /// The classes of events that such a checker observes.
+    pub const INTEREST: Interest = Interest::HISTORY.and(Interest::FAULTS);
+
+    pub fn observe(&mut self, event: &Event, length: usize) {
+        // A disk that lies loses its data at a later power failure.
+        let is_outage = matches!(event.fact, Fact::Stopped(Stop::PowerFailure));
+        if matches!(event.fact, Fact::Wiped | Fact::DiskSuspect)
+            || (is_outage && !self.0.is_empty())
+        {
+            self.0.push(length);
+        }
+    }
+
+    /// Shortens a history that has a violation to the first loss before which it has one too.
+    /// Returns whether there is such a loss.
+    pub fn shorten<T>(&self, history: &mut Vec<T>, is_violated: impl Fn(&[T]) -> bool) -> bool {
+        let first = self.0.partition_point(|&length| !is_violated(&history[..length]));
+        self.0.get(first).inspect(|&&length| history.truncate(length)).is_some()
+    }
+}
+
 type HistoryCheck = Box<dyn Fn(&[HistoryEvent]) -> HistoryVerdict>;
 
 /// Records the history of a run, and checks it at the end. Its memory grows with the run.
 pub struct HistoryChecker {
     check: HistoryCheck,
     history: Vec<HistoryEvent>,
+    losses: Losses,
 }
 
 impl HistoryChecker {
     /// Checks the history with this function.
     #[must_use]
     pub fn new(check: impl Fn(&[HistoryEvent]) -> HistoryVerdict + 'static) -> Self {
-        Self { check: Box::new(check), history: Vec::new() }
+        Self { check: Box::new(check), history: Vec::new(), losses: Losses::default() }
     }
 }
 
 impl BuiltInChecker for HistoryChecker {
     fn observe(&mut self, event: &Event, _: &RunState) -> Result<(), Violation> {
+        self.losses.observe(event, self.history.len());
         if let Fact::History(history) = &event.fact {
             self.history.push((**history).clone());
         }
@@ -126,7 +155,13 @@ impl BuiltInChecker for HistoryChecker {
     }
 
     fn finish(&mut self, _: Instant, _: &RunState) -> Verdict {
-        match (self.check)(&self.history) {
+        let mut verdict = (self.check)(&self.history);
+        if verdict.is_violation()
+            && self.losses.shorten(&mut self.history, |part| (self.check)(part).is_violation())
+        {
+            verdict = (self.check)(&self.history);
+        }
+        match verdict {
             HistoryVerdict::Violation(mut found) if found.violation.requests.is_empty() => {
                 let requests = found.operations.iter().map(|line| self.history[*line].request);
                 found.violation.requests = requests.collect();

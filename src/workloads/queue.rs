@@ -385,8 +385,9 @@ impl Checker for Deliveries {
     }
 
     fn finish(&mut self, _: Instant) -> Verdict {
-        let found = self.unexpected().or_else(|| self.lost()).or_else(|| self.duplicated());
-        if let Some(violation) = found.or_else(|| self.reordered()) {
+        // A loss may be excused as a delay, so it must not hide the others.
+        let found = self.unexpected().or_else(|| self.duplicated()).or_else(|| self.reordered());
+        if let Some(violation) = found.or_else(|| self.lost()) {
             return Verdict::Violation(violation);
         }
         if self.promise != Promise::AtMostOnce && self.missing().next().is_some() {

@@ -16,12 +16,11 @@ use std::time::Duration;
 
 use elara_base::history::{HistoryEvent, Phase, functions};
 use elara_base::primitives::time::nanos;
-use elara_base::trace::Interest;
 
 use crate::histories::linearizability::check_recording;
 use crate::histories::ordering::{Call, Recording};
 use crate::models::{Effect, KeyValue, SequentialSpecification};
-use crate::recorded::{HistoryChecker, HistoryVerdict, SearchOptions};
+use crate::recorded::{HistoryChecker, HistoryVerdict, Losses, SearchOptions};
 use crate::registry::{AppliesTo, Build, RegistryEntry};
 use crate::{Property, Severity, When};
 
@@ -36,7 +35,7 @@ pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
         is_required: false,
     },
     applies_to: AppliesTo::SystemsThatPromiseIt,
-    interest: Interest::HISTORY,
+    interest: Losses::INTEREST,
     source: "Terry 2013; Torres-Rojas et al. 1999",
     needs: "the history",
     build: Build::Once(|options| Box::new(checker(options.staleness_bound))),

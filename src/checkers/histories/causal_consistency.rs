@@ -23,11 +23,10 @@
 use elara_base::history::{HistoryEvent, Value};
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::Instant;
-use elara_base::trace::Interest;
 
 use crate::histories::ordering::{Call, Failures, Recording};
 use crate::models::{Effect, KeyValue, SequentialSpecification};
-use crate::recorded::{Counterexample, HistoryChecker, HistoryVerdict};
+use crate::recorded::{Counterexample, HistoryChecker, HistoryVerdict, Losses};
 use crate::registry::{AppliesTo, Build, RegistryEntry};
 use crate::{Evidence, Property, Severity, Violation, When};
 
@@ -42,7 +41,7 @@ pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
         is_required: false,
     },
     applies_to: AppliesTo::SystemsThatPromiseIt,
-    interest: Interest::HISTORY,
+    interest: Losses::INTEREST,
     source: "Ahamad et al. 1995; Bouajjani et al. 2017, table 2",
     needs: "the history",
     build: Build::Once(|_| {

@@ -15,13 +15,12 @@
 //! for linearizability. So linearizability is checked first: a linearizable history is also sequentially consistent.
 
 use elara_base::history::HistoryEvent;
-use elara_base::trace::Interest;
 use elara_base::words::count_of;
 
 use crate::histories::linearizability;
 use crate::histories::ordering::{Call, Failures, LongestOrder, ProgramOrder, Recording, Search};
 use crate::models::{KeyValue, SequentialSpecification};
-use crate::recorded::{Counterexample, HistoryChecker, HistoryVerdict, SearchOptions};
+use crate::recorded::{Counterexample, HistoryChecker, HistoryVerdict, Losses, SearchOptions};
 use crate::registry::{AppliesTo, Build, RegistryEntry};
 use crate::{Property, Severity, Violation, When};
 
@@ -36,7 +35,7 @@ pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
         is_required: false,
     },
     applies_to: AppliesTo::SystemsThatPromiseIt,
-    interest: Interest::HISTORY,
+    interest: Losses::INTEREST,
     source: "Lamport 1979; Gibbons and Korach 1997",
     needs: "the history",
     build: Build::Once(|_| {

@@ -6,6 +6,7 @@ use elara_base::primitives::ids::RequestId;
 use elara_base::primitives::time::Instant;
 use elara_base::trace::{Event, Fact, Interest};
 
+use crate::recorded::Losses;
 use crate::registry::{AppliesTo, Build, RegistryEntry};
 use crate::transactions::{
     Anomaly, CONSISTENCIES, Consistency, DataType, MicroFunction, MicroOperation, TransactionEvent,
@@ -33,7 +34,7 @@ pub(super) const fn level_entry<const LEVEL: usize>() -> RegistryEntry {
     RegistryEntry {
         property: property(&CONSISTENCIES[LEVEL]),
         applies_to: AppliesTo::SystemsThatPromiseIt,
-        interest: Interest::HISTORY,
+        interest: Losses::INTEREST,
         source: "Adya 1999; Kingsbury and Alvaro 2020 (Elle)",
         needs: "transactions (`txn`) in the history",
         build: Build::Once(|_| Box::new(TransactionChecker::new(&CONSISTENCIES[LEVEL]))),
@@ -47,11 +48,12 @@ struct TransactionChecker {
     history: Vec<TransactionEvent>,
     /// The time and the request of each event in `history`.
     requests: Vec<(Instant, RequestId)>,
+    losses: Losses,
 }
 
 impl TransactionChecker {
-    const fn new(consistency: &'static Consistency) -> Self {
-        Self { consistency, history: Vec::new(), requests: Vec::new() }
+    fn new(consistency: &'static Consistency) -> Self {
+        Self { consistency, history: Vec::new(), requests: Vec::new(), losses: Losses::default() }
     }
 
     /// If any transaction of the run has a `w`, the values are registers, otherwise lists.
@@ -178,10 +180,11 @@ impl Checker for TransactionChecker {
     }
 
     fn interest(&self) -> Interest {
-        Interest::HISTORY
+        Losses::INTEREST
     }
 
     fn observe(&mut self, event: &Event) -> Result<(), Violation> {
+        self.losses.observe(event, self.history.len());
         match &event.fact {
             Fact::History(history) => self.add(history, self.history.len() as u64),
             _ => Ok(()),
@@ -190,7 +193,14 @@ impl Checker for TransactionChecker {
 
     fn finish(&mut self, _: Instant) -> Verdict {
         let begin_with_zero = self.replace_initial_zeros();
-        self.simplest().map(|anomaly| {
+        let (mut verdict, workload) = (self.simplest(), self.workload());
+        let is_violated = |part: &[TransactionEvent]| {
+            check(part, workload, self.consistency).is_ok_and(|verdict| verdict.is_violation())
+        };
+        if verdict.is_violation() && self.losses.shorten(&mut self.history, is_violated) {
+            verdict = self.simplest();
+        }
+        verdict.map(|anomaly| {
             let violation = Violation::new(self.proved_at(&anomaly), anomaly.summary());
             let Anomaly { message, evidence, operations, .. } = anomaly;
             let note = begin_with_zero.then(|| INITIAL_ZERO.to_owned());
