@@ -16,8 +16,12 @@ use crate::programs::servers::{commands, expect, folder};
 pub const IDLE: &str = "exec sleep 999";
 
 pub fn parse(keys: &Value) -> Result<Scenario, ScenarioError> {
-    let mut scenario = json!({ "elara": 1, "name": "s", "faults": [], "workload": "commands", "clients": commands("true") });
+    let mut scenario =
+        json!({ "elara": 1, "name": "s", "faults": [], "clients": commands("true") });
     scenario.as_object_mut().unwrap().extend(keys.as_object().unwrap().clone());
+    if !scenario["workload"].is_string() && scenario["workload"]["kind"].is_null() {
+        scenario["workload"]["kind"] = json!("commands");
+    }
     let known: Vec<_> = programs().into_iter().map(System::description).collect();
     Scenario::parse_with(&known, "s.json", scenario.to_string().as_bytes(), &[])
 }

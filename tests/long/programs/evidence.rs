@@ -31,7 +31,7 @@ fn no_output_rewrites_the_words_of_a_program() {
     let fails = format!("sleep 1; echo '{SAID}'; exit 1");
     let client = json!({
         "run": format!(r#"read x; echo '{{"unknown":"{SAID}"}}'"#),
-        "workload": "echo", "count": 1,
+        "count": 1,
     });
     for (code, keys) in [
         (1, json!({ "servers": server(&format!("sleep 1; echo 'panic: {SAID}'; sleep 99")) })),
@@ -41,7 +41,10 @@ fn no_output_rewrites_the_words_of_a_program() {
         (3, json!({ "setup": fails, "setup-timeout": "2s" })),
         (1, json!({ "workload": "commands", "clients": commands(&fails) })),
         (1, json!({ "check": fails, "recovery": "2s" })),
-        (1, json!({ "clients": client, "forbid": ["unknown-result"], "duration": "200ms" })),
+        (
+            1,
+            json!({ "clients": client, "workload": "echo", "forbid": ["unknown-result"], "duration": "200ms" }),
+        ),
     ] {
         let folder = folder(&keys);
         let sweep = "ELARA_TRUST=1 elara sweep s.json --seeds 1 --no-remember";

@@ -33,7 +33,9 @@ fn commands(user: &User, work: &str) -> [Vec<String>; 4] {
 fn assert_remedy(command: &Command, output: &Output, remedy: &str) {
     let error = stderr(output);
     assert!(output.status.code() == Some(2) && error.contains(remedy), "{command:?}: {output:?}");
-    assert!(output.stdout.is_empty(), "{command:?}: {output:?}");
+    // A sweep reports its results so far, which must have no failure.
+    let is_blameless = output.stdout.is_empty() || output.stdout.starts_with(b"unknown, because");
+    assert!(is_blameless, "{command:?}: {output:?}");
 }
 
 fn limited(user: &User, limit: &str) -> Command {

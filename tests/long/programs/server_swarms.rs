@@ -143,7 +143,7 @@ fn only_the_failure_that_is_listed_is_known() {
         keys["setup-synced"] = false.into();
         keys["known"] = json!([{ "name": "issue 7", "checker": checker, "matching": matching }]);
         let run = run(&swarm(keys), 1);
-        assert_eq!((run.verdict, run.as_expected), (RunVerdict::Violation, is_known), "{run}");
+        assert_eq!((run.known == ["issue 7"], run.fails()), (is_known, !is_known), "{run}");
     }
 }
 
@@ -157,7 +157,8 @@ fn a_sweep_counts_known_failures_goes_on_and_says_what_it_has_been_through() {
     place.write("server.py", &place.read("server.py").replace("os.fsync", "id"));
     let output = place.command("sweep s.json --seeds 2 --max-failures 1 --trust").output().unwrap();
     let text = String::from_utf8_lossy(&output.stdout);
-    assert!(output.status.success() && text.contains("known failure in 2 runs: issue 7"), "{text}");
+    assert_eq!(output.status.code(), Some(3), "no run was fully checked: {text}");
+    assert!(text.contains("known failure in 2 runs: issue 7"), "{text}");
     assert!(text.contains("power-failure 2"), "{text}");
 }
 

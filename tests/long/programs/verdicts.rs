@@ -277,8 +277,20 @@ fn final_reads_wait_for_a_server_that_has_restarted_in_the_quiet_phase() {
     let script = json!([{ "client": 0, "at": "0s", "do": "add", "value": 1 }]);
     let folder = folder(&json!({
         "servers": { "app": { "run": "mkdir once && exec sleep 4; exec sleep 999" } },
-        "clients": { "run": client, "count": 1 }, "quiet": "6s",
+        "clients": { "run": client, "count": 1 }, "quiet": "6s", "checks": "safety",
         "workload": { "kind": "g-counter", "script": script },
     }));
     folder.expect(0, RUN);
+}
+
+#[test]
+fn one_fully_checked_run_lets_a_sweep_with_known_failures_pass() {
+    let server = "sleep 1; mkdir once && exec sleep 999; test $(od -An -N1 -tu1 /dev/urandom) -lt 99 \
+        && touch bad; test -e bad && exit 7; exec sleep 999";
+    let folder = folder(&json!({
+        "servers": { "app": { "run": server } }, "quiet": "20s",
+        "faults": [{ "at": "1.5s", "crash": "app" }],
+        "known": [{ "name": "it", "checker": "exit", "matching": "code 7" }],
+    }));
+    expect(&folder, 0, &format!("{SWEEP} --seeds 12"), &["runs were not fully checked"]);
 }
