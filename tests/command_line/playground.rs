@@ -135,12 +135,13 @@ mod processes {
         let place = Place::new();
         let playground =
             Playground::start(place.command("playground --trust").env("ELARA_TRUST", "1"));
-        let program = failure_file("true");
+        let mut program = failure_file("true");
+        program["workload"] = json!("lin-kv");
         let servers = json!({ "elara": 1, "name": "a", "servers": { "a": { "run": "true" } },
             "clients": { "run": "true" }, "workload": "lin-kv" });
         let split: Value = SPLIT.parse().expect("it is JSON");
         let (mut harmless, mut inputs) = (program.clone(), split.clone());
-        (harmless["system"], harmless["workload"]) = (split["system"].clone(), json!("lin-kv"));
+        harmless["system"] = split["system"].clone();
         inputs["inputs"] = json!({ "directory": "/", "files": {} });
         let fault = |keys| vec![format!(r#"faults=[{{"at":"1s",{keys}}}]"#)];
         for (text, set, because) in [

@@ -12,7 +12,6 @@
 
 use std::time::Duration;
 
-use elara_base::primitives::time::Instant;
 use elara_base::words::format_duration;
 use elara_checkers::{DamagedNode, Property, Severity, Violation, ViolationKind};
 

@@ -62,6 +62,7 @@ fn servers_with(masks: &[Mask], bug: Option<Bug>) -> CrashFolder {
             Mask::Wipe => faults.push(json!({ "at": "100ms", "wipe": "app3", "restart": "10ms" })),
             Mask::Damage => faults.push(json!({
                 "at": "500ms", "damage": { "nodes": "app3", "file": "data", "how": "flip" },
+                "restart": "10ms",
             })),
             Mask::LyingDisk => faults.push(json!({
                 "at": "3s", "disk": { "nodes": "app3", "lying-sync": 1 }, "for": "1s",

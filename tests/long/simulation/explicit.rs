@@ -178,7 +178,7 @@ fn a_run_ends_when_the_checker_objects_that_it_is_to_stop_at() {
     assert_eq!(stopped.verdict, RunVerdict::Violation);
     assert_eq!(stopped.virtual_ns, found(&whole).at_ns);
     assert!(stopped.events < whole.events / 2, "{} of {}", stopped.events, whole.events);
-    let why = "stop: the run ended at a violation of election-safety; others have no verdict";
+    let why = "the run ended at a violation of election-safety; others have no verdict";
     assert_eq!(stopped.unknown_because.last().map(String::as_str), Some(why));
 
     let sound = RunOptions { without: Vec::new(), ..options.clone() };

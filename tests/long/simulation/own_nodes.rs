@@ -87,12 +87,14 @@ fn a_failing_run_of_ones_own_nodes_is_kept_and_replayed() {
     let run = replay_on(&counters::counters(), file);
     assert_eq!(run.verdict, RunVerdict::Violation);
     // Another system makes another run of it.
-    let other = OwnSystem::described(&counters::COUNTERS, |_, _| Register::default());
+    let other = OwnSystem::described(&counters::COUNTERS, |_, _| Register::default())
+        .checker(counters::never_twice);
     let message = failure_of(|| drop(replay_on(&other, file)));
     let changed =
         "the run is the same each time, so the program or the scenario file has changed since";
     assert!(message.contains(changed), "{message}");
-    let leaky = OwnSystem::described(&counters::COUNTERS, |_, _| Leaky);
+    let leaky =
+        OwnSystem::described(&counters::COUNTERS, |_, _| Leaky).checker(counters::never_twice);
     let message = failure_of(|| drop(replay_on(&leaky, file)));
     assert!(message.contains("the nodes are not deterministic; the first event that differs is\n"));
     assert!(message.lines().any(|line| line.contains("n1 is life ")), "{message}");
