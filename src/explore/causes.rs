@@ -157,6 +157,7 @@ mod tests {
         let failure = |seed, checker: &str, cause: &str, at_ns| Failure {
             seed,
             checker: checker.into(),
+            severity: registry::entry(checker).unwrap().property.severity,
             cause: cause.into(),
             at_ns,
             ..Failure::default()

@@ -150,17 +150,17 @@ mod tests {
     #[test]
     fn only_what_has_become_harsher_is_listed() {
         let old = scenario(
-            r#""system": { "kind": "raft-kv", "options": { "log-kept": 50 } },
+            r#""system": { "kind": "raft-kv", "options": { "snapshot-every": 50 } },
             "network": { "loss": 0.01, "duplication": 0.1 },
             "faults": [{ "at": "1s", "crash": "n1" }, { "at": "2s", "crash": "n2", "restart": "1s" }]"#,
         );
         let new = scenario(
-            r#""system": { "kind": "raft-kv", "options": { "log-kept": 2 } },
+            r#""system": { "kind": "raft-kv", "options": { "snapshot-every": 2 } },
             "network": { "loss": 0.3 }, "disk": { "access": "10ms" },
             "faults": [{ "at": "1s", "crash": "n2", "draws": 1 }]"#,
         );
         let expected = [
-            "system.options.log-kept 2 (was 50)",
+            "system.options.snapshot-every 2 (was 50)",
             "network.loss 0.3 (was 0.01)",
             "disk.access 10ms (was 0s)",
         ];
