@@ -52,7 +52,8 @@ import { firstWhere } from "./dom.js";
  *   unknown: number, causes: Cause[], failures: Failure[], checkers: Record<string, CheckerRuns>,
  *   "unknown-because": Record<string, { runs: number, "first-seed": number | string }>,
  *   "not-deterministic": number[], events: number, "virtual-ns": number, coverage: Record<string, number>,
- *   faults: Record<string, number>, "never-reached": string[], notices?: Record<string, number> }} Sweep
+ *   faults: Record<string, number>, "never-reached": string[], notices?: Record<string, number>,
+ *   stopped?: string, remembered: { runs: number } }} Sweep
  * @typedef {{ sweep: Sweep[], examples: RunPage[][] }} SweepPage
  * @typedef {RunPage | ComparePage | CheckPage | SweepPage} Page
  */

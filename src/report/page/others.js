@@ -77,7 +77,7 @@ export function sweepPage(element, page, hooks, signal) {
   for (const [position, sweep] of page.sweep.entries()) {
     const examples = page.examples[position] ?? [];
     const { causes, failures } = sweep;
-    const isUnfinished = ["interrupted", "error"].includes(sweep.stopped) || sweep.runs + sweep.remembered.runs === 0;
+    const isUnfinished = ["interrupted", "error"].includes(sweep.stopped ?? "") || sweep.runs + sweep.remembered.runs === 0;
     const verdict = failures.length > 0 ? "violation" : sweep.unknown > 0 || isUnfinished ? "unknown" : "ok";
     const one = failures.length > 1 ? "; for example" : "";
     const what =
