@@ -15,7 +15,7 @@ pub(super) trait BuiltInChecker {
     /// Observes one event, which `run` does not include yet.
     ///
     /// # Errors
-    /// The violation that this event proves. The checker gets no further events.
+    /// The violation that this event proves. The checker then stops, unless it can continue.
     fn observe(&mut self, event: &Event, run: &RunState) -> Result<(), Violation>;
 
     /// Looks into the nodes. It is called only for invariants.
@@ -26,7 +26,7 @@ pub(super) trait BuiltInChecker {
         Ok(())
     }
 
-    /// Returns the verdict on the run, which ended at `end`. Not called if `observe` has reported a violation.
+    /// Returns the verdict on the run, which ended at `end`. Not called if it has stopped.
     fn finish(&mut self, end: Instant, run: &RunState) -> Verdict;
 
     /// See [`Checker::can_continue`].

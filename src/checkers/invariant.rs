@@ -5,7 +5,8 @@
 //! call, so an invariant sees its result even if a crash later cuts it short. That state is one
 //! which the node would have reached with a faster disk, so it must be safe too.
 //!
-//! Looking changes no event: a run has the same digest with and without invariants.
+//! Looking changes no event: a run has the same digest with and without invariants, unless the
+//! default quiet phase is too short for an `eventually` to fail, and is extended.
 
 use std::any::Any;
 use std::marker::PhantomData;
