@@ -22,7 +22,7 @@ fn shrunk(scenario: &Scenario, checker: &str, runs_max: u64) -> Shrunk {
     result.unwrap_or_else(|error| panic!("{error}: {}", scenario.to_json()))
 }
 
-/// What is wrong with the result of shrinking a scenario.
+/// The reason why a shrunk run is not a valid counterexample, if there is one.
 fn flaw(original: &Scenario, Shrunk { scenario, checker, .. }: &Shrunk) -> Option<&'static str> {
     let record = Scenario::parse("record", scenario.to_json().as_bytes(), &[]).unwrap();
     let patient = Scenario { quiet: original.quiet, ..record.clone() };

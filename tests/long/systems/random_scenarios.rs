@@ -82,12 +82,12 @@ fn no_correct_system_is_accused_and_few_runs_are_unknown_without_a_warning() {
     for (scenario, command, seed) in valid.take(size) {
         let options = RunOptions { seed: Some(seed), ..RunOptions::default() };
         let run = elara_run::run(&scenario, &options);
-        let is_told = run.is_err() || !warnings(&scenario).is_empty();
-        warned += usize::from(is_told);
+        let is_warned = run.is_err() || !warnings(&scenario).is_empty();
+        warned += usize::from(is_warned);
         let Ok(run) = run else { continue };
         match run.verdict {
             RunVerdict::Violation => accused += 1,
-            RunVerdict::Unknown if !is_told => unknown += 1,
+            RunVerdict::Unknown if !is_warned => unknown += 1,
             _ => continue,
         }
         println!("elara run {command}\n  {run}");

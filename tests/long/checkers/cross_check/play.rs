@@ -97,7 +97,7 @@ impl fmt::Display for Played {
     }
 }
 
-/// One operation in so many fails or has no answer, and one in so many meets a bug.
+/// An operation fails or times out with probability 1/`trouble`, and hits a bug with 1/`bug`.
 #[derive(Clone, Copy)]
 pub struct Odds {
     pub trouble: u64,
