@@ -100,14 +100,22 @@ test("a message flies within a second, and the switch answers within another", a
   const used = async () => (await session.send("Performance.getMetrics")).metrics.find(({ name }) => name === "ThreadTime").value;
   await page.goto(address, { waitUntil: "commit" });
   await page.waitForSelector(".dots circle", { state: "attached" });
-  const [loaded, played] = [await used(), Number(await page.locator(".track input").inputValue())];
-  assert.ok(loaded < 1 && played < 1000, `${loaded} s of the thread, and ${played} ms of the film`);
-  const took = await lever(page).evaluate((lever) => {
-    const before = performance.now();
-    lever.click();
-    return performance.now() - before;
+  const loaded = await used();
+  assert.ok(loaded < 1, `${loaded} s of the thread`);
+  // The film plays on while this test waits for the processor, so it is wound back to find its first message.
+  const fliesEarly = await page.locator(".track input").evaluate((slider) => {
+    for (let ms = 0; ms < 1000; ms += 20) {
+      slider.value = ms;
+      slider.dispatchEvent(new Event("input"));
+      if (document.querySelector(".dots circle")) return true;
+    }
+    return false;
   });
-  assert.ok(took < 1000 && (await verdict(page)) === "violation", `${took} ms`);
+  assert.ok(fliesEarly, "no message flies in the first second of the film");
+  const before = await used();
+  await lever(page).evaluate((lever) => lever.click());
+  const took = (await used()) - before;
+  assert.ok(took < 1 && (await verdict(page)) === "violation", `${took} s of the thread`);
 });
 
 test("without the pattern the West gets a leader too, and the lost writes turn red when the link is back", async (context) => {
