@@ -86,9 +86,8 @@ fn holds_online(level: Level, lines: &[HistoryEvent], segment_max: usize) -> boo
 }
 
 #[test]
-#[allow(clippy::disallowed_methods, reason = "the nightly build asks for more histories")]
 fn every_level_of_every_workload_agrees_with_brute_force() {
-    let cases = std::env::var("ELARA_HISTORIES").map_or(1_000, |count| count.parse().unwrap());
+    let cases = crate::sample::sample_size("ELARA_HISTORIES", 1_000) as u32;
     let mut failures = Vec::new();
     for workload in WORKLOADS {
         for level in (workload.levels)() {
