@@ -47,6 +47,21 @@ impl Errno {
     }
 }
 
+/// The errors of `elara-net`.
+impl From<io::ErrorKind> for Errno {
+    fn from(kind: io::ErrorKind) -> Self {
+        match kind {
+            io::ErrorKind::BrokenPipe => EPIPE,
+            io::ErrorKind::ConnectionRefused => ECONNREFUSED,
+            io::ErrorKind::ConnectionReset => ECONNRESET,
+            io::ErrorKind::InvalidInput => EINVAL,
+            io::ErrorKind::NetworkUnreachable => ENETUNREACH,
+            io::ErrorKind::TimedOut => ETIMEDOUT,
+            _ => unreachable!("the network has no error {kind:?}"),
+        }
+    }
+}
+
 /// Fails with `error` unless the condition holds.
 pub(crate) const fn ensure(condition: bool, error: Errno) -> Result {
     if condition { Ok(()) } else { Err(error) }

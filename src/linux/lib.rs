@@ -52,7 +52,7 @@ pub use crate::host_error::{catch_host_error, has_host_error};
 pub use crate::kernel::{
     Kernel, Launch, LaunchKind, ProgramEnd, SideCommand, StartError, Step, WatchedCall,
 };
-pub use crate::network::{Packet, address_of};
+pub use crate::network::{Packet, address_of, frames_of};
 pub use crate::pipes::OutputStream;
 pub use crate::table::system_calls_page;
 pub use crate::transport::{check_machine, has_symbol_table, uncontrolled_sources};

@@ -18,7 +18,6 @@ mod listing;
 mod message;
 mod netlink;
 mod options;
-mod packet;
 mod ports;
 mod socket;
 mod tcp;
@@ -31,16 +30,17 @@ use std::rc::Rc;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::random::Stream;
 use elara_base::primitives::time::LocalTime;
+pub use elara_net::packet::Packet;
+use elara_net::packet::Payload;
 use nix::libc::{self, AF_INET, AF_INET6, AF_NETLINK, AF_UNIX};
 use nix::libc::{SOCK_DGRAM, SOCK_RAW, SOCK_SEQPACKET, SOCK_STREAM};
 
 use self::address::Host;
 pub use self::address::address_of;
 use self::common::{Budget, Common, Kind};
+pub use self::frames::frames_of;
 pub(crate) use self::message::{Control, Outgoing, Received};
 use self::netlink::NetlinkSocket;
-pub use self::packet::Packet;
-use self::packet::Payload;
 pub(crate) use self::socket::{Protocol, Socket};
 use self::tcp::{Tcp, TcpSocket};
 use self::udp::{Udp, UdpSocket};
@@ -160,7 +160,7 @@ impl Network {
         let udp = self.udp.borrow_mut().captured.replace(Vec::new());
         let tcp = self.tcp.borrow_mut().captured.replace(Vec::new());
         let packets = udp.into_iter().chain(tcp).flatten();
-        packets.flat_map(|it| frames::encode(&Packet(it), [self.host.node; 2]))
+        packets.flat_map(|it| frames_of(&Packet(it), [self.host.node; 2]))
     }
 
     /// Takes the packets for other nodes, at the end of a step.

@@ -9,6 +9,7 @@ use elara_base::system::{
 };
 use elara_checkers::Checker;
 use elara_checkers::histories::availability::EachFunctionSucceeds;
+use elara_net::packet::PACKET_NAMES;
 use elara_workloads::commands::COMMANDS;
 use elara_workloads::set::BROADCAST;
 
@@ -114,14 +115,6 @@ const TOPOLOGY: OptionSchema = OptionSchema {
     about: "the neighbours that the message `topology` suggests",
     exceeds: &[],
 };
-
-/// The names of the kinds of packets in sentences.
-const PACKET_NAMES: &[(&str, &str)] = &[
-    ("tcp-open", "a TCP SYN"),
-    ("tcp-ack", "a TCP ACK"),
-    ("tcp-data", "TCP data"),
-    ("tcp-reset", "a TCP RST"),
-];
 
 /// A program for Maelstrom.
 pub static MAELSTROM: Description = Description {

@@ -151,7 +151,7 @@ impl node::Message for ProgramMessage {
     fn frames(&self, ends: [NodeId; 2]) -> Vec<Vec<u8>> {
         match self {
             Self::Line(_) => Vec::new(),
-            Self::Packet(packet) => packet.frames(ends),
+            Self::Packet(packet) => elara_linux::frames_of(packet, ends),
         }
     }
 

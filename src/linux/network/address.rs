@@ -1,95 +1,23 @@
-//! The addresses of the simulated network.
+//! The addresses of the simulated network, as system calls encode them.
 //!
 //! A node has the loopback addresses and one IPv4 address. An IPv6 socket sees IPv4 addresses in their mapped form
 //! (`::ffff:10.0.0.1`); here they are always IPv4 addresses. Sources: ip(7), ipv6(7), and RFC 4291, section 2.5.5.2.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
-use elara_base::primitives::ids::NodeId;
+pub use elara_net::address::{Host, Route, address_of};
 use nix::libc::{self, AF_INET, AF_INET6};
 
 use super::common::Common;
 use crate::errno::{EADDRNOTAVAIL, EAFNOSUPPORT, EINVAL, ENETUNREACH, Result, ensure};
 use crate::memory::{Integer, Structure};
 
-/// The address of a node.
-#[must_use]
-pub const fn address_of(node: NodeId) -> Ipv4Addr {
-    Ipv4Addr::from_bits(u32::from_be_bytes([10, 0, 0, 1]) + node.0)
-}
-
-/// The sender and the receiver of a packet.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(super) struct Route {
-    pub from: SocketAddr,
-    pub to: SocketAddr,
-}
-
-impl Route {
-    pub const fn reversed(self) -> Self {
-        Self { from: self.to, to: self.from }
-    }
-}
-
-/// A node's place in the network.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Host {
-    pub node: NodeId,
-    /// The number of nodes.
-    pub nodes: u32,
-}
-
-impl Host {
-    pub const fn address(self) -> Ipv4Addr {
-        address_of(self.node)
-    }
-
-    pub fn owns(self, ip: IpAddr) -> bool {
-        self.node_at(ip) == Some(self.node)
-    }
-
-    /// The node that gets this node's packets for an address.
-    pub fn node_at(self, ip: IpAddr) -> Option<NodeId> {
-        match ip {
-            _ if ip.is_loopback() => Some(self.node),
-            IpAddr::V4(ip) => {
-                let index = ip.to_bits().checked_sub(address_of(NodeId(0)).to_bits())?;
-                (index < self.nodes).then_some(NodeId(index))
-            }
-            IpAddr::V6(_) => None,
-        }
-    }
-
-    /// Decodes the argument of `bind`.
-    pub fn decode_own(self, common: &Common, bytes: &[u8]) -> Result<SocketAddr> {
-        let address = decode(common.kind.domain, bytes)?;
-        ensure(address.is_ipv6() || !common.is_ipv6_only(), EINVAL)?;
-        ensure(address.ip().is_unspecified() || self.owns(address.ip()), EADDRNOTAVAIL)?;
-        Ok(address)
-    }
-
-    /// The route from a socket that is bound to `local`. `ENETUNREACH` if no node has the address.
-    pub fn route(self, local: SocketAddr, to: SocketAddr) -> Result<Route> {
-        let route = self.complete(local, to);
-        let node = self.node_at(route.to.ip()).ok_or(ENETUNREACH)?;
-        ensure(route.from.is_ipv4() == route.to.is_ipv4(), ENETUNREACH)?;
-        ensure(node == self.node || !route.from.ip().is_loopback(), EINVAL)?;
-        Ok(route)
-    }
-
-    /// Replaces the unspecified addresses of a route: a destination by the loopback address, and a source by the nearest one.
-    pub fn complete(self, mut from: SocketAddr, mut to: SocketAddr) -> Route {
-        let loopback: IpAddr =
-            if to.is_ipv4() { Ipv4Addr::LOCALHOST.into() } else { Ipv6Addr::LOCALHOST.into() };
-        if to.ip().is_unspecified() {
-            to.set_ip(loopback);
-        }
-        if from.ip().is_unspecified() {
-            let is_near = to.is_ipv6() || to.ip().is_loopback();
-            from.set_ip(if is_near { loopback } else { self.address().into() });
-        }
-        Route { from, to }
-    }
+/// Decodes the argument of `bind`.
+pub(super) fn decode_own(host: Host, common: &Common, bytes: &[u8]) -> Result<SocketAddr> {
+    let address = decode(common.kind.domain, bytes)?;
+    ensure(address.is_ipv6() || !common.is_ipv6_only(), EINVAL)?;
+    ensure(address.ip().is_unspecified() || host.owns(address.ip()), EADDRNOTAVAIL)?;
+    Ok(address)
 }
 
 /// The address of a socket that is not bound.
@@ -150,6 +78,8 @@ pub(super) const fn mapped(ip: IpAddr) -> Ipv6Addr {
 
 #[cfg(test)]
 mod tests {
+    use elara_base::primitives::ids::NodeId;
+
     use super::*;
 
     const SECOND_OF_THREE: Host = Host { node: NodeId(1), nodes: 3 };

@@ -6,21 +6,23 @@
 use std::net::IpAddr;
 
 use elara_base::primitives::ids::NodeId;
+use elara_net::packet::{Packet, Payload};
 use etherparse::{
     Icmpv4Type, Icmpv6Type, IpHeaders, PacketBuilder, PacketBuilderStep, icmpv4, icmpv6,
 };
 
 use super::address::{Route, address_of, mapped};
-use super::packet::{Packet, Payload};
+use super::tcp::wire;
 
 const HOP_LIMIT: u8 = 64;
 const FITS: &str = "a payload fits into a packet of IP";
 
 /// The frames of a packet between these two machines.
-pub(super) fn encode(packet: &Packet, ends: [NodeId; 2]) -> Vec<Vec<u8>> {
+#[must_use]
+pub fn frames_of(packet: &Packet, ends: [NodeId; 2]) -> Vec<Vec<u8>> {
     match &packet.0 {
         Payload::Segment(segment) => {
-            let frames = segment.on_the_wire().map(|(header, bytes)| {
+            let frames = wire::pieces(segment).map(|(header, bytes)| {
                 let mut frame = Vec::new();
                 let builder = ip(ends, segment.route).tcp_header(header);
                 builder.write_to_vec(&mut frame, bytes).expect(FITS);

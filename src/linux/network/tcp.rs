@@ -7,31 +7,28 @@
 //!
 //! Sources: tcp(7), and RFC 9293.
 
-mod connection;
 mod endpoint;
-mod halves;
 mod opening;
-mod segment;
 mod socket;
-mod wire;
+pub(super) mod wire;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::io::ErrorKind;
 use std::rc::Rc;
 
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::random::Stream;
 use elara_base::primitives::time::LocalTime;
+use elara_net::connection::Phase;
+use elara_net::packet::{Packet, Payload};
+use elara_net::segment::{Content, Segment};
 
-use self::connection::Phase;
 use self::endpoint::{Endpoint, Owner};
-pub(super) use self::segment::{Content, Segment};
 pub(super) use self::socket::TcpSocket;
 use super::address::{Host, Route};
 use super::common::Common;
 use super::listing::ListedSocket;
-use super::packet::{Packet, Payload};
 use super::ports::{Ports, SocketId};
-use crate::errno::ECONNRESET;
 
 #[derive(Debug)]
 pub(super) struct Tcp {
@@ -179,7 +176,7 @@ impl Tcp {
             let is_open = endpoint.phase() == Phase::Open && endpoint.owner != Owner::Nobody;
             if has_port && is_open && !self.host.owns(to.ip()) {
                 self.abort(id);
-                self.endpoint(id).connected().error = Some(ECONNRESET);
+                self.endpoint(id).connected().error = Some(ErrorKind::ConnectionReset);
                 self.settle(id);
                 count += 1;
             }
@@ -244,10 +241,9 @@ impl Tcp {
         let is_read_shut = endpoint.common.is_read_shut.get();
         let connection = endpoint.connected();
         let is_deaf = connection.is_orphan || is_read_shut && connection.sender.is_closed();
-        let end = segment.sequence + segment.bytes().len() as u64;
-        if is_deaf && !segment.bytes().is_empty() && end > connection.receiver.next {
+        if is_deaf && connection.has_new_bytes(&segment) {
             self.abort(id);
-            self.endpoint(id).connected().error = Some(ECONNRESET);
+            self.endpoint(id).connected().error = Some(ErrorKind::ConnectionReset);
         } else {
             connection.receive(segment, now);
         }

@@ -11,28 +11,20 @@ use std::rc::Rc;
 
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::random::Stream;
+use elara_net::packet::{Datagram, Packet, Payload};
 use nix::libc;
 
-use self::ancillary::Header;
 pub(super) use self::socket::UdpSocket;
 use super::address::{self, Host, Route};
 use super::common::Common;
 use super::dns;
 use super::listing::{ListedSocket, SocketState};
 use super::message::{Envelope, Queued};
-use super::packet::{Packet, Payload};
 use super::ports::{Binding, Ports, SocketId, choose};
 use crate::errno::{EADDRINUSE, ECONNREFUSED, Result, ensure};
 
 /// The number of datagrams that a node sends to others in one step. More are lost, as in the queue of an interface.
 const OUTPUT_MAX: usize = 1_000;
-
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) struct Datagram {
-    pub route: Route,
-    pub bytes: Vec<u8>,
-    header: Header,
-}
 
 #[derive(Debug)]
 struct Endpoint {
@@ -118,7 +110,7 @@ impl Udp {
         let local = self.endpoint(id).local;
         let route = self.host.complete(local, to);
         let is_query = to.port() == dns::PORT && route.from.is_ipv4() == to.is_ipv4();
-        if is_query { Ok(route) } else { self.host.route(local, to) }
+        if is_query { Ok(route) } else { Ok(self.host.route(local, to)?) }
     }
 
     fn send(&mut self, datagram: Datagram) {
@@ -170,7 +162,11 @@ impl Udp {
         let Endpoint { common, queue, .. } = self.endpoint(id);
         if common.has_room(libc::SO_RCVBUF) && common.check_budget().is_ok() {
             let from = address::encode(common.kind.domain, datagram.route.from);
-            let envelope = Envelope { from, control: datagram.control(common), rights: Vec::new() };
+            let envelope = Envelope {
+                from,
+                control: ancillary::control(&datagram, common),
+                rights: Vec::new(),
+            };
             queue.push_back(Queued::new(datagram.bytes, envelope, common));
             common.queues.readable.wake();
         }

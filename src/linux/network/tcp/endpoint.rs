@@ -6,19 +6,17 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use elara_base::primitives::time::LocalTime;
+use elara_net::connection::{
+    Connection, Keepalive, PACKET_BYTES, Phase, RECEIVE_BUFFER, SEND_BUFFER, Settings,
+};
 use nix::libc::{self, IPPROTO_TCP, SOL_SOCKET};
 
-use super::connection::{Connection, Keepalive, PACKET_BYTES, Phase, Settings};
 use crate::descriptors::{Events, READABLE, WRITABLE};
 use crate::memory::Structure;
 use crate::network::address;
 use crate::network::common::{Common, events_if};
 use crate::network::listing::{ListedSocket, SocketState};
 use crate::network::ports::{Binding, SocketId};
-
-/// The sizes of the buffers in bytes, unless the program sets them. Linux lets them grow to about this.
-const SEND_BUFFER: usize = 2 << 20;
-const RECEIVE_BUFFER: usize = 256 << 10;
 
 /// The bytes that an endpoint with a connection takes of the node's budget, beyond its data.
 const OVERHEAD: usize = 1_024;
@@ -172,7 +170,7 @@ impl Endpoint {
         let before = std::mem::replace(&mut self.notified, now);
         common.set_held(held);
         if let Some(error) = connection.error.take() {
-            common.fail(error);
+            common.fail(error.into());
         }
         if has_ended && !before.has_ended {
             common.shut(true, true);

@@ -5,10 +5,11 @@
 use std::collections::VecDeque;
 use std::net::SocketAddr;
 
+use elara_net::connection::Connection;
+use elara_net::segment::{Content, Segment};
+
 use super::Tcp;
-use super::connection::Connection;
 use super::endpoint::{Backlog, Owner};
-use super::segment::{Content, Segment};
 use crate::errno::{EADDRINUSE, EADDRNOTAVAIL, Result, ensure};
 use crate::network::address::Route;
 use crate::network::ports::{Binding, SocketId, choose};

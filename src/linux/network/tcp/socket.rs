@@ -3,10 +3,10 @@
 use std::cell::{RefCell, RefMut};
 use std::rc::Rc;
 
+use elara_net::connection::Phase;
 use nix::libc;
 
 use super::Tcp;
-use super::connection::Phase;
 use super::endpoint::{Endpoint, Owner};
 use crate::buffers::Buffers;
 use crate::call::Call;
@@ -75,7 +75,7 @@ impl Protocol for TcpSocket {
 
     fn bind(&self, _call: &mut Call<'_>, address: &[u8]) -> Result {
         let mut tcp = self.tcp.borrow_mut();
-        let address = tcp.host.decode_own(&self.common, address)?;
+        let address = address::decode_own(tcp.host, &self.common, address)?;
         ensure(tcp.endpoint(self.id).local.port() == 0, EINVAL)?;
         tcp.bind(self.id, address)?;
         tcp.endpoint(self.id).requested = address;

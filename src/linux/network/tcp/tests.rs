@@ -7,7 +7,7 @@ use elara_base::primitives::random::Purpose;
 use nix::libc::{self, IPPROTO_TCP, SOL_SOCKET};
 
 use super::*;
-use crate::errno::{ETIMEDOUT, Result};
+use crate::errno::{ECONNRESET, ETIMEDOUT, Result};
 use crate::network::address_of;
 use crate::network::common::{Budget, Kind};
 

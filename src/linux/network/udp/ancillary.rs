@@ -4,9 +4,9 @@
 
 use std::net::IpAddr;
 
+use elara_net::packet::{Datagram, Header};
 use nix::libc::{self, IPPROTO_IP, IPPROTO_IPV6};
 
-use super::Datagram;
 use crate::errno::{EINVAL, Result, ensure};
 use crate::memory::Integer;
 use crate::network::address::mapped;
@@ -14,75 +14,65 @@ use crate::network::common::Common;
 use crate::network::interfaces::index_of;
 use crate::network::message::Control;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(super) struct Header {
-    hop_limit: u8,
-    traffic_class: u8,
-}
-
-impl Header {
-    /// The ancillary data of a datagram overrides the options of its socket.
-    pub fn new(common: &Common, is_ipv4: bool, control: &[Control]) -> Result<Self> {
-        let field = |level, option, kind| {
-            let default = common.number(level, option) as u8;
-            let Some(item) = control.iter().rfind(|it| (it.level, it.kind) == (level, kind)) else {
-                return Ok(default);
-            };
-            if let (libc::IP_TOS, &[byte]) = (kind, &item.data[..]) {
-                return Ok(byte);
-            }
-            ensure(item.data.len() == 4, EINVAL)?;
-            match i32::decode(&item.data) {
-                -1 => Ok(default),
-                value => u8::try_from(value).or(Err(EINVAL)),
-            }
+/// The ancillary data of a datagram overrides the options of its socket.
+pub(super) fn header(common: &Common, is_ipv4: bool, control: &[Control]) -> Result<Header> {
+    let field = |level, option, kind| {
+        let default = common.number(level, option) as u8;
+        let Some(item) = control.iter().rfind(|it| (it.level, it.kind) == (level, kind)) else {
+            return Ok(default);
         };
-        Ok(if is_ipv4 {
-            Self {
-                hop_limit: field(IPPROTO_IP, libc::IP_TTL, libc::IP_TTL)?,
-                traffic_class: field(IPPROTO_IP, libc::IP_TOS, libc::IP_TOS)?,
-            }
-        } else {
-            Self {
-                hop_limit: field(IPPROTO_IPV6, libc::IPV6_UNICAST_HOPS, libc::IPV6_HOPLIMIT)?,
-                traffic_class: field(IPPROTO_IPV6, libc::IPV6_TCLASS, libc::IPV6_TCLASS)?,
-            }
-        })
-    }
-}
-
-impl Datagram {
-    /// The ancillary data for which the receiver has asked, in the order of Linux.
-    pub(super) fn control(&self, receiver: &Common) -> Vec<Control> {
-        let mut control = Vec::new();
-        let mut offer = |level, option, kind, parts: &[&[u8]]| {
-            if receiver.is_on(level, option) {
-                control.push(Control { level, kind, data: parts.concat() });
-            }
-        };
-        let to = self.route.to.ip();
-        let interface = index_of(to).to_le_bytes();
-        let hop_limit = i32::from(self.header.hop_limit).to_le_bytes();
-        let class = i32::from(self.header.traffic_class).to_le_bytes();
-        offer(
-            IPPROTO_IPV6,
-            libc::IPV6_RECVPKTINFO,
-            libc::IPV6_PKTINFO,
-            &[&mapped(to).octets(), &interface],
-        );
-        if let IpAddr::V4(to) = to {
-            offer(
-                IPPROTO_IP,
-                libc::IP_PKTINFO,
-                libc::IP_PKTINFO,
-                &[&interface, &to.octets(), &to.octets()],
-            );
-            offer(IPPROTO_IP, libc::IP_RECVTTL, libc::IP_TTL, &[&hop_limit]);
-            offer(IPPROTO_IP, libc::IP_RECVTOS, libc::IP_TOS, &[&class[..1]]);
-        } else {
-            offer(IPPROTO_IPV6, libc::IPV6_RECVHOPLIMIT, libc::IPV6_HOPLIMIT, &[&hop_limit]);
-            offer(IPPROTO_IPV6, libc::IPV6_RECVTCLASS, libc::IPV6_TCLASS, &[&class]);
+        if let (libc::IP_TOS, &[byte]) = (kind, &item.data[..]) {
+            return Ok(byte);
         }
-        control
+        ensure(item.data.len() == 4, EINVAL)?;
+        match i32::decode(&item.data) {
+            -1 => Ok(default),
+            value => u8::try_from(value).or(Err(EINVAL)),
+        }
+    };
+    Ok(if is_ipv4 {
+        Header {
+            hop_limit: field(IPPROTO_IP, libc::IP_TTL, libc::IP_TTL)?,
+            traffic_class: field(IPPROTO_IP, libc::IP_TOS, libc::IP_TOS)?,
+        }
+    } else {
+        Header {
+            hop_limit: field(IPPROTO_IPV6, libc::IPV6_UNICAST_HOPS, libc::IPV6_HOPLIMIT)?,
+            traffic_class: field(IPPROTO_IPV6, libc::IPV6_TCLASS, libc::IPV6_TCLASS)?,
+        }
+    })
+}
+
+/// The ancillary data for which the receiver has asked, in the order of Linux.
+pub(super) fn control(datagram: &Datagram, receiver: &Common) -> Vec<Control> {
+    let mut control = Vec::new();
+    let mut offer = |level, option, kind, parts: &[&[u8]]| {
+        if receiver.is_on(level, option) {
+            control.push(Control { level, kind, data: parts.concat() });
+        }
+    };
+    let to = datagram.route.to.ip();
+    let interface = index_of(to).to_le_bytes();
+    let hop_limit = i32::from(datagram.header.hop_limit).to_le_bytes();
+    let class = i32::from(datagram.header.traffic_class).to_le_bytes();
+    offer(
+        IPPROTO_IPV6,
+        libc::IPV6_RECVPKTINFO,
+        libc::IPV6_PKTINFO,
+        &[&mapped(to).octets(), &interface],
+    );
+    if let IpAddr::V4(to) = to {
+        offer(
+            IPPROTO_IP,
+            libc::IP_PKTINFO,
+            libc::IP_PKTINFO,
+            &[&interface, &to.octets(), &to.octets()],
+        );
+        offer(IPPROTO_IP, libc::IP_RECVTTL, libc::IP_TTL, &[&hop_limit]);
+        offer(IPPROTO_IP, libc::IP_RECVTOS, libc::IP_TOS, &[&class[..1]]);
+    } else {
+        offer(IPPROTO_IPV6, libc::IPV6_RECVHOPLIMIT, libc::IPV6_HOPLIMIT, &[&hop_limit]);
+        offer(IPPROTO_IPV6, libc::IPV6_RECVTCLASS, libc::IPV6_TCLASS, &[&class]);
     }
+    control
 }

@@ -6,7 +6,7 @@ use std::rc::Rc;
 
 use nix::libc;
 
-use super::{Datagram, Endpoint, Header, Udp};
+use super::{Datagram, Endpoint, Udp, ancillary};
 use crate::buffers::Buffers;
 use crate::call::Call;
 use crate::descriptors::{Events, READABLE, WRITABLE};
@@ -60,7 +60,7 @@ impl Protocol for UdpSocket {
 
     fn bind(&self, _call: &mut Call<'_>, address: &[u8]) -> Result {
         let mut udp = self.udp.borrow_mut();
-        let address = udp.host.decode_own(&self.common, address)?;
+        let address = address::decode_own(udp.host, &self.common, address)?;
         ensure(udp.endpoint(self.id).local.port() == 0, EINVAL)?;
         udp.bind(self.id, address)?;
         udp.endpoint(self.id).requested = address;
@@ -99,7 +99,7 @@ impl Protocol for UdpSocket {
             None => self.endpoint().peer.ok_or(EDESTADDRREQ)?,
         };
         ensure(to.port() != 0, EINVAL)?;
-        let header = Header::new(&self.common, to.is_ipv4(), &message.control)?;
+        let header = ancillary::header(&self.common, to.is_ipv4(), &message.control)?;
         let route = self.udp.borrow_mut().route(self.id, to)?;
         let length = message.buffers.len();
         ensure(length <= if to.is_ipv4() { LENGTH_MAX.0 } else { LENGTH_MAX.1 }, EMSGSIZE)?;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 /// The greatest number of bytes in a segment. It is that of a network card which does the segmentation, because each packet is an
 /// event of the simulation.
-pub(super) const SEGMENT_MAX: usize = 64 << 10;
+pub const SEGMENT_MAX: usize = 64 << 10;
 
 /// Copies at most `count` bytes from `start` on.
 fn copy(buffer: &VecDeque<u8>, start: usize, count: usize) -> Vec<u8> {
@@ -26,8 +26,9 @@ fn discard(buffer: &mut VecDeque<u8>, count: usize) {
     }
 }
 
+/// The outgoing direction.
 #[derive(Debug, Default)]
-pub(super) struct Sender {
+pub struct Sender {
     /// The bytes from `acknowledged` on.
     buffer: VecDeque<u8>,
     /// The first sequence number that the peer has not acknowledged.
@@ -40,51 +41,58 @@ pub(super) struct Sender {
 }
 
 impl Sender {
+    /// The number of bytes that the peer has not acknowledged.
+    #[must_use]
     pub fn buffered(&self) -> usize {
         self.buffer.len()
     }
 
+    /// Queues bytes. The caller limits the size of the buffer.
     pub fn write(&mut self, bytes: &[u8]) {
         assert!(self.end.is_none(), "a closed direction has no more data");
         self.buffer.extend(bytes);
     }
 
-    pub fn close(&mut self) {
+    pub(crate) fn close(&mut self) {
         self.end.get_or_insert(self.acknowledged + self.buffer.len() as u64);
     }
 
     /// All that was never sent, whatever the window is, and its sequence number.
-    pub fn rest(&self) -> (u64, Vec<u8>) {
+    pub(crate) fn rest(&self) -> (u64, Vec<u8>) {
         let sequence = self.next.min(self.end.unwrap_or(u64::MAX));
         let sent = sequence.saturating_sub(self.acknowledged) as usize;
         (sequence, self.buffer.iter().skip(sent).copied().collect())
     }
 
     /// Drops what can no longer be sent.
-    pub fn abandon(&mut self) {
+    pub(crate) fn abandon(&mut self) {
         self.buffer = VecDeque::new();
     }
 
+    /// Whether the program has closed this direction.
+    #[must_use]
     pub const fn is_closed(&self) -> bool {
         self.end.is_some()
     }
 
     /// Whether the peer has acknowledged the end.
+    #[must_use]
     pub fn is_finished(&self) -> bool {
         self.end.is_some_and(|end| self.acknowledged > end)
     }
 
     /// Whether the peer has room for the first byte that it has not acknowledged.
+    #[must_use]
     pub const fn has_window(&self) -> bool {
         self.window_end > self.acknowledged
     }
 
-    pub fn awaits_acknowledgement(&self) -> bool {
+    pub(crate) fn awaits_acknowledgement(&self) -> bool {
         !self.buffer.is_empty() || self.is_closed() && !self.is_finished()
     }
 
     /// The bytes of a segment with this sequence number, as far as the window allows, and whether the end follows them.
-    pub fn piece(&self, sequence: u64) -> (Vec<u8>, bool) {
+    pub(crate) fn piece(&self, sequence: u64) -> (Vec<u8>, bool) {
         assert!(sequence >= self.acknowledged, "acknowledged bytes are gone");
         let room = SEGMENT_MAX.min(self.window_end.saturating_sub(sequence) as usize);
         let bytes = copy(&self.buffer, (sequence - self.acknowledged) as usize, room);
@@ -93,7 +101,7 @@ impl Sender {
     }
 
     /// Returns whether the acknowledgement is new. Old ones may arrive at any time.
-    pub fn acknowledge(&mut self, received: u64, window_end: u64) -> bool {
+    pub(crate) fn acknowledge(&mut self, received: u64, window_end: u64) -> bool {
         self.window_end = self.window_end.max(window_end);
         if received <= self.acknowledged {
             return false;
@@ -106,8 +114,9 @@ impl Sender {
     }
 }
 
+/// The incoming direction.
 #[derive(Debug, Default)]
-pub(super) struct Receiver {
+pub struct Receiver {
     /// The bytes that have arrived in order, and that the program has not read.
     buffer: VecDeque<u8>,
     /// The next sequence number in order.
@@ -121,20 +130,25 @@ pub(super) struct Receiver {
 }
 
 impl Receiver {
+    /// The number of bytes that the program can read.
+    #[must_use]
     pub fn unread(&self) -> usize {
         self.buffer.len()
     }
 
     /// Whether the peer has closed its direction, and all its data has arrived.
+    #[must_use]
     pub fn is_finished(&self) -> bool {
         self.end.is_some_and(|end| self.next > end)
     }
 
+    /// Copies at most `count` of the unread bytes, from `start` on.
+    #[must_use]
     pub fn peek(&self, start: usize, count: usize) -> Vec<u8> {
         copy(&self.buffer, start, count)
     }
 
-    pub fn consume(&mut self, count: usize) {
+    pub(crate) fn consume(&mut self, count: usize) {
         discard(&mut self.buffer, count);
     }
 
@@ -143,17 +157,17 @@ impl Receiver {
     }
 
     /// Whether the window can grow enough that this is worth a segment.
-    pub fn has_window_update(&self, capacity: usize) -> bool {
+    pub(crate) fn has_window_update(&self, capacity: usize) -> bool {
         self.room_end(capacity) >= self.window_end + capacity as u64 / 2
     }
 
     /// The end of the window, for a segment to the peer.
-    pub fn advertise(&mut self, capacity: usize) -> u64 {
+    pub(crate) fn advertise(&mut self, capacity: usize) -> u64 {
         self.window_end = self.window_end.max(self.room_end(capacity));
         self.window_end
     }
 
-    pub fn accept(&mut self, sequence: u64, bytes: Vec<u8>, is_last: bool) {
+    pub(crate) fn accept(&mut self, sequence: u64, bytes: Vec<u8>, is_last: bool) {
         let end = sequence + bytes.len() as u64;
         assert!(
             bytes.is_empty() || is_last || end <= self.window_end,

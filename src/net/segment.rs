@@ -2,26 +2,29 @@
 
 use elara_base::primitives::time::LocalTime;
 
-use crate::network::address::Route;
+use crate::address::Route;
 
 /// Distinguishes a connection from others with the same route, as the initial sequence numbers of TCP do. Each end chooses a
 /// random number. So a machine does not recognise connections from before its restart, and a late duplicate of a request opens
 /// another connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(super) struct Incarnation {
+pub struct Incarnation {
+    /// The number of the end that has sent the request.
     pub opener: u64,
     /// `None` until the opener has the response to its request.
     pub acceptor: Option<u64>,
 }
 
+/// The flags and the data of a segment.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(in crate::network) enum Content {
+pub enum Content {
     /// A request to connect (SYN).
     Open,
     /// The response to it (SYN and ACK).
     Accept,
     /// Data; empty in a pure acknowledgement.
     Data {
+        /// The next part of the stream.
         bytes: Vec<u8>,
         /// Whether the stream ends after these bytes (FIN).
         is_last: bool,
@@ -32,31 +35,38 @@ pub(in crate::network) enum Content {
 
 /// Sequence numbers count the bytes of one direction from 0, and its end counts as one more.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(in crate::network) struct Segment {
+pub struct Segment {
+    /// Its sender and its receiver.
     pub route: Route,
+    /// Its flags and its data.
     pub content: Content,
-    pub(super) incarnation: Incarnation,
+    /// Its connection.
+    pub incarnation: Incarnation,
     /// The sequence number of the content.
-    pub(super) sequence: u64,
+    pub sequence: u64,
     /// The next sequence number that the sender expects: the acknowledgement.
-    pub(super) received: u64,
+    pub received: u64,
     /// The first sequence number for which the sender has no room.
-    pub(super) window_end: u64,
+    pub window_end: u64,
     /// Whether the receiver must acknowledge it at once, even if it is empty.
-    pub(super) is_probe: bool,
+    pub is_probe: bool,
     /// Whether `received` includes the end of the stream.
-    pub(super) has_received_end: bool,
-    /// The sender's clock, and the latest reading of the receiver's clock that the sender has seen (RFC 7323).
-    pub(super) sent_at: LocalTime,
-    pub(super) echo: LocalTime,
+    pub has_received_end: bool,
+    /// The sender's clock.
+    pub sent_at: LocalTime,
+    /// The latest reading of the receiver's clock that the sender has seen (RFC 7323).
+    pub echo: LocalTime,
 }
 
 impl Segment {
+    /// Its data, if any.
+    #[must_use]
     pub fn bytes(&self) -> &[u8] {
         if let Content::Data { bytes, .. } = &self.content { bytes } else { &[] }
     }
 
     /// How many sequence numbers it takes.
+    #[must_use]
     pub fn length(&self) -> u64 {
         self.bytes().len() as u64
             + u64::from(matches!(self.content, Content::Data { is_last: true, .. }))
@@ -65,20 +75,22 @@ impl Segment {
     /// Whether a machine that does not know its connection responds with a reset. The connections
     /// of a killed program are forgotten at once. Linux keeps them for a minute, so it takes the
     /// acknowledgement of their end in silence.
-    pub(in crate::network) fn is_refused(&self) -> bool {
+    #[must_use]
+    pub fn is_refused(&self) -> bool {
         self.content != Content::Reset
             && !(self.has_received_end && self.length() == 0 && !self.is_probe)
     }
 
     /// Leaves a gap in place of its bytes.
-    pub(in crate::network) fn drop_bytes(&mut self) {
+    pub fn drop_bytes(&mut self) {
         if let Content::Data { bytes, .. } = &mut self.content {
             self.sequence += std::mem::take(bytes).len() as u64;
         }
     }
 
     /// The response to a segment of an unknown connection.
-    pub(in crate::network) fn refusal(&self) -> Self {
+    #[must_use]
+    pub fn refusal(&self) -> Self {
         assert!(self.content != Content::Reset, "a reset has no response");
         Self {
             route: self.route.reversed(),

@@ -12,14 +12,19 @@
 //!
 //! Source: RFC 9293, without congestion control, selective acknowledgements, urgent data and simultaneous opening.
 
+use std::io::ErrorKind;
 use std::time::Duration;
 
 use elara_base::primitives::time::LocalTime;
 
-use super::halves::{Receiver, Sender};
-use super::segment::{Content, Incarnation, Segment};
-use crate::errno::{ECONNREFUSED, ECONNRESET, EPIPE, ETIMEDOUT, Errno};
-use crate::network::address::Route;
+use crate::address::Route;
+use crate::halves::{Receiver, Sender};
+use crate::segment::{Content, Incarnation, Segment};
+
+/// The default size of the send buffer, in bytes. Linux lets it grow to about this.
+pub const SEND_BUFFER: usize = 2 << 20;
+/// The same for the receive buffer.
+pub const RECEIVE_BUFFER: usize = 256 << 10;
 
 /// The least and the greatest retransmission timeout. The handshake uses the greatest.
 const TIMEOUT_MIN: Duration = Duration::from_millis(200);
@@ -31,13 +36,15 @@ const ACCEPT_PATIENCE: Duration = Duration::from_secs(63);
 
 /// How long an acknowledgement waits for data with which it can travel, unless it covers more than a packet of Ethernet.
 const ACKNOWLEDGEMENT_DELAY: Duration = Duration::from_millis(40);
-pub(super) const PACKET_BYTES: u64 = 1_448;
+/// The data in a full packet of Ethernet.
+pub const PACKET_BYTES: u64 = 1_448;
 
 /// The duration of TIME-WAIT, and how long a closed socket waits for the peer to close (`tcp_fin_timeout`).
 const LINGER: Duration = Duration::from_secs(60);
 
+/// The states of RFC 9293, without those that follow from the two directions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Phase {
+pub enum Phase {
     /// It has sent a request.
     Opening,
     /// It has accepted a request, and the opener has not confirmed that.
@@ -46,24 +53,33 @@ pub(super) enum Phase {
     Open,
     /// It has closed first, and stays to acknowledge the peer's end again.
     TimeWait,
+    /// It has ended, and its route is free.
     Closed,
 }
 
+/// The probes by which an idle connection notices that its peer is gone.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Keepalive {
+pub struct Keepalive {
+    /// The silence before the first probe.
     pub idle: Duration,
+    /// The time between two probes.
     pub interval: Duration,
+    /// The number of unanswered probes that ends the connection.
     pub probes: u32,
 }
 
 /// The settings that follow from the options of the socket.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Settings {
+pub struct Settings {
     /// The size of the receive buffer, in bytes.
     pub window: usize,
+    /// How long a request is repeated.
     pub connect_timeout: Duration,
+    /// `TCP_USER_TIMEOUT`: how long data may stay unacknowledged.
     pub user_timeout: Option<Duration>,
+    /// `None` unless `SO_KEEPALIVE` is set.
     pub keepalive: Option<Keepalive>,
+    /// Whether an acknowledgement may wait for data with which it can travel.
     pub delays_acknowledgements: bool,
 }
 
@@ -78,17 +94,22 @@ struct Retry {
     repeated_at: Option<LocalTime>,
 }
 
+/// One end of a connection.
 #[derive(Debug)]
 #[allow(clippy::struct_excessive_bools, reason = "they are independent")]
-pub(super) struct Connection {
+pub struct Connection {
     /// From this end to the other.
     pub route: Route,
+    /// The options of its socket.
     pub settings: Settings,
+    /// Its state.
     pub phase: Phase,
+    /// The outgoing direction.
     pub sender: Sender,
+    /// The incoming direction.
     pub receiver: Receiver,
     /// Why it was closed, until the socket takes that over.
-    pub error: Option<Errno>,
+    pub error: Option<ErrorKind>,
     /// The smoothed round-trip time.
     pub round_trip: Duration,
     /// Whether the program has closed its socket.
@@ -111,6 +132,7 @@ pub(super) struct Connection {
 
 impl Connection {
     /// The end that opens a connection. `number` is random.
+    #[must_use]
     pub fn open(route: Route, number: u64, settings: Settings, now: LocalTime) -> Self {
         Self {
             route,
@@ -136,6 +158,7 @@ impl Connection {
     }
 
     /// The end that accepts a request. `number` is random.
+    #[must_use]
     pub fn accept(request: &Segment, number: u64, settings: Settings, now: LocalTime) -> Self {
         assert!(request.content == Content::Open, "only a request opens a connection");
         Self {
@@ -147,10 +170,13 @@ impl Connection {
     }
 
     /// Whether it has ended for the program.
+    #[must_use]
     pub const fn has_ended(&self) -> bool {
         matches!(self.phase, Phase::TimeWait | Phase::Closed)
     }
 
+    /// Whether it closed its direction before the peer did.
+    #[must_use]
     pub const fn has_closed_first(&self) -> bool {
         self.has_closed_first
     }
@@ -186,7 +212,7 @@ impl Connection {
         self.end(None);
     }
 
-    fn end(&mut self, error: Option<Errno>) {
+    fn end(&mut self, error: Option<ErrorKind>) {
         (self.phase, self.error) = (Phase::Closed, error);
         self.sender.abandon();
     }
@@ -241,6 +267,7 @@ impl Connection {
     }
 
     /// Whether a segment with this connection's route belongs to it, and not to an earlier or later one.
+    #[must_use]
     pub fn owns(&self, segment: &Segment) -> bool {
         let (own, other) = (self.incarnation, segment.incarnation);
         own.opener == other.opener
@@ -251,6 +278,15 @@ impl Connection {
             }
     }
 
+    /// Whether a segment has bytes that have not arrived yet. If nobody will read them, the caller
+    /// resets the connection.
+    #[must_use]
+    pub fn has_new_bytes(&self, segment: &Segment) -> bool {
+        let end = segment.sequence + segment.bytes().len() as u64;
+        !segment.bytes().is_empty() && end > self.receiver.next
+    }
+
+    /// Handles a segment that it [owns](Self::owns).
     pub fn receive(&mut self, segment: Segment, now: LocalTime) {
         assert!(self.owns(&segment), "the caller refuses the segments of other connections");
         assert!(self.phase != Phase::Closed, "a closed connection has no route");
@@ -279,12 +315,14 @@ impl Connection {
 
     fn on_reset(&mut self, sequence: u64) {
         match self.phase {
-            Phase::Opening => self.end(Some(ECONNREFUSED)),
+            Phase::Opening => self.end(Some(ErrorKind::ConnectionRefused)),
             Phase::TimeWait => self.end(None),
             // It has overtaken data, or is older than the last data (RFC 5961, section 3.2).
             _ if sequence != self.receiver.next => self.must_send = true,
-            _ if self.receiver.is_finished() && !self.sender.is_closed() => self.end(Some(EPIPE)),
-            _ => self.end(Some(ECONNRESET)),
+            _ if self.receiver.is_finished() && !self.sender.is_closed() => {
+                self.end(Some(ErrorKind::BrokenPipe))
+            }
+            _ => self.end(Some(ErrorKind::ConnectionReset)),
         }
     }
 
@@ -339,6 +377,7 @@ impl Connection {
     }
 
     /// The first retransmission timeout.
+    #[must_use]
     pub fn timeout(&self) -> Duration {
         (TIMEOUT_MIN + 2 * self.round_trip).min(TIMEOUT_MAX)
     }
@@ -359,6 +398,7 @@ impl Connection {
     }
 
     /// When to call [`on_timeout`](Self::on_timeout). It is valid when [`next`](Self::next) has returned `None`.
+    #[must_use]
     pub fn next_timeout(&self) -> Option<LocalTime> {
         let retry_at = self.retry.map(|retry| retry.at);
         let all = [
@@ -378,7 +418,7 @@ impl Connection {
             return self.end(None);
         }
         if is_due(self.gives_up_at()) {
-            return self.end(Some(ETIMEDOUT));
+            return self.end(Some(ErrorKind::TimedOut));
         }
         self.must_send |= is_due(self.acknowledge_at);
         if let Some(retry) = self.retry.as_mut().filter(|retry| retry.at <= now) {
@@ -394,7 +434,7 @@ impl Connection {
                 None => count >= keepalive.probes,
             };
             if is_dead {
-                return self.end(Some(ETIMEDOUT));
+                return self.end(Some(ErrorKind::TimedOut));
             }
             (self.probes, self.must_probe) = (Some((count + 1, now)), true);
         }

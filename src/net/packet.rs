@@ -3,34 +3,61 @@
 use std::fmt::{self, Write};
 
 use elara_base::node::Message;
-use elara_base::primitives::ids::NodeId;
 use elara_base::system::deployment::TCP_DATA;
 
-use super::address::Route;
-use super::frames;
-use super::tcp::{Content, Segment};
-use super::udp::Datagram;
+use crate::address::Route;
+use crate::segment::{Content, Segment};
 
 /// The size of the headers of IPv4 and TCP, and of IPv4 and UDP, in bytes.
 const TCP_HEADERS: usize = 40;
 const UDP_HEADERS: usize = 28;
 
+/// The names of the kinds of packets in sentences.
+pub const PACKET_NAMES: &[(&str, &str)] = &[
+    ("tcp-open", "a TCP SYN"),
+    ("tcp-ack", "a TCP ACK"),
+    ("tcp-data", "TCP data"),
+    ("tcp-reset", "a TCP RST"),
+];
+
 /// A segment or a datagram between two nodes.
 #[derive(Clone, PartialEq, Eq, Hash)]
-pub struct Packet(pub(super) Payload);
+pub struct Packet(pub Payload);
 
 /// The boxes keep the events of a simulation small.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub(super) enum Payload {
+pub enum Payload {
+    /// TCP.
     Segment(Box<Segment>),
+    /// UDP.
     Datagram(Box<Datagram>),
     /// No socket has taken a datagram with this route: "port unreachable" of ICMP.
     Unreachable(Box<Route>),
 }
 
+/// A message of UDP.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct Datagram {
+    /// Its sender and its receiver.
+    pub route: Route,
+    /// Its payload.
+    pub bytes: Vec<u8>,
+    /// The fields of IP that a receiver can ask for.
+    pub header: Header,
+}
+
+/// The fields of an IP header that a sender can choose.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct Header {
+    /// The TTL of IPv4.
+    pub hop_limit: u8,
+    /// The TOS of IPv4.
+    pub traffic_class: u8,
+}
+
 impl Packet {
     /// Leaves out the data of TCP. The receiver will see a gap in the stream.
-    pub(crate) fn drop_bytes(&mut self) {
+    pub fn drop_bytes(&mut self) {
         if let Payload::Segment(segment) = &mut self.0 {
             segment.drop_bytes();
         }
@@ -60,10 +87,6 @@ impl Message for Packet {
             }
             Payload::Segment(_) | Payload::Unreachable(_) => None,
         }
-    }
-
-    fn frames(&self, ends: [NodeId; 2]) -> Vec<Vec<u8>> {
-        frames::encode(self, ends)
     }
 
     fn size(&self) -> usize {

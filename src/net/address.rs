@@ -1,0 +1,97 @@
+//! The addresses of the simulated network. A node has the loopback addresses and one IPv4 address.
+
+use std::io::ErrorKind;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+
+use elara_base::primitives::ids::NodeId;
+
+/// The address of a node.
+#[must_use]
+pub const fn address_of(node: NodeId) -> Ipv4Addr {
+    Ipv4Addr::from_bits(u32::from_be_bytes([10, 0, 0, 1]) + node.0)
+}
+
+/// The sender and the receiver of a packet.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct Route {
+    /// The sender.
+    pub from: SocketAddr,
+    /// The receiver.
+    pub to: SocketAddr,
+}
+
+impl Route {
+    /// The route of a response.
+    #[must_use]
+    pub const fn reversed(self) -> Self {
+        Self { from: self.to, to: self.from }
+    }
+}
+
+/// A node's place in the network.
+#[derive(Clone, Copy, Debug)]
+pub struct Host {
+    /// The node itself.
+    pub node: NodeId,
+    /// The number of nodes.
+    pub nodes: u32,
+}
+
+impl Host {
+    /// The address at which other nodes reach it.
+    #[must_use]
+    pub const fn address(self) -> Ipv4Addr {
+        address_of(self.node)
+    }
+
+    /// Whether packets for this address stay within the node.
+    #[must_use]
+    pub fn owns(self, ip: IpAddr) -> bool {
+        self.node_at(ip) == Some(self.node)
+    }
+
+    /// The node that gets this node's packets for an address.
+    #[must_use]
+    pub fn node_at(self, ip: IpAddr) -> Option<NodeId> {
+        match ip {
+            _ if ip.is_loopback() => Some(self.node),
+            IpAddr::V4(ip) => {
+                let index = ip.to_bits().checked_sub(address_of(NodeId(0)).to_bits())?;
+                (index < self.nodes).then_some(NodeId(index))
+            }
+            IpAddr::V6(_) => None,
+        }
+    }
+
+    /// The route from a socket that is bound to `local`.
+    ///
+    /// # Errors
+    /// `NetworkUnreachable` if no node has the address, and `InvalidInput` for a route from a
+    /// loopback address to another node.
+    pub fn route(self, local: SocketAddr, to: SocketAddr) -> Result<Route, ErrorKind> {
+        let route = self.complete(local, to);
+        let node = self.node_at(route.to.ip()).ok_or(ErrorKind::NetworkUnreachable)?;
+        if route.from.is_ipv4() != route.to.is_ipv4() {
+            return Err(ErrorKind::NetworkUnreachable);
+        }
+        if node != self.node && route.from.ip().is_loopback() {
+            return Err(ErrorKind::InvalidInput);
+        }
+        Ok(route)
+    }
+
+    /// Replaces the unspecified addresses of a route: a destination by the loopback address, and a source by the nearest one.
+    #[must_use]
+    pub fn complete(self, mut from: SocketAddr, mut to: SocketAddr) -> Route {
+        let loopback: IpAddr =
+            if to.is_ipv4() { Ipv4Addr::LOCALHOST.into() } else { Ipv6Addr::LOCALHOST.into() };
+        if to.ip().is_unspecified() {
+            to.set_ip(loopback);
+        }
+        if from.ip().is_unspecified() {
+            let is_near = to.is_ipv6() || to.ip().is_loopback();
+            from.set_ip(if is_near { loopback } else { self.address().into() });
+        }
+        Route { from, to }
+    }
+}
