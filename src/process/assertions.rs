@@ -7,10 +7,10 @@ use elara_base::node::incident::{Incident, IncidentKind};
 use elara_base::primitives::names::interned;
 use elara_base::primitives::time::Instant;
 use elara_base::trace::{Event, Fact, Interest};
+use elara_checkers::incidents::{DamagedDisks, violation};
 use elara_checkers::{Checker, Property, Severity, Verdict, Violation, When};
 use serde_json::Value as Json;
 
-use crate::incidents::{DamagedDisks, violation};
 use crate::lines::LineBuffer;
 use crate::protocol::excerpt;
 

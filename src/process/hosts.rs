@@ -8,13 +8,13 @@ use elara_base::system::{
     Assumption, Description, OptionKind, OptionSchema, PROGRAM_HOST, SERVERS_HOST, SystemConfig,
 };
 use elara_checkers::Checker;
+use elara_checkers::exit::Exit;
 use elara_checkers::histories::availability::EachFunctionSucceeds;
 use elara_net::packet::PACKET_NAMES;
 use elara_workloads::commands::COMMANDS;
 use elara_workloads::set::BROADCAST;
 
 use crate::assertions::AssertionsHold;
-use crate::exit::Exit;
 use crate::names::NodeNames;
 use crate::program::ProgramSettings;
 use crate::protocol::Protocol;

@@ -13,8 +13,7 @@
 //!   program, in a node, a server or a client.
 //! - [`services`]: the key-value stores and the timestamp oracle that programs can use.
 //! - [`call_notes`]: names the system call at which two runs differ. [`source`]: places in a program's code.
-//! - `claims`: what programs report to elara's checkers. [`assertions`]: those of the Antithesis SDK. [`exit`]: the checker of
-//!   their ends.
+//! - `claims`: what programs report to elara's checkers. [`assertions`]: those of the Antithesis SDK.
 //!
 //! **This crate is internal to elara.** Any release may change it; depend on `elara` instead.
 
@@ -24,10 +23,8 @@ pub mod assertions;
 pub mod call_notes;
 mod claims;
 pub mod command;
-pub mod exit;
 mod guest;
 pub mod hosts;
-mod incidents;
 pub mod last_words;
 mod lines;
 pub mod names;

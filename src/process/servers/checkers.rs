@@ -8,9 +8,9 @@ use elara_base::primitives::time::Instant;
 use elara_base::system::deployment::Deployment;
 use elara_base::trace::{Event, Fact, Interest};
 use elara_base::words::log_lines::masked;
+use elara_checkers::incidents::{DamagedDisks, violation};
 use elara_checkers::{Checker, Property, Severity, Verdict, Violation, ViolationKind, When};
 
-use crate::incidents::{DamagedDisks, violation};
 use crate::servers::check::CheckSucceeds;
 use crate::servers::forbid::Forbidden;
 

@@ -13,9 +13,8 @@ use elara_base::trace::notice::NoticeReader;
 use elara_base::trace::{Event, Fact, Interest};
 use elara_base::words::log_lines::masked;
 use elara_base::words::{format_duration, operations};
+use elara_checkers::incidents::{DamagedDisks, violation};
 use elara_checkers::{Checker, Property, Severity, Verdict, Violation, ViolationKind, When};
-
-use crate::incidents::{DamagedDisks, violation};
 
 /// Checks that nothing happens after the set-up that the scenario forbids.
 #[derive(Debug, Default)]

@@ -8,14 +8,12 @@ use std::time::Duration;
 
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::time::Instant;
+use elara_checkers::exit::START_MAX;
 use elara_simulation::outcome::{Downtime, FaultSpan};
 use elara_simulation::world::assumptions::harms_disk;
 use elara_simulation::world::fault::{Fault, MachineFault};
 
 use crate::verdict::Circumstances;
-
-/// A node that was started less than this ago may be about to give up again.
-const START_MAX: Duration = Duration::from_secs(5);
 
 /// Something that may have taken durable data from a node.
 pub struct Damage {

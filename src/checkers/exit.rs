@@ -1,4 +1,4 @@
-//! The checker of the ends of programs, which every run of programs has.
+//! The checker of the ends of programs, which every run of programs or async services has.
 //!
 //! A node must never end. A server may, since its supervisor starts it again. But it must not crash, and after the faults it must
 //! not keep ending for all the time that the scenario allows for a recovery.
@@ -11,12 +11,12 @@ use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::text::Text;
 use elara_base::primitives::time::Instant;
 use elara_base::trace::{Event, Fact, Interest, Stop};
-use elara_checkers::{Checker, Property, Severity, Verdict, Violation, ViolationKind, When};
 
 use crate::incidents::DamagedDisks;
+use crate::{Checker, Property, Severity, Verdict, Violation, ViolationKind, When};
 
 /// A server that ends within this time has not got beyond its start.
-const START_MAX: Duration = Duration::from_secs(5);
+pub const START_MAX: Duration = Duration::from_secs(5);
 
 /// A server that has run for less than this time at the end of a run may be about to end again.
 const JUST_STARTED: Duration = Duration::from_secs(1);

@@ -5,11 +5,12 @@ use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::sorted::SortedSet;
 use elara_base::primitives::text::Text;
 use elara_base::trace::{Event, Fact};
-use elara_checkers::{DamagedNode, Violation};
+
+use crate::{DamagedNode, Violation};
 
 /// The nodes from whose disks a fault may have taken durable data. To give up is a correct reaction to that.
 #[derive(Debug, Default)]
-pub(crate) struct DamagedDisks(SortedSet<NodeId>);
+pub struct DamagedDisks(SortedSet<NodeId>);
 
 impl DamagedDisks {
     /// Observes an event, and returns its incident.
@@ -22,12 +23,15 @@ impl DamagedDisks {
         None
     }
 
+    /// Whether this node is among them.
+    #[must_use]
     pub fn contains(&self, node: NodeId) -> bool {
         self.0.contains(&node)
     }
 
     /// Marks the failure of a node that is among them. It does not end the run, since it may be
     /// excused.
+    #[must_use]
     pub fn mark(&self, violation: Violation, kind: IncidentKind) -> Violation {
         let Some(node) = violation.failed_node().filter(|node| self.contains(*node)) else {
             return violation;
@@ -38,7 +42,8 @@ impl DamagedDisks {
 }
 
 /// The violation that consists of this incident alone.
-pub(crate) fn violation(event: &Event, incident: &Incident) -> Violation {
+#[must_use]
+pub fn violation(event: &Event, incident: &Incident) -> Violation {
     let node = event.node.map(|node| node.to_string());
     let actor = node.or(incident.client.map(|it| it.to_string())).expect("a program has a machine");
     let message = Text::from(actor).then(" ").quote(event.fact.to_string());
