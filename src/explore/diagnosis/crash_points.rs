@@ -16,7 +16,7 @@ use elara_crash::search::{CrashOptions, Explained, visit};
 use elara_crash::step::DiskStep;
 use elara_crash::subject::Complaint;
 use elara_run::options::RunOptions;
-use elara_run::report::{RunReport, StopCause};
+use elara_run::report::{RunReport, StopCause, ViolationStatus};
 use elara_run::systems::System;
 use elara_run::{expand, run_until, run_valid};
 use elara_scenario::Scenario;
@@ -258,9 +258,12 @@ fn explain(
     let name = file_name(&run);
     let stem = name.strip_suffix(".json").unwrap_or(&name);
     let name = format!("{stem}-crash-{}.json", &run.digest[..DIGITS]);
-    let known = subject.scenario.known.iter().find(|it| it.matches(&found.checker, &found.message));
+    let known = match &found.status {
+ViolationStatus::Known(name) => Some(name.clone()),
+ViolationStatus::Counts | ViolationStatus::Excused(_) => None,
+};
     let explained =
-        Explained { diagnosis, case: case.clone(), known: known.map(|it| it.name.clone()) };
+        Explained { diagnosis, case: case.clone(), known };
     Some((explained, (name, failure_scenario(&scenario, &run)?)))
 }
 
