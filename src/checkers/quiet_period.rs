@@ -82,6 +82,8 @@ enum NodeState {
 pub struct QuietPeriod {
     /// When the quiet phase began, or the later end of the backlog that the faults have left.
     began: Option<Instant>,
+    /// The same without the backlog.
+    pub(crate) phase_began: Option<Instant>,
     nodes: SortedMap<NodeId, NodeState>,
     /// The nodes that are still partitioned in the quiet phase, each with the index of a fault that partitions it.
     cut_off: SortedSet<(NodeId, u32)>,
@@ -98,7 +100,7 @@ impl QuietPeriod {
     pub fn observe(&mut self, event: &Event) {
         let state = match event.fact {
             Fact::PhaseBegan("quiet") => {
-                self.began = Some(event.at);
+                (self.began, self.phase_began) = (Some(event.at), Some(event.at));
                 return;
             }
             Fact::Backlog { until } => {

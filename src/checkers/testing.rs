@@ -130,6 +130,10 @@ impl Script {
         self.push(Some(node), Fact::LeftCutOff { index })
     }
 
+    pub fn backlog_until(self, millis: u64) -> Self {
+        self.push(None, Fact::Backlog { until: Instant::from_nanos(millis * 1_000_000) })
+    }
+
     pub fn fault_ends(self, index: u32) -> Self {
         self.push(None, Fact::FaultEnded { index, kind: "partition" })
     }

@@ -65,7 +65,7 @@ struct Reads {
     checked: SortedMap<Option<NodeId>, bool>,
     /// The real servers that have clients. Those of other kinds answer no reads.
     addressed: SortedSet<NodeId>,
-    /// Whether the last read was too early only because a node has restarted in the quiet phase.
+    /// Whether the last read was too early only because of a backlog, or of a restart in the quiet phase.
     is_postponed: bool,
 }
 
@@ -110,7 +110,7 @@ impl Reads {
             let quiet = &self.patience.quiet;
             self.is_postponed = !self.checked.contains_key(&node)
                 && !quiet.is_any_node_away()
-                && quiet.overdue(Instant::ZERO, self.within(), invoked)
+                && quiet.phase_began.is_some_and(|began| began + self.within() <= invoked)
                 && !self.patience.should_show(Instant::ZERO, history, invoked);
         }
         is_read.then_some(Step::Read(Read { answer: history, invoked, node }))

@@ -101,3 +101,13 @@ fn an_addition_in_doubt_counts_wholly_or_not_at_all() {
     );
     assert_violation(&reads(8), "returns 8, but the sum is 1 to 5");
 }
+
+#[test]
+fn final_reads_are_repeated_if_a_backlog_has_made_them_too_early() {
+    let script = added().at(1_000).phase("quiet").backlog_until(1_500).at(11_000);
+    let mut checker = Union::new("union", "add", Patience::default());
+    for event in script.reads_at(0, list(&[1])).events() {
+        checker.observe(event).unwrap();
+    }
+    assert!(checker.is_waiting());
+}
