@@ -64,8 +64,15 @@ pub(super) fn judge(run: &Circumstances<'_>, violations: Vec<ViolationReport>) -
     });
     report.known = known.collect::<SortedSet<_>>().into_iter().collect();
     if !report.known.is_empty() {
-        // Known failures often leave gaps. A limit or a broken assumption is not their doing.
-        report.is_tolerated = report.stopped.is_none() && run.broken.is_none();
+        // Known failures often leave gaps. A limit or a broken assumption is not their doing, nor
+        // is a node that cannot start, unless it has failed in a known way.
+        let has_failed =
+            |node| outcome.violations.iter().any(|(_, found)| found.failed_node() == Some(node));
+        let mut others = overview.cluster.nodes().filter(|node| !has_failed(*node));
+        let is_lost = |node| run.lost_node(node).is_some_and(|lost| lost.is_unexplained);
+        report.is_tolerated = report.stopped.is_none()
+            && run.broken.is_none()
+            && (overview.has_servers || !others.any(is_lost));
         let names = report.known.join("`, `");
         for reason in &mut report.unknown_because {
             *reason = format!(
