@@ -15,6 +15,8 @@ const DEPTH_MAX: usize = 3;
 /// The recursion limit of `collect_objects`, because definitions in the schema may refer to themselves.
 const RECURSION_MAX: usize = 6;
 
+const TOP_LEVEL: &str = "the scenario itself, not in a part of it";
+
 const COMMENT: KnownName<'_> =
     KnownName { name: comment::KEY, synonyms: &["//", "#", "comment", "comments", "note"] };
 
@@ -33,6 +35,10 @@ pub fn unknown_key(
         return problem.hint(format!("did you mean `{intended}`?"));
     }
     let locations = valid_locations(key, context);
+    // Only the keys that go with `servers` can be unknown where the schema has them.
+    if locations == [TOP_LEVEL] && known().any(|known| known.name == "servers") {
+        return problem.hint("it is only for real servers, in a scenario with the key `servers`");
+    }
     if !locations.is_empty() {
         return problem.hint(format!("it belongs in {}", locations.join(" or in ")));
     }
@@ -91,7 +97,7 @@ impl<'s> Section<'s> {
 
     fn describe(&self) -> String {
         match &*self.path {
-            "" => "the scenario itself, not in a part of it".to_owned(),
+            "" => TOP_LEVEL.to_owned(),
             path if self.is_list => format!("an entry of `{path}`"),
             path => format!("`{path}`"),
         }
