@@ -29,6 +29,10 @@ pub(crate) fn report(body: &Json) -> Result<Option<Report>, String> {
         let number = body[name].as_i64().and_then(|number| u64::try_from(number).ok());
         number.ok_or_else(|| needs(&format!("`{name}`, a whole number below 2^63")))
     };
+    let digest = |name: &str| {
+        let value = body.get(name).ok_or_else(|| needs(&format!("`{name}`, of any type")));
+        value.map(|value| Digest::of(&value.to_string()))
+    };
     Ok(Some(match kind {
         "mark" => {
             let name = body["name"].as_str().ok_or_else(|| needs("`name`, a text"))?;
@@ -46,9 +50,11 @@ pub(crate) fn report(body: &Json) -> Result<Option<Report>, String> {
         }
         "apply" => {
             let index = LogIndex(number("index")?);
-            let entry = body.get("entry").ok_or_else(|| needs("`entry`, of any type"))?;
-            let digest = Digest::of(&entry.to_string());
-            Report::Claim(Claim::Apply { index, digest, request: None })
+            Report::Claim(Claim::Apply { index, digest: digest("entry")?, request: None })
+        }
+        "snapshot" => {
+            let (index, generation) = (LogIndex(number("index")?), Generation(number("term")?));
+            Report::Claim(Claim::Snapshot { index, generation, state: digest("state")? })
         }
         _ => return Ok(None),
     }))
