@@ -151,6 +151,12 @@ pub trait Node: Sized + 'static {
         Vec::new()
     }
 
+    /// The part of the node that invariants see, if it exists yet.
+    #[doc(hidden)]
+    fn memory(&self) -> Option<&dyn std::any::Any> {
+        Some(self)
+    }
+
     /// Describes the event that the node waits for. Reports show it if a run makes no progress.
     fn waits_for(&self) -> String {
         String::new()

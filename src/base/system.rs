@@ -95,6 +95,9 @@ pub struct Description {
     /// The smallest cluster that a swarm may try instead of the scenario's, if the nodes are all alike. With `None`, a swarm
     /// keeps all nodes.
     pub nodes_min: Option<usize>,
+    /// The hosts that each of its clusters has besides the nodes of the scenario.
+    #[doc(hidden)]
+    pub other_hosts: &'static [OtherHost],
     /// The rules of its disks, unless the scenario states others.
     pub file_system: FileSystem,
     /// The nodes that serve clients.
@@ -132,6 +135,15 @@ pub struct Description {
     pub message_names: &'static [&'static [(&'static str, &'static str)]],
 }
 
+/// A host that is no member of its cluster and gets no requests of the workload, such as a proxy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct OtherHost {
+    /// Its name, for faults and reports.
+    pub name: &'static str,
+    /// Whether it runs the script of a test. Random faults spare it.
+    pub is_script: bool,
+}
+
 /// A `Workload` in a [`Description`]. No other type implements it.
 pub trait OwnWorkload: Any + Sync {}
 
@@ -166,6 +178,7 @@ impl Description {
             keys_max: u64::MAX,
             first_node_number: None,
             nodes_min: None,
+            other_hosts: &[],
             served_by: ServedBy::AnyNode,
             sessions: SessionSupport::None,
             promises: None,

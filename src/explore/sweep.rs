@@ -201,7 +201,7 @@ fn run_queued(
     scenario: &Scenario,
     options: &SweepOptions,
     queued: QueuedRun,
-    stop: &dyn Fn() -> bool,
+    stop: &(dyn Fn() -> bool + Sync),
 ) -> Result<FinishedRun, RunError> {
     let seed = queued.seed;
     let without = options.without.clone();

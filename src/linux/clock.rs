@@ -11,14 +11,11 @@ use std::time::Duration;
 
 use elara_base::node::context::Machine;
 use elara_base::primitives::random::Stream;
-use elara_base::primitives::time::{LocalTime, nanos};
+use elara_base::primitives::time::{EPOCH, LocalTime, nanos};
 use nix::libc;
 
 use crate::errno::{EINVAL, Result};
 use crate::wait_queue::WaitQueue;
-
-/// The default of the wall clock at time 0, in nanoseconds since 1970: a day in November 2023.
-const EPOCH: i64 = 1_700_000_000_000_000_000;
 
 /// The range of the monotonic clock at the start of a program. It excludes 0, which some programs take for "never".
 const UPTIME: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(3_600));

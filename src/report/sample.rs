@@ -203,6 +203,7 @@ fn overview() -> Overview {
         cluster: Cluster {
             roles: Vec::new(),
             spared: Vec::new(),
+            other_hosts: 0,
             kinds: Vec::new(),
             names: ["e1", "e2", "w1"].map(str::to_owned).to_vec(),
             regions: vec![region("east", &[0, 1]), region("west", &[2])],

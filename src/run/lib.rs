@@ -130,7 +130,7 @@ pub fn run_until(
     system: &dyn System,
     scenario: &Scenario,
     options: &RunOptions,
-    stop: &dyn Fn() -> bool,
+    stop: &(dyn Fn() -> bool + Sync),
 ) -> Result<RunReport, RunError> {
     let (expected, given) = (scenario.system.name(), system.description().name);
     if expected != given {
@@ -154,9 +154,9 @@ pub fn run_valid(
     system: &dyn System,
     scenario: &Scenario,
     options: &RunOptions,
-    stop: &dyn Fn() -> bool,
+    stop: &(dyn Fn() -> bool + Sync),
 ) -> Result<RunReport, RunError> {
-    with_simulation(system, scenario, options, |simulation, context| {
+    with_enclosed_simulation(system, scenario, options, |simulation, context| {
         let outcome = simulation.run_with_progress(&mut |now| {
             options.progress.reached(now);
             if stop() || programs::has_host_error() {
@@ -199,10 +199,22 @@ pub fn disks_after_power_failure(
     options: &RunOptions,
     time: Instant,
 ) -> Result<SortedMap<NodeId, SimulatedDisk>, RunError> {
-    with_simulation(system, scenario, options, |simulation, _| {
+    with_enclosed_simulation(system, scenario, options, |simulation, _| {
         simulation.disks_after_power_failure(time)
     })
     .map(|(disks, _)| disks)
+}
+
+fn with_enclosed_simulation<T: Send>(
+    system: &dyn System,
+    scenario: &Scenario,
+    options: &RunOptions,
+    then: impl FnOnce(Simulation, RunContext<'_>) -> T + Send,
+) -> Result<(T, Option<RunInputs>), RunError> {
+    let mut result = None;
+    let run = || result = Some(with_simulation(system, scenario, options, then));
+    system.enclose(options.seed.unwrap_or(scenario.seed), Box::new(run));
+    result.expect("the system has made the run")
 }
 
 fn with_simulation<T>(
@@ -240,6 +252,7 @@ fn simulate<T>(
     let without = scenario.without_also(&options.without);
     let mut config = scenario.system.config(&without).map_err(RunError::new)?;
     config = config.with_workload(scenario.workload.kind.map_or("", |kind| kind.name));
+    config = config.with_node_names(scenario.cluster.names.clone());
     if let Some(deployment) = &scenario.system.deployment {
         config = config.with_deployment(deployment.clone(), scenario.workload.groups().count());
     }
@@ -302,11 +315,7 @@ fn simulate<T>(
         assumptions,
         cannot_work,
     };
-    let simulation = Simulation::with_host(
-        simulation,
-        system.host(config.with_node_names(scenario.cluster.names.clone())),
-        checkers,
-    );
+    let simulation = Simulation::with_host(simulation, system.host(config), checkers);
     Ok(then(simulation.with_first_disks(&first_disks), context))
 }
 

@@ -29,7 +29,7 @@ pub struct Repeater<'a> {
     /// The scenario of the first run.
     pub scenario: &'a Scenario,
     /// Called during each run; returns whether to stop.
-    pub stop: &'a dyn Fn() -> bool,
+    pub stop: &'a (dyn Fn() -> bool + Sync),
 }
 
 /// The result of repeating a run.
@@ -84,7 +84,7 @@ impl<'a> Repeater<'a> {
         let (found, sources) = if self.system.runs_programs() {
             uncontrolled_sources(|| self.find_difference(run))
         } else {
-            (self.find_difference(run), Vec::new())
+            (self.find_difference(run), self.system.leaks().into_iter().map(String::from).collect())
         };
         let rare = || format!("the difference is intermittent: {RUNS} more runs were identical");
         let mut difference = found?.unwrap_or_else(rare);

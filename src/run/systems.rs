@@ -27,6 +27,18 @@ pub trait System: Sync {
     #[doc(hidden)]
     fn host(&self, config: SystemConfig) -> Box<dyn Host>;
 
+    /// Calls `run` once, on the thread that the nodes of a run with this seed need.
+    #[doc(hidden)]
+    fn enclose(&self, _seed: u64, run: Box<dyn FnOnce() + Send + '_>) {
+        run();
+    }
+
+    /// The usual reasons why two runs of its nodes differ, each with its remedy.
+    #[doc(hidden)]
+    fn leaks(&self) -> Vec<&'static str> {
+        Vec::new()
+    }
+
     /// Creates the system's own checkers for one run, in addition to elara's.
     fn checkers(&self, _config: &SystemConfig) -> Vec<Box<dyn Checker>> {
         Vec::new()

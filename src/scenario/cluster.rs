@@ -33,6 +33,7 @@ impl Object for Cluster {
         .synonyms(&["size", "count", "servers", "replicas"])
         .required(&mut self.names, NAMES);
         keys.publish(|context| {
+            self.add_other_hosts(context.other_hosts);
             context.nodes.set(self.clone()).expect("a scenario has one cluster");
         });
         keys.key("regions", "the regions, each with its nodes; a node is in at most one")
@@ -47,8 +48,17 @@ const NAMES: Codec<Vec<String>> = Codec::new(
             schema::number("integer", 1, NODES_MAX),
         ])
     },
-    |json, context| read_names(json, context.first_node_number),
-    |names, _| json!(names),
+    |json, context| {
+        let names = read_names(json, context.first_node_number)?;
+        match context.other_hosts.iter().find(|host| names.iter().any(|name| name == host.name)) {
+            Some(host) => {
+                let problem = format!("the system has a host `{}` already", host.name);
+                Err(Problem::at(json, problem).hint("list only the nodes of the service"))
+            }
+            None => Ok(names),
+        }
+    },
+    |names, cluster| json!(names[..names.len() - cluster.other_hosts]),
 );
 
 pub const REGIONS: Codec<Vec<Region>> = Codec::new(

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use elara_base::primitives::time::Instant;
 use elara_base::system::deployment::Deployment;
-use elara_base::system::{DEFAULT_DESCRIPTION, Description};
+use elara_base::system::{DEFAULT_DESCRIPTION, Description, OtherHost};
 use elara_simulation::world::cluster::Cluster;
 use elara_workloads::Workload;
 use elara_workloads::level::Level;
@@ -38,6 +38,8 @@ pub struct Context<'a> {
     pub functions: Cell<Functions>,
     /// The number in the name of the first node, if the cluster is given by its size.
     pub first_node_number: usize,
+    /// The hosts that the system adds to the cluster.
+    pub other_hosts: &'static [OtherHost],
     /// The directory of the file.
     pub folder: String,
     pub client_count: Cell<u64>,
@@ -64,6 +66,7 @@ impl<'a> Context<'a> {
             consistency: None,
             functions: Cell::new(Functions::Any),
             first_node_number: 1,
+            other_hosts: &[],
             folder: String::new(),
             client_count: Cell::new(0),
             duration: Cell::new(Duration::ZERO),

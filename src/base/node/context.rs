@@ -350,6 +350,13 @@ impl<'a> Machine<'a> {
         self.effects.push(Effect::Incident(Box::new(incident)));
     }
 
+    /// Whether a trace or a trigger reads the lines of [`log`](Self::log).
+    #[must_use]
+    #[doc(hidden)]
+    pub const fn is_log_read(&self) -> bool {
+        self.effects.tracing || self.effects.watches_logs
+    }
+
     /// The items that the tap of the run needs.
     #[must_use]
     #[doc(hidden)]

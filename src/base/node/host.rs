@@ -224,7 +224,7 @@ impl<N: Node> Host for Nodes<N> {
     }
 
     fn memory(&self, node: NodeId) -> Option<&dyn Any> {
-        Some(self.processes.get(node.index())?.node.as_ref()?)
+        self.processes.get(node.index())?.node.as_ref()?.memory()
     }
 
     fn variables(&self, node: NodeId) -> Vec<(&'static str, Vec<Text>)> {

@@ -43,6 +43,8 @@ pub enum Purpose {
     User = 9,
     /// One part of the kernel that runs a node's program, such as its scheduler; `a` names the part.
     Kernel = 10,
+    /// The entropy that async nodes get from the C library.
+    Entropy = 11,
 }
 
 /// A probability, as a number of parts in 2^32.

@@ -32,6 +32,9 @@ pub struct LocalTime(u64);
 #[serde(transparent)]
 pub struct WallTime(i64);
 
+/// The date that programs see at the wall time 0 by default, in nanoseconds since 1970: a day in November 2023.
+pub const EPOCH: i64 = 1_700_000_000_000_000_000;
+
 /// A duration in whole nanoseconds.
 ///
 /// # Panics

@@ -259,11 +259,10 @@ fn explain(
     let stem = name.strip_suffix(".json").unwrap_or(&name);
     let name = format!("{stem}-crash-{}.json", &run.digest[..DIGITS]);
     let known = match &found.status {
-ViolationStatus::Known(name) => Some(name.clone()),
-ViolationStatus::Counts | ViolationStatus::Excused(_) => None,
-};
-    let explained =
-        Explained { diagnosis, case: case.clone(), known };
+        ViolationStatus::Known(name) => Some(name.clone()),
+        ViolationStatus::Counts | ViolationStatus::Excused(_) => None,
+    };
+    let explained = Explained { diagnosis, case: case.clone(), known };
     Some((explained, (name, failure_scenario(&scenario, &run)?)))
 }
 

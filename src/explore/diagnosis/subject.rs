@@ -161,6 +161,9 @@ impl Subject for ScenarioSubject<'_> {
     fn place(&self, step: usize) -> Option<String> {
         let StepMoment { node, caller, .. } = self.moments[step];
         if !self.reruns.system.runs_programs() {
+            // The files of an async node call the disk later, from a place that helps nobody.
+            let is_async = |file: &str| file.contains("src/tokio/") || file.contains("elara-tokio");
+            let caller = caller.filter(|caller| !is_async(caller.file()));
             return caller.map(|caller| format!("{}:{}", caller.file(), caller.line()));
         }
         place_of_disk_call(node, self.steps[step].call, || {

@@ -18,6 +18,16 @@ pub(super) fn remove_faults(shrinker: &mut Shrinker<'_>) -> bool {
     })
 }
 
+/// The same for the faults of the nemesis alone.
+pub(super) fn remove_random_faults(shrinker: &mut Shrinker<'_>) -> bool {
+    let faults = shrinker.best().faults.iter().cloned();
+    let (random, stated): (Vec<_>, Vec<_>) = faults.partition(|fault| fault.can_be_held_back);
+    shrinker.minimize(random.len(), |scenario, kept| {
+        let kept = kept.iter().map(|&index| &random[index]);
+        scenario.faults = stated.iter().chain(kept).cloned().collect();
+    })
+}
+
 /// Switches patterns on again if the failure does not need them off.
 pub(super) fn restore_patterns(shrinker: &mut Shrinker<'_>) -> bool {
     let all = shrinker.best().without.clone();

@@ -12,14 +12,15 @@ use elara_simulation::world::network::fates::LinkEnd;
 
 /// The scenario without a node; `None` if another part needs the node.
 pub(super) fn without_node(scenario: &Scenario, removed: NodeId) -> Option<Scenario> {
+    let members = scenario.cluster.members().len();
+    if members == 1 || removed.index() >= members || !scenario.cluster.roles.is_empty() {
+        return None;
+    }
     let mut smaller = scenario.clone();
     if scenario.system.description.first_node_number.is_some() {
-        smaller.cluster.names.pop();
+        smaller.cluster.names.remove(members - 1);
     } else {
         smaller.cluster.names.remove(removed.index());
-    }
-    if smaller.cluster.names.is_empty() || !smaller.cluster.roles.is_empty() {
-        return None;
     }
     for region in &mut smaller.cluster.regions {
         region.nodes = renumber(&region.nodes, removed);

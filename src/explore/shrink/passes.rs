@@ -2,7 +2,7 @@
 
 use elara_run::systems::System;
 
-use crate::shrink::{Shrinker, explicit, lists, operations, simplify, slow, times};
+use crate::shrink::{Shrinker, edit, explicit, lists, operations, simplify, slow, times};
 
 /// The maximal number of rounds, in case two edits undo each other.
 const ROUNDS_MAX: usize = 20;
@@ -16,6 +16,12 @@ const SEEDS_OF_PROGRAMS: u64 = 2;
 /// Runs all passes that pay for this system.
 pub(super) fn run_all(shrinker: &mut Shrinker<'_>, system: &dyn System) {
     explicit::fix_roles(shrinker);
+    // The assertions of a script may rely on all that the scenario states, even on its faults.
+    if system.description().other_hosts.iter().any(|host| host.is_script) {
+        shrinker.apply_all(vec![edit(explicit::fix_stream_ids)]);
+        while lists::remove_random_faults(shrinker) {}
+        return;
+    }
     if system.runs_programs() {
         shrinker.seeds_max = SEEDS_OF_PROGRAMS;
         slow::cut(shrinker);

@@ -237,7 +237,7 @@ impl<'a> CandidateRunner<'a> {
         &self,
         index: usize,
         make: MakeCandidate<'_>,
-        stop: &dyn Fn() -> bool,
+        stop: &(dyn Fn() -> bool + Sync),
     ) -> ControlFlow<SearchEnd, PassedDigest> {
         if self.must_stop() {
             return Break(SearchEnd::OutOfBudget);
@@ -272,7 +272,11 @@ impl<'a> CandidateRunner<'a> {
 
     /// A run that is cut short may only have ended before the system has done its work. One that
     /// fails before its final reads is the same with any quiet phase.
-    fn fails_with_original_quiet(&self, failing: &FailingRun, stop: &dyn Fn() -> bool) -> bool {
+    fn fails_with_original_quiet(
+        &self,
+        failing: &FailingRun,
+        stop: &(dyn Fn() -> bool + Sync),
+    ) -> bool {
         let FailingRun { scenario, report } = failing;
         scenario.quiet == self.quiet
             || (scenario.quiet < self.quiet && report.audit() == Instant::MAX)
@@ -280,7 +284,7 @@ impl<'a> CandidateRunner<'a> {
     }
 
     /// Whether the checker finds any violation with all patterns on.
-    fn fails_with_patterns(&self, scenario: &Scenario, stop: &dyn Fn() -> bool) -> bool {
+    fn fails_with_patterns(&self, scenario: &Scenario, stop: &(dyn Fn() -> bool + Sync)) -> bool {
         let report = self.report_of(&Scenario { without: Vec::new(), ..scenario.clone() }, stop);
         report.is_some_and(|report| violation_by(&report, &self.checker).is_some())
     }
@@ -324,7 +328,11 @@ impl<'a> CandidateRunner<'a> {
     }
 
     /// `None` if the scenario cannot be run, or the run was interrupted.
-    fn report_of(&self, scenario: &Scenario, stop: &dyn Fn() -> bool) -> Option<RunReport> {
+    fn report_of(
+        &self,
+        scenario: &Scenario,
+        stop: &(dyn Fn() -> bool + Sync),
+    ) -> Option<RunReport> {
         let report = match run_valid(self.system, scenario, &self.run_options(), stop) {
             Ok(report) => report,
             Err(error) if error.kind == RunErrorKind::Machine => {
@@ -338,7 +346,7 @@ impl<'a> CandidateRunner<'a> {
 
     /// Runs a scenario up to the violation. `None` if there is none, if it is another failure, or if a broken assumption
     /// explains it.
-    fn run(&self, scenario: Scenario, stop: &dyn Fn() -> bool) -> Option<FailingRun> {
+    fn run(&self, scenario: Scenario, stop: &(dyn Fn() -> bool + Sync)) -> Option<FailingRun> {
         let report = self.report_of(&scenario, stop)?;
         let found = violation_by(&report, &self.checker)?;
         if self.original.as_ref().is_some_and(|original| !original.is_same_failure(found)) {

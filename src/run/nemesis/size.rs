@@ -106,6 +106,7 @@ fn fewer_nodes(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
     let names_nodes =
         |(_, value): &(_, _)| matches!(value, OptionValue::Node(_) | OptionValue::Nodes(_));
     if whole <= min
+        || scenario.cluster.other_hosts > 0
         || !scenario.cluster.regions.is_empty()
         || scenario.system.options.iter().any(names_nodes)
     {

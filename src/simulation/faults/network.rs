@@ -44,7 +44,7 @@ impl Simulation {
             return Vec::new();
         }
         let is_blocked = |a: NodeId, b: NodeId| effect.links.contains(a.into(), b.into());
-        let nodes: Vec<NodeId> = self.options.cluster.nodes().collect();
+        let nodes: Vec<NodeId> = self.options.cluster.members().collect();
         let reachable_count = |node: NodeId| {
             let reaches = |&&other: &&NodeId| !is_blocked(node, other) && !is_blocked(other, node);
             nodes.iter().filter(reaches).count()

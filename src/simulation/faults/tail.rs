@@ -83,7 +83,10 @@ impl Simulation {
         }
         // The program of a client decides for itself whether it asks other servers.
         if self.options.deployment.is_none() {
-            core.extend(self.options.workload.fixed_nodes(self.options.cluster.size()));
+            let cluster = &self.options.cluster;
+            core.extend(self.options.workload.fixed_nodes(cluster.served().count()));
+            // No other node can take over the work of a proxy, say.
+            core.extend(cluster.nodes().skip(cluster.served().count()));
         }
         core.sort_unstable();
         core.dedup();

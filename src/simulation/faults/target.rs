@@ -19,6 +19,10 @@ impl Simulation {
         let mut fault = self.options.faults[index as usize].fault.clone();
         let mut stream = Stream::new(self.options.seed, Purpose::Fault, id, 1);
         let cluster = &self.options.cluster;
+        // A script that began again could repair what the fault has broken.
+        if cluster.other_hosts > 0 {
+            fault.spare(cluster);
+        }
         let mut nodes = Vec::new();
         for target in fault.targets_mut() {
             let (resolved, found) = self.resolve_target(target, &[], &mut stream)?;
@@ -42,6 +46,10 @@ impl Simulation {
             }
             Fault::Machine { effect: MachineFault::Kernel(_), .. } => {
                 nodes.retain(|node| self.machines[node.index()].is_up);
+            }
+            Fault::Reconfigure { members } if cluster.other_hosts > 0 => {
+                nodes.retain(|node| node.index() < cluster.members().len());
+                *members = Target::List(nodes.iter().copied().map(Target::Node).collect());
             }
             Fault::Administer { server, .. } => {
                 nodes = stream.pick(&nodes).copied().into_iter().collect();
@@ -76,7 +84,8 @@ impl Simulation {
     /// The nodes that a role or a random target stands for now.
     fn resolve_role(&self, role: &Target, taken: &[NodeId], stream: &mut Stream) -> Vec<NodeId> {
         let spared = &self.options.cluster.spared;
-        let size = self.options.cluster.size() - spared.len();
+        let members = self.exposed_members();
+        let size = members.len();
         let is_exposed = |node: &NodeId| !spared.contains(node);
         let mut one_of = |among: &Target, fits: &dyn Fn(NodeId) -> bool| {
             let mut nodes = self.resolve_target(among, taken, stream).map_or(Vec::new(), |it| it.1);
@@ -88,9 +97,9 @@ impl Simulation {
             Target::OneOf(targets) => one_of(&Target::List(targets.clone()), &|_| true),
             Target::Any => one_of(&Target::All, &|it| is_exposed(&it)),
             Target::Leader => self.leader().into_iter().filter(is_exposed).collect(),
-            Target::Follower => {
-                one_of(&Target::All, &|it| is_exposed(&it) && is_up(it) && self.may_follow(it))
-            }
+            Target::Follower => one_of(&Target::All, &|it| {
+                members.contains(&it) && is_up(it) && self.may_follow(it)
+            }),
             Target::LeaderOf(among) => one_of(among, &|it| self.leads(it)),
             Target::FollowerOf(among) => one_of(among, &|it| is_up(it) && !self.leads(it)),
             Target::Majority => self.random_nodes(size / 2 + 1, taken, stream),
@@ -113,9 +122,14 @@ impl Simulation {
         }
     }
 
+    fn exposed_members(&self) -> Vec<NodeId> {
+        let cluster = &self.options.cluster;
+        cluster.members().filter(|node| !cluster.spared.contains(node)).collect()
+    }
+
     /// There are none if too few are left.
     fn random_nodes(&self, count: usize, taken: &[NodeId], stream: &mut Stream) -> Vec<NodeId> {
-        let mut nodes = self.options.cluster.exposed();
+        let mut nodes = self.exposed_members();
         nodes.retain(|it| !taken.contains(it));
         stream.shuffle(&mut nodes);
         nodes.truncate(if count <= nodes.len() { count } else { 0 });

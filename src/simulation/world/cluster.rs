@@ -3,6 +3,7 @@
 use elara_base::primitives::digest::Digest;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::time::Instant;
+use elara_base::system::OtherHost;
 use elara_base::system::deployment::Deployment;
 
 use crate::world::fault::Target;
@@ -69,6 +70,8 @@ pub struct Cluster {
     pub roles: Vec<NamedRole>,
     /// The servers that the nemesis and random targets leave out.
     pub spared: Vec<NodeId>,
+    /// How many of the last nodes are the system's [other hosts](OtherHost).
+    pub other_hosts: usize,
 }
 
 impl Cluster {
@@ -96,9 +99,23 @@ impl Cluster {
         Self { names, spared, kinds: kinds.collect(), ..Self::default() }
     }
 
+    /// Adds the other hosts of a system, after the nodes.
+    pub fn add_other_hosts(&mut self, hosts: &[OtherHost]) {
+        for host in hosts {
+            self.spared.extend(host.is_script.then_some(NodeId(self.size() as u32)));
+            self.names.push(host.name.to_owned());
+        }
+        self.other_hosts += hosts.len();
+    }
+
+    /// All nodes but the other hosts. Only they count for a majority.
+    pub fn members(&self) -> impl ExactSizeIterator<Item = NodeId> + use<> {
+        (0..(self.size() - self.other_hosts) as u32).map(NodeId)
+    }
+
     /// The nodes to which clients send their operations. They are the first ones.
     pub fn served(&self) -> impl Iterator<Item = NodeId> + use<> {
-        self.nodes().take(self.kinds.first().map_or(usize::MAX, |kind| kind.nodes.len()))
+        self.members().take(self.kinds.first().map_or(usize::MAX, |kind| kind.nodes.len()))
     }
 
     /// The number of nodes.
