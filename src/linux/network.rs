@@ -30,12 +30,12 @@ use std::rc::Rc;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::random::Stream;
 use elara_base::primitives::time::LocalTime;
+use elara_net::packet::IpPayload;
 pub use elara_net::packet::Packet;
-use elara_net::packet::Payload;
 use nix::libc::{self, AF_INET, AF_INET6, AF_NETLINK, AF_UNIX};
 use nix::libc::{SOCK_DGRAM, SOCK_RAW, SOCK_SEQPACKET, SOCK_STREAM};
 
-use self::address::Host;
+use self::address::IpHost;
 pub use self::address::address_of;
 use self::common::{Budget, Common, Kind};
 pub use self::frames::frames_of;
@@ -56,7 +56,7 @@ pub(crate) type LastPackets = Rc<RefCell<Vec<(NodeId, Packet)>>>;
 
 #[derive(Debug)]
 pub(crate) struct Network {
-    host: Host,
+    host: IpHost,
     budget: Budget,
     tcp: Rc<RefCell<Tcp>>,
     udp: Rc<RefCell<Udp>>,
@@ -66,7 +66,7 @@ pub(crate) struct Network {
 
 impl Network {
     pub fn new(identity: &Identity, mut random: Stream, last_packets: LastPackets) -> Self {
-        let host = Host { node: identity.node, nodes: identity.names.len() as u32 };
+        let host = IpHost { node: identity.node, nodes: identity.names.len() as u32 };
         Self {
             host,
             last_packets,
@@ -140,9 +140,9 @@ impl Network {
     pub fn receive(&mut self, from: NodeId, packet: Packet, now: LocalTime) {
         assert!(from != self.host.node, "packets within a node do not use the network");
         match packet.0 {
-            Payload::Segment(segment) => self.tcp.borrow_mut().receive(*segment, now),
-            Payload::Datagram(datagram) => self.udp.borrow_mut().receive(*datagram),
-            Payload::Unreachable(route) => self.udp.borrow().on_unreachable(*route),
+            IpPayload::Segment(segment) => self.tcp.borrow_mut().receive(*segment, now),
+            IpPayload::Datagram(datagram) => self.udp.borrow_mut().receive(*datagram),
+            IpPayload::Unreachable(route) => self.udp.borrow().on_unreachable(*route),
         }
     }
 

@@ -30,14 +30,14 @@ impl Route {
 
 /// A node's place in the network.
 #[derive(Clone, Copy, Debug)]
-pub struct Host {
+pub struct IpHost {
     /// The node itself.
     pub node: NodeId,
     /// The number of nodes.
     pub nodes: u32,
 }
 
-impl Host {
+impl IpHost {
     /// The address at which other nodes reach it.
     #[must_use]
     pub const fn address(self) -> Ipv4Addr {

@@ -19,7 +19,7 @@ use elara_base::primitives::time::LocalTime;
 
 use crate::address::Route;
 use crate::halves::{Receiver, Sender};
-use crate::segment::{Content, Incarnation, Segment};
+use crate::segment::{Content, Incarnation, TcpSegment};
 
 /// The default size of the send buffer, in bytes. Linux lets it grow to about this.
 pub const SEND_BUFFER: usize = 2 << 20;
@@ -159,7 +159,7 @@ impl Connection {
 
     /// The end that accepts a request. `number` is random.
     #[must_use]
-    pub fn accept(request: &Segment, number: u64, settings: Settings, now: LocalTime) -> Self {
+    pub fn accept(request: &TcpSegment, number: u64, settings: Settings, now: LocalTime) -> Self {
         assert!(request.content == Content::Open, "only a request opens a connection");
         Self {
             phase: Phase::HalfOpen,
@@ -189,7 +189,7 @@ impl Connection {
     }
 
     /// Ends the connection at once. Returns the last segments: what the program has written in this step, and a reset.
-    pub fn abort(&mut self, now: LocalTime) -> Vec<Segment> {
+    pub fn abort(&mut self, now: LocalTime) -> Vec<TcpSegment> {
         let mut last = Vec::new();
         if matches!(self.phase, Phase::HalfOpen | Phase::Open) {
             last.extend(std::iter::from_fn(|| self.next(now)));
@@ -201,7 +201,7 @@ impl Connection {
 
     /// Ends the connection in order, with one last segment that nobody will repeat. If the peer
     /// misses an earlier one, its acknowledgement of the gap is refused.
-    pub fn close_at_once(&mut self, now: LocalTime) -> Segment {
+    pub fn close_at_once(&mut self, now: LocalTime) -> TcpSegment {
         let (sequence, bytes) = self.sender.rest();
         self.end(None);
         self.segment(sequence, Content::Data { bytes, is_last: true }, now)
@@ -231,7 +231,7 @@ impl Connection {
     }
 
     /// The next segment to send, if there is one.
-    pub fn next(&mut self, now: LocalTime) -> Option<Segment> {
+    pub fn next(&mut self, now: LocalTime) -> Option<TcpSegment> {
         let must_probe = std::mem::take(&mut self.must_probe);
         let must_send = std::mem::take(&mut self.must_send) || must_probe;
         self.start_timers(now);
@@ -245,14 +245,14 @@ impl Connection {
                 (bytes, is_last) => Content::Data { bytes, is_last },
             },
         };
-        let segment = Segment { is_probe: must_probe, ..self.segment(sequence, content, now) };
+        let segment = TcpSegment { is_probe: must_probe, ..self.segment(sequence, content, now) };
         self.sender.next = self.sender.next.max(sequence + segment.length());
         Some(segment)
     }
 
-    fn segment(&mut self, sequence: u64, content: Content, now: LocalTime) -> Segment {
+    fn segment(&mut self, sequence: u64, content: Content, now: LocalTime) -> TcpSegment {
         (self.acknowledged, self.acknowledge_at) = (self.receiver.next, None);
-        Segment {
+        TcpSegment {
             route: self.route,
             content,
             incarnation: self.incarnation,
@@ -268,7 +268,7 @@ impl Connection {
 
     /// Whether a segment with this connection's route belongs to it, and not to an earlier or later one.
     #[must_use]
-    pub fn owns(&self, segment: &Segment) -> bool {
+    pub fn owns(&self, segment: &TcpSegment) -> bool {
         let (own, other) = (self.incarnation, segment.incarnation);
         own.opener == other.opener
             && match (self.phase, &segment.content) {
@@ -281,13 +281,13 @@ impl Connection {
     /// Whether a segment has bytes that have not arrived yet. If nobody will read them, the caller
     /// resets the connection.
     #[must_use]
-    pub fn has_new_bytes(&self, segment: &Segment) -> bool {
+    pub fn has_new_bytes(&self, segment: &TcpSegment) -> bool {
         let end = segment.sequence + segment.bytes().len() as u64;
         !segment.bytes().is_empty() && end > self.receiver.next
     }
 
     /// Handles a segment that it [owns](Self::owns).
-    pub fn receive(&mut self, segment: Segment, now: LocalTime) {
+    pub fn receive(&mut self, segment: TcpSegment, now: LocalTime) {
         assert!(self.owns(&segment), "the caller refuses the segments of other connections");
         assert!(self.phase != Phase::Closed, "a closed connection has no route");
         self.echo = self.echo.max(segment.sent_at);
@@ -326,7 +326,7 @@ impl Connection {
         }
     }
 
-    fn on_acknowledgement(&mut self, segment: &Segment, now: LocalTime) {
+    fn on_acknowledgement(&mut self, segment: &TcpSegment, now: LocalTime) {
         let is_window_closed = !self.sender.has_window();
         if self.sender.acknowledge(segment.received, segment.window_end) {
             let sample = now.since(segment.echo).min(TIMEOUT_MAX);
@@ -347,7 +347,7 @@ impl Connection {
         }
     }
 
-    fn on_data(&mut self, segment: Segment, now: LocalTime) {
+    fn on_data(&mut self, segment: TcpSegment, now: LocalTime) {
         let Content::Data { bytes, is_last } = segment.content else { return };
         let is_in_order = segment.sequence == self.receiver.next;
         self.receiver.accept(segment.sequence, bytes, is_last);

@@ -6,7 +6,7 @@ use elara_base::node::Message;
 use elara_base::system::deployment::TCP_DATA;
 
 use crate::address::Route;
-use crate::segment::{Content, Segment};
+use crate::segment::{Content, TcpSegment};
 
 /// The size of the headers of IPv4 and TCP, and of IPv4 and UDP, in bytes.
 const TCP_HEADERS: usize = 40;
@@ -22,13 +22,13 @@ pub const PACKET_NAMES: &[(&str, &str)] = &[
 
 /// A segment or a datagram between two nodes.
 #[derive(Clone, PartialEq, Eq, Hash)]
-pub struct Packet(pub Payload);
+pub struct Packet(pub IpPayload);
 
 /// The boxes keep the events of a simulation small.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub enum Payload {
+pub enum IpPayload {
     /// TCP.
-    Segment(Box<Segment>),
+    Segment(Box<TcpSegment>),
     /// UDP.
     Datagram(Box<Datagram>),
     /// No socket has taken a datagram with this route: "port unreachable" of ICMP.
@@ -58,7 +58,7 @@ pub struct Header {
 impl Packet {
     /// Leaves out the data of TCP. The receiver will see a gap in the stream.
     pub fn drop_bytes(&mut self) {
-        if let Payload::Segment(segment) = &mut self.0 {
+        if let IpPayload::Segment(segment) = &mut self.0 {
             segment.drop_bytes();
         }
     }
@@ -67,8 +67,8 @@ impl Packet {
 impl Message for Packet {
     fn kind(&self) -> &'static str {
         match &self.0 {
-            Payload::Datagram(_) | Payload::Unreachable(_) => "udp",
-            Payload::Segment(segment) => match &segment.content {
+            IpPayload::Datagram(_) | IpPayload::Unreachable(_) => "udp",
+            IpPayload::Segment(segment) => match &segment.content {
                 Content::Open => "tcp-open",
                 Content::Reset => "tcp-reset",
                 Content::Data { .. } if segment.length() > 0 => TCP_DATA,
@@ -79,22 +79,22 @@ impl Message for Packet {
 
     fn refusal(&self) -> Option<Self> {
         match &self.0 {
-            Payload::Segment(segment) if segment.is_refused() => {
-                Some(Self(Payload::Segment(Box::new(segment.refusal()))))
+            IpPayload::Segment(segment) if segment.is_refused() => {
+                Some(Self(IpPayload::Segment(Box::new(segment.refusal()))))
             }
-            Payload::Datagram(datagram) => {
-                Some(Self(Payload::Unreachable(Box::new(datagram.route))))
+            IpPayload::Datagram(datagram) => {
+                Some(Self(IpPayload::Unreachable(Box::new(datagram.route))))
             }
-            Payload::Segment(_) | Payload::Unreachable(_) => None,
+            IpPayload::Segment(_) | IpPayload::Unreachable(_) => None,
         }
     }
 
     fn size(&self) -> usize {
         match &self.0 {
-            Payload::Segment(segment) => TCP_HEADERS + segment.bytes().len(),
-            Payload::Datagram(datagram) => UDP_HEADERS + datagram.bytes.len(),
+            IpPayload::Segment(segment) => TCP_HEADERS + segment.bytes().len(),
+            IpPayload::Datagram(datagram) => UDP_HEADERS + datagram.bytes.len(),
             // It quotes the headers of the datagram.
-            Payload::Unreachable(_) => 2 * UDP_HEADERS,
+            IpPayload::Unreachable(_) => 2 * UDP_HEADERS,
         }
     }
 }
@@ -102,18 +102,18 @@ impl Message for Packet {
 impl fmt::Debug for Packet {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.0 {
-            Payload::Segment(segment) => match &segment.content {
+            IpPayload::Segment(segment) => match &segment.content {
                 Content::Open => write!(f, "connects to port {}", segment.route.to.port()),
                 Content::Reset => f.write_str("resets the connection"),
                 Content::Data { bytes, .. } if !bytes.is_empty() => write_preview(bytes, f),
                 Content::Data { is_last: true, .. } => f.write_str("closes"),
                 Content::Accept | Content::Data { .. } => f.write_str("acknowledges"),
             },
-            Payload::Datagram(datagram) => {
+            IpPayload::Datagram(datagram) => {
                 write!(f, "to port {}: ", datagram.route.to.port())?;
                 write_preview(&datagram.bytes, f)
             }
-            Payload::Unreachable(route) => write!(f, "has no socket at port {}", route.to.port()),
+            IpPayload::Unreachable(route) => write!(f, "has no socket at port {}", route.to.port()),
         }
     }
 }

@@ -35,7 +35,7 @@ pub enum Content {
 
 /// Sequence numbers count the bytes of one direction from 0, and its end counts as one more.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct Segment {
+pub struct TcpSegment {
     /// Its sender and its receiver.
     pub route: Route,
     /// Its flags and its data.
@@ -58,7 +58,7 @@ pub struct Segment {
     pub echo: LocalTime,
 }
 
-impl Segment {
+impl TcpSegment {
     /// Its data, if any.
     #[must_use]
     pub fn bytes(&self) -> &[u8] {

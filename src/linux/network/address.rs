@@ -5,7 +5,7 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
-pub use elara_net::address::{Host, Route, address_of};
+pub use elara_net::address::{IpHost, Route, address_of};
 use nix::libc::{self, AF_INET, AF_INET6};
 
 use super::common::Common;
@@ -13,7 +13,7 @@ use crate::errno::{EADDRNOTAVAIL, EAFNOSUPPORT, EINVAL, ENETUNREACH, Result, ens
 use crate::memory::{Integer, Structure};
 
 /// Decodes the argument of `bind`.
-pub(super) fn decode_own(host: Host, common: &Common, bytes: &[u8]) -> Result<SocketAddr> {
+pub(super) fn decode_own(host: IpHost, common: &Common, bytes: &[u8]) -> Result<SocketAddr> {
     let address = decode(common.kind.domain, bytes)?;
     ensure(address.is_ipv6() || !common.is_ipv6_only(), EINVAL)?;
     ensure(address.ip().is_unspecified() || host.owns(address.ip()), EADDRNOTAVAIL)?;
@@ -82,7 +82,7 @@ mod tests {
 
     use super::*;
 
-    const SECOND_OF_THREE: Host = Host { node: NodeId(1), nodes: 3 };
+    const SECOND_OF_THREE: IpHost = IpHost { node: NodeId(1), nodes: 3 };
 
     fn source(local: &str, to: &str) -> Result<String> {
         let route = SECOND_OF_THREE.route(local.parse().unwrap(), to.parse().unwrap())?;

@@ -6,7 +6,7 @@
 use std::net::IpAddr;
 
 use elara_base::primitives::ids::NodeId;
-use elara_net::packet::{Packet, Payload};
+use elara_net::packet::{IpPayload, Packet};
 use etherparse::{
     Icmpv4Type, Icmpv6Type, IpHeaders, PacketBuilder, PacketBuilderStep, icmpv4, icmpv6,
 };
@@ -21,7 +21,7 @@ const FITS: &str = "a payload fits into a packet of IP";
 #[must_use]
 pub fn frames_of(packet: &Packet, ends: [NodeId; 2]) -> Vec<Vec<u8>> {
     match &packet.0 {
-        Payload::Segment(segment) => {
+        IpPayload::Segment(segment) => {
             let frames = wire::pieces(segment).map(|(header, bytes)| {
                 let mut frame = Vec::new();
                 let builder = ip(ends, segment.route).tcp_header(header);
@@ -30,8 +30,8 @@ pub fn frames_of(packet: &Packet, ends: [NodeId; 2]) -> Vec<Vec<u8>> {
             });
             frames.collect()
         }
-        Payload::Datagram(datagram) => vec![udp(ends, datagram.route, &datagram.bytes)],
-        Payload::Unreachable(route) => vec![port_unreachable(ends, **route)],
+        IpPayload::Datagram(datagram) => vec![udp(ends, datagram.route, &datagram.bytes)],
+        IpPayload::Unreachable(route) => vec![port_unreachable(ends, **route)],
     }
 }
 

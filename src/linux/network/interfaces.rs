@@ -6,7 +6,7 @@ use std::net::{IpAddr, Ipv4Addr};
 
 use nix::libc;
 
-use super::address::{self, Host};
+use super::address::{self, IpHost};
 use crate::errno::{ENODEV, ENOTTY, Result};
 use crate::memory::{Memory, Pointer, Structure};
 
@@ -45,7 +45,7 @@ pub(super) const fn index_of(ip: IpAddr) -> i32 {
     if ip.is_loopback() { 1 } else { 2 }
 }
 
-pub(super) fn interfaces(host: Host) -> [Interface; 2] {
+pub(super) fn interfaces(host: IpHost) -> [Interface; 2] {
     let up = libc::IFF_UP | libc::IFF_RUNNING | libc::IFF_LOWER_UP;
     let [first, second, third, fourth] = host.address().octets();
     let loopback = Interface {
@@ -76,7 +76,7 @@ fn encode(ip: Ipv4Addr) -> Vec<u8> {
     address::encode(libc::AF_INET, (ip, 0).into())
 }
 
-pub(super) fn ioctl(host: Host, memory: Memory, request: u32, argument: Pointer) -> Result {
+pub(super) fn ioctl(host: IpHost, memory: Memory, request: u32, argument: Pointer) -> Result {
     let request = libc::c_ulong::from(request);
     if request == libc::SIOCGIFCONF {
         return list(host, memory, argument);
@@ -106,7 +106,7 @@ pub(super) fn ioctl(host: Host, memory: Memory, request: u32, argument: Pointer)
 }
 
 /// Fills a `struct ifconf`. Without a buffer, it gets only the length.
-fn list(host: Host, memory: Memory, argument: Pointer) -> Result {
+fn list(host: IpHost, memory: Memory, argument: Pointer) -> Result {
     let (room, buffer) = (memory.get::<i32>(argument)?, Pointer(memory.get(argument + 8)?));
     let mut entries = Vec::new();
     for interface in interfaces(host) {

@@ -20,19 +20,19 @@ use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::random::Stream;
 use elara_base::primitives::time::LocalTime;
 use elara_net::connection::Phase;
-use elara_net::packet::{Packet, Payload};
-use elara_net::segment::{Content, Segment};
+use elara_net::packet::{IpPayload, Packet};
+use elara_net::segment::{Content, TcpSegment};
 
 use self::endpoint::{Endpoint, Owner};
 pub(super) use self::socket::TcpSocket;
-use super::address::{Host, Route};
+use super::address::{IpHost, Route};
 use super::common::Common;
 use super::listing::ListedSocket;
 use super::ports::{Ports, SocketId};
 
 #[derive(Debug)]
 pub(super) struct Tcp {
-    host: Host,
+    host: IpHost,
     random: Stream,
     /// The time of the last event, for the sockets that are closed.
     now: LocalTime,
@@ -47,14 +47,14 @@ pub(super) struct Tcp {
     /// The connections that may have something to send: within the node, and to other nodes.
     changed_local: BTreeSet<SocketId>,
     changed_remote: BTreeSet<SocketId>,
-    loopback: VecDeque<Segment>,
+    loopback: VecDeque<TcpSegment>,
     output: Vec<(NodeId, Packet)>,
     /// During a capture: copies of the packets within the node.
-    pub captured: Option<Vec<Payload>>,
+    pub captured: Option<Vec<IpPayload>>,
 }
 
 impl Tcp {
-    pub fn new(host: Host, mut random: Stream) -> Self {
+    pub fn new(host: IpHost, mut random: Stream) -> Self {
         Self {
             host,
             ports: Ports::new(&mut random),
@@ -139,15 +139,15 @@ impl Tcp {
         }
     }
 
-    fn transmit(&mut self, segment: Segment) {
+    fn transmit(&mut self, segment: TcpSegment) {
         let node = self.host.node_at(segment.route.to.ip()).expect("a route leads to a node");
         if node == self.host.node {
             if let Some(captured) = &mut self.captured {
-                captured.push(Payload::Segment(Box::new(segment.clone())));
+                captured.push(IpPayload::Segment(Box::new(segment.clone())));
             }
             self.loopback.push_back(segment);
         } else {
-            self.output.push((node, Packet(Payload::Segment(Box::new(segment)))));
+            self.output.push((node, Packet(IpPayload::Segment(Box::new(segment)))));
         }
     }
 
@@ -209,7 +209,7 @@ impl Tcp {
         self.settle(id);
     }
 
-    pub fn receive(&mut self, segment: Segment, now: LocalTime) {
+    pub fn receive(&mut self, segment: TcpSegment, now: LocalTime) {
         self.now = self.now.max(now);
         let Some(&id) = self.routes.get(&segment.route.reversed()) else {
             return self.receive_unknown(&segment);
@@ -229,7 +229,7 @@ impl Tcp {
         self.settle(id);
     }
 
-    fn receive_known(&mut self, id: SocketId, segment: Segment) {
+    fn receive_known(&mut self, id: SocketId, segment: TcpSegment) {
         let is_confirmation = matches!(segment.content, Content::Data { .. });
         if let Owner::Handshake(listener) = self.endpoint(id).owner
             && is_confirmation
@@ -249,7 +249,7 @@ impl Tcp {
         }
     }
 
-    fn refuse(&mut self, segment: &Segment) {
+    fn refuse(&mut self, segment: &TcpSegment) {
         if segment.is_refused() {
             self.transmit(segment.refusal());
         }

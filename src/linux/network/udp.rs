@@ -11,11 +11,11 @@ use std::rc::Rc;
 
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::random::Stream;
-use elara_net::packet::{Datagram, Packet, Payload};
+use elara_net::packet::{Datagram, IpPayload, Packet};
 use nix::libc;
 
 pub(super) use self::socket::UdpSocket;
-use super::address::{self, Host, Route};
+use super::address::{self, IpHost, Route};
 use super::common::Common;
 use super::dns;
 use super::listing::{ListedSocket, SocketState};
@@ -44,18 +44,18 @@ impl Endpoint {
 
 #[derive(Debug)]
 pub(super) struct Udp {
-    host: Host,
+    host: IpHost,
     names: Vec<(NodeId, String)>,
     endpoints: BTreeMap<SocketId, Endpoint>,
     next_id: SocketId,
     ports: Ports,
     output: Vec<(NodeId, Packet)>,
     /// During a capture: copies of the packets within the node.
-    pub captured: Option<Vec<Payload>>,
+    pub captured: Option<Vec<IpPayload>>,
 }
 
 impl Udp {
-    pub fn new(host: Host, names: Vec<(NodeId, String)>, random: &mut Stream) -> Self {
+    pub fn new(host: IpHost, names: Vec<(NodeId, String)>, random: &mut Stream) -> Self {
         let ports = Ports::new(random);
         Self {
             host,
@@ -116,27 +116,27 @@ impl Udp {
     fn send(&mut self, datagram: Datagram) {
         let Datagram { route, header, .. } = datagram;
         if route.to.port() == dns::PORT {
-            self.capture(|| Payload::Datagram(Box::new(datagram.clone())));
+            self.capture(|| IpPayload::Datagram(Box::new(datagram.clone())));
             if let Some(bytes) = dns::answer(&datagram.bytes, &self.names) {
                 let answer = Datagram { route: route.reversed(), bytes, header };
-                self.capture(|| Payload::Datagram(Box::new(answer.clone())));
+                self.capture(|| IpPayload::Datagram(Box::new(answer.clone())));
                 self.deliver(answer);
             }
         } else if self.host.owns(route.to.ip()) {
-            self.capture(|| Payload::Datagram(Box::new(datagram.clone())));
+            self.capture(|| IpPayload::Datagram(Box::new(datagram.clone())));
             self.receive(datagram);
         } else {
-            self.transmit(route.to, Payload::Datagram(Box::new(datagram)));
+            self.transmit(route.to, IpPayload::Datagram(Box::new(datagram)));
         }
     }
 
-    fn capture(&mut self, payload: impl FnOnce() -> Payload) {
+    fn capture(&mut self, payload: impl FnOnce() -> IpPayload) {
         if let Some(captured) = &mut self.captured {
             captured.push(payload());
         }
     }
 
-    fn transmit(&mut self, to: SocketAddr, payload: Payload) {
+    fn transmit(&mut self, to: SocketAddr, payload: IpPayload) {
         let node = self.host.node_at(to.ip()).expect("a route leads to a node");
         if self.output.len() < OUTPUT_MAX {
             self.output.push((node, Packet(payload)));
@@ -149,10 +149,10 @@ impl Udp {
             return;
         }
         if self.host.owns(route.from.ip()) {
-            self.capture(|| Payload::Unreachable(Box::new(route)));
+            self.capture(|| IpPayload::Unreachable(Box::new(route)));
             self.on_unreachable(route);
         } else {
-            self.transmit(route.from, Payload::Unreachable(Box::new(route)));
+            self.transmit(route.from, IpPayload::Unreachable(Box::new(route)));
         }
     }
 

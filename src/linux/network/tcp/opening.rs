@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 use std::net::SocketAddr;
 
 use elara_net::connection::Connection;
-use elara_net::segment::{Content, Segment};
+use elara_net::segment::{Content, TcpSegment};
 
 use super::Tcp;
 use super::endpoint::{Backlog, Owner};
@@ -103,7 +103,7 @@ impl Tcp {
     }
 
     /// Handles a segment whose route has no connection.
-    pub(super) fn receive_unknown(&mut self, segment: &Segment) {
+    pub(super) fn receive_unknown(&mut self, segment: &TcpSegment) {
         let listener =
             self.listener_for(segment.route).filter(|_| segment.content == Content::Open);
         let Some(listener) = listener else { return self.refuse(segment) };

@@ -18,9 +18,9 @@ struct Pair {
     nodes: [Tcp; 2],
     /// The socket of each node. That of the server is its listener until it has accepted.
     sockets: [SocketId; 2],
-    in_flight: Vec<(usize, Segment)>,
+    in_flight: Vec<(usize, TcpSegment)>,
     /// All segments that were sent.
-    history: Vec<(usize, Segment)>,
+    history: Vec<(usize, TcpSegment)>,
     /// The share of the segments that is lost, in percent. Half as many are duplicated.
     loss: u64,
     random: Stream,
@@ -28,7 +28,7 @@ struct Pair {
 }
 
 fn node(index: usize, seed: u64) -> (Tcp, SocketId) {
-    let host = Host { node: NodeId(index as u32), nodes: 2 };
+    let host = IpHost { node: NodeId(index as u32), nodes: 2 };
     let mut tcp = Tcp::new(host, Stream::new(seed, Purpose::Node, index as u64, 0));
     let kind = Kind { domain: libc::AF_INET, style: libc::SOCK_STREAM, protocol: IPPROTO_TCP };
     let id = tcp.add(Common::new(kind, &Budget::default()));
@@ -104,7 +104,7 @@ impl Pair {
         for node in &mut self.nodes {
             node.advance(self.now);
             for (to, packet) in node.take_output(self.now) {
-                let Payload::Segment(segment) = packet.0 else { panic!("TCP sends segments") };
+                let IpPayload::Segment(segment) = packet.0 else { panic!("TCP sends segments") };
                 let is_lost = self.random.below(100) < self.loss;
                 let copies =
                     if is_lost { 0 } else { 1 + usize::from(self.random.below(200) < self.loss) };

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use elara_base::primitives::digest::Digest;
-use elara_net::segment::{Content, Segment};
+use elara_net::segment::{Content, TcpSegment};
 use etherparse::TcpHeader;
 use etherparse::TcpOptionElement::{MaximumSegmentSize, Noop, WindowScale};
 
@@ -14,7 +14,7 @@ const PIECE_MAX: usize = 32 << 10;
 const WINDOW_SHIFT: u8 = 3;
 
 /// The header and the bytes of each piece.
-pub(in crate::network) fn pieces(segment: &Segment) -> impl Iterator<Item = (TcpHeader, &[u8])> {
+pub(in crate::network) fn pieces(segment: &TcpSegment) -> impl Iterator<Item = (TcpHeader, &[u8])> {
     let bytes = segment.bytes();
     (0..bytes.len().max(1)).step_by(PIECE_MAX).map(move |start| {
         let (mut header, end) = (header(segment), bytes.len().min(start + PIECE_MAX));
@@ -24,7 +24,7 @@ pub(in crate::network) fn pieces(segment: &Segment) -> impl Iterator<Item = (Tcp
     })
 }
 
-fn header(segment: &Segment) -> TcpHeader {
+fn header(segment: &TcpSegment) -> TcpHeader {
     let (from, to) = (segment.route.from, segment.route.to);
     let is_syn = matches!(segment.content, Content::Open | Content::Accept);
     // A SYN comes before the first byte. An empty probe gets its response by an old number.
@@ -56,6 +56,6 @@ fn header(segment: &Segment) -> TcpHeader {
 
 /// Each direction begins at a number of its own. By that, a reader of the capture tells a new
 /// connection from an earlier one with the same ports.
-fn wire_number(segment: &Segment, sender: SocketAddr, sequence: u64) -> u32 {
+fn wire_number(segment: &TcpSegment, sender: SocketAddr, sequence: u64) -> u32 {
     Digest::of(&(segment.incarnation.opener, sender)).wrapping_add(sequence) as u32
 }
