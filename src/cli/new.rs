@@ -13,8 +13,8 @@ use elara_scenario::systems::default_value;
 use serde_json::{Value, json};
 
 use crate::new::server::{ExampleServer, new_server};
-use crate::node::new_node;
 use crate::node::program::{Language, new_program};
+use crate::node::{NODE, SERVICE, new_node};
 use crate::program::Program;
 use crate::terminal::Terminal;
 use crate::{Failure, files};
@@ -24,6 +24,7 @@ Examples:
   elara new first               write first.json
   elara new scenarios/first     write scenarios/first.json
   elara new --node my-node      write my-node/, a crate with a node of your own
+  elara new --node db --async   write db/, a crate with a service on tokio
   elara new --node ids --language python
                                 write ids.py, a program that is a node
   elara new --server redis      write redis/, which tests a real Redis
@@ -48,6 +49,9 @@ pub struct NewArguments {
     /// Write a crate with a node of your own instead: the folder NAME
     #[arg(long)]
     pub node: bool,
+    /// The node is an async service on tokio
+    #[arg(long = "async", requires = "node", conflicts_with_all = ["language", "server"])]
+    pub is_async: bool,
     /// The language of the node: one file is written, which `elara run --node` runs
     #[arg(long, value_enum, value_name = "NAME", requires = "node")]
     pub language: Option<Language>,
@@ -64,7 +68,8 @@ pub fn new(arguments: &NewArguments, program: &Program<'_>) -> Result<Exit, Fail
     let name = arguments.name.as_ref().expect("only a server has a default name");
     match arguments.language {
         Some(language) => return new_program(name, language, program.name),
-        None if arguments.node => return new_node(name),
+        None if arguments.is_async => return new_node(name, &SERVICE),
+        None if arguments.node => return new_node(name, &NODE),
         None => {}
     }
     let path = with_json_extension(name);

@@ -12,23 +12,58 @@ use elara_report::Exit;
 use crate::terminal::Terminal;
 use crate::{Failure, files};
 
-/// The files, by their paths in the crate.
-const FILES: [(&str, &str); 5] = [
-    ("Cargo.toml", include_str!("node/manifest.toml")),
-    (".gitignore", "/target\n"),
-    ("src/lib.rs", include_str!("node/lib.rs")),
-    ("src/main.rs", include_str!("node/main.rs")),
-    ("scenarios/first.json", include_str!("node/first.json")),
-];
+/// A crate to start from.
+pub struct StarterCrate {
+    /// The name of the crate and of its system in these files.
+    name: &'static str,
+    /// The files, by their paths in the crate.
+    files: &'static [(&'static str, &'static str)],
+    about: &'static str,
+    /// The commands to try, and what to do then.
+    next: &'static str,
+}
 
-/// The name of the crate and of its system in these files.
-const TEMPLATE_NAME: &str = "\"tickets\"";
+/// Nodes that are state machines.
+pub const NODE: StarterCrate = StarterCrate {
+    name: "tickets",
+    files: &[
+        ("Cargo.toml", include_str!("node/manifest.toml")),
+        (".gitignore", "/target\n"),
+        ("src/lib.rs", include_str!("node/lib.rs")),
+        ("src/main.rs", include_str!("node/main.rs")),
+        ("scenarios/first.json", include_str!("node/first.json")),
+    ],
+    about: "nodes that give out numbers, their invariants, a scenario and a property test",
+    next: "\
+         cargo test                                                            # 256 runs with random faults\n  \
+         cargo run -F cli -- run scenarios/first.json                          # one run, with its report\n  \
+         cargo run -F cli -- run scenarios/first.json --without sync-first     # one line less, and a bug\n  \
+         cargo run -F cli -- shrink scenarios/first.json --without sync-first  # the shortest run with it\n  \
+         cargo run -F cli -- --help                                            # what else it can do\n\n\
+         Then read src/lib.rs, and make the node yours.\n",
+};
 
-/// The name of the crate in a path of Rust.
-const TEMPLATE_PATH: &str = "&tickets::";
+/// An async service on tokio.
+pub const SERVICE: StarterCrate = StarterCrate {
+    name: "counter",
+    files: &[
+        ("Cargo.toml", include_str!("node/service/manifest.toml")),
+        (".cargo/config.toml", include_str!("node/service/config.toml")),
+        (".gitignore", "/target\n"),
+        ("src/lib.rs", include_str!("node/service/src/lib.rs")),
+        ("tests/simulation.rs", include_str!("node/service/tests/simulation.rs")),
+        ("examples/cli.rs", include_str!("node/service/examples/cli.rs")),
+    ],
+    about: "a durable counter on tokio, a property test and a scripted test",
+    next: "\
+         cargo test                                                  # crashes and power failures\n  \
+         cargo run -F cli --example cli -- run target/scenario.json  # one run, with its report\n\n\
+         Then remove a `sync_all` from src/lib.rs, and test again.\n",
+};
 
-/// The crates of elara that the manifest names, each with its folder in a clone.
-const DEPENDENCIES: [(&str, &str); 2] = [("elara", ""), ("elara-proptest", "src/proptest")];
+/// The crates of elara that the manifests name, each with its folder in a clone.
+const DEPENDENCIES: [(&str, &str); 3] =
+    [("elara", ""), ("elara-proptest", "src/proptest"), ("elara-tokio", "src/tokio")];
 
 /// The end of the manifest if the crate is inside elara's own folder. Without it, cargo would treat the crate as a member of
 /// elara's workspace.
@@ -36,20 +71,21 @@ const WORKSPACE: &str =
     "\n# This crate is in elara's folder, but not in its workspace.\n[workspace]\n";
 
 /// Writes the crate, and prints what to do next.
-pub fn new_node(folder: &Path) -> Result<Exit, Failure> {
+pub fn new_node(folder: &Path, starter: &StarterCrate) -> Result<Exit, Failure> {
+    let StarterCrate { name: template, files, about, next } = *starter;
     let (path_text, name) = (folder.display(), folder.file_name().unwrap_or_default());
     let name = name.to_str().filter(|name| is_valid_name(name)).ok_or_else(|| {
         let hint = "write lower-case letters, digits and dashes, as in `elara new --node my-node`";
         Failure::Other(format!("`{path_text}` cannot name a crate; {hint}"))
     })?;
     files::check_absent(folder)?;
-    for (path, text) in FILES {
+    for (path, text) in files {
         let path = folder.join(path);
         let parent = path.parent().expect("it is in the crate");
         files::create_folder(parent)?;
         let mut text = text
-            .replace(TEMPLATE_NAME, &format!("\"{name}\""))
-            .replace(TEMPLATE_PATH, &format!("&{}::", name.replace('-', "_")));
+            .replace(&format!("\"{template}\""), &format!("\"{name}\""))
+            .replace(&format!("{template}::"), &format!("{}::", name.replace('-', "_")));
         for (package, folder) in DEPENDENCIES {
             let any_version = format!("{package} = {{ version = \"*\"");
             text = text.replace(&any_version, &format!("{package} = {{ {}", source(folder)));
@@ -60,21 +96,12 @@ pub fn new_node(folder: &Path) -> Result<Exit, Failure> {
         files::write_atomically(&path, &text)?;
     }
     let folder = quoted(&path_text.to_string());
-    Terminal::print(&format!(
-        "Wrote {path_text}: nodes that give out numbers, their invariants, a scenario and a property test. Try:\n\n  \
-         cd {folder}\n  \
-         cargo test                                                            # 256 runs with random faults\n  \
-         cargo run -F cli -- run scenarios/first.json                          # one run, with its report\n  \
-         cargo run -F cli -- run scenarios/first.json --without sync-first     # one line less, and a bug\n  \
-         cargo run -F cli -- shrink scenarios/first.json --without sync-first  # the shortest run with it\n  \
-         cargo run -F cli -- --help                                            # what else it can do\n\n\
-         Then read src/lib.rs, and make the node yours.\n"
-    ))?;
+    Terminal::print(&format!("Wrote {path_text}: {about}. Try:\n\n  cd {folder}\n  {next}"))?;
     Ok(Exit::AsExpected)
 }
 
 /// The dependencies, names that cargo does not allow for a program, and the keywords of Rust.
-const RESERVED_NAMES: &str = "elara elara-proptest proptest alloc core std \
+const RESERVED_NAMES: &str = "elara elara-proptest elara-tokio proptest tokio alloc core std \
     build deps examples incremental test \
     abstract as async await become box break const continue crate do dyn else enum extern false \
     final fn for gen if impl in let loop macro match mod move mut override priv pub ref return \
@@ -134,9 +161,9 @@ mod tests {
         for (path, expected) in [("Cargo.toml", 2), ("src/lib.rs", 1), ("scenarios/first.json", 1)]
         {
             let (_, text) =
-                FILES.iter().find(|(name, _)| *name == path).expect("it is one of them");
-            assert_eq!(text.matches(TEMPLATE_NAME).count(), expected, "{path}");
+                NODE.files.iter().find(|(name, _)| *name == path).expect("it is one of them");
+            assert_eq!(text.matches("\"tickets\"").count(), expected, "{path}");
         }
-        assert!(FILES.iter().any(|(_, text)| text.contains(TEMPLATE_PATH)));
+        assert!(NODE.files.iter().any(|(_, text)| text.contains("tickets::")));
     }
 }

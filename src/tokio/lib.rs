@@ -1,48 +1,83 @@
-//! Services on tokio as nodes of elara, unchanged.
+//! Deterministic simulation tests of async Rust on tokio.
 //!
-//! A test starts your service on every node of a cluster. Power fails, links break, and elara checks what the clients saw:
+//! A service takes its sockets and files from [`net`] and [`fs`], and everything else from tokio.
+//! In production these are tokio's own types. With the feature `simulation`, a test runs a whole
+//! cluster in one thread, in virtual time, on a simulated network and simulated disks:
 //!
-//! ```no_run
-//! use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
-//! use tokio::net::TcpStream;
-//! # async fn serve(port: u16) -> std::io::Result<()> { Ok(()) }
+//! ```
+//! use elara_tokio::net::{TcpListener, TcpStream};
+//! use tokio::io::{AsyncReadExt, AsyncWriteExt};
 //!
-//! #[test]
-//! fn no_number_is_given_out_twice() {
-//!     elara_tokio::service(|_| serve(7000))
-//!         .client(&["increment"], async |_, operation| {
-//!             let mut stream = BufReader::new(TcpStream::connect("127.0.0.1:7000").await?);
-//!             stream.write_all(format!("{}\n", operation.value).as_bytes()).await?;
-//!             let mut answer = String::new();
-//!             stream.read_line(&mut answer).await?;
-//!             answer.trim().parse::<i64>().map_err(std::io::Error::other)
-//!         })
-//!         .nodes(1)
-//!         .expect_ok(1..=100);
+//! async fn greet() -> elara_tokio::Result {
+//!     let listener = TcpListener::bind("0.0.0.0:7000").await?;
+//!     loop {
+//!         listener.accept().await?.0.write_all(b"hello").await?;
+//!     }
 //! }
+//!
+//! elara_tokio::service(async |_| greet().await)
+//!     .script("visitor", async |_| {
+//!         let mut greeting = String::new();
+//!         TcpStream::connect("n2:7000").await?.read_to_string(&mut greeting).await?;
+//!         assert_eq!(greeting, "hello");
+//!         Ok(())
+//!     })
+//!     .expect_ok(1..=10);
 //! ```
 //!
-//! # How it works
+//! `docs/guides/tokio-services.md` adds faults, storage, invariants and membership changes.
 //!
-//! elara starts the test program again for each node. In that process, [`client`](Service::client) never returns: it runs the
-//! service and its clients until the process ends. The process is traced as any program, so its time is
-//! virtual, its files are on the node's disk, and its connections go over the simulated network. A crash kills it, so nothing
-//! survives but the disk.
+//! # Features
 //!
-//! # Platforms
+//! - `simulation`: the simulator, for `[dev-dependencies]`. Outside a simulated node, sockets and
+//!   files are still real, so your other tests are not affected.
+//! - `traced`: runs code that uses real sockets, files or threads, on Linux. It is much slower.
+//! - `axum`, `tonic`: their servers accept the sockets of this crate.
 //!
-//! This needs Linux on x86-64 or arm64. Elsewhere the crate is empty, so mark your tests with `#[cfg(target_os = "linux")]`.
+//! Build your tests with `--cfg tokio_unstable`. Without it, `tokio::select!` cannot be seeded.
 
-#![cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
+pub use elara_claims as claims;
 
-mod backtrace;
-mod guest;
-mod service;
-#[cfg(test)]
-mod tests;
+#[cfg(not(feature = "simulation"))]
+mod production;
+#[cfg(not(feature = "simulation"))]
+pub use crate::production::{fs, net, task};
 
-pub use elara::history::{Operation, Value};
-pub use elara::node::{NodeId, Reply};
+#[cfg(feature = "simulation")]
+mod cluster;
+#[cfg(feature = "simulation")]
+pub mod fs;
+#[cfg(feature = "simulation")]
+mod host;
+#[cfg(feature = "simulation")]
+mod log;
+#[cfg(feature = "simulation")]
+pub mod net;
+#[cfg(feature = "simulation")]
+mod network;
+#[cfg(feature = "simulation")]
+mod node;
+#[cfg(feature = "simulation")]
+mod process;
+#[cfg(feature = "simulation")]
+mod runtime;
+#[cfg(feature = "simulation")]
+mod sandbox;
+#[cfg(feature = "simulation")]
+mod returns;
+#[cfg(feature = "simulation")]
+pub mod task;
+#[cfg(all(
+    feature = "traced",
+    target_os = "linux",
+    any(target_arch = "x86_64", target_arch = "aarch64")
+))]
+mod traced;
 
-pub use crate::guest::{IntoReply, Node};
-pub use crate::service::{Cluster, Service, service};
+#[cfg(feature = "simulation")]
+pub use {
+    crate::cluster::{Cluster, DEFAULTS, service},
+    crate::host::{ClientContext, HostContext, IntoReply, Result},
+    elara::history::{Operation, Value},
+    elara::node::{NodeId, Reply},
+};

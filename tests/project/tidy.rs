@@ -66,7 +66,8 @@ fn product() -> Vec<(PathBuf, String)> {
     let all = sources("src");
     let tests: Vec<PathBuf> =
         all.iter().flat_map(|(path, text)| test_modules(path, text)).collect();
-    let is_test = |path: &Path| tests.iter().any(|test| path.starts_with(test));
+    let is_test =
+        |path: &Path| is_in(path, "tokio/tests") || tests.iter().any(|test| path.starts_with(test));
     all.into_iter()
         .filter(|(path, _)| !is_test(path) && !is_test(&path.with_extension("")))
         .collect()
@@ -235,6 +236,15 @@ fn nothing_banned_is_used_where_runs_must_repeat() {
     none(&problems);
 }
 
+/// The workspace denies `unsafe`, but a lint that is only denied can be allowed again.
+#[test]
+fn only_the_overrides_of_the_c_library_are_unsafe() {
+    let mut allowing = sources("src");
+    allowing.retain(|(_, text)| text.contains("unsafe_code"));
+    let paths: Vec<_> = allowing.iter().map(|(path, _)| path).collect();
+    assert!(matches!(paths[..], [path] if is_in(path, "tokio/sandbox/overrides")), "{paths:?}");
+}
+
 #[test]
 fn files_open_with_why_and_stay_short() {
     let mut problems = Vec::new();
@@ -362,8 +372,8 @@ fn comments_use_the_words_of_the_field() {
 }
 
 /// Public types that may share a name: each system has its own, or the module says which one is meant.
-const SHARED_NAMES: &str = "Cluster Command Context Effect Engine Key KeyValue Keys Leadership Membership Message Node \
-    Object Objects Parts Phase Rules Settings SnapshotRequest Timer";
+const SHARED_NAMES: &str = "Cluster Command Context Effect Engine Key KeyValue Keys Leadership Membership Message \
+    Metadata Node Object Objects Parts Phase Rules Settings SnapshotRequest Timer";
 
 /// A name in an error or a search should say which type it is.
 #[test]

@@ -7,34 +7,46 @@ use std::thread;
 use elara::run::{RunOptions, RunVerdict, run_on};
 use elara_tokio::Cluster;
 
-/// Expects that a run is ok, and has the same digest in three processes. `SEEDS=50` in the environment makes it 50 runs.
-#[allow(clippy::disallowed_methods, reason = "the variable only sets the number of runs")]
-pub fn expect_the_same_run_elsewhere(cluster: Cluster) {
-    let seeds: u64 = env::var("SEEDS").map_or(1, |count| count.parse().expect("SEEDS is a number"));
-    let cluster = cluster.set("duration=5s").set("quiet=2s");
+/// Expects that runs are ok, and have the same digests in three processes. This one makes them in
+/// order; the others make them backwards, on one and on two threads. `SEEDS=200` in the environment
+/// makes it 200 runs.
+#[allow(
+    clippy::disallowed_methods,
+    reason = "the variables only set the numbers of runs and threads"
+)]
+pub fn expect_the_same_run_elsewhere<S: 'static>(cluster: Cluster<S>) {
+    let number =
+        |name| env::var(name).ok().map(|text| text.parse::<usize>().expect("it is a number"));
+    let mut seeds: Vec<u64> = (1..=number("SEEDS").unwrap_or(2) as u64).collect();
+    let cluster = cluster.set("duration=3s");
     let scenario = cluster.scenario();
-    let digests = (1..=seeds).map(|seed| {
+    let digest = |&seed: &u64| {
         let options = RunOptions { seed: Some(seed), ..RunOptions::default() };
         let run = run_on(&cluster, &scenario, &options).expect("the scenario is valid");
         assert_eq!(run.verdict, RunVerdict::Ok, "{run}");
         format!("seed {seed} has the digest {}", run.digest)
-    });
-    let digests: Vec<String> = digests.inspect(|line| println!("{line}")).collect();
-    if env::var_os("ELSEWHERE").is_some() {
-        return;
+    };
+    if let Some(jobs) = number("JOBS_ELSEWHERE") {
+        seeds.reverse();
+        return thread::scope(|scope| {
+            for share in seeds.chunks(seeds.len().div_ceil(jobs)) {
+                scope.spawn(|| share.iter().for_each(|seed| println!("{}", digest(seed))));
+            }
+        });
     }
-    for output in [run_this_test_elsewhere(), run_this_test_elsewhere()] {
+    let digests: Vec<String> = seeds.iter().map(digest).collect();
+    for output in ["1", "2"].map(run_this_test_elsewhere) {
         for line in &digests {
             assert!(output.contains(line), "{line}, but another process printed\n{output}");
         }
     }
 }
 
-fn run_this_test_elsewhere() -> String {
+fn run_this_test_elsewhere(jobs: &str) -> String {
     let test = thread::current().name().expect("the harness names its threads").to_owned();
     let elsewhere = Command::new(env::current_exe().expect("a running program has a path"))
         .args([&test, "--exact", "--nocapture"])
-        .env("ELSEWHERE", "")
+        .env("JOBS_ELSEWHERE", jobs)
         .output();
     String::from_utf8(elsewhere.expect("it starts").stdout).expect("it is text")
 }

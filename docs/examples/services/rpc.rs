@@ -7,13 +7,17 @@ mod store;
 
 use std::convert::Infallible;
 use std::io;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
+use elara_tokio::net::{TcpListener, TcpStream};
 use elara_tokio::{Operation, Value};
+use hyper_util::rt::TokioIo;
 use tokio::sync::Mutex;
 use tonic::body::Body;
 use tonic::codegen::http::uri::PathAndQuery;
+use tonic::codegen::tokio_stream::Stream;
 use tonic::codegen::{BoxFuture, Service, http};
 use tonic::server::{NamedService, UnaryService};
 use tonic::transport::{Channel, Server};
@@ -66,7 +70,8 @@ impl UnaryService<Entry> for StoreService {
 
     fn call(&mut self, request: Request<Entry>) -> Self::Future {
         let Self { store, writes } = self.clone();
-        Box::pin(async move {
+        // tonic cancels a call whose client is gone, but a write must not stop between disk and memory.
+        let call = tokio::spawn(async move {
             let Entry { key, value } = request.into_inner();
             let mut store = store.lock().await;
             if writes {
@@ -74,20 +79,34 @@ impl UnaryService<Entry> for StoreService {
             }
             let value = store.values.get(&key).cloned().unwrap_or_default();
             Ok(Response::new(Entry { key, value }))
-        })
+        });
+        Box::pin(async { call.await.expect("it does not panic") })
+    }
+}
+
+/// The connections of a listener.
+struct Incoming(TcpListener);
+
+impl Stream for Incoming {
+    type Item = io::Result<TcpStream>;
+
+    fn poll_next(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        self.0.poll_accept(context).map_ok(|(stream, _)| stream).map(Some)
     }
 }
 
 async fn serve(syncs: bool) -> io::Result<()> {
     let store = Arc::new(Mutex::new(Store::open(syncs).await?));
     let service = StoreService { store, writes: false };
-    let address = "0.0.0.0:50051".parse().expect("it is an address");
-    Server::builder().add_service(service).serve(address).await.map_err(io::Error::other)
+    let incoming = Incoming(TcpListener::bind("0.0.0.0:50051").await?);
+    Server::builder().serve_with_incoming(service, incoming).await.map_err(io::Error::other)
 }
 
 /// Clients on all nodes use the service on the first node.
 async fn ask(operation: Operation) -> io::Result<Value> {
-    let channel = Channel::from_static("http://n1:50051").connect().await;
+    let connector =
+        tower::service_fn(|_| async { TcpStream::connect("n1:50051").await.map(TokioIo::new) });
+    let channel = Channel::from_static("http://n1:50051").connect_with_connector(connector).await;
     let mut client = tonic::client::Grpc::new(channel.map_err(io::Error::other)?);
     client.ready().await.map_err(io::Error::other)?;
     let path = PathAndQuery::from_static(if operation.function == "read" { READ } else { WRITE });
@@ -98,7 +117,7 @@ async fn ask(operation: Operation) -> io::Result<Value> {
 }
 
 fn cluster(syncs: bool) -> elara_tokio::Cluster {
-    elara_tokio::service(async move |_| serve(syncs).await)
+    elara_tokio::service(async move |_| Ok(serve(syncs).await?))
         .client(&["read", "write"], async |_, operation| ask(operation).await)
 }
 
@@ -115,5 +134,6 @@ fn its_runs_can_be_repeated() {
 #[test]
 #[should_panic(expected = "that it had not synced")]
 fn a_write_is_lost_without_a_sync() {
-    cluster(false).expect_ok(1..=4);
+    let fault = r#"faults=[{ "at": "0.5s", "power-failure": "n1", "restart": "0.1s" }]"#;
+    cluster(false).set("nemesis=[]").set(fault).set("duration=1s").set("quiet=1s").expect_ok(1..=4);
 }

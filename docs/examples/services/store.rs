@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::io;
 
-use tokio::fs::{self, File};
+use elara_tokio::fs::{self, File};
 use tokio::io::AsyncWriteExt;
 
 pub struct Store {
@@ -25,6 +25,8 @@ impl Store {
         let values = pairs.map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
 
         log.set_len(length as u64).await?;
+        // After a crash, some of these lines may only be in the page cache.
+        log.sync_data().await?;
         // The name of a new file must be durable too.
         File::open(".").await?.sync_all().await?;
         Ok(Self { values, log, syncs })

@@ -1,4 +1,4 @@
-//! A web service with the published crates axum and reqwest.
+//! A web service with the published crates axum and hyper.
 
 mod repeated;
 mod store;
@@ -7,10 +7,13 @@ use std::io;
 use std::sync::Arc;
 
 use axum::Router;
+use axum::body::{Body, to_bytes};
 use axum::extract::{Path, State};
 use axum::routing::{get, post};
+use elara_tokio::net::{TcpListener, TcpStream};
 use elara_tokio::{Operation, Value};
-use tokio::net::TcpListener;
+use hyper::Request;
+use hyper_util::rt::TokioIo;
 use tokio::sync::Mutex;
 
 use crate::store::Store;
@@ -31,23 +34,28 @@ async fn read(State(store): State<Shared>, Path(key): Path<String>) -> String {
 }
 
 async fn write(State(store): State<Shared>, Path((key, value)): Path<(String, String)>) {
-    store.lock().await.write(key, value).await.expect("the disk has no faults");
+    // axum cancels a handler whose client is gone, but a write must not stop between disk and memory.
+    let write = tokio::spawn(async move { store.lock().await.write(key, value).await });
+    write.await.expect("it does not panic").expect("the disk has no faults");
 }
 
 /// Clients on all nodes use the service on the first node.
-async fn ask(operation: Operation) -> reqwest::Result<Value> {
-    let url = format!("http://n1:8080/{}", operation.key);
-    if operation.function == "read" {
-        let text = reqwest::get(url).await?.text().await?;
-        return Ok(text.parse().map_or(Value::Nil, Value::Int));
-    }
-    let url = format!("{url}/{}", operation.value);
-    reqwest::Client::new().post(url).send().await?.error_for_status()?;
-    Ok(operation.value)
+async fn ask(Operation { function, key, value }: Operation) -> elara_tokio::Result<Value> {
+    let stream = TokioIo::new(TcpStream::connect("n1:8080").await?);
+    let (mut sender, connection) = hyper::client::conn::http1::handshake(stream).await?;
+    tokio::spawn(connection);
+    let request = match &*function {
+        "read" => Request::get(format!("/{key}")),
+        _ => Request::post(format!("/{key}/{value}")),
+    };
+    let response = sender.send_request(request.body(Body::empty())?).await?;
+    assert!(response.status().is_success());
+    let body = to_bytes(Body::new(response.into_body()), usize::MAX).await?;
+    Ok(str::from_utf8(&body)?.parse().map_or(value, Value::Int))
 }
 
 fn cluster(syncs: bool) -> elara_tokio::Cluster {
-    elara_tokio::service(async move |_| serve(syncs).await)
+    elara_tokio::service(async move |_| Ok(serve(syncs).await?))
         .client(&["read", "write"], async |_, operation| ask(operation).await)
 }
 
@@ -64,5 +72,6 @@ fn its_runs_can_be_repeated() {
 #[test]
 #[should_panic(expected = "that it had not synced")]
 fn a_write_is_lost_without_a_sync() {
-    cluster(false).expect_ok(1..=4);
+    let fault = r#"faults=[{ "at": "0.5s", "power-failure": "n1", "restart": "0.1s" }]"#;
+    cluster(false).set("nemesis=[]").set(fault).set("duration=1s").set("quiet=1s").expect_ok(1..=4);
 }

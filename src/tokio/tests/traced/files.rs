@@ -60,10 +60,13 @@ fn a_lock_excludes_other_descriptors() {
 
 #[test]
 fn a_change_of_a_real_file_stays_on_its_node() -> io::Result<()> {
-    let real = std::env::current_exe()?.with_extension("real");
-    let new = real.with_extension("new");
-    let check = async |node: Node| {
-        sleep(node.index * 100 * MILLISECOND).await;
+    fn paths() -> io::Result<[std::path::PathBuf; 2]> {
+        std::env::current_exe().map(|test| ["real", "new"].map(|end| test.with_extension(end)))
+    }
+    let [real, new] = paths()?;
+    let check = async |node: HostContext| {
+        let [real, new] = paths()?;
+        sleep(node.index() * 100 * MILLISECOND).await;
         assert_eq!(fs::read_to_string(&real)?, "text");
         File::options().append(true).open(&real)?.write_all(b", changed")?;
         assert_eq!(fs::read_to_string(&real)?, "text, changed");

@@ -19,21 +19,21 @@ fn a_writer_waits_for_a_slow_reader_and_can_close_one_direction() {
         assert!(received == data);
         stream.write_u64(received.len() as u64).await
     }
-    let check = async |node: Node| {
+    let check = async |node: HostContext| {
         let data: Vec<u8> = (0..=250).collect::<Vec<u8>>().repeat(12_000);
         let listener = TcpListener::bind("127.0.0.1:0").await?;
         let local = TcpStream::connect(listener.local_addr()?).await?;
         tokio::try_join!(send(local, &data), receive(listener.accept().await?.0, &data))?;
-        let remote = connection(node).await?;
-        if node.index == 0 { send(remote, &data).await } else { receive(remote, &data).await }
+        let remote = connection(&node).await?;
+        if node.index() == 0 { send(remote, &data).await } else { receive(remote, &data).await }
     };
     expect_done(&cluster(check).set("network.loss=0.05").set("duration=20s"), 2);
 }
 
 #[test]
 fn sockets_have_addresses_and_errors() {
-    let check = async |node: Node| {
-        let mut stream = connection(node).await?;
+    let check = async |node: HostContext| {
+        let mut stream = connection(&node).await?;
         let addresses = [stream.local_addr()?.ip(), stream.peer_addr()?.ip()];
         assert!(addresses[0] == node.address() && addresses[1] != node.address());
         stream.write_u16(stream.local_addr()?.port()).await?;
@@ -56,9 +56,9 @@ fn sockets_have_addresses_and_errors() {
 
 #[test]
 fn a_restarted_peer_resets_the_connection() {
-    let check = async |node: Node| {
-        let mut stream = connection(node).await?;
-        if node.index == 0 {
+    let check = async |node: HostContext| {
+        let mut stream = connection(&node).await?;
+        if node.index() == 0 {
             pending::<()>().await;
         }
         sleep(2_000 * MILLISECOND).await;
@@ -73,9 +73,9 @@ fn a_restarted_peer_resets_the_connection() {
 
 #[test]
 fn a_response_is_sent_though_the_request_is_not_read_to_its_end() {
-    let check = async |node: Node| {
-        let mut stream = connection(node).await?;
-        if node.index == 0 {
+    let check = async |node: HostContext| {
+        let mut stream = connection(&node).await?;
+        if node.index() == 0 {
             stream.read_u8().await?;
             return stream.write_u8(7).await;
         }
@@ -88,8 +88,8 @@ fn a_response_is_sent_though_the_request_is_not_read_to_its_end() {
 
 #[test]
 fn duplicated_and_late_segments_deliver_each_request_once() {
-    let check = async |node: Node| {
-        if node.index == 1 {
+    let check = async |node: HostContext| {
+        if node.index() == 1 {
             sleep(50 * MILLISECOND).await;
             for number in 0..200 {
                 let mut stream = TcpStream::connect("n1:80").await?;
@@ -116,14 +116,14 @@ fn duplicated_and_late_segments_deliver_each_request_once() {
 
 #[test]
 fn datagrams_carry_their_sender() {
-    let check = async |node: Node| {
+    let check = async |node: HostContext| {
         let socket = UdpSocket::bind("0.0.0.0:9").await?;
         sleep(50 * MILLISECOND).await;
-        for address in node.addresses() {
+        for address in node.nodes() {
             socket.send_to(node.address().to_string().as_bytes(), (address, 9)).await?;
         }
         let mut bytes = [0; 100];
-        for _ in 0..node.nodes {
+        for _ in 0..node.nodes().len() {
             let (count, from) = socket.recv_from(&mut bytes).await?;
             assert_eq!((&bytes[..count], from.port()), (from.ip().to_string().as_bytes(), 9));
         }
@@ -135,7 +135,7 @@ fn datagrams_carry_their_sender() {
 
 #[test]
 fn blocking_sockets_block_one_thread() {
-    let check = async |node: Node| {
+    let check = async |node: HostContext| {
         let listener = std::net::TcpListener::bind("0.0.0.0:80")?;
         let server = thread::spawn(move || {
             let mut stream = listener.accept()?.0;
@@ -143,7 +143,7 @@ fn blocking_sockets_block_one_thread() {
             stream.write_all(b"late")
         });
         thread::sleep(50 * MILLISECOND);
-        let mut stream = std::net::TcpStream::connect((format!("n{}", 2 - node.index), 80))?;
+        let mut stream = std::net::TcpStream::connect((format!("n{}", 2 - node.index()), 80))?;
         stream.set_read_timeout(Some(200 * MILLISECOND))?;
         assert_eq!(kind(stream.read(&mut [0])), Some(ErrorKind::WouldBlock));
         assert_eq!(io::read_to_string(stream)?, "late");

@@ -25,8 +25,8 @@ fn all_clocks_are_virtual() {
 
 #[test]
 fn timers_fire_on_a_fast_clock() {
-    let check = async |node: Node| {
-        if node.index == 1 {
+    let check = async |node: HostContext| {
+        if node.index() == 1 {
             return pending().await;
         }
         (0..100).for_each(|_| thread::sleep(MILLISECOND));
@@ -108,7 +108,8 @@ fn the_seed_decides_the_order_of_threads_and_hash_maps() {
 
 #[test]
 fn addresses_are_the_same_in_every_run() {
-    let check = async |node: Node| connection(node).await?.write_u64(&raw const node as u64).await;
+    let check =
+        async |node: HostContext| connection(&node).await?.write_u64(&raw const node as u64).await;
     expect_done(&cluster(check), 2);
 }
 
@@ -129,9 +130,9 @@ fn a_panic_is_reported_with_its_place_and_backtrace() {
 
 #[test]
 fn the_error_of_a_client_is_shown_though_it_retries() {
-    let cluster = service(async |_| pending::<()>().await)
+    let cluster = service(async |_| pending::<elara_tokio::Result>().await)
         .client(&["read"], async |_, _| Err::<i64, _>("bad checksum\x1b[2J in page 7"));
-    let failure = failure_text(&cluster.nodes(1).set("nemesis=[]").set("duration=1s"));
+    let failure = failure_text(&cluster.traced().nodes(1).set("nemesis=[]").set("duration=1s"));
     assert!(failure.contains(r"bad checksum\u001b[2J in page 7"), "{failure}");
 }
 

@@ -1,13 +1,8 @@
-//! Small services that check what they see of their machine.
-
-#![allow(
-    clippy::disallowed_types,
-    clippy::disallowed_methods,
-    reason = "services use clocks, hash maps and threads"
-)]
+//! Traced services that check what they see of their machine.
 
 mod files;
 mod network;
+mod refusals;
 mod threads;
 
 use std::collections::HashSet;
@@ -19,33 +14,24 @@ use std::os::unix::net::UnixStream;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Condvar, Mutex};
 use std::thread;
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Instant, SystemTime};
 
-use elara_run::options::RunOptions;
-use elara_run::report::RunReport;
-use elara_run::run_on;
+use elara_tokio::{Cluster, HostContext, Value, service};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::time::{sleep, timeout};
 
-use crate::{Cluster, Node, Value, service};
-
-const MILLISECOND: Duration = Duration::from_millis(1);
+use crate::{MILLISECOND, failure_of, run};
 
 /// Two nodes without faults. Each executes `check`, and then reaches the mark `done`.
-fn cluster(check: impl AsyncFnOnce(Node) -> io::Result<()>) -> Cluster {
-    let serve = async |node| {
+fn cluster(check: impl AsyncFn(HostContext) -> io::Result<()> + Send + Sync + 'static) -> Cluster {
+    let serve = async move |node| {
         check(node).await?;
         elara_claims::mark("done");
-        pending::<io::Result<()>>().await
+        Ok(())
     };
-    let cluster = service(serve).client(&["read"], async |_, _| Value::Nil).nodes(2);
+    let cluster = service(serve).client(&["read"], async |_, _| Value::Nil).nodes(2).traced();
     cluster.set("nemesis=[]").set("duration=5s").set("quiet=1s").set("workload.think=1s")
-}
-
-fn run(cluster: &Cluster, seed: u64) -> RunReport {
-    let options = RunOptions { seed: Some(seed), ..RunOptions::default() };
-    run_on(cluster, &cluster.scenario(), &options).expect("the scenario is valid")
 }
 
 /// Expects that `count` starts of nodes pass their check, and that the run can be repeated.
@@ -63,9 +49,7 @@ fn expect_end(cluster: &Cluster, reason: &str) {
 
 /// The message with which a user's test of this cluster fails.
 fn failure_text(cluster: &Cluster) -> String {
-    let panic =
-        std::panic::catch_unwind(|| cluster.expect_ok(1..=1)).expect_err("the run is not ok");
-    *panic.downcast().expect("the message is formatted")
+    failure_of(|| cluster.expect_ok(1..=1))
 }
 
 fn kind<T>(result: io::Result<T>) -> Option<ErrorKind> {
@@ -73,8 +57,8 @@ fn kind<T>(result: io::Result<T>) -> Option<ErrorKind> {
 }
 
 /// Connects the second node to the first, and returns the end of this node.
-async fn connection(node: Node) -> io::Result<TcpStream> {
-    if node.index == 0 {
+async fn connection(node: &HostContext) -> io::Result<TcpStream> {
+    if node.index() == 0 {
         return Ok(TcpListener::bind("0.0.0.0:80").await?.accept().await?.0);
     }
     sleep(50 * MILLISECOND).await;

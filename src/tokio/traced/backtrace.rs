@@ -7,32 +7,24 @@ use std::backtrace::Backtrace;
 use std::{panic, thread};
 
 /// The frames that are left out, by a part of their place.
-const RUNTIME_FILES: [&str; 5] =
-    ["/rustc/", "/tokio-1.", "tokio/backtrace.rs", "tokio/guest.rs", "tokio/service.rs"];
+const RUNTIME_FILES: [&str; 4] = ["/rustc/", "/tokio-1.", "tokio/traced", "tokio/host.rs"];
 
 /// The same for a program without debug information, by the start of their function. Those of the C library have no path.
-const RUNTIME_FUNCTIONS: [&str; 9] = [
-    "std::",
-    "core::",
-    "alloc::",
-    "test::",
-    "__rustc::",
-    "tokio::",
-    "elara_tokio::backtrace",
-    "elara_tokio::guest",
-    "elara_tokio::service",
-];
+const RUNTIME_FUNCTIONS: [&str; 7] =
+    ["std::", "core::", "alloc::", "test::", "__rustc::", "tokio::", "elara_tokio::"];
 
 /// The number of frames that are printed, from the innermost one on.
 const FRAMES_MAX: usize = 20;
 
-/// Makes each later panic of this process print its backtrace. `RUST_BACKTRACE` would also slow down each error of `anyhow`.
-pub(crate) fn print_at_panics() {
+/// Makes each later panic, in any task or thread, print its backtrace and end the process.
+/// `RUST_BACKTRACE` would also slow down each error of `anyhow`.
+pub(super) fn exit_at_panics() {
     panic::set_hook(Box::new(|panic| {
         let thread = thread::current();
         // Resolving the symbols takes long and may fail, so the message comes first.
         eprintln!("thread '{}' {panic}", thread.name().unwrap_or("<unnamed>"));
         eprint!("stack backtrace:\n{}", own_frames(&Backtrace::force_capture().to_string()));
+        std::process::exit(101);
     }));
 }
 

@@ -1,0 +1,154 @@
+//! A server: openraft with its store and its network, and the requests of clients.
+
+use std::collections::BTreeSet;
+use std::io::{self, Cursor};
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use elara_tokio::claims;
+use openraft::{ChangeMembers, Config, EmptyNode, Raft, SnapshotPolicy, TokioRuntime};
+use serde::{Deserialize, Serialize};
+use tokio::sync::Mutex;
+
+use super::net::TcpListener;
+use super::network::{self, Peers};
+use super::store::Store;
+
+openraft::declare_raft_types!(
+    pub Types: D = (i64, i64), R = (), Node = EmptyNode, AsyncRuntime = TokioRuntime
+);
+
+#[derive(Clone)]
+pub struct Settings {
+    pub id: u64,
+    pub folder: PathBuf,
+    /// The addresses of all servers, by id.
+    pub addresses: Vec<SocketAddr>,
+    /// The number of entries between two snapshots.
+    pub snapshot_every: u64,
+    /// The greatest number of entries in one message.
+    pub batch: u64,
+    /// The tests switch these three off, to show why they are needed.
+    pub fsyncs: bool,
+    pub purges_after_snapshot: bool,
+    pub serializes_changes: bool,
+}
+
+impl Settings {
+    pub fn new(id: u64, folder: PathBuf, addresses: Vec<SocketAddr>) -> Self {
+        Self {
+            id,
+            folder,
+            addresses,
+            snapshot_every: 32,
+            batch: 16,
+            fsyncs: true,
+            purges_after_snapshot: true,
+            serializes_changes: true,
+        }
+    }
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+pub enum Request {
+    Read(i64),
+    Write(i64, i64),
+    SetVoters(BTreeSet<u64>),
+}
+
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+pub enum Response {
+    Value(Option<i64>),
+    Done,
+    /// The request has no effect here. It names the leader, if one is known.
+    NotLeader(Option<u64>),
+    /// The request may or may not take effect.
+    Unknown,
+}
+
+#[derive(Clone)]
+pub struct Server {
+    pub raft: Raft<Types>,
+    pub store: Store,
+    /// Held during a change of the members.
+    change: Option<Arc<Mutex<()>>>,
+}
+
+impl Server {
+    /// Recovers the state from the disk, and begins to serve.
+    pub async fn start(settings: Settings) -> io::Result<Self> {
+        let store = Store::open(settings.clone()).await?;
+        let is_new = store.state().last_log_id().is_none();
+        let Settings { id, addresses, snapshot_every, batch, .. } = settings;
+        let address =
+            addresses.get(id as usize).ok_or(io::Error::other("this id has no address"))?;
+        let listener = TcpListener::bind(*address).await?;
+        let config = Config {
+            snapshot_policy: SnapshotPolicy::LogsSinceLast(snapshot_every),
+            max_in_snapshot_log_to_keep: snapshot_every / 4,
+            max_payload_entries: batch,
+            ..Config::default()
+        };
+        let all: BTreeSet<u64> = (0..addresses.len() as u64).collect();
+        let raft = Raft::new(id, config.into(), Peers(addresses), store.clone(), store.clone());
+        let raft = raft.await.map_err(io::Error::other)?;
+        if is_new {
+            // This fails if the server has voted already, and then another one has done it.
+            _ = raft.initialize(all).await;
+        }
+        let server = Self { raft, store, change: settings.serializes_changes.then(Arc::default) };
+        tokio::spawn(network::serve(listener, server.clone()));
+        Ok(server)
+    }
+
+    /// Returns when openraft has stopped, with the reason. Until then it reports the role to elara,
+    /// which does nothing in production.
+    pub async fn run(self) -> String {
+        let (mut metrics, mut role) = (self.raft.metrics(), None);
+        while let Ok(now) =
+            metrics.wait_for(|now| role != Some((now.state, now.current_term))).await
+        {
+            role = Some((now.state, now.current_term));
+            // openraft allows several leaders in a term, and orders them by their ids.
+            let term = now.current_term * 10 + now.id;
+            if now.state.is_leader() { claims::leads(term) } else { claims::follows(term) }
+        }
+        format!("openraft has stopped: {:?}", metrics.borrow().running_state)
+    }
+
+    pub async fn handle(&self, request: Request) -> Response {
+        let metrics = self.raft.metrics();
+        let (id, leader) = (metrics.borrow().id, metrics.borrow().current_leader);
+        if leader != Some(id) {
+            return Response::NotLeader(leader);
+        }
+        let is_done = match request {
+            Request::Read(key) if self.raft.ensure_linearizable().await.is_ok() => {
+                return Response::Value(self.store.state().values.get(&key).copied());
+            }
+            Request::Read(_) => return Response::NotLeader(None),
+            Request::Write(key, value) => self.raft.client_write((key, value)).await.is_ok(),
+            Request::SetVoters(voters) => self.set_voters(id, voters).await,
+        };
+        if is_done { Response::Done } else { Response::Unknown }
+    }
+
+    async fn set_voters(&self, id: u64, voters: BTreeSet<u64>) -> bool {
+        // A leader that has just removed itself must not begin another change: see docs/findings.md.
+        let mut _turn = None;
+        if let Some(change) = &self.change {
+            _turn = Some(change.lock().await);
+            let is_voter = self.raft.with_raft_state(move |state| {
+                state.membership_state.effective().voter_ids().any(|voter| voter == id)
+            });
+            if is_voter.await != Ok(true) {
+                return false;
+            }
+        }
+        let learners =
+            ChangeMembers::AddNodes(voters.iter().map(|&id| (id, EmptyNode {})).collect());
+        self.raft.change_membership(learners, true).await.is_ok()
+            && self.raft.change_membership(voters, false).await.is_ok()
+    }
+}

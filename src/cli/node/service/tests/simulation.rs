@@ -1,0 +1,36 @@
+//! The counter in elara's simulation.
+
+use counter::{add, serve};
+use elara_tokio::Cluster;
+
+/// Three clients add numbers, while the node crashes, pauses and loses power.
+pub fn cluster() -> Cluster {
+    elara_tokio::service(async |_| Ok(serve("0.0.0.0:7000").await?))
+        .client(&["increment"], async |_, operation| {
+            add("n1:7000", operation.value.as_int().unwrap_or(0)).await
+        })
+        .nodes(1)
+        .set("workload.keys=1")
+}
+
+proptest::proptest! {
+    #![proptest_config(proptest::test_runner::Config::with_cases(32))]
+
+    #[test]
+    fn the_sum_is_linearizable(case in elara_proptest::cases_of(&cluster().scenario())) {
+        case.check(&cluster())?;
+    }
+}
+
+#[test]
+fn the_sum_survives_a_power_failure() {
+    elara_tokio::service(async |_| Ok(serve("0.0.0.0:7000").await?))
+        .script("client", async |_| {
+            assert_eq!(add("n1:7000", 2).await?, 2);
+            tokio::time::sleep(std::time::Duration::from_secs(3)).await;
+            assert_eq!(add("n1:7000", 3).await?, 5);
+            Ok(())
+        })
+        .set(r#"faults=[{ "at": "1s", "power-failure": "n1", "restart": "1s" }]"#)
+        .expect_ok(1..=100);
+}

@@ -1,0 +1,421 @@
+//! The definition of a test: the service, its clients, other hosts, invariants and the scenario.
+
+use std::any::TypeId;
+use std::fs;
+use std::marker::PhantomData;
+use std::ops::RangeInclusive;
+use std::path::Path;
+use std::sync::{Arc, OnceLock};
+
+use elara::checker::{Checker, When};
+use elara::scenario::Scenario;
+use elara::system::{
+    Assumption, Description, FileSystem, InvariantResult, NodeStates, System, SystemConfig,
+};
+use elara_base::node::host::{Host, Nodes};
+use elara_base::system::OtherHost;
+use elara_checkers::exit::Exit;
+use elara_checkers::invariant::Invariant;
+use elara_net::packet::PACKET_NAMES;
+use serde_json::{Value as Json, json};
+use tracing_core::{Dispatch, Level, LevelFilter, dispatcher};
+
+use crate::host::{Execute, Main, execute_with, main_of};
+use crate::log::NodeLog;
+use crate::node::AsyncNode;
+use crate::returns::MainReturns;
+use crate::{ClientContext, HostContext, IntoReply, NodeId, Operation, Result, sandbox};
+
+/// The description of a service that has none: its members are fixed, all of them come back after
+/// the faults, and its disks are sound. Base your own on it: `Description { name, ..DEFAULTS }`.
+pub const DEFAULTS: Description = Description {
+    about: "An async service, with the clients of its test.",
+    survives: &["crash", "power-failure", "pause", "partition", "link", "slower"],
+    relies_on: &[Assumption::FixedMembers, Assumption::DurableDisks, Assumption::AllNodesReturn],
+    file_system: FileSystem::Ext4,
+    generation_name: "term",
+    ..Description::new("async")
+};
+
+const READS_CLOCK: &str =
+    "it reads a clock, but only nodes have one; use times that they have stored";
+
+/// Begins the definition of a test. `start` runs on each node whenever the node starts.
+///
+/// It may serve for ever. Or it may spawn tasks and return a handle or a state, which
+/// [clients](Cluster::client) and [invariants](Cluster::always) then get; the tasks go on running.
+/// An error [ends the process](HostContext::exit). A panic in any task fails the test.
+pub fn service<S: 'static>(
+    start: impl AsyncFn(HostContext) -> Result<S> + Send + Sync + 'static,
+) -> Cluster<S> {
+    Cluster {
+        closures: vec![Closure::of(&start)],
+        service: main_of(start),
+        client: None,
+        functions: &[],
+        other_hosts: Vec::new(),
+        invariants: Vec::new(),
+        checkers: Vec::new(),
+        description: DEFAULTS,
+        changes: Vec::new(),
+        log_level: LevelFilter::INFO,
+        tracer: None,
+        whole_description: OnceLock::new(),
+        log: OnceLock::new(),
+        state_type: PhantomData,
+    }
+}
+
+/// A [`service`] on the nodes of a cluster. `S` is the value that it returns.
+///
+/// It is a [`System`], so it goes wherever your own nodes go: into `elara-proptest`,
+/// `elara::testing`, `elara::explore` and `elara::cli::main`.
+#[must_use = "a cluster tests nothing until it is run, for example by `expect_ok`"]
+pub struct Cluster<S = ()> {
+    pub(crate) service: Main,
+    pub(crate) client: Option<Execute>,
+    pub(crate) closures: Vec<Closure>,
+    functions: &'static [&'static str],
+    other_hosts: Vec<(OtherHost, Main)>,
+    invariants: Vec<Invariant>,
+    checkers: Vec<Box<dyn Fn() -> Box<dyn Checker> + Send + Sync>>,
+    pub(crate) description: Description,
+    changes: Vec<String>,
+    pub(crate) log_level: LevelFilter,
+    pub(crate) tracer: Option<Tracer>,
+    pub(crate) whole_description: OnceLock<&'static Description>,
+    log: OnceLock<Dispatch>,
+    state_type: PhantomData<fn() -> S>,
+}
+
+/// The facts about a function of the test that decide whether another process can repeat it.
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) struct Closure {
+    id: TypeId,
+    pub captures: bool,
+}
+
+impl Closure {
+    fn of<F: 'static>(_: &F) -> Self {
+        Self { id: TypeId::of::<F>(), captures: size_of::<F>() > 0 }
+    }
+}
+
+/// The parts of a cluster that differ if it is traced.
+#[allow(dead_code, reason = "only the feature `traced` builds it")]
+pub(crate) struct Tracer {
+    /// Runs the nodes as programs.
+    pub kernel: &'static dyn System,
+    /// Its options, with the command line of the programs.
+    pub options: Json,
+    /// Whether this process is a node of another cluster of the same test, on its way there.
+    pub is_bypassed: bool,
+}
+
+impl<S: 'static> Cluster<S> {
+    /// Adds clients, whose answers elara checks for linearizability. They choose from `functions`,
+    /// such as `read`, `write`, `cas`, `increment` or `append`; with none, the scenario's workload
+    /// decides. `execute` runs one operation, as a task on the node to which it was sent.
+    pub fn client<A: IntoReply>(
+        mut self,
+        functions: &'static [&'static str],
+        execute: impl AsyncFn(ClientContext<S>, Operation) -> A + Send + Sync + 'static,
+    ) -> Self {
+        self.redefine();
+        self.closures.push(Closure::of(&execute));
+        Self { client: Some(execute_with(execute)), functions, ..self }
+    }
+
+    /// Adds a host that runs other code than the service, such as a proxy or an object store. Faults
+    /// hit it as any node, but it gets no operations of clients, and invariants do not see it.
+    ///
+    /// # Panics
+    /// If another host has this name.
+    pub fn host<T: 'static>(
+        self,
+        name: &'static str,
+        start: impl AsyncFn(HostContext) -> Result<T> + Send + Sync + 'static,
+    ) -> Self {
+        self.with_host(OtherHost { name, is_script: false }, main_of(start))
+    }
+
+    /// Adds a host that runs a script with assertions. The test fails if the script panics, returns
+    /// an error, or has not finished when the run ends.
+    ///
+    /// With a script there are no random faults by default, and they never hit its host. Shrinking
+    /// removes only random faults, because the script may rely on everything else.
+    ///
+    /// # Panics
+    /// If another host has this name.
+    pub fn script(
+        self,
+        name: &'static str,
+        script: impl AsyncFn(HostContext) -> Result + Send + Sync + 'static,
+    ) -> Self {
+        self.with_host(OtherHost { name, is_script: true }, main_of(script))
+    }
+
+    fn with_host(mut self, host: OtherHost, main: Main) -> Self {
+        self.redefine();
+        let is_new = self.other_hosts.iter().all(|(other, _)| other.name != host.name);
+        assert!(is_new, "two hosts are called `{}`; rename one", host.name);
+        self.other_hosts.push((host, main));
+        self
+    }
+
+    /// Adds a safety invariant, as [`OwnSystem::always`](elara::system::OwnSystem::always) does. It
+    /// sees the values that the service has returned, whenever all tasks of a node wait.
+    pub fn always<R: InvariantResult>(
+        self,
+        name: &'static str,
+        holds: impl FnMut(&NodeStates<'_, S>) -> R + Clone + Send + Sync + 'static,
+    ) -> Self {
+        self.with_invariant(name, When::Always, holds)
+    }
+
+    /// Adds a liveness property: see [`OwnSystem::eventually`](elara::system::OwnSystem::eventually).
+    pub fn eventually<R: InvariantResult>(
+        self,
+        name: &'static str,
+        holds: impl FnMut(&NodeStates<'_, S>) -> R + Clone + Send + Sync + 'static,
+    ) -> Self {
+        self.with_invariant(name, When::Eventually, holds)
+    }
+
+    /// Adds a coverage point: see [`OwnSystem::sometimes`](elara::system::OwnSystem::sometimes).
+    pub fn sometimes<R: InvariantResult>(
+        self,
+        name: &'static str,
+        holds: impl FnMut(&NodeStates<'_, S>) -> R + Clone + Send + Sync + 'static,
+    ) -> Self {
+        self.with_invariant(name, When::Sometimes, holds)
+    }
+
+    fn with_invariant<R: InvariantResult>(
+        mut self,
+        name: &'static str,
+        when: When,
+        mut holds: impl FnMut(&NodeStates<'_, S>) -> R + Clone + Send + Sync + 'static,
+    ) -> Self {
+        self.redefine();
+        self.invariants.push(Invariant::new(name, when, move |nodes| {
+            let result = sandbox::without_clock(|| holds(nodes)).ok_or(READS_CLOCK)?;
+            result.problem().map_or(Ok(()), Err)
+        }));
+        self
+    }
+
+    /// Adds a checker of the events of a run. It is built for each run.
+    pub fn checker<C: Checker + 'static>(
+        mut self,
+        build: impl Fn() -> C + Send + Sync + 'static,
+    ) -> Self {
+        self.checkers.push(Box::new(move || Box::new(build())));
+        self
+    }
+
+    /// States the name of the system, its options, its guarantees and the faults that it survives,
+    /// in place of [`DEFAULTS`].
+    pub fn described(mut self, description: &Description) -> Self {
+        self.redefine();
+        Self { description: *description, ..self }
+    }
+
+    /// The most verbose level of `tracing` that goes to the log of a node; `INFO` by default. Only
+    /// runs that keep a trace pay for it.
+    pub fn log_level(mut self, level: Level) -> Self {
+        self.redefine();
+        Self { log_level: level.into(), log: OnceLock::new(), ..self }
+    }
+
+    /// Precedes each change that a traced node would have to know.
+    fn redefine(&mut self) {
+        assert!(self.tracer.is_none(), "call `traced` after the cluster is defined");
+        self.whole_description.take();
+    }
+
+    /// The number of nodes that run the service; 3 by default.
+    pub fn nodes(self, count: u32) -> Self {
+        self.set(format!("cluster.nodes={count}"))
+    }
+
+    /// Changes the [scenario](Self::scenario), as `--set` does on the command line: `duration=20s`.
+    pub fn set(mut self, change: impl Into<String>) -> Self {
+        self.changes.push(change.into());
+        self
+    }
+
+    /// The scenario: three nodes, three clients if there is a [`client`](Self::client), and ten
+    /// seconds of a swarm's random faults unless there is a [`script`](Self::script).
+    ///
+    /// # Panics
+    /// If a change of [`set`](Self::set) is invalid; the message says why.
+    #[must_use]
+    #[track_caller]
+    pub fn scenario(&self) -> Scenario {
+        let name = self.description.name;
+        let mut scenario = json!({
+            "elara": 1,
+            "name": name,
+            "system": { "kind": self.description().name },
+            "cluster": { "nodes": 3 },
+            "network": { "delay": { "uniform": ["0.5ms", "2ms"] } },
+            "disk": { "sync": { "uniform": ["0.5ms", "3ms"] } },
+            "workload": { "clients": [] },
+            "duration": "10s",
+        });
+        if self.client.is_some() {
+            scenario["workload"] = json!({
+                "clients": [{ "count": 3 }],
+                "keys": 3,
+                "routing": "roaming",
+                "think": { "exponential": "50ms" },
+            });
+        }
+        for function in self.functions {
+            scenario["workload"]["operations"][function] = json!(1);
+        }
+        if !self.has_scripts() {
+            scenario["nemesis"] = json!("swarm");
+        }
+        if let Some(tracer) = &self.tracer {
+            scenario["system"]["options"] = tracer.options.clone();
+        }
+        let text = scenario.to_string();
+        match Scenario::parse_with(&[self.description()], name, text.as_bytes(), &self.changes) {
+            Ok(scenario) => scenario,
+            Err(error) => panic!("{error}"),
+        }
+    }
+
+    fn has_scripts(&self) -> bool {
+        self.other_hosts.iter().any(|(host, _)| host.is_script)
+    }
+
+    /// Runs the scenario with each of these seeds, and expects every run to be ok.
+    ///
+    /// # Panics
+    /// As [`elara::testing::expect_ok_on`]: with a counterexample, and the command that repeats it.
+    #[track_caller]
+    pub fn expect_ok(&self, seeds: RangeInclusive<u64>) {
+        if !self.tracer.as_ref().is_some_and(|tracer| tracer.is_bypassed) {
+            elara::testing::expect_ok_on(self, &self.scenario(), seeds);
+        }
+    }
+
+    /// Writes the scenario to a file, for `run`, `sweep` and `shrink` on the command line.
+    ///
+    /// # Panics
+    /// If the file cannot be written, or as [`scenario`](Self::scenario).
+    #[track_caller]
+    pub fn write_scenario(&self, path: impl AsRef<Path>) {
+        let path = path.as_ref();
+        let folder = path.parent().map_or(Ok(()), fs::create_dir_all);
+        if let Err(error) = folder.and_then(|()| fs::write(path, self.scenario().to_json())) {
+            panic!("cannot write {}: {error}", path.display());
+        }
+    }
+}
+
+impl<S: 'static> System for Cluster<S> {
+    fn description(&self) -> &'static Description {
+        // A scenario keeps its description for ever, so a few hundred bytes are leaked.
+        self.whole_description.get_or_init(|| {
+            let Description { name, options, .. } = *self
+                .tracer
+                .as_ref()
+                .map_or(&self.description, |tracer| tracer.kernel.description());
+            let other_hosts: Vec<_> = self.other_hosts.iter().map(|(host, _)| *host).collect();
+            Box::leak(Box::new(Description {
+                name,
+                options,
+                other_hosts: other_hosts.leak(),
+                message_names: &[PACKET_NAMES],
+                first_node_number: Some(1),
+                ..self.description
+            }))
+        })
+    }
+
+    fn host(&self, config: SystemConfig) -> Box<dyn Host> {
+        if let Some(tracer) = &self.tracer {
+            return tracer.kernel.host(config);
+        }
+        let others = self.other_hosts.iter().map(|(_, main)| Arc::clone(main)).collect();
+        in_process(config, Arc::clone(&self.service), self.client.clone(), others)
+    }
+
+    fn enclose(&self, seed: u64, run: Box<dyn FnOnce() + Send + '_>) {
+        if self.tracer.is_some() {
+            return run();
+        }
+        // The self-test starts threads, which a node may not do.
+        sandbox::is_available();
+        let log = self.log.get_or_init(|| NodeLog::simulated(self.log_level));
+        sandbox::enclose(seed, || dispatcher::with_default(log, run));
+    }
+
+    fn checkers(&self, config: &SystemConfig) -> Vec<Box<dyn Checker>> {
+        let mut checkers = match &self.tracer {
+            Some(tracer) => tracer.kernel.checkers(config),
+            None => vec![Box::new(Exit::default()) as _],
+        };
+        if self.has_scripts() || !self.invariants.is_empty() {
+            let first = config.node_names().len().saturating_sub(self.other_hosts.len()) as u32;
+            let scripts = (first..).zip(&self.other_hosts).filter(|(_, (host, _))| host.is_script);
+            let scripts = scripts.map(|(id, _)| NodeId(id)).collect();
+            let watched = if self.invariants.is_empty() { 0 } else { first };
+            checkers.push(Box::new(MainReturns::new(scripts, watched)));
+        }
+        checkers.extend(self.checkers.iter().map(|build| build()));
+        checkers
+    }
+
+    fn invariants(&self) -> &[Invariant] {
+        &self.invariants
+    }
+
+    fn leaks(&self) -> Vec<&'static str> {
+        sandbox::leaks()
+    }
+
+    fn runs_programs(&self) -> bool {
+        self.tracer.is_some()
+    }
+
+    fn check_machine(&self) -> std::result::Result<(), String> {
+        self.tracer.as_ref().map_or(Ok(()), |tracer| tracer.kernel.check_machine())
+    }
+
+    fn check_options(&self, config: &SystemConfig) -> std::result::Result<(), String> {
+        self.tracer.as_ref().map_or(Ok(()), |tracer| tracer.kernel.check_options(config))
+    }
+
+    fn machine_notice(&self) -> Option<&'static str> {
+        match &self.tracer {
+            Some(tracer) => tracer.kernel.machine_notice(),
+            None => (!sandbox::is_available()).then_some(
+                "elara cannot override the C library here, so `HashMap` order, `rand` and \
+                `std::time` do not repeat, and idle time is slower; that needs Linux with glibc",
+            ),
+        }
+    }
+}
+
+/// The hosts of a run. This is not generic, so that it is compiled with this crate's optimisation.
+fn in_process(
+    config: SystemConfig,
+    service: Main,
+    client: Option<Execute>,
+    others: Vec<Main>,
+) -> Box<dyn Host> {
+    let nodes = (config.node_names().len() - others.len()) as u32;
+    let config = Arc::new(config);
+    Box::new(Nodes::new(move |id: NodeId| {
+        let host = HostContext { id, nodes, config: Arc::clone(&config) };
+        match id.0.checked_sub(nodes) {
+            None => AsyncNode::new(host, Arc::clone(&service), client.clone()),
+            Some(other) => AsyncNode::new(host, Arc::clone(&others[other as usize]), None),
+        }
+    }))
+}

@@ -1,0 +1,205 @@
+//! Files and directories, with the signatures and the errors of [`tokio::fs`].
+//!
+//! On a simulated node they are on its simulated disk, and everywhere else on the real one. That
+//! disk begins empty, and its root is the working directory. A crash keeps what was written. A
+//! power failure may lose or tear whatever was not synced: see [`File::sync_all`].
+//!
+//! Other tasks run during the fsync of a file. All other operations hold up the node for as long as
+//! the disk takes.
+
+#![expect(clippy::missing_errors_doc, reason = "the errors are those of tokio's functions")]
+
+mod entries;
+mod file;
+mod simulated;
+
+use std::io::{self, ErrorKind};
+use std::path::{Component, Path};
+
+use elara_base::node::context::Disk;
+use elara_base::node::disk::{DiskError, DiskResult};
+use elara_base::node::inodes::DiskTarget;
+
+pub use self::entries::{DirEntry, FileType, Metadata, ReadDir, read_dir};
+pub use self::file::{File, OpenOptions};
+use self::simulated::with_file;
+use crate::process::{JobError, Process};
+
+/// Reads a whole file.
+pub async fn read(path: impl AsRef<Path>) -> io::Result<Vec<u8>> {
+    let Some(process) = Process::current() else { return tokio::fs::read(path).await };
+    let path = on_disk(path)?;
+    process.submit(move |disk| read_whole(disk, &path)).await
+}
+
+/// Reads a whole file as UTF-8.
+pub async fn read_to_string(path: impl AsRef<Path>) -> io::Result<String> {
+    let text = String::from_utf8(read(path).await?);
+    text.map_err(|error| io::Error::new(ErrorKind::InvalidData, error))
+}
+
+/// Creates or empties a file, and writes to it. This is neither atomic nor durable.
+pub async fn write(path: impl AsRef<Path>, contents: impl AsRef<[u8]>) -> io::Result<()> {
+    let Some(process) = Process::current() else { return tokio::fs::write(path, contents).await };
+    let (path, bytes) = (on_disk(path)?, contents.as_ref().to_vec());
+    let job = process.submit(move |disk| {
+        with_file(disk, &path, &overwriting(), |disk, file| Ok(disk.write(file, 0, &bytes)?))
+    });
+    job.await
+}
+
+/// Copies the content of a file, and returns its length.
+pub async fn copy(from: impl AsRef<Path>, to: impl AsRef<Path>) -> io::Result<u64> {
+    let Some(process) = Process::current() else { return tokio::fs::copy(from, to).await };
+    let (from, to) = (on_disk(from)?, on_disk(to)?);
+    let job = process.submit(move |disk| {
+        require(!is_directory(disk, &from)?, ErrorKind::InvalidInput)?;
+        with_file(disk, &to, &overwriting(), |disk, file| {
+            let bytes = read_whole(disk, &from)?;
+            disk.write(file, 0, &bytes)?;
+            Ok(bytes.len() as u64)
+        })
+    });
+    job.await
+}
+
+/// The length and the type of a file or a directory.
+pub async fn metadata(path: impl AsRef<Path>) -> io::Result<Metadata> {
+    let Some(process) = Process::current() else {
+        return Ok(Metadata::of_real(&tokio::fs::metadata(path).await?));
+    };
+    let path = on_disk(path)?;
+    process.submit(move |disk| Metadata::on_disk(disk, DiskTarget::Path(&path))).await
+}
+
+/// Whether a file or a directory exists.
+pub async fn try_exists(path: impl AsRef<Path>) -> io::Result<bool> {
+    match metadata(path).await {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(false),
+        found => found.map(|_| true),
+    }
+}
+
+/// Renames a file or a directory atomically. It is durable after an fsync of the directory.
+pub async fn rename(from: impl AsRef<Path>, to: impl AsRef<Path>) -> io::Result<()> {
+    let Some(process) = Process::current() else { return tokio::fs::rename(from, to).await };
+    let (from, to) = (on_disk(from)?, on_disk(to)?);
+    let job = process.submit(move |disk| {
+        for path in [&from, &to] {
+            let (parent, _) = path.rsplit_once('/').unwrap_or_default();
+            require(is_directory(disk, parent)?, ErrorKind::NotADirectory)?;
+        }
+        let moves_directory = is_directory(disk, &from)?;
+        require(!to.starts_with(&format!("{from}/")), ErrorKind::InvalidInput)?;
+        require(!from.starts_with(&format!("{to}/")), ErrorKind::DirectoryNotEmpty)?;
+        if from != to && is_directory(disk, &to) == Ok(true) {
+            require(moves_directory, ErrorKind::IsADirectory)?;
+            require(disk.names(&to)?.is_empty(), ErrorKind::DirectoryNotEmpty)?;
+        }
+        Ok(disk.rename(&from, &to)?)
+    });
+    job.await
+}
+
+/// Gives a file a second name.
+pub async fn hard_link(from: impl AsRef<Path>, to: impl AsRef<Path>) -> io::Result<()> {
+    let Some(process) = Process::current() else { return tokio::fs::hard_link(from, to).await };
+    let (from, to) = (on_disk(from)?, on_disk(to)?);
+    let job = process.submit(move |disk| {
+        require(!is_directory(disk, &from)?, ErrorKind::PermissionDenied)?;
+        with_file(disk, &from, File::options().read(true), |disk, file| Ok(disk.link(file, &to)?))
+    });
+    job.await
+}
+
+/// Removes a name of a file.
+pub async fn remove_file(path: impl AsRef<Path>) -> io::Result<()> {
+    let Some(process) = Process::current() else { return tokio::fs::remove_file(path).await };
+    let path = on_disk(path)?;
+    let job = process.submit(move |disk| {
+        require(!is_directory(disk, &path)?, ErrorKind::IsADirectory)?;
+        Ok(disk.remove(&path)?)
+    });
+    job.await
+}
+
+/// Creates a directory in one that exists.
+pub async fn create_dir(path: impl AsRef<Path>) -> io::Result<()> {
+    let Some(process) = Process::current() else { return tokio::fs::create_dir(path).await };
+    let path = on_disk(path)?;
+    process.submit(move |disk| Ok(disk.create_directory(&path)?)).await
+}
+
+/// Creates a directory and its parents, as far as they are missing.
+pub async fn create_dir_all(path: impl AsRef<Path>) -> io::Result<()> {
+    let Some(process) = Process::current() else { return tokio::fs::create_dir_all(path).await };
+    let path = on_disk(Path::new(".").join(path))?;
+    let job = process.submit(move |disk| {
+        for end in path.match_indices('/').map(|(end, _)| end).chain([path.len()]) {
+            if is_directory(disk, &path[..end]) == Err(DiskError::NotFound) {
+                disk.create_directory(&path[..end])?;
+            }
+        }
+        require(is_directory(disk, &path)?, ErrorKind::AlreadyExists)
+    });
+    job.await
+}
+
+/// Removes an empty directory.
+pub async fn remove_dir(path: impl AsRef<Path>) -> io::Result<()> {
+    let Some(process) = Process::current() else { return tokio::fs::remove_dir(path).await };
+    let path = on_disk(path)?;
+    let job = process.submit(move |disk| {
+        require(disk.names(&path)?.is_empty(), ErrorKind::DirectoryNotEmpty)?;
+        Ok(disk.remove(&path)?)
+    });
+    job.await
+}
+
+/// Removes a directory with all that it contains.
+pub async fn remove_dir_all(path: impl AsRef<Path>) -> io::Result<()> {
+    let Some(process) = Process::current() else { return tokio::fs::remove_dir_all(path).await };
+    let path = on_disk(path)?;
+    process.submit(move |disk| Ok(remove_tree(disk, &path)?)).await
+}
+
+fn remove_tree(disk: &mut Disk<'_>, directory: &str) -> DiskResult {
+    for name in disk.list(directory)? {
+        let path = if directory.is_empty() { name } else { format!("{directory}/{name}") };
+        if is_directory(disk, &path)? { remove_tree(disk, &path) } else { disk.remove(&path) }?;
+    }
+    disk.remove(directory)
+}
+
+fn read_whole(disk: &mut Disk<'_>, path: &str) -> Result<Vec<u8>, JobError> {
+    require(!is_directory(disk, path)?, ErrorKind::IsADirectory)?;
+    Ok(disk.read_all(path)?)
+}
+
+fn overwriting() -> OpenOptions {
+    OpenOptions { write: true, create: true, truncate: true, ..OpenOptions::new() }
+}
+
+fn is_directory(disk: &mut Disk<'_>, path: &str) -> DiskResult<bool> {
+    Ok(disk.metadata(DiskTarget::Path(path))?.is_directory)
+}
+
+const fn require(condition: bool, otherwise: ErrorKind) -> Result<(), JobError> {
+    if condition { Ok(()) } else { Err(JobError::Other(otherwise)) }
+}
+
+/// A path as the simulated disk writes it: from the root, without `.` and `..`.
+fn on_disk(path: impl AsRef<Path>) -> io::Result<String> {
+    if path.as_ref().as_os_str().is_empty() {
+        return Err(ErrorKind::NotFound.into());
+    }
+    let mut names = Vec::new();
+    for component in path.as_ref().components() {
+        match component {
+            Component::Normal(name) => names.push(name.to_str().ok_or(ErrorKind::InvalidFilename)?),
+            Component::ParentDir => _ = names.pop(),
+            Component::Prefix(_) | Component::RootDir | Component::CurDir => {}
+        }
+    }
+    Ok(names.join("/"))
+}

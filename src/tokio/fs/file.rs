@@ -1,0 +1,177 @@
+//! Open files.
+
+use std::io::{self, SeekFrom};
+use std::path::Path;
+use std::pin::Pin;
+use std::task::{Context, Poll};
+
+use tokio::io::{AsyncRead, AsyncSeek, AsyncWrite, ReadBuf};
+
+use super::Metadata;
+use super::simulated::SimulatedFile;
+use crate::process::{Either, Process, either};
+
+/// As [`tokio::fs::OpenOptions`].
+#[derive(Clone, Debug, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "they are the flags of open(2)")]
+pub struct OpenOptions {
+    pub(super) read: bool,
+    pub(super) write: bool,
+    pub(super) append: bool,
+    pub(super) truncate: bool,
+    pub(super) create: bool,
+    pub(super) create_new: bool,
+}
+
+impl OpenOptions {
+    /// All options are off.
+    #[must_use]
+    pub fn new() -> Self {
+        Self::default()
+    }
+
+    /// Whether the file can be read.
+    pub const fn read(&mut self, read: bool) -> &mut Self {
+        self.read = read;
+        self
+    }
+
+    /// Whether the file can be written.
+    pub const fn write(&mut self, write: bool) -> &mut Self {
+        self.write = write;
+        self
+    }
+
+    /// Whether each write goes to the end of the file.
+    pub const fn append(&mut self, append: bool) -> &mut Self {
+        self.append = append;
+        self
+    }
+
+    /// Whether an existing file is emptied.
+    pub const fn truncate(&mut self, truncate: bool) -> &mut Self {
+        self.truncate = truncate;
+        self
+    }
+
+    /// Whether a missing file is created.
+    pub const fn create(&mut self, create: bool) -> &mut Self {
+        self.create = create;
+        self
+    }
+
+    /// Whether the file is created, and must not exist.
+    pub const fn create_new(&mut self, create_new: bool) -> &mut Self {
+        self.create_new = create_new;
+        self
+    }
+
+    /// Opens a file with these options.
+    pub async fn open(&self, path: impl AsRef<Path>) -> io::Result<File> {
+        if let Some(process) = Process::current() {
+            let file = SimulatedFile::open(process, super::on_disk(path)?, self.clone()).await?;
+            return Ok(File(Either::Simulated(file)));
+        }
+        let mut options = tokio::fs::OpenOptions::new();
+        options.read(self.read).write(self.write).append(self.append).truncate(self.truncate);
+        options.create(self.create).create_new(self.create_new);
+        Ok(File(Either::Real(options.open(path).await?)))
+    }
+}
+
+/// As [`tokio::fs::File`]. As there, a write returns before it has reached the operating system,
+/// and only the next write or `flush` reports its error.
+#[derive(Debug)]
+pub struct File(Either<tokio::fs::File, SimulatedFile>);
+
+impl File {
+    /// Options that are all off.
+    #[must_use]
+    pub fn options() -> OpenOptions {
+        OpenOptions::new()
+    }
+
+    /// Opens a file for reading, or a directory for [`sync_all`](Self::sync_all).
+    pub async fn open(path: impl AsRef<Path>) -> io::Result<Self> {
+        Self::options().read(true).open(path).await
+    }
+
+    /// Creates or empties a file, for writing.
+    pub async fn create(path: impl AsRef<Path>) -> io::Result<Self> {
+        Self::options().write(true).create(true).truncate(true).open(path).await
+    }
+
+    /// Creates a file that must not exist, for reading and writing.
+    pub async fn create_new(path: impl AsRef<Path>) -> io::Result<Self> {
+        Self::options().read(true).write(true).create_new(true).open(path).await
+    }
+
+    /// fsync: makes the content of a file durable, or the names in a directory.
+    pub async fn sync_all(&self) -> io::Result<()> {
+        either!(&self.0, file => file.sync_all().await)
+    }
+
+    /// fdatasync: the same, without metadata that no read needs.
+    pub async fn sync_data(&self) -> io::Result<()> {
+        either!(&self.0, file => file.sync_data().await)
+    }
+
+    /// Truncates the file, or extends it with zeros.
+    pub async fn set_len(&self, size: u64) -> io::Result<()> {
+        either!(&self.0, file => file.set_len(size).await)
+    }
+
+    /// Its length and its type.
+    pub async fn metadata(&self) -> io::Result<Metadata> {
+        match &self.0 {
+            Either::Real(file) => Ok(Metadata::of_real(&file.metadata().await?)),
+            Either::Simulated(file) => file.metadata().await,
+        }
+    }
+
+    /// Another handle, which shares the position with this one.
+    pub async fn try_clone(&self) -> io::Result<Self> {
+        Ok(Self(match &self.0 {
+            Either::Real(file) => Either::Real(file.try_clone().await?),
+            Either::Simulated(file) => Either::Simulated(file.duplicate()),
+        }))
+    }
+}
+
+impl AsyncRead for File {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        either!(&mut self.0, file => Pin::new(file).poll_read(context, buffer))
+    }
+}
+
+impl AsyncWrite for File {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        either!(&mut self.0, file => Pin::new(file).poll_write(context, bytes))
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        either!(&mut self.0, file => Pin::new(file).poll_flush(context))
+    }
+
+    fn poll_shutdown(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.poll_flush(context)
+    }
+}
+
+impl AsyncSeek for File {
+    fn start_seek(mut self: Pin<&mut Self>, to: SeekFrom) -> io::Result<()> {
+        either!(&mut self.0, file => Pin::new(file).start_seek(to))
+    }
+
+    fn poll_complete(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<u64>> {
+        either!(&mut self.0, file => Pin::new(file).poll_complete(context))
+    }
+}

@@ -1,0 +1,241 @@
+//! An open file on the simulated disk. Each operation is a job, and jobs run in order.
+
+use std::fmt;
+use std::io::{self, ErrorKind, SeekFrom};
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::task::{Context, Poll, ready};
+
+use elara_base::node::context::Disk;
+use elara_base::node::disk::{FileId, OpenMode};
+use elara_base::node::inodes::{DiskTarget, SyncScope};
+use tokio::io::ReadBuf;
+
+use super::{Metadata, OpenOptions, is_directory, require};
+use crate::process::{Completion, JobError, Process};
+
+/// tokio reads or writes at most this many bytes at a time.
+const TRANSFER_MAX: usize = 2 << 20;
+
+pub(super) struct SimulatedFile {
+    descriptor: Arc<Descriptor>,
+    /// The operations in progress. A read moves the position only when its bytes are taken.
+    read: Option<Completion<Vec<u8>>>,
+    write: Option<Completion<()>>,
+    seek: Option<Completion<u64>>,
+}
+
+struct Descriptor {
+    process: Arc<Process>,
+    path: String,
+    /// `None` for a directory.
+    file: Option<FileId>,
+    options: OpenOptions,
+    position: AtomicU64,
+}
+
+impl Descriptor {
+    fn writable(&self) -> Result<FileId, JobError> {
+        let file = self.file.filter(|_| self.options.write || self.options.append);
+        file.ok_or(JobError::Other(ErrorKind::InvalidInput))
+    }
+
+    fn metadata(&self, disk: &mut Disk<'_>) -> Result<Metadata, JobError> {
+        Metadata::on_disk(disk, self.file.map_or(DiskTarget::Path(&self.path), DiskTarget::Open))
+    }
+
+    fn position(&self) -> u64 {
+        self.position.load(Ordering::Relaxed)
+    }
+}
+
+impl Drop for Descriptor {
+    fn drop(&mut self) {
+        let Some(file) = self.file else { return };
+        self.process.submit(move |disk| {
+            disk.close(file);
+            Ok(())
+        });
+    }
+}
+
+/// Opens a file. Returns `None` for a directory.
+fn open(
+    disk: &mut Disk<'_>,
+    path: &str,
+    options: &OpenOptions,
+) -> Result<Option<FileId>, JobError> {
+    let &OpenOptions { read, write, append, truncate, create, create_new } = options;
+    let is_valid = if append {
+        !truncate || create_new
+    } else {
+        write || read && !(truncate || create || create_new)
+    };
+    require(is_valid, ErrorKind::InvalidInput)?;
+    if is_directory(disk, path) == Ok(true) {
+        require(!create_new, ErrorKind::AlreadyExists)?;
+        return require(!write && !append, ErrorKind::IsADirectory).map(|()| None);
+    }
+    let mode = match (create_new, create) {
+        (true, _) => OpenMode::New,
+        (false, true) => OpenMode::Any,
+        (false, false) => OpenMode::Existing,
+    };
+    let file = disk.open(path, mode)?;
+    if truncate && disk.metadata(DiskTarget::Open(file))?.len > 0 {
+        disk.set_len(file, 0).inspect_err(|_| disk.close(file))?;
+    }
+    Ok(Some(file))
+}
+
+/// Opens a file for the time of one access.
+pub(super) fn with_file<T>(
+    disk: &mut Disk<'_>,
+    path: &str,
+    options: &OpenOptions,
+    access: impl FnOnce(&mut Disk<'_>, FileId) -> Result<T, JobError>,
+) -> Result<T, JobError> {
+    let file = open(disk, path, options)?.ok_or(JobError::Other(ErrorKind::IsADirectory))?;
+    let result = access(disk, file);
+    disk.close(file);
+    result
+}
+
+impl SimulatedFile {
+    pub async fn open(
+        process: Arc<Process>,
+        path: String,
+        options: OpenOptions,
+    ) -> io::Result<Self> {
+        let opening = Arc::clone(&process).submit(move |disk| {
+            let file = open(disk, &path, &options)?;
+            Ok(Arc::new(Descriptor { process, path, file, options, position: 0.into() }))
+        });
+        Ok(Self { descriptor: opening.await?, read: None, write: None, seek: None })
+    }
+
+    pub fn duplicate(&self) -> Self {
+        Self { descriptor: Arc::clone(&self.descriptor), read: None, write: None, seek: None }
+    }
+
+    fn submit<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&Descriptor, &mut Disk<'_>) -> Result<T, JobError> + Send + 'static,
+    ) -> Completion<T> {
+        let descriptor = Arc::clone(&self.descriptor);
+        self.descriptor.process.submit(move |disk| work(&descriptor, disk))
+    }
+
+    pub fn sync_all(&self) -> Completion<()> {
+        self.sync(SyncScope::ALL)
+    }
+
+    pub fn sync_data(&self) -> Completion<()> {
+        self.sync(SyncScope::data(0..u64::MAX))
+    }
+
+    fn sync(&self, scope: SyncScope) -> Completion<()> {
+        match self.descriptor.file {
+            Some(file) => self.descriptor.process.submit_fsync(file, scope),
+            None => self.submit(|directory, disk| Ok(disk.sync_directory(&directory.path)?)),
+        }
+    }
+
+    pub fn set_len(&self, size: u64) -> Completion<()> {
+        self.submit(move |descriptor, disk| Ok(disk.set_len(descriptor.writable()?, size)?))
+    }
+
+    pub fn metadata(&self) -> Completion<Metadata> {
+        self.submit(Descriptor::metadata)
+    }
+
+    pub fn poll_read(
+        &mut self,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        if self.read.is_none() {
+            let mut bytes = vec![0; buffer.remaining().min(TRANSFER_MAX)];
+            self.read = Some(self.submit(move |descriptor, disk| {
+                require(descriptor.options.read, ErrorKind::InvalidInput)?;
+                let file = descriptor.file.ok_or(JobError::Other(ErrorKind::IsADirectory))?;
+                let count = disk.read(file, descriptor.position(), &mut bytes)?;
+                bytes.truncate(count);
+                Ok(bytes)
+            }));
+        }
+        let bytes = ready!(finish(&mut self.read, context))?.unwrap_or_default();
+        let count = bytes.len().min(buffer.remaining());
+        buffer.put_slice(&bytes[..count]);
+        self.descriptor.position.fetch_add(count as u64, Ordering::Relaxed);
+        Poll::Ready(Ok(()))
+    }
+
+    pub fn poll_write(
+        &mut self,
+        context: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        ready!(self.poll_flush(context))?;
+        let count = bytes.len().min(TRANSFER_MAX);
+        let bytes = bytes[..count].to_vec();
+        self.read = None;
+        self.write = Some(self.submit(move |descriptor, disk| {
+            let (file, mut start) = (descriptor.writable()?, descriptor.position());
+            if descriptor.options.append {
+                start = disk.append(file, &bytes)?;
+            } else {
+                disk.write(file, start, &bytes)?;
+            }
+            descriptor.position.store(start + count as u64, Ordering::Relaxed);
+            Ok(())
+        }));
+        Poll::Ready(Ok(count))
+    }
+
+    pub fn poll_flush(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        finish(&mut self.write, context).map_ok(drop)
+    }
+
+    pub fn start_seek(&mut self, to: SeekFrom) -> io::Result<()> {
+        if self.seek.is_some() {
+            return Err(io::Error::other("another seek is in progress"));
+        }
+        self.read = None;
+        self.seek = Some(self.submit(move |descriptor, disk| {
+            let position = match to {
+                SeekFrom::Start(position) => Some(position),
+                SeekFrom::Current(offset) => descriptor.position().checked_add_signed(offset),
+                SeekFrom::End(offset) => {
+                    descriptor.metadata(disk)?.len().checked_add_signed(offset)
+                }
+            };
+            let position = position.ok_or(JobError::Other(ErrorKind::InvalidInput))?;
+            descriptor.position.store(position, Ordering::Relaxed);
+            Ok(position)
+        }));
+        Ok(())
+    }
+
+    pub fn poll_complete(&mut self, context: &mut Context<'_>) -> Poll<io::Result<u64>> {
+        finish(&mut self.seek, context).map_ok(|to| to.unwrap_or(self.descriptor.position()))
+    }
+}
+
+/// Waits for an operation, if one is in progress.
+fn finish<T>(
+    operation: &mut Option<Completion<T>>,
+    context: &mut Context<'_>,
+) -> Poll<io::Result<Option<T>>> {
+    let Some(completion) = operation else { return Poll::Ready(Ok(None)) };
+    let result = ready!(Pin::new(completion).poll(context));
+    *operation = None;
+    Poll::Ready(result.map(Some))
+}
+
+impl fmt::Debug for SimulatedFile {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.descriptor.path.fmt(f)
+    }
+}

@@ -1,0 +1,99 @@
+//! Passes the events of `tracing`, and the claims of a service, on to its node.
+
+use std::cell::Cell;
+use std::fmt::{self, Write};
+
+use elara_base::claim::{Claim, Role};
+use elara_base::node::context::Machine;
+use elara_base::primitives::ids::{Generation, LogIndex};
+use elara_base::primitives::names::interned;
+use elara_claims::ServiceClaim;
+use tracing_core::span::{Attributes, Id, Record};
+use tracing_core::{Dispatch, Event, Field, Interest, LevelFilter, Metadata, Subscriber};
+
+thread_local! {
+    /// Whether a node is running whose log somebody reads. Other runs format no line.
+    static IS_READ: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Runs code whose claims and log lines go to this machine. It must not panic.
+pub(crate) fn capture<R>(machine: &mut Machine<'_>, run: impl FnOnce() -> R) -> R {
+    IS_READ.set(machine.is_log_read());
+    elara_claims::RECEIVER.set(Some(pass_on));
+    let result = machine.enter(run);
+    elara_claims::RECEIVER.set(None);
+    IS_READ.set(false);
+    result
+}
+
+fn pass_on(claim: ServiceClaim<'_>) {
+    Machine::current(|machine| match claim {
+        ServiceClaim::Role { term, leads } => {
+            machine.claim_role(Generation(term), if leads { Role::Leader } else { Role::Follower });
+        }
+        ServiceClaim::Applied { index, entry } => {
+            machine.claim(Claim::Apply { index: LogIndex(index), digest: entry, request: None });
+        }
+        ServiceClaim::Snapshot { index, term, state } => {
+            let (index, generation) = (LogIndex(index), Generation(term));
+            machine.claim(Claim::Snapshot { index, generation, state });
+        }
+        ServiceClaim::Mark(name) => machine.mark(interned(name)),
+    });
+}
+
+/// Writes one line for each event. It has no time, because the trace knows that. Spans are ignored.
+pub(crate) struct NodeLog {
+    pub level: LevelFilter,
+    pub is_read: fn() -> bool,
+    pub write: fn(&str),
+}
+
+impl NodeLog {
+    /// The subscriber for the thread of a run.
+    pub fn simulated(level: LevelFilter) -> Dispatch {
+        let write = |line: &str| Machine::current(|machine| machine.log(line));
+        Dispatch::new(Self { level, is_read: || IS_READ.get(), write })
+    }
+
+    fn wants(&self, metadata: &Metadata<'_>) -> bool {
+        !metadata.is_span() && *metadata.level() <= self.level
+    }
+}
+
+impl Subscriber for NodeLog {
+    fn register_callsite(&self, metadata: &'static Metadata<'static>) -> Interest {
+        if self.wants(metadata) { Interest::sometimes() } else { Interest::never() }
+    }
+
+    fn enabled(&self, metadata: &Metadata<'_>) -> bool {
+        (self.is_read)() && self.wants(metadata)
+    }
+
+    fn max_level_hint(&self) -> Option<LevelFilter> {
+        Some(self.level)
+    }
+
+    fn event(&self, event: &Event<'_>) {
+        let mut line = format!("{} {}:", event.metadata().level(), event.metadata().target());
+        event.record(&mut |field: &Field, value: &dyn fmt::Debug| {
+            _ = match field.name() {
+                "message" => write!(line, " {value:?}"),
+                name => write!(line, " {name}={value:?}"),
+            };
+        });
+        (self.write)(&line);
+    }
+
+    fn new_span(&self, _: &Attributes<'_>) -> Id {
+        Id::from_u64(1)
+    }
+
+    fn record(&self, _: &Id, _: &Record<'_>) {}
+
+    fn record_follows_from(&self, _: &Id, _: &Id) {}
+
+    fn enter(&self, _: &Id) {}
+
+    fn exit(&self, _: &Id) {}
+}

@@ -1,0 +1,102 @@
+//! Name lookup: the names of the hosts, and `localhost`.
+
+use std::io::{self, ErrorKind};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4, SocketAddrV6};
+
+use elara_net::address::address_of;
+
+use crate::NodeId;
+use crate::process::Process;
+
+/// An address, or a name with a port: the same types as for [`tokio::net::ToSocketAddrs`].
+pub trait ToSocketAddrs: tokio::net::ToSocketAddrs {
+    /// Its addresses in a cluster whose hosts have these names.
+    #[doc(hidden)]
+    fn resolve_among(&self, hosts: &[String]) -> io::Result<Vec<SocketAddr>>;
+}
+
+/// As [`tokio::net::lookup_host`].
+pub async fn lookup_host<T: ToSocketAddrs>(
+    host: T,
+) -> io::Result<impl Iterator<Item = SocketAddr>> {
+    let addresses = match Process::current() {
+        Some(process) => host.resolve_among(process.host.config().node_names())?,
+        None => tokio::net::lookup_host(host).await?.collect(),
+    };
+    Ok(addresses.into_iter())
+}
+
+/// Tries the addresses of a host in turn. Returns the first success, or else the last error.
+pub(super) async fn try_each<T, F: Future<Output = io::Result<T>>>(
+    host: impl ToSocketAddrs,
+    attempt: impl Fn(SocketAddr) -> F,
+) -> io::Result<T> {
+    let mut last = None;
+    for address in lookup_host(host).await? {
+        match attempt(address).await {
+            Ok(result) => return Ok(result),
+            Err(error) => last = Some(error),
+        }
+    }
+    Err(last.unwrap_or_else(|| invalid("could not resolve to any address")))
+}
+
+pub(super) fn invalid(problem: &str) -> io::Error {
+    io::Error::new(ErrorKind::InvalidInput, problem)
+}
+
+macro_rules! plain_addresses {
+    ($($address:ty),*) => {$(
+        impl ToSocketAddrs for $address {
+            fn resolve_among(&self, _: &[String]) -> io::Result<Vec<SocketAddr>> {
+                Ok(std::net::ToSocketAddrs::to_socket_addrs(self)?.collect())
+            }
+        }
+    )*};
+}
+
+plain_addresses!(SocketAddr, SocketAddrV4, SocketAddrV6, &[SocketAddr]);
+plain_addresses!((IpAddr, u16), (Ipv4Addr, u16), (Ipv6Addr, u16));
+
+impl ToSocketAddrs for (&str, u16) {
+    fn resolve_among(&self, hosts: &[String]) -> io::Result<Vec<SocketAddr>> {
+        let (name, port) = *self;
+        let ip = match hosts.iter().position(|host| host == name) {
+            Some(index) => address_of(NodeId(index as u32)).into(),
+            None if name == "localhost" => Ipv4Addr::LOCALHOST.into(),
+            None => name.parse().map_err(|_| {
+                io::Error::other(format!("the simulated network has no host `{name}`"))
+            })?,
+        };
+        Ok(vec![SocketAddr::new(ip, port)])
+    }
+}
+
+impl ToSocketAddrs for (String, u16) {
+    fn resolve_among(&self, hosts: &[String]) -> io::Result<Vec<SocketAddr>> {
+        (self.0.as_str(), self.1).resolve_among(hosts)
+    }
+}
+
+impl ToSocketAddrs for str {
+    fn resolve_among(&self, hosts: &[String]) -> io::Result<Vec<SocketAddr>> {
+        if let Ok(address) = self.parse() {
+            return Ok(vec![address]);
+        }
+        let (name, port) =
+            self.rsplit_once(':').ok_or_else(|| invalid("invalid socket address"))?;
+        (name, port.parse().map_err(|_| invalid("invalid port value"))?).resolve_among(hosts)
+    }
+}
+
+impl ToSocketAddrs for String {
+    fn resolve_among(&self, hosts: &[String]) -> io::Result<Vec<SocketAddr>> {
+        self.as_str().resolve_among(hosts)
+    }
+}
+
+impl<T: ToSocketAddrs + ?Sized> ToSocketAddrs for &T {
+    fn resolve_among(&self, hosts: &[String]) -> io::Result<Vec<SocketAddr>> {
+        (**self).resolve_among(hosts)
+    }
+}

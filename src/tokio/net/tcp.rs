@@ -1,0 +1,93 @@
+//! The halves of a [`TcpStream`], as in [`tokio::net::tcp`].
+
+use std::io;
+use std::ops::Deref;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+
+use super::TcpStream;
+
+/// The reading half of [`TcpStream::split`].
+#[derive(Debug)]
+pub struct ReadHalf<'a>(pub(super) &'a TcpStream);
+
+/// The writing half of [`TcpStream::split`].
+#[derive(Debug)]
+pub struct WriteHalf<'a>(pub(super) &'a TcpStream);
+
+/// The reading half of [`TcpStream::into_split`].
+#[derive(Debug)]
+pub struct OwnedReadHalf(pub(super) Arc<TcpStream>);
+
+/// The writing half of [`TcpStream::into_split`].
+#[derive(Debug)]
+pub struct OwnedWriteHalf(pub(super) Arc<TcpStream>);
+
+impl Drop for OwnedWriteHalf {
+    fn drop(&mut self) {
+        self.shut_down();
+    }
+}
+
+/// tokio's halves repeat the methods of the stream, such as `peer_addr`.
+macro_rules! halves {
+    ($($half:ty),*) => {$(
+        impl Deref for $half {
+            type Target = TcpStream;
+
+            fn deref(&self) -> &TcpStream {
+                &self.0
+            }
+        }
+
+        impl AsRef<TcpStream> for $half {
+            fn as_ref(&self) -> &TcpStream {
+                self
+            }
+        }
+    )*};
+}
+
+macro_rules! readers {
+    ($($reader:ty),*) => {$(
+        impl AsyncRead for $reader {
+            fn poll_read(
+                self: Pin<&mut Self>,
+                context: &mut Context<'_>,
+                buffer: &mut ReadBuf<'_>,
+            ) -> Poll<io::Result<()>> {
+                self.poll_receive(context, buffer)
+            }
+        }
+    )*};
+}
+
+macro_rules! writers {
+    ($($writer:ty),*) => {$(
+        impl AsyncWrite for $writer {
+            fn poll_write(
+                self: Pin<&mut Self>,
+                context: &mut Context<'_>,
+                bytes: &[u8],
+            ) -> Poll<io::Result<usize>> {
+                self.poll_send(context, bytes)
+            }
+
+            fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+                Poll::Ready(Ok(()))
+            }
+
+            fn poll_shutdown(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+                self.shut_down();
+                Poll::Ready(Ok(()))
+            }
+        }
+    )*};
+}
+
+halves!(ReadHalf<'_>, WriteHalf<'_>, OwnedReadHalf, OwnedWriteHalf);
+readers!(TcpStream, ReadHalf<'_>, OwnedReadHalf);
+writers!(TcpStream, WriteHalf<'_>, OwnedWriteHalf);

@@ -1,0 +1,132 @@
+//! The sockets of a simulated node, on the TCP that elara's kernel also uses.
+//!
+//! Packets within the node arrive at once. Those for other nodes are made at the end of the step,
+//! so that the writes of a step and the acknowledgement share one segment.
+
+pub(crate) mod connections;
+mod ports;
+pub(crate) mod tcp;
+pub(crate) mod udp;
+
+use std::collections::VecDeque;
+use std::io;
+use std::net::{IpAddr, SocketAddr};
+use std::task::{Context, Poll, Waker, ready};
+
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::time::LocalTime;
+use elara_net::address::IpHost;
+use elara_net::packet::{IpPayload, Packet};
+
+use self::connections::{Connections, Listener};
+use self::ports::Ports;
+use self::udp::Mailbox;
+
+pub(crate) struct Network {
+    host: IpHost,
+    now: LocalTime,
+    /// Numbers the connections and the ephemeral ports. It starts at a random value, so that a
+    /// restarted node does not take old connections for its own.
+    counter: u64,
+    connections: Connections,
+    listeners: Ports<Listener>,
+    mailboxes: Ports<Mailbox>,
+    loopback: VecDeque<IpPayload>,
+    output: Vec<(NodeId, Packet)>,
+}
+
+impl Network {
+    pub fn new(host: IpHost) -> Self {
+        Self {
+            host,
+            now: LocalTime::ZERO,
+            counter: 0,
+            connections: Connections::default(),
+            listeners: Ports::default(),
+            mailboxes: Ports::default(),
+            loopback: VecDeque::new(),
+            output: Vec::new(),
+        }
+    }
+
+    pub const fn seed(&mut self, random: u64) {
+        self.counter = random;
+    }
+
+    const fn next_number(&mut self) -> u64 {
+        self.counter = self.counter.wrapping_add(1);
+        self.counter
+    }
+
+    /// Begins a step.
+    pub fn advance(&mut self, now: LocalTime) {
+        assert!(self.now <= now, "the clock of a process is monotonic");
+        self.now = now;
+        self.handle_timeouts();
+        self.deliver_local();
+    }
+
+    pub fn receive(&mut self, Packet(payload): Packet) {
+        match payload {
+            IpPayload::Segment(segment) => self.receive_segment(*segment),
+            IpPayload::Datagram(datagram) => self.receive_datagram(*datagram),
+            IpPayload::Unreachable(route) => self.on_unreachable(*route),
+        }
+    }
+
+    /// Ends a step, and takes its packets for other nodes.
+    pub fn take_output(&mut self) -> impl Iterator<Item = (NodeId, Packet)> {
+        assert!(self.loopback.is_empty(), "each call of a socket delivers its local packets");
+        self.flush_changed();
+        self.output.drain(..)
+    }
+
+    fn transmit(&mut self, to: SocketAddr, payload: IpPayload) {
+        match self.host.node_at(to.ip()).expect("a route leads to a node") {
+            node if node == self.host.node => self.loopback.push_back(payload),
+            node => self.output.push((node, Packet(payload))),
+        }
+    }
+
+    fn deliver_local(&mut self) {
+        while let Some(payload) = self.loopback.pop_front() {
+            self.receive(Packet(payload));
+        }
+    }
+}
+
+/// The tasks that wait for a socket.
+#[derive(Default)]
+struct Waiters(Vec<Waker>);
+
+impl Waiters {
+    /// Makes the task wait unless the socket is ready. As with tokio's sockets, a task that always
+    /// finds them ready must still yield now and then.
+    fn poll(&mut self, is_ready: bool, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        if is_ready {
+            ready!(tokio::task::coop::poll_proceed(context)).made_progress();
+            return Poll::Ready(Ok(()));
+        }
+        if !self.0.iter().any(|waker| waker.will_wake(context.waker())) {
+            self.0.push(context.waker().clone());
+        }
+        Poll::Pending
+    }
+
+    fn wake(&mut self) {
+        self.0.drain(..).for_each(Waker::wake);
+    }
+}
+
+/// An IPv6 socket sees IPv4 addresses in their mapped form, such as `::ffff:10.0.0.1`.
+fn shown(address: SocketAddr, is_ipv6: bool) -> SocketAddr {
+    match address.ip() {
+        IpAddr::V4(ip) if is_ipv6 => (ip.to_ipv6_mapped(), address.port()).into(),
+        _ => address,
+    }
+}
+
+/// The reverse of [`shown`].
+fn canonical(address: SocketAddr) -> SocketAddr {
+    (address.ip().to_canonical(), address.port()).into()
+}

@@ -1,0 +1,266 @@
+//! The table of a node's TCP connections, and the way of segments to and from them.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::io::{self, ErrorKind};
+use std::net::{Ipv4Addr, SocketAddr};
+use std::time::Duration;
+
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::time::LocalTime;
+use elara_net::address::Route;
+use elara_net::connection::{Connection, Phase, RECEIVE_BUFFER, SEND_BUFFER, Settings};
+use elara_net::packet::{IpPayload, Packet};
+use elara_net::segment::{Content, TcpSegment};
+use slab::Slab;
+
+use super::ports::ephemeral;
+use super::{Network, Waiters};
+
+/// The time in which Linux sends seven requests (`tcp_syn_retries`).
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(127);
+
+#[derive(Default)]
+pub(super) struct Connections {
+    pub sockets: Slab<Socket>,
+    /// The sockets whose connections are not closed, by their route from this node.
+    routes: BTreeMap<Route, usize>,
+    timers: BTreeSet<(LocalTime, usize)>,
+    /// The sockets that may have something to send to another node.
+    changed: Vec<usize>,
+}
+
+/// It exists before its stream is accepted, and outlives it until the connection is closed.
+pub(super) struct Socket {
+    pub connection: Connection,
+    pub owner: Owner,
+    pub readers: Waiters,
+    pub writers: Waiters,
+    /// Its entry in the timers.
+    timer: Option<LocalTime>,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Owner {
+    /// Its handshake is not complete, or its stream was dropped.
+    Nobody,
+    Listener,
+    Stream,
+}
+
+#[derive(Default)]
+pub(super) struct Listener {
+    pub backlog: VecDeque<usize>,
+    pub waiters: Waiters,
+}
+
+impl Socket {
+    pub fn is_readable(&self) -> bool {
+        let receiver = &self.connection.receiver;
+        receiver.unread() > 0 || receiver.is_finished() || self.connection.has_ended()
+    }
+
+    pub fn is_writable(&self) -> bool {
+        let Connection { phase, sender, .. } = &self.connection;
+        *phase != Phase::Opening && (sender.buffered() < SEND_BUFFER || sender.is_closed())
+    }
+
+    /// Otherwise the peer must learn that data was lost, or that nobody has accepted it.
+    fn closes_in_order(&self) -> bool {
+        let Connection { phase, receiver, .. } = &self.connection;
+        *phase == Phase::Open && receiver.unread() == 0 && self.owner != Owner::Listener
+    }
+}
+
+impl Network {
+    /// Sends a request, and returns the key of its socket.
+    pub(super) fn connect(&mut self, to: SocketAddr) -> io::Result<usize> {
+        let route = self.host.route((Ipv4Addr::UNSPECIFIED, 0).into(), to)?;
+        let number = self.next_number();
+        let Connections { sockets, routes, .. } = &self.connections;
+        // A connection in TIME-WAIT makes way, as with `tcp_tw_reuse`.
+        let is_free = |route: &Route| {
+            route.from != route.to
+                && routes.get(route).is_none_or(|&key| sockets[key].connection.has_ended())
+        };
+        let with_port = |port| Route { from: (route.from.ip(), port).into(), ..route };
+        let route = ephemeral(number).map(with_port).find(is_free);
+        let route = route.ok_or(ErrorKind::AddrNotAvailable)?;
+        let connection = Connection::open(route, number, self.settings(route.to), self.now);
+        Ok(self.attach(connection, Owner::Stream))
+    }
+
+    fn settings(&self, peer: SocketAddr) -> Settings {
+        Settings {
+            window: RECEIVE_BUFFER,
+            connect_timeout: CONNECT_TIMEOUT,
+            user_timeout: None,
+            keepalive: None,
+            delays_acknowledgements: !self.host.owns(peer.ip()),
+        }
+    }
+
+    fn attach(&mut self, connection: Connection, owner: Owner) -> usize {
+        let route = connection.route;
+        let (readers, writers) = Default::default();
+        let socket = Socket { connection, owner, readers, writers, timer: None };
+        let key = self.connections.sockets.insert(socket);
+        if let Some(earlier) = self.connections.routes.insert(route, key) {
+            let connection = &mut self.connections.sockets[earlier].connection;
+            assert!(connection.phase == Phase::TimeWait, "a route has one connection");
+            connection.forget();
+            self.settle(earlier);
+        }
+        self.settle(key);
+        key
+    }
+
+    /// Follows each change of a socket. It wakes the tasks, and plans the next segments or releases
+    /// what has ended.
+    pub(super) fn settle(&mut self, key: usize) {
+        let Connections { sockets, routes, timers, changed } = &mut self.connections;
+        let socket = &mut sockets[key];
+        if socket.is_readable() {
+            socket.readers.wake();
+        }
+        if socket.is_writable() {
+            socket.writers.wake();
+        }
+        let route = socket.connection.route;
+        if socket.connection.phase == Phase::Closed {
+            if routes.get(&route) == Some(&key) {
+                routes.remove(&route);
+            }
+            if let Some(at) = socket.timer.take() {
+                timers.remove(&(at, key));
+            }
+            changed.retain(|other| *other != key);
+            if socket.owner == Owner::Nobody {
+                sockets.remove(key);
+            }
+        } else if self.host.owns(route.to.ip()) {
+            self.flush(key);
+        } else if changed.last() != Some(&key) {
+            changed.push(key);
+        }
+    }
+
+    /// Sends all that a connection can send now, and sets its timer.
+    fn flush(&mut self, key: usize) {
+        while let Some(segment) = self.connections.sockets[key].connection.next(self.now) {
+            self.send_segment(segment);
+        }
+        let Connections { sockets, timers, .. } = &mut self.connections;
+        let next = sockets[key].connection.next_timeout();
+        let before = std::mem::replace(&mut sockets[key].timer, next);
+        if before != next {
+            before.map(|at| timers.remove(&(at, key)));
+            timers.extend(next.map(|at| (at, key)));
+        }
+    }
+
+    pub(super) fn flush_changed(&mut self) {
+        for index in 0..self.connections.changed.len() {
+            self.flush(self.connections.changed[index]);
+        }
+        self.connections.changed.clear();
+    }
+
+    fn send_segment(&mut self, segment: TcpSegment) {
+        self.transmit(segment.route.to, IpPayload::Segment(Box::new(segment)));
+    }
+
+    /// When the next step must begin at the latest.
+    pub fn next_timeout(&self) -> Option<LocalTime> {
+        assert!(self.connections.changed.is_empty(), "taking the output sets the timers");
+        self.connections.timers.first().map(|&(at, _)| at)
+    }
+
+    pub(super) fn handle_timeouts(&mut self) {
+        while let Some(&(at, key)) = self.connections.timers.first()
+            && at <= self.now
+        {
+            self.connections.timers.pop_first();
+            let socket = &mut self.connections.sockets[key];
+            socket.timer = None;
+            socket.connection.on_timeout(self.now);
+            self.settle(key);
+        }
+    }
+
+    pub(super) fn receive_segment(&mut self, segment: TcpSegment) {
+        let Some(&key) = self.connections.routes.get(&segment.route.reversed()) else {
+            return self.receive_unknown(&segment);
+        };
+        let connection = &mut self.connections.sockets[key].connection;
+        match (connection.phase, &segment.content) {
+            _ if connection.owns(&segment) => self.receive_known(key, segment),
+            // The peer may have restarted. If so, its reset makes way for its next request.
+            (Phase::Opening | Phase::HalfOpen | Phase::Open, Content::Open) => {
+                connection.challenge()
+            }
+            _ => return self.receive_unknown(&segment),
+        }
+        self.settle(key);
+    }
+
+    fn receive_known(&mut self, key: usize, segment: TcpSegment) {
+        let Socket { connection, owner, .. } = &mut self.connections.sockets[key];
+        if connection.is_orphan && connection.has_new_bytes(&segment) {
+            return self.abort(key);
+        }
+        if connection.phase == Phase::HalfOpen && matches!(segment.content, Content::Data { .. }) {
+            let Some(listener) = self.listeners.find(segment.route.to) else {
+                return self.abort(key);
+            };
+            *owner = Owner::Listener;
+            listener.backlog.push_back(key);
+            listener.waiters.wake();
+        }
+        connection.receive(segment, self.now);
+    }
+
+    fn receive_unknown(&mut self, segment: &TcpSegment) {
+        if segment.content == Content::Open && self.listeners.find(segment.route.to).is_some() {
+            let (number, settings) = (self.next_number(), self.settings(segment.route.from));
+            self.attach(Connection::accept(segment, number, settings, self.now), Owner::Nobody);
+        } else if segment.is_refused() {
+            self.send_segment(segment.refusal());
+        }
+    }
+
+    /// Ends a connection with a reset. The caller settles the socket.
+    fn abort(&mut self, key: usize) {
+        for segment in self.connections.sockets[key].connection.abort(self.now) {
+            self.send_segment(segment);
+        }
+    }
+
+    /// The stream or the listener that has owned this socket is dropped.
+    pub(super) fn close(&mut self, key: usize) {
+        let socket = &mut self.connections.sockets[key];
+        let is_in_order = socket.closes_in_order();
+        (socket.owner, socket.connection.is_orphan) = (Owner::Nobody, true);
+        if is_in_order {
+            socket.connection.close();
+        } else if !socket.connection.has_ended() {
+            self.abort(key);
+        }
+        self.settle(key);
+    }
+
+    /// Closes all connections, as the end of a process does. Returns their last segments.
+    pub fn close_all(&mut self) -> Vec<(NodeId, Packet)> {
+        self.output.clear();
+        for key in std::mem::take(&mut self.connections.routes).into_values() {
+            let socket = &mut self.connections.sockets[key];
+            if socket.closes_in_order() {
+                let last = socket.connection.close_at_once(self.now);
+                self.send_segment(last);
+            } else {
+                self.abort(key);
+            }
+        }
+        self.loopback.clear();
+        std::mem::take(&mut self.output)
+    }
+}

@@ -1,0 +1,72 @@
+//! The bound addresses of one protocol. Source: ip(7).
+
+use std::io::{self, ErrorKind};
+use std::net::{IpAddr, SocketAddr};
+use std::ops::Range;
+
+use elara_net::address::IpHost;
+
+/// Linux's `ip_local_port_range`.
+const EPHEMERAL: Range<u16> = 32_768..61_000;
+
+/// All ephemeral ports, in an order that depends on `start`.
+pub(super) fn ephemeral(start: u64) -> impl Iterator<Item = u16> {
+    let first = EPHEMERAL.start + (start % EPHEMERAL.len() as u64) as u16;
+    (first..EPHEMERAL.end).chain(EPHEMERAL.start..first)
+}
+
+/// A node has few bound sockets, so this is a list.
+pub(super) struct Ports<T>(Vec<(SocketAddr, T)>);
+
+impl<T> Default for Ports<T> {
+    fn default() -> Self {
+        Self(Vec::new())
+    }
+}
+
+impl<T: Default> Ports<T> {
+    /// Adds a socket, and returns its address. For the port 0, `number` chooses a free one.
+    pub fn bind(
+        &mut self,
+        host: IpHost,
+        address: SocketAddr,
+        number: u64,
+    ) -> io::Result<SocketAddr> {
+        let ip = address.ip().to_canonical();
+        if !ip.is_unspecified() && !host.owns(ip) {
+            return Err(ErrorKind::AddrNotAvailable.into());
+        }
+        let is_free = |port: &u16| {
+            let mut others = self.0.iter().filter(|(other, _)| other.port() == *port);
+            !others.any(|(other, _)| covers(other.ip(), ip) || covers(ip, other.ip()))
+        };
+        let port = match address.port() {
+            0 => ephemeral(number).find(is_free),
+            port => Some(port).filter(is_free),
+        };
+        let address = SocketAddr::new(ip, port.ok_or(ErrorKind::AddrInUse)?);
+        self.0.push((address, T::default()));
+        Ok(address)
+    }
+
+    /// The socket that gets the packets for this address.
+    pub fn find(&mut self, address: SocketAddr) -> Option<&mut T> {
+        let mut with_port = self.0.iter_mut().filter(|(bound, _)| bound.port() == address.port());
+        with_port.find(|(bound, _)| covers(bound.ip(), address.ip())).map(|(_, socket)| socket)
+    }
+
+    /// The socket for which [`bind`](Self::bind) has returned this address.
+    pub fn bound(&mut self, address: SocketAddr) -> &mut T {
+        self.find(address).expect("a socket is bound until it is dropped")
+    }
+
+    pub fn release(&mut self, address: SocketAddr) -> T {
+        let index = self.0.iter().position(|(bound, _)| *bound == address);
+        self.0.remove(index.expect("a socket is dropped once")).1
+    }
+}
+
+/// `0.0.0.0` covers all of IPv4, and `::` covers both families.
+fn covers(bound: IpAddr, ip: IpAddr) -> bool {
+    bound == ip || bound.is_unspecified() && (bound.is_ipv6() || ip.is_ipv4())
+}

@@ -1,0 +1,195 @@
+//! Simulated UDP sockets. Their methods are named and typed as those of tokio's. Source: udp(7).
+
+#![expect(clippy::unnecessary_wraps, reason = "`either!` calls them as it calls tokio's")]
+
+use std::collections::VecDeque;
+use std::future::poll_fn;
+use std::io::{self, ErrorKind};
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+
+use elara_net::address::Route;
+use elara_net::packet::{Datagram, Header, IpPayload};
+use tokio::io::ReadBuf;
+
+use super::{Network, Waiters, canonical, shown};
+use crate::process::Process;
+
+/// The payload of the largest packet of IPv4, in bytes.
+const DATAGRAM_BYTES_MAX: usize = 65_507;
+
+/// About as many small datagrams as fit into Linux's default receive buffer. More are lost.
+const QUEUE_MAX: usize = 256;
+
+#[derive(Default)]
+pub(super) struct Mailbox {
+    queue: VecDeque<Datagram>,
+    /// The route to the only peer, if the socket is connected.
+    connected: Option<Route>,
+    /// Whether that peer has refused a datagram. The next call reports it.
+    is_refused: bool,
+    waiters: Waiters,
+}
+
+impl Mailbox {
+    fn take_error(&mut self) -> io::Result<()> {
+        if std::mem::take(&mut self.is_refused) {
+            return Err(ErrorKind::ConnectionRefused.into());
+        }
+        Ok(())
+    }
+}
+
+impl Network {
+    pub(super) fn receive_datagram(&mut self, datagram: Datagram) {
+        let route = datagram.route;
+        let mailbox = self.mailboxes.find(route.to);
+        match mailbox.filter(|mailbox| mailbox.connected.is_none_or(|own| own.to == route.from)) {
+            Some(mailbox) if mailbox.queue.len() < QUEUE_MAX => {
+                mailbox.queue.push_back(datagram);
+                mailbox.waiters.wake();
+            }
+            Some(_) => {}
+            None => self.transmit(route.from, IpPayload::Unreachable(Box::new(route))),
+        }
+    }
+
+    pub(super) fn on_unreachable(&mut self, route: Route) {
+        let mailbox = self.mailboxes.find(route.from);
+        if let Some(mailbox) = mailbox.filter(|mailbox| mailbox.connected == Some(route)) {
+            mailbox.is_refused = true;
+            mailbox.waiters.wake();
+        }
+    }
+}
+
+#[derive(Debug)]
+pub(crate) struct SimulatedUdp {
+    process: Arc<Process>,
+    address: SocketAddr,
+}
+
+impl SimulatedUdp {
+    pub fn bind(process: &Arc<Process>, address: SocketAddr) -> io::Result<Self> {
+        let mut network = process.network();
+        let (host, number) = (network.host, network.next_number());
+        let address = network.mailboxes.bind(host, address, number)?;
+        Ok(Self { process: Arc::clone(process), address })
+    }
+
+    fn mailbox<R>(&self, access: impl FnOnce(&mut Mailbox) -> R) -> R {
+        access(self.process.network().mailboxes.bound(self.address))
+    }
+
+    pub fn connect(&self, peer: SocketAddr) -> io::Result<()> {
+        let route = self.process.network().host.route(self.address, canonical(peer))?;
+        self.mailbox(|mailbox| mailbox.connected = Some(route));
+        Ok(())
+    }
+
+    pub fn local_addr(&self) -> io::Result<SocketAddr> {
+        let route = self.mailbox(|mailbox| mailbox.connected);
+        Ok(route.map_or(self.address, |route| shown(route.from, self.address.is_ipv6())))
+    }
+
+    pub fn peer_addr(&self) -> io::Result<SocketAddr> {
+        let route = self.mailbox(|mailbox| mailbox.connected).ok_or(ErrorKind::NotConnected)?;
+        Ok(shown(route.to, self.address.is_ipv6()))
+    }
+
+    pub fn try_send_to(&self, bytes: &[u8], to: SocketAddr) -> io::Result<usize> {
+        if bytes.len() > DATAGRAM_BYTES_MAX {
+            return Err(io::Error::other("message too long"));
+        }
+        self.mailbox(Mailbox::take_error)?;
+        let mut network = self.process.network();
+        let route = network.host.route(self.address, canonical(to))?;
+        let header = Header { hop_limit: 64, traffic_class: 0 };
+        let datagram = Datagram { route, bytes: bytes.to_vec(), header };
+        network.transmit(route.to, IpPayload::Datagram(Box::new(datagram)));
+        network.deliver_local();
+        Ok(bytes.len())
+    }
+
+    pub fn poll_send_to(
+        &self,
+        context: &mut Context<'_>,
+        bytes: &[u8],
+        to: SocketAddr,
+    ) -> Poll<io::Result<usize>> {
+        ready!(self.mailbox(|mailbox| mailbox.waiters.poll(true, context)))?;
+        Poll::Ready(self.try_send_to(bytes, to))
+    }
+
+    pub async fn send_to(&self, bytes: &[u8], to: SocketAddr) -> io::Result<usize> {
+        poll_fn(|context| self.poll_send_to(context, bytes, to)).await
+    }
+
+    pub async fn send(&self, bytes: &[u8]) -> io::Result<usize> {
+        self.send_to(bytes, self.peer_addr()?).await
+    }
+
+    pub fn try_send(&self, bytes: &[u8]) -> io::Result<usize> {
+        self.try_send_to(bytes, self.peer_addr()?)
+    }
+
+    pub async fn writable(&self) -> io::Result<()> {
+        poll_fn(|context| self.mailbox(|mailbox| mailbox.waiters.poll(true, context))).await
+    }
+
+    pub fn poll_recv_ready(&self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.mailbox(|mailbox| {
+            mailbox.waiters.poll(mailbox.is_refused || !mailbox.queue.is_empty(), context)
+        })
+    }
+
+    pub async fn readable(&self) -> io::Result<()> {
+        poll_fn(|context| self.poll_recv_ready(context)).await
+    }
+
+    /// The part of a datagram that does not fit is lost.
+    pub fn try_peek_from(&self, buffer: &mut [u8]) -> io::Result<(usize, SocketAddr)> {
+        self.mailbox(|mailbox| {
+            mailbox.take_error()?;
+            let Datagram { route, bytes, .. } =
+                mailbox.queue.front().ok_or(ErrorKind::WouldBlock)?;
+            let count = bytes.len().min(buffer.len());
+            buffer[..count].copy_from_slice(&bytes[..count]);
+            Ok((count, shown(route.from, self.address.is_ipv6())))
+        })
+    }
+
+    pub fn try_recv_from(&self, buffer: &mut [u8]) -> io::Result<(usize, SocketAddr)> {
+        let received = self.try_peek_from(buffer)?;
+        self.mailbox(|mailbox| mailbox.queue.pop_front());
+        Ok(received)
+    }
+
+    pub async fn peek_from(&self, buffer: &mut [u8]) -> io::Result<(usize, SocketAddr)> {
+        self.readable().await?;
+        self.try_peek_from(buffer)
+    }
+
+    pub async fn recv_from(&self, buffer: &mut [u8]) -> io::Result<(usize, SocketAddr)> {
+        self.readable().await?;
+        self.try_recv_from(buffer)
+    }
+
+    pub fn poll_recv_from(
+        &self,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<SocketAddr>> {
+        ready!(self.poll_recv_ready(context))?;
+        let (count, from) = self.try_recv_from(buffer.initialize_unfilled())?;
+        buffer.advance(count);
+        Poll::Ready(Ok(from))
+    }
+}
+
+impl Drop for SimulatedUdp {
+    fn drop(&mut self) {
+        self.process.network().mailboxes.release(self.address);
+    }
+}

@@ -1,0 +1,219 @@
+//! Async code as an ordinary [`Node`].
+//!
+//! Each input of the node is one step:
+//!
+//! ```text
+//!   packet, timer,      tokio runs until      send the      run the jobs      set the
+//!   request or fsync -> all tasks wait     -> packets    -> on the disk    -> timer
+//! ```
+//!
+//! Packets leave before the disk is touched. So a service that answers before its write is complete
+//! can crash between the two, as it can on a real machine.
+
+use std::any::Any;
+use std::cell::Cell;
+use std::panic::{self, AssertUnwindSafe};
+use std::rc::Rc;
+use std::sync::{Arc, Once};
+use std::time::Duration;
+
+use elara_base::node::context::{Context, Machine};
+use elara_base::node::disk::{DiskResult, DiskTicket};
+use elara_base::node::hosted::panic_text;
+use elara_base::node::{Node, Reply, Request};
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::time::{LocalTime, WallTime};
+use elara_net::address::IpHost;
+use elara_net::packet::Packet;
+use tokio::task::spawn_local;
+
+use crate::host::{Execute, HostContext, Main, StateSlot};
+use crate::network::Network;
+use crate::process::{JobQueue, Process};
+use crate::runtime::SteppedRuntime;
+use crate::{log, sandbox};
+
+/// The time in which the result of a job comes back from another thread.
+const HANDOVER_MIN: Duration = Duration::from_micros(5);
+const HANDOVER_MAX: Duration = Duration::from_micros(50);
+
+thread_local! {
+    /// The message of the first panic in this step.
+    static PANIC: Cell<Option<String>> = const { Cell::new(None) };
+}
+
+pub(crate) struct AsyncNode {
+    main: Main,
+    execute: Option<Execute>,
+    process: Arc<Process>,
+    jobs: JobQueue,
+    /// It is built in the first step, because it reads the clock.
+    runtime: Option<SteppedRuntime>,
+    state: StateSlot,
+    /// The reason of the last reply, if that was an error.
+    last_error: Rc<Cell<Option<&'static str>>>,
+    /// The clocks in the last step.
+    clocks: (LocalTime, WallTime),
+}
+
+/// The only timer: the next deadline of tokio or of TCP.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) struct Wake;
+
+impl AsyncNode {
+    pub fn new(host: HostContext, main: Main, execute: Option<Execute>) -> Self {
+        let place = IpHost { node: host.id, nodes: host.config.node_names().len() as u32 };
+        let (process, jobs) = Process::new(host, Network::new(place));
+        Self {
+            main,
+            execute,
+            process,
+            jobs,
+            runtime: None,
+            state: StateSlot::default(),
+            last_error: Rc::default(),
+            clocks: (LocalTime::ZERO, WallTime::ZERO),
+        }
+    }
+
+    fn step(&mut self, ctx: &mut Context<'_, Self>, input: impl FnOnce(&Process)) {
+        let Self { process, runtime, clocks, .. } = self;
+        let now = ctx.now();
+        *clocks = (now, ctx.wall_clock().time);
+        let run_tasks = || {
+            let seed = || Machine::current(|machine| machine.random().word());
+            runtime.get_or_insert_with(|| SteppedRuntime::new(seed(), now)).step(now, || {
+                process.network().advance(now);
+                input(process);
+            })
+        };
+        let ending = log::capture(ctx.machine(), || run_code(process, *clocks, run_tasks));
+        let mut next = match ending {
+            // An escape also fails its call, so a panic or an error may only be its consequence.
+            (_, Some(escape)) => return process.fail(escape, ctx.machine()),
+            (Err(panic), None) => panic::resume_unwind(Box::new(panic)),
+            (Ok(None), None) => return,
+            (Ok(Some(next)), None) => next,
+        };
+
+        let mut network = process.network();
+        network.take_output().for_each(|(to, packet)| ctx.send(to, packet));
+        next = network.next_timeout().map_or(next, |timeout| timeout.min(next));
+        drop(network);
+        if self.jobs.run(&mut ctx.disk()) {
+            next = next.min(ctx.now() + ctx.random().duration(HANDOVER_MIN, HANDOVER_MAX));
+        }
+        // With a drifting clock, rounding may fire a timer a nanosecond early. Time must still pass.
+        ctx.set_timer(Wake, next.since(ctx.now()).max(Duration::from_micros(1)));
+    }
+}
+
+impl Node for AsyncNode {
+    type Message = Packet;
+    type Timer = Wake;
+
+    fn on_start(&mut self, ctx: &mut Context<'_, Self>) {
+        notice_panics();
+        self.process.network().seed(ctx.random().word());
+        let main = (self.main)(self.process.host.clone(), Rc::clone(&self.state));
+        self.step(ctx, |_| drop(spawn_local(main)));
+    }
+
+    fn on_message(&mut self, _: NodeId, packet: Packet, ctx: &mut Context<'_, Self>) {
+        self.step(ctx, |process| process.network().receive(packet));
+    }
+
+    fn on_timer(&mut self, Wake: Wake, ctx: &mut Context<'_, Self>) {
+        self.step(ctx, |_| ());
+    }
+
+    fn on_disk(&mut self, ticket: DiskTicket, result: DiskResult, ctx: &mut Context<'_, Self>) {
+        self.jobs.complete_fsync(ticket, result);
+        self.step(ctx, |_| ());
+    }
+
+    fn on_request(&mut self, request: Request, ctx: &mut Context<'_, Self>) {
+        let Request { operation, token, .. } = request;
+        let Some(execute) = &self.execute else {
+            return ctx.reply(token, Reply::Refused("this host has no `client` function"));
+        };
+        let reply = execute(self.process.host.clone(), Rc::clone(&self.state), operation);
+        let last_error = Rc::clone(&self.last_error);
+        self.step(ctx, |_| {
+            spawn_local(async move {
+                let reply = reply.await;
+                last_error.set(match reply {
+                    Reply::Unknown(error) | Reply::Refused(error) => Some(error),
+                    _ => None,
+                });
+                Machine::current(|machine| machine.reply(token, reply));
+            });
+        });
+    }
+
+    fn last_messages(&mut self, is_interrupted: bool) -> Vec<(NodeId, Packet)> {
+        let mut packets = self.process.network().close_all();
+        if is_interrupted || self.process.has_exited() {
+            for (_, packet) in &mut packets {
+                packet.drop_bytes();
+            }
+        }
+        packets
+    }
+
+    fn memory(&self) -> Option<&dyn Any> {
+        let host = &self.process.host;
+        self.state.get().filter(|_| host.index() < host.nodes).map(|state| &**state)
+    }
+
+    fn waits_for(&self) -> String {
+        let error = self.last_error.get();
+        error.map_or_else(String::new, |error| format!("a success, after the error {error:?}"))
+    }
+}
+
+/// A real crash runs no destructor. So whatever they do here, even a panic, does not count.
+impl Drop for AsyncNode {
+    fn drop(&mut self) {
+        self.process.end();
+        if let Some(runtime) = self.runtime.take() {
+            let state = std::mem::take(&mut self.state);
+            _ = run_code(&self.process, self.clocks, || runtime.shut_down(state));
+        }
+    }
+}
+
+/// Runs code of a process. Returns its result or its first panic, and its escape from the sandbox.
+/// Once the process has exited, nothing that its code does counts, and the result is `None`.
+fn run_code<R>(
+    process: &Arc<Process>,
+    (now, wall): (LocalTime, WallTime),
+    run: impl FnOnce() -> R,
+) -> (Result<Option<R>, String>, Option<&'static str>) {
+    let (result, escape) =
+        process.enter(|| sandbox::enter(now, wall, || panic::catch_unwind(AssertUnwindSafe(run))));
+    if process.has_exited() {
+        return (PANIC.take().map_or(Ok(None), Err), None);
+    }
+    let result = result.map(Some).map_err(|panic| panic_text(&*panic).to_owned());
+    (PANIC.take().map_or(result, Err), escape)
+}
+
+/// tokio catches the panic of a task. This hook sees it first, so that it can fail the run.
+fn notice_panics() {
+    static HOOK: Once = Once::new();
+    HOOK.call_once(|| {
+        // The hook of the simulation is installed by now. It records the place.
+        let previous = panic::take_hook();
+        panic::set_hook(Box::new(move |panic| {
+            let Some(process) = Process::current() else { return previous(panic) };
+            if process.has_exited() {
+                return;
+            }
+            PANIC.set(PANIC.take().or_else(|| {
+                previous(panic);
+                Some(panic_text(panic.payload()).to_owned())
+            }));
+        }));
+    });
+}

@@ -1,0 +1,214 @@
+//! The resources of a running node, which its sockets and files share.
+//!
+//! Tasks never touch the simulated world themselves. They leave packets and jobs here, and the node
+//! takes them after each step. So the destructors that run at a crash reach neither the network nor
+//! the disk.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::io;
+use std::pin::Pin;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc};
+use std::task::{Context, Poll};
+
+use elara_base::node::context::{Disk, Machine};
+use elara_base::node::disk::{DiskError, DiskResult, DiskTicket, FileId};
+use elara_base::node::incident::{Incident, IncidentKind};
+use elara_base::node::inodes::SyncScope;
+use elara_base::primitives::names::interned;
+use elara_base::words::log_lines::masked;
+use tokio::sync::oneshot;
+
+use crate::network::Network;
+use crate::{HostContext, sandbox};
+
+thread_local! {
+    static CURRENT: RefCell<Option<Arc<Process>>> = const { RefCell::new(None) };
+}
+
+/// A socket or a file. Whether it is simulated depends on where it was opened.
+#[derive(Debug)]
+pub(crate) enum Either<R, S> {
+    Real(R),
+    Simulated(S),
+}
+
+/// Evaluates the same expression for both variants of an [`Either`].
+macro_rules! either {
+    ($value:expr, $inner:ident => $result:expr) => {
+        match $value {
+            Either::Real($inner) => $result,
+            Either::Simulated($inner) => $result,
+        }
+    };
+}
+pub(crate) use either;
+
+/// The handles of tokio are `Send` and `Sync`, so this is too. Only one thread ever uses it.
+pub(crate) struct Process {
+    pub host: HostContext,
+    network: Mutex<Network>,
+    jobs: mpsc::Sender<Job>,
+    has_disk_error: AtomicBool,
+    has_exited: AtomicBool,
+}
+
+/// Work that tokio would give to another thread.
+type Job = Box<dyn FnOnce(&mut Disk<'_>, &mut Fsyncs) + Send>;
+
+/// The fsyncs in progress.
+type Fsyncs = BTreeMap<DiskTicket, oneshot::Sender<Result<(), JobError>>>;
+
+/// The error of a job.
+pub(crate) enum JobError {
+    Disk(DiskError),
+    Other(io::ErrorKind),
+}
+
+impl From<DiskError> for JobError {
+    fn from(error: DiskError) -> Self {
+        Self::Disk(error)
+    }
+}
+
+impl Process {
+    pub fn new(host: HostContext, network: Network) -> (Arc<Self>, JobQueue) {
+        let (jobs, waiting) = mpsc::channel();
+        let (has_disk_error, has_exited) = (false.into(), false.into());
+        let process = Self { host, network: network.into(), jobs, has_disk_error, has_exited };
+        (Arc::new(process), JobQueue { waiting, fsyncs: Fsyncs::new() })
+    }
+
+    /// The process whose code is running; `None` outside a simulated node.
+    pub fn current() -> Option<Arc<Self>> {
+        // The panic hook also asks while a thread ends.
+        CURRENT.try_with(|current| current.borrow().clone()).ok()?
+    }
+
+    /// Runs code of this process, which must not panic.
+    pub fn enter<R>(self: &Arc<Self>, run: impl FnOnce() -> R) -> R {
+        let outer = CURRENT.replace(Some(Arc::clone(self)));
+        assert!(outer.is_none(), "one node runs at a time");
+        let result = run();
+        CURRENT.set(None);
+        result
+    }
+
+    pub fn network(&self) -> MutexGuard<'_, Network> {
+        self.network.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Queues a job. Jobs run in order, even if nobody awaits them.
+    pub fn submit<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&mut Disk<'_>) -> Result<T, JobError> + Send + 'static,
+    ) -> Completion<T> {
+        let (sender, receiver) = oneshot::channel();
+        _ = self.jobs.send(Box::new(|disk, _| _ = sender.send(work(disk))));
+        Completion(receiver)
+    }
+
+    /// Queues an fsync, during which the node goes on running.
+    pub fn submit_fsync(&self, file: FileId, scope: SyncScope) -> Completion<()> {
+        let (sender, receiver) = oneshot::channel();
+        _ = self.jobs.send(Box::new(move |disk, fsyncs| {
+            fsyncs.insert(disk.start_range_sync(file, scope), sender);
+        }));
+        Completion(receiver)
+    }
+
+    pub fn has_exited(&self) -> bool {
+        self.has_exited.load(Ordering::Relaxed)
+    }
+
+    /// Marks the process as ended. Returns whether it was still running.
+    pub fn end(&self) -> bool {
+        !self.has_exited.swap(true, Ordering::Relaxed)
+    }
+
+    /// Ends the running process with an error. That is a violation, unless its disk has failed.
+    pub fn exit(&self, error: &str) {
+        // The error may only be the consequence of an escape, which the node reports.
+        if sandbox::has_escaped() || !self.end() {
+            return;
+        }
+        Machine::current(|machine| {
+            if self.has_disk_error.load(Ordering::Relaxed) {
+                machine.stop(interned(&format!("after a disk error, {error}")));
+            } else {
+                self.fail(error, machine);
+            }
+        });
+    }
+
+    /// Stops the node with a violation.
+    pub fn fail(&self, reason: &str, machine: &mut Machine<'_>) {
+        self.end();
+        let signature = masked(reason, self.host.config().node_names());
+        machine.report(Incident::new(IncidentKind::Crash, reason.to_owned(), signature));
+        machine.stop(interned(&format!("the program ended: {reason}")));
+    }
+}
+
+impl std::fmt::Debug for Process {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(self.host.name())
+    }
+}
+
+/// The node's end of the jobs of its process.
+pub(crate) struct JobQueue {
+    waiting: mpsc::Receiver<Job>,
+    fsyncs: Fsyncs,
+}
+
+impl JobQueue {
+    /// Runs the waiting jobs. Returns whether one is complete, so that a task may go on.
+    pub fn run(&mut self, disk: &mut Disk<'_>) -> bool {
+        let mut unfinished = self.fsyncs.len();
+        for job in self.waiting.try_iter() {
+            job(disk, &mut self.fsyncs);
+            unfinished += 1;
+        }
+        self.fsyncs.len() < unfinished
+    }
+
+    pub fn complete_fsync(&mut self, ticket: DiskTicket, result: DiskResult) {
+        // The service may also have started one itself, through `Machine::current`.
+        if let Some(sender) = self.fsyncs.remove(&ticket) {
+            _ = sender.send(result.map_err(JobError::Disk));
+        }
+    }
+}
+
+/// The future result of a job.
+pub(crate) struct Completion<T>(oneshot::Receiver<Result<T, JobError>>);
+
+impl<T> Future for Completion<T> {
+    type Output = io::Result<T>;
+
+    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<T>> {
+        Pin::new(&mut self.0).poll(context).map(|received| match received {
+            Ok(Ok(result)) => Ok(result),
+            Ok(Err(JobError::Disk(error))) => Err(report(error)),
+            Ok(Err(JobError::Other(kind))) => Err(kind.into()),
+            Err(_) => Err(io::Error::other("the process that opened this file has ended")),
+        })
+    }
+}
+
+/// Passes an error of the disk on to the running process.
+fn report(error: DiskError) -> io::Error {
+    if let Some(process) = Process::current().filter(|_| error.is_fault()) {
+        process.has_disk_error.store(true, Ordering::Relaxed);
+    }
+    let kind = match error {
+        DiskError::NotFound => io::ErrorKind::NotFound,
+        DiskError::Exists => io::ErrorKind::AlreadyExists,
+        DiskError::WrongKind => return io::ErrorKind::NotADirectory.into(),
+        DiskError::Full => io::ErrorKind::StorageFull,
+        _ => io::ErrorKind::Other,
+    };
+    io::Error::new(kind, error)
+}

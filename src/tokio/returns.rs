@@ -1,0 +1,75 @@
+//! The checker that the main functions of hosts return, where the test depends on it.
+//!
+//! A script that hangs has not made its assertions. And invariants cannot see a node whose service
+//! hangs in its start, so they would hold without it.
+
+use std::collections::BTreeSet;
+
+use elara::checker::{Checker, Event, Fact, Instant, Interest, Property, Verdict, Violation, When};
+use elara_base::primitives::ids::NodeId;
+
+/// The coverage point at which a script or the start of a service has returned.
+pub(crate) const RETURNED: &str = "main.returned";
+
+#[derive(Default)]
+pub(crate) struct MainReturns {
+    /// The hosts whose scripts have not finished.
+    scripts: Vec<NodeId>,
+    /// The number of nodes at which invariants look.
+    watched: u32,
+    /// Those of them that run, but have no state yet.
+    starting: BTreeSet<NodeId>,
+    /// Whether the run has had all its time.
+    is_complete: bool,
+}
+
+impl MainReturns {
+    pub fn new(scripts: Vec<NodeId>, watched: u32) -> Self {
+        Self { scripts, watched, ..Self::default() }
+    }
+}
+
+impl Checker for MainReturns {
+    fn property(&self) -> Property {
+        Property {
+            about: "Each script finishes, and each service that has invariants returns its state.",
+            // Otherwise a test of safety alone would pass without its assertions.
+            ..Property::new("main-returns", When::Always)
+        }
+    }
+
+    fn interest(&self) -> Interest {
+        Interest::FAULTS.and(Fact::Marked(RETURNED).class())
+    }
+
+    fn observe(&mut self, event: &Event) -> Result<(), Violation> {
+        match (&event.fact, event.node) {
+            (Fact::PhaseBegan("audit"), _) => self.is_complete = true,
+            (Fact::Started { .. }, Some(node)) if node.0 < self.watched => {
+                self.starting.insert(node);
+            }
+            (Fact::Stopped(_), Some(node)) => _ = self.starting.remove(&node),
+            (Fact::Marked(RETURNED), Some(node)) => {
+                self.scripts.retain(|host| *host != node);
+                self.starting.remove(&node);
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn finish(&mut self, end: Instant) -> Verdict {
+        match (self.scripts.first(), self.starting.first()) {
+            (None, None) => Verdict::Ok,
+            _ if !self.is_complete => Verdict::Unknown("the run has ended early".to_owned()),
+            (Some(host), _) => {
+                let problem = format!("the script of {host} has not finished when the run ends");
+                let causes = "it hangs, or it needs a longer `duration`";
+                Verdict::Violation(Violation::new(end, format!("{problem}: {causes}")))
+            }
+            (None, Some(node)) => Verdict::Unknown(format!(
+                "invariants cannot see {node}, because its service has not returned since its start"
+            )),
+        }
+    }
+}

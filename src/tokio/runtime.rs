@@ -1,0 +1,114 @@
+//! The tokio runtime of a node, driven in steps. A step runs its tasks until all of them wait.
+//!
+//! In the [`sandbox`], tokio reads the node's clock as it would read a real one. A step ends when
+//! tokio tries to sleep, and the length of that sleep tells when the next step is due.
+//!
+//! Without the sandbox, tokio's clock is paused and each step advances it. Then nothing tells the
+//! next deadline, so there is a step at each tick of tokio's timers. They fire at the same virtual
+//! times in both cases.
+
+use std::cell::Cell;
+use std::future::poll_fn;
+use std::task::{Poll, Waker};
+use std::time::Duration;
+
+use elara_base::primitives::time::LocalTime;
+use tokio::runtime::{Builder, Runtime};
+use tokio::task::LocalSet;
+
+use crate::sandbox;
+
+/// The resolution of tokio's timers.
+const TICK: Duration = Duration::from_millis(1);
+
+thread_local! {
+    /// Whether tokio has run out of work, and is on its way to sleep.
+    static IS_PARKING: Cell<bool> = const { Cell::new(false) };
+    /// Wakes the future that ends the step.
+    static STEP: Cell<Option<Waker>> = const { Cell::new(None) };
+    /// At the end of a step: the time from the last tick to the next step.
+    static IDLE_FOR: Cell<Option<Duration>> = const { Cell::new(None) };
+}
+
+pub(crate) fn is_parking() -> bool {
+    IS_PARKING.get()
+}
+
+/// Makes the current step return. The next is due this long after the last tick.
+pub(crate) fn end_step(idle_for: Duration) {
+    if let Some(step) = STEP.take() {
+        IDLE_FOR.set(Some(idle_for));
+        step.wake();
+    }
+}
+
+pub(crate) struct SteppedRuntime {
+    local_tasks: LocalSet,
+    runtime: Runtime,
+    started_at: LocalTime,
+    /// The reading of tokio's clock, if it is paused.
+    paused_at: Option<LocalTime>,
+}
+
+impl SteppedRuntime {
+    /// `seed` decides which branch a `select!` polls first.
+    pub fn new(#[cfg_attr(not(tokio_unstable), expect(unused))] seed: u64, now: LocalTime) -> Self {
+        let is_paused = !sandbox::is_active();
+        let mut builder = Builder::new_current_thread();
+        builder.enable_time().start_paused(is_paused);
+        #[cfg(tokio_unstable)]
+        builder.rng_seed(tokio::runtime::RngSeed::from_bytes(&seed.to_le_bytes()));
+        // Our panic hook notices a panic first, unless the service has replaced it.
+        #[cfg(tokio_unstable)]
+        builder.unhandled_panic(tokio::runtime::UnhandledPanic::ShutdownRuntime);
+        if is_paused {
+            builder.on_thread_park(|| end_step(TICK));
+        } else {
+            builder.on_thread_park(|| IS_PARKING.set(true));
+            builder.on_thread_unpark(|| IS_PARKING.set(false));
+        }
+        let runtime = builder.build().expect("a runtime without I/O needs no resources");
+        // With this timer, tokio never sleeps without a timeout.
+        runtime.spawn(async {
+            loop {
+                tokio::time::sleep(Duration::from_secs(86_400)).await;
+            }
+        });
+        #[cfg_attr(not(tokio_unstable), expect(unused_mut))]
+        let mut local_tasks = LocalSet::new();
+        #[cfg(tokio_unstable)]
+        local_tasks.unhandled_panic(tokio::runtime::UnhandledPanic::ShutdownRuntime);
+        Self { local_tasks, runtime, started_at: now, paused_at: is_paused.then_some(now) }
+    }
+
+    /// Calls `input`, which may wake or spawn tasks, and runs the tasks until all of them wait.
+    /// Returns the time before which no timer of tokio fires.
+    pub fn step(&mut self, now: LocalTime, input: impl FnOnce()) -> LocalTime {
+        let passed = self.paused_at.as_mut().map(|at| now.since(std::mem::replace(at, now)));
+        IDLE_FOR.set(None);
+        let idle_for = self.local_tasks.block_on(&self.runtime, async {
+            if let Some(passed) = passed {
+                tokio::time::advance(passed).await;
+            }
+            input();
+            poll_fn(|context| {
+                let idle_for = IDLE_FOR.take();
+                STEP.set(idle_for.is_none().then(|| context.waker().clone()));
+                idle_for.map_or(Poll::Pending, Poll::Ready)
+            })
+            .await
+        });
+        let last_tick = Duration::from_millis(now.since(self.started_at).as_millis() as u64);
+        self.started_at + last_tick + idle_for
+    }
+
+    /// Drops all tasks, and the state of their service, whose destructor may expect a runtime.
+    pub fn shut_down<S>(self, state: S) {
+        let handle = self.runtime.handle().clone();
+        let _runtime = handle.enter();
+        let local_tasks = self.local_tasks.enter();
+        drop(state);
+        drop(local_tasks);
+        drop(self);
+    }
+}

@@ -1,0 +1,208 @@
+//! Keeps the real machine out of a run: its entropy, its clocks, and its sockets, files and threads.
+//!
+//! Ordinary code reaches them through the C library. [`overrides`] replaces a few of its functions,
+//! and they ask this module for their results. All state is local to the thread of a run, so other
+//! threads, such as other tests, see the real machine.
+//!
+//! The overrides also make idle time free. tokio does not reveal its next deadline, but it sleeps
+//! until then, and the sleep ends up here: see [`on_timed_wait`].
+
+#![cfg_attr(
+    not(all(
+        target_os = "linux",
+        target_env = "gnu",
+        not(target_feature = "crt-static"),
+        any(target_arch = "x86_64", target_arch = "aarch64")
+    )),
+    allow(dead_code, reason = "this platform has no overrides")
+)]
+
+#[cfg(all(
+    target_os = "linux",
+    target_env = "gnu",
+    not(target_feature = "crt-static"),
+    any(target_arch = "x86_64", target_arch = "aarch64")
+))]
+mod overrides;
+
+use std::cell::{Cell, RefCell};
+use std::hash::RandomState;
+use std::io::{self, Write};
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::sync::LazyLock;
+use std::thread;
+use std::time::{Duration, UNIX_EPOCH};
+
+use elara_base::primitives::random::{Purpose, Stream};
+use elara_base::primitives::time::{EPOCH, LocalTime, WallTime};
+
+use crate::runtime;
+
+/// The stack of a run. Futures are large in a debug build.
+const STACK_BYTES: usize = 16 << 20;
+
+/// The monotonic clock at the start of a node. Some code subtracts a timeout from the present.
+const UPTIME: Duration = Duration::from_secs(86_400);
+
+/// A node that reads its clock this often in one step is spinning. tokio reads it at each yield.
+const CLOCK_READINGS_MAX: u32 = 3_000_000;
+
+const BLOCKS: &str = "it blocks its thread; await `tokio::time::sleep` or an async channel instead";
+const SPINS: &str =
+    "it spins, but virtual time passes only while all its tasks wait; put a sleep into the loop";
+
+const NO_SANDBOX: &str = "`HashMap` order, `rand` and `std::time`, because elara overrides them \
+    only on Linux with a dynamically linked glibc: use `BTreeMap`, seeded generators and `tokio::time`";
+const UNSEEDED: &str = "`tokio::select!` and `watch` in this build: put \
+    `build.rustflags = [\"--cfg\", \"tokio_unstable\"]` into .cargo/config.toml";
+const LEAKS: [&str; 5] = [
+    "statics and captured variables, which all nodes and runs share: keep state in the service, and \
+    initialise a lazy static before the first run",
+    "`futures::select!`: use `select_biased!` or `tokio::select!`",
+    "`fastrand`: call `fastrand::seed(rand::random())` when the service starts",
+    "a `HashMap` that an invariant or a log line creates, which changes the order of later ones: use \
+    `BTreeMap` there",
+    "memory addresses, and the ids of threads and tasks: if a dependency needs them, or anything \
+    above, use `Cluster::traced`",
+];
+
+// None of these has a destructor, so the overrides can use them at any time in a thread's life.
+thread_local! {
+    /// Set on the thread of a run.
+    static ENTROPY: RefCell<Option<Stream>> = const { RefCell::new(None) };
+    static SEED: Cell<u64> = const { Cell::new(0) };
+    /// Set while the code of a node runs.
+    static CLOCKS: Cell<Option<Clocks>> = const { Cell::new(None) };
+    /// The first attempt of that code to leave the simulation.
+    static ESCAPE: Cell<Option<&'static str>> = const { Cell::new(None) };
+}
+
+#[derive(Clone, Copy, Default)]
+struct Clocks {
+    monotonic: Duration,
+    /// Since 1970.
+    wall: Duration,
+    readings: u32,
+}
+
+/// Makes a run on a thread of its own. `HashMap` and `rand` draw their seeds once for each thread.
+pub(crate) fn enclose(seed: u64, run: impl FnOnce() + Send) {
+    thread::scope(|scope| {
+        let thread = thread::Builder::new().stack_size(STACK_BYTES).spawn_scoped(scope, || {
+            ENTROPY.set(Some(Stream::new(seed, Purpose::Entropy, 0, 0)));
+            SEED.set(seed);
+            run();
+        });
+        let ended = thread.expect("the machine can start a thread").join();
+        ended.unwrap_or_else(|panic| resume_unwind(panic));
+    });
+}
+
+/// The self-test: whether the standard library of this program calls the overrides.
+pub(crate) fn is_available() -> bool {
+    static HAS_PASSED: LazyLock<bool> = LazyLock::new(|| {
+        let [one, other] = [(); 2].map(|()| {
+            let mut seen = None;
+            enclose(0, || {
+                let hash = std::hash::BuildHasher::hash_one(&RandomState::new(), 0);
+                let (time, _) =
+                    enter(LocalTime::ZERO, WallTime::ZERO, || UNIX_EPOCH.elapsed().ok());
+                seen = Some((hash, time));
+            });
+            seen
+        });
+        one == other
+    });
+    *HAS_PASSED
+}
+
+/// The sources of nondeterminism that remain in this program, each with its remedy.
+pub(crate) fn leaks() -> Vec<&'static str> {
+    let of_build = [(is_available(), NO_SANDBOX), (cfg!(tokio_unstable), UNSEEDED)];
+    let of_build = of_build.into_iter().filter(|(is_closed, _)| !is_closed);
+    of_build.map(|(_, leak)| leak).chain(LEAKS).collect()
+}
+
+/// Whether the overrides apply to this thread.
+pub(crate) fn is_active() -> bool {
+    ENTROPY.with_borrow(Option::is_some) && is_available()
+}
+
+/// Runs code of a node, whose clocks stand at these times. Also returns how the code has tried to
+/// leave the simulation, if it has: a clause, with the remedy.
+pub(crate) fn enter<R>(
+    now: LocalTime,
+    wall: WallTime,
+    run: impl FnOnce() -> R,
+) -> (R, Option<&'static str>) {
+    let clocks = Clocks {
+        monotonic: UPTIME + now.since(LocalTime::ZERO),
+        wall: Duration::from_nanos((EPOCH + wall.as_nanos()).max(0) as u64),
+        readings: 0,
+    };
+    CLOCKS.set(ENTROPY.with_borrow(Option::is_some).then_some(clocks));
+    let result = run();
+    CLOCKS.set(None);
+    (result, ESCAPE.take())
+}
+
+/// Runs an invariant; `None` if it reads a clock. Each node has its own, and the real one would
+/// make nonsense of the times in their states.
+pub(crate) fn without_clock<R>(invariant: impl FnOnce() -> R) -> Option<R> {
+    let ((result, clocks), _) = enter(LocalTime::ZERO, WallTime::ZERO, || {
+        (catch_unwind(AssertUnwindSafe(invariant)), CLOCKS.get())
+    });
+    let is_timeless = clocks.is_none_or(|clocks| clocks.readings == 0);
+    is_timeless.then(|| result.unwrap_or_else(|panic| resume_unwind(panic)))
+}
+
+/// Whether the running node has tried to leave the simulation.
+pub(crate) fn has_escaped() -> bool {
+    ESCAPE.get().is_some()
+}
+
+/// The next random byte of this thread's run; `None` on another thread.
+fn random_byte() -> Option<u8> {
+    ENTROPY.with_borrow_mut(|stream| Some(stream.as_mut()?.word() as u8))
+}
+
+/// The clocks of the running node; `None` outside a node.
+fn read_clocks() -> Option<Clocks> {
+    let clocks = CLOCKS.get()?;
+    CLOCKS.set(Some(Clocks { readings: clocks.readings.saturating_add(1), ..clocks }));
+    if clocks.readings >= CLOCK_READINGS_MAX {
+        forbid(SPINS);
+        runtime::end_step(Duration::ZERO);
+    }
+    Some(clocks)
+}
+
+/// The running node is about to sleep for this long. If that is tokio, all tasks wait, and this is
+/// the time until its next timer. The sleep ends at once in any case.
+fn on_timed_wait(timeout: Duration) {
+    if runtime::is_parking() {
+        runtime::end_step(timeout);
+    } else {
+        forbid(BLOCKS);
+    }
+}
+
+/// Returns whether a node is running. If so, it fails for this reason after its step.
+fn forbid(reason: &'static str) -> bool {
+    let Some(mut clocks) = CLOCKS.get() else { return false };
+    ESCAPE.set(ESCAPE.get().or(Some(reason)));
+    // The step must still end, even if the code goes on trying until some deadline.
+    clocks.monotonic += Duration::from_millis(1);
+    clocks.wall += Duration::from_millis(1);
+    CLOCKS.set(Some(clocks));
+    true
+}
+
+/// Fails the whole program, because the running node has made a call that cannot return.
+fn give_up(reason: &str) -> ! {
+    CLOCKS.set(None);
+    // The test harness would capture `eprintln!`, and never get to show it.
+    _ = writeln!(io::stderr(), "error: a node cannot go on with seed {}: {reason}", SEED.get());
+    // `exit` may be the call that is in progress, and cannot be entered twice.
+    std::process::abort()
+}

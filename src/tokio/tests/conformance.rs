@@ -1,0 +1,130 @@
+//! One suite for sockets and files, compiled against tokio's own types and against ours. Real tokio
+//! on this machine is the judge. The error kinds are those of Linux.
+
+#![cfg(target_os = "linux")]
+#![allow(clippy::duplicate_mod, reason = "the suite is compiled for both sets of types")]
+
+use std::io::SeekFrom;
+use std::path::Path;
+
+use proptest::prelude::*;
+use temp_dir::TempDir;
+
+use crate::{SECOND, scripted};
+
+#[path = "conformance"]
+mod theirs {
+    use tokio::{fs, net, task};
+    pub mod suite;
+}
+
+#[path = "conformance"]
+mod ours {
+    use elara_tokio::{fs, net, task};
+    pub mod suite;
+}
+
+/// Runs a case on real tokio, in a folder of its own.
+fn really<T>(case: impl AsyncFnOnce(&Path) -> T) -> T {
+    let folder = TempDir::new().unwrap();
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    runtime
+        .block_on(async { tokio::time::timeout(120 * SECOND, case(folder.path())).await.unwrap() })
+}
+
+macro_rules! cases {
+    ($($case:ident)*) => {$(
+        #[test]
+        fn $case() {
+            really(theirs::suite::$case).expect("on tokio");
+            really(ours::suite::$case).expect("outside a simulation");
+            scripted(async |_| Ok(ours::suite::$case(Path::new("/")).await?)).expect_ok(1..=1);
+        }
+    )*};
+}
+
+cases! {
+    a_stream_carries_bytes_until_its_end
+    halves_work_at_the_same_time
+    a_writer_waits_for_a_reader_that_is_behind
+    closing_with_unread_bytes_resets_the_connection
+    writing_to_a_closed_stream_fails_in_the_end
+    a_dropped_listener_resets_its_backlog_and_refuses_more
+    an_address_has_one_listener
+    names_and_addresses_are_looked_up
+    datagrams_keep_their_bounds
+    a_connected_udp_socket_has_one_peer
+    clones_of_a_file_share_their_position
+    a_write_completes_though_its_file_is_dropped
+    blocking_work_returns_its_result
+}
+
+type Name = &'static str;
+
+/// A call on files. Those without a name use the file that was opened last.
+#[derive(Clone, Copy, Debug)]
+enum Call {
+    Open(Name, [bool; 6]),
+    Read(usize),
+    Write(usize),
+    Seek(SeekFrom),
+    SetLen(u64),
+    Sync,
+    ReadWhole(Name),
+    WriteWhole(Name),
+    Copy(Name, Name),
+    Rename(Name, Name),
+    Link(Name, Name),
+    Remove(Name),
+    CreateDir(Name),
+    CreateDirAll(Name),
+    RemoveDir(Name),
+    RemoveDirAll(Name),
+    List(Name),
+    Exists(Name),
+}
+
+fn call() -> impl Strategy<Value = Call> {
+    let name = || prop::sample::select(&["a", "a", "b", "b", "a/a", "a/b", "b/a", "a/a/a"][..]);
+    let arguments = (name(), name(), any::<[bool; 6]>(), 0..1500_usize);
+    (0..21_usize, arguments).prop_map(|(kind, (name, other, flags, size))| {
+        [
+            Call::Open(name, flags),
+            Call::Open(name, [true, true, flags[0], false, true, false]),
+            Call::Read(size + 1),
+            Call::Write(size),
+            Call::Seek(SeekFrom::Start(size as u64)),
+            Call::Seek(SeekFrom::Current(size as i64 - 750)),
+            Call::Seek(SeekFrom::End(size as i64 - 750)),
+            Call::SetLen(size as u64),
+            Call::Sync,
+            Call::ReadWhole(name),
+            Call::WriteWhole(name),
+            Call::Copy(name, other),
+            Call::Rename(name, other),
+            Call::Link(name, other),
+            Call::Remove(name),
+            Call::CreateDir(name),
+            Call::CreateDirAll(name),
+            Call::RemoveDir(name),
+            Call::RemoveDirAll(name),
+            Call::List(name),
+            Call::Exists(name),
+        ][kind]
+    })
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
+
+    #[test]
+    fn random_calls_on_files_have_the_results_of_tokio(calls in prop::collection::vec(call(), 1..40)) {
+        let expected = really(async |folder| theirs::suite::results(folder, &calls).await);
+        let cluster = scripted(async move |_| {
+            assert_eq!(ours::suite::results(Path::new("/"), &calls).await, expected);
+            Ok(())
+        });
+        let run = crate::run(&cluster, 1);
+        prop_assert_eq!(run.verdict, elara::run::RunVerdict::Ok, "{}", run);
+    }
+}

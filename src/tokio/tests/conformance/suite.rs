@@ -1,0 +1,253 @@
+//! The cases. The module around this one chooses the types.
+
+use std::io::{ErrorKind, Result, SeekFrom};
+use std::net::SocketAddr;
+use std::path::Path;
+
+use tokio::io::{AsyncReadExt, AsyncSeekExt, AsyncWriteExt};
+use tokio::time::{sleep, timeout};
+
+use super::fs::{self, File};
+use super::net::{TcpListener, TcpStream, UdpSocket, lookup_host};
+use crate::MILLISECOND;
+use crate::conformance::Call;
+
+fn kind<T>(result: Result<T>) -> Option<ErrorKind> {
+    result.err().map(|error| error.kind())
+}
+
+async fn pair() -> Result<(TcpStream, TcpStream)> {
+    let listener = TcpListener::bind("127.0.0.1:0").await?;
+    let client = tokio::spawn(TcpStream::connect(listener.local_addr()?)).await??;
+    let (server, peer) = listener.accept().await?;
+    assert_eq!([peer, server.peer_addr()?], [client.local_addr()?; 2]);
+    assert_eq!([server.local_addr()?, client.peer_addr()?], [listener.local_addr()?; 2]);
+    Ok((client, server))
+}
+
+pub async fn a_stream_carries_bytes_until_its_end(_: &Path) -> Result<()> {
+    let (mut client, mut server) = pair().await?;
+    assert!(!client.nodelay()?);
+    client.set_nodelay(true)?;
+    assert!(client.nodelay()? && client.take_error()?.is_none());
+    assert_eq!(kind(server.try_read(&mut [0])), Some(ErrorKind::WouldBlock));
+    client.writable().await?;
+    assert_eq!(client.try_write(b"hello")?, 5);
+    client.shutdown().await?;
+    assert_eq!(kind(client.write(b"!").await), Some(ErrorKind::BrokenPipe));
+
+    let (mut start, mut all) = ([0; 2], String::new());
+    assert_eq!(server.peek(&mut start).await?, 2);
+    server.read_to_string(&mut all).await?;
+    assert_eq!((&start, &*all), (b"he", "hello"));
+    server.write_u8(7).await?;
+    assert_eq!(client.read_u8().await?, 7);
+    Ok(())
+}
+
+pub async fn halves_work_at_the_same_time(_: &Path) -> Result<()> {
+    let (client, mut server) = pair().await?;
+    tokio::spawn(async move {
+        let (mut reader, mut writer) = server.split();
+        tokio::io::copy(&mut reader, &mut writer).await
+    });
+    let (mut reader, mut writer) = client.into_split();
+    assert_eq!(reader.peer_addr()?, writer.as_ref().peer_addr()?);
+    let (sent, mut echo) = (b"0123456".repeat(1 << 20), Vec::new());
+    let copy = sent.clone();
+    tokio::spawn(async move { writer.write_all(&copy).await });
+    reader.read_to_end(&mut echo).await?;
+    assert!(echo == sent);
+    Ok(())
+}
+
+pub async fn a_writer_waits_for_a_reader_that_is_behind(_: &Path) -> Result<()> {
+    let (mut client, mut server) = pair().await?;
+    let (block, mut written) = (vec![0; 1 << 16], 0);
+    while let Ok(count) = timeout(100 * MILLISECOND, client.write(&block)).await {
+        written += count?;
+        assert!(written < 256 << 20, "the buffers have no limit");
+    }
+    server.read_exact(&mut vec![0; written]).await?;
+    client.write_all(&block).await
+}
+
+pub async fn closing_with_unread_bytes_resets_the_connection(_: &Path) -> Result<()> {
+    let (mut client, server) = pair().await?;
+    client.write_u8(1).await?;
+    server.readable().await?;
+    drop(server);
+    assert_eq!(kind(client.read_u8().await), Some(ErrorKind::ConnectionReset));
+    assert_eq!(client.read(&mut [0]).await?, 0);
+    assert_eq!(kind(client.write_u8(2).await), Some(ErrorKind::BrokenPipe));
+    Ok(())
+}
+
+pub async fn writing_to_a_closed_stream_fails_in_the_end(_: &Path) -> Result<()> {
+    let (mut client, _) = pair().await?;
+    assert_eq!(client.read(&mut [0]).await?, 0);
+    client.write_u8(1).await?;
+    loop {
+        if let Some(error) = kind(client.write_u8(2).await) {
+            assert_eq!(error, ErrorKind::BrokenPipe);
+            return Ok(());
+        }
+    }
+}
+
+pub async fn a_dropped_listener_resets_its_backlog_and_refuses_more(_: &Path) -> Result<()> {
+    // No other test uses this address, so none can take the port.
+    let listener = TcpListener::bind("127.0.0.2:0").await?;
+    let address = listener.local_addr()?;
+    let mut waiting = TcpStream::connect(address).await?;
+    drop(listener);
+    assert_eq!(kind(waiting.read_u8().await), Some(ErrorKind::ConnectionReset));
+    assert_eq!(kind(TcpStream::connect(address).await), Some(ErrorKind::ConnectionRefused));
+    Ok(())
+}
+
+pub async fn an_address_has_one_listener(_: &Path) -> Result<()> {
+    let listener = TcpListener::bind("127.0.0.3:0").await?;
+    let port = listener.local_addr()?.port();
+    for ip in ["127.0.0.3", "0.0.0.0"] {
+        assert_eq!(kind(TcpListener::bind((ip, port)).await), Some(ErrorKind::AddrInUse));
+    }
+    assert_eq!(kind(TcpListener::bind("203.0.113.9:0").await), Some(ErrorKind::AddrNotAvailable));
+    TcpListener::bind(("127.0.0.4", port)).await.map(drop)
+}
+
+pub async fn names_and_addresses_are_looked_up(_: &Path) -> Result<()> {
+    let address = SocketAddr::from(([127, 0, 0, 1], 80));
+    assert!(lookup_host("localhost:80").await?.any(|found| found == address));
+    assert!(lookup_host(("127.0.0.1".to_owned(), 80)).await?.eq([address]));
+    assert!(lookup_host(&[address; 2][..]).await?.eq([address; 2]));
+    for invalid in ["localhost", "localhost:http"] {
+        assert_eq!(kind(lookup_host(invalid).await), Some(ErrorKind::InvalidInput));
+    }
+    assert_eq!(kind(TcpStream::connect(&[address; 0][..]).await), Some(ErrorKind::InvalidInput));
+    Ok(())
+}
+
+pub async fn datagrams_keep_their_bounds(_: &Path) -> Result<()> {
+    let (one, other) =
+        (UdpSocket::bind("127.0.0.1:0").await?, UdpSocket::bind("127.0.0.1:0").await?);
+    let (from, to, mut buffer) = (one.local_addr()?, other.local_addr()?, [0; 4]);
+    assert_eq!(kind(UdpSocket::bind(to).await), Some(ErrorKind::AddrInUse));
+    assert_eq!(kind(other.try_recv_from(&mut buffer)), Some(ErrorKind::WouldBlock));
+    assert!(one.send_to(&vec![0; 65_508], to).await.is_err());
+    for (sent, kept) in [("too long", 4), ("", 0), ("ab", 2)] {
+        assert_eq!(one.send_to(sent.as_bytes(), to).await?, sent.len());
+        assert_eq!(other.peek_from(&mut buffer).await?, (kept, from));
+        assert_eq!(other.recv_from(&mut buffer).await?, (kept, from));
+        assert_eq!(buffer[..kept], sent.as_bytes()[..kept]);
+    }
+    Ok(())
+}
+
+pub async fn a_connected_udp_socket_has_one_peer(_: &Path) -> Result<()> {
+    let bind = async || UdpSocket::bind("127.0.0.5:0").await;
+    let (socket, peer, stranger) = (bind().await?, bind().await?, bind().await?);
+    assert_eq!(kind(socket.peer_addr()), Some(ErrorKind::NotConnected));
+    socket.connect(peer.local_addr()?).await?;
+    stranger.send_to(b"stranger", socket.local_addr()?).await?;
+    peer.send_to(b"peer", socket.local_addr()?).await?;
+    assert_eq!(socket.recv(&mut [0; 9]).await?, 4);
+    drop(peer);
+    while socket.send(b"gone").await.inspect_err(is_refusal).is_ok() {
+        sleep(MILLISECOND).await;
+    }
+    Ok(())
+}
+
+fn is_refusal(error: &std::io::Error) {
+    assert_eq!(error.kind(), ErrorKind::ConnectionRefused);
+}
+
+pub async fn clones_of_a_file_share_their_position(folder: &Path) -> Result<()> {
+    let mut file = tokio::spawn(File::create_new(folder.join("log"))).await??;
+    file.write_all(b"abc").await?;
+    file.sync_data().await?;
+    File::open(folder).await?.sync_all().await?;
+    file.try_clone().await?.seek(SeekFrom::Current(-2)).await?;
+    assert_eq!(file.read_u8().await?, b'b');
+    Ok(())
+}
+
+pub async fn a_write_completes_though_its_file_is_dropped(folder: &Path) -> Result<()> {
+    File::create(folder.join("log")).await?.write_all(b"late").await?;
+    while fs::read_to_string(folder.join("./log")).await? != "late" {}
+    Ok(())
+}
+
+pub async fn blocking_work_returns_its_result(_: &Path) -> Result<()> {
+    assert_eq!(super::task::spawn_blocking(|| 6 * 7).await?, 42);
+    Ok(())
+}
+
+/// The result of each call, as a text.
+pub(in crate::conformance) async fn results(folder: &Path, calls: &[Call]) -> Vec<String> {
+    let mut file = File::create_new(folder.join("first")).await.unwrap();
+    let mut results = Vec::new();
+    for (byte, &call) in (1..).zip(calls) {
+        results.push(match execute(call, byte, folder, &mut file).await {
+            Ok(result) => result,
+            // EBADF has no kind, and a link can have two things wrong with it.
+            Err(_) if matches!(call, Call::Read(_) | Call::Write(_) | Call::Link(..)) => {
+                "fails".into()
+            }
+            Err(error) => error.kind().to_string(),
+        });
+    }
+    results
+}
+
+async fn execute(call: Call, byte: u8, folder: &Path, file: &mut File) -> Result<String> {
+    let at = |name| folder.join(name);
+    let runs = |bytes: &[u8]| {
+        let runs = bytes.chunk_by(u8::eq).map(|run| (run[0], run.len()));
+        format!("{:?}", runs.collect::<Vec<_>>())
+    };
+    match call {
+        Call::Open(name, [read, write, append, truncate, create, create_new]) => {
+            let mut options = File::options();
+            options.read(read).write(write).append(append).truncate(truncate);
+            let opened = options.create(create).create_new(create_new).open(at(name)).await?;
+            // The positions in a directory depend on the file system.
+            if opened.metadata().await?.is_file() {
+                *file = opened;
+            }
+        }
+        Call::Read(size) => {
+            let mut bytes = vec![0; size];
+            return file.read(&mut bytes).await.map(|count| runs(&bytes[..count]));
+        }
+        Call::Write(size) => {
+            file.write_all(&vec![byte; size]).await?;
+            file.flush().await?;
+        }
+        Call::Seek(to) => return Ok(file.seek(to).await?.to_string()),
+        Call::SetLen(size) => file.set_len(size).await?,
+        Call::Sync => file.sync_all().await?,
+        Call::ReadWhole(name) => return Ok(runs(&fs::read(at(name)).await?)),
+        Call::WriteWhole(name) => fs::write(at(name), [byte; 9]).await?,
+        Call::Copy(from, to) => return Ok(fs::copy(at(from), at(to)).await?.to_string()),
+        Call::Rename(from, to) => fs::rename(at(from), at(to)).await?,
+        Call::Link(from, to) => fs::hard_link(at(from), at(to)).await?,
+        Call::Remove(name) => fs::remove_file(at(name)).await?,
+        Call::CreateDir(name) => fs::create_dir(at(name)).await?,
+        Call::CreateDirAll(name) => fs::create_dir_all(at(name)).await?,
+        Call::RemoveDir(name) => fs::remove_dir(at(name)).await?,
+        Call::RemoveDirAll(name) => fs::remove_dir_all(at(name)).await?,
+        Call::List(name) => {
+            let (mut entries, mut found) = (fs::read_dir(at(name)).await?, Vec::new());
+            while let Some(entry) = entries.next_entry().await? {
+                assert_eq!(entry.path(), at(name).join(entry.file_name()));
+                found.push((entry.file_name(), entry.file_type().await?.is_dir()));
+            }
+            found.sort();
+            return Ok(format!("{found:?}"));
+        }
+        Call::Exists(name) => return Ok(fs::try_exists(at(name)).await?.to_string()),
+    }
+    Ok(file.metadata().await?.len().to_string())
+}

@@ -1,0 +1,206 @@
+//! Sockets and files during faults.
+
+use std::io::ErrorKind;
+
+use elara_tokio::fs::{self, File};
+use elara_tokio::net::{TcpListener, TcpStream, UdpSocket};
+use elara_tokio::{Cluster, Result, claims, service};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::{MILLISECOND, SECOND, expect_failure, run, scripted};
+
+async fn echo() -> Result {
+    let listener = TcpListener::bind("[::]:7").await?;
+    loop {
+        let (mut reader, mut writer) = listener.accept().await?.0.into_split();
+        tokio::spawn(async move { tokio::io::copy(&mut reader, &mut writer).await });
+    }
+}
+
+/// A script that has a connection to an echo, when this fault hits.
+fn after(
+    fault: &str,
+    script: impl AsyncFn(TcpStream) -> Result + Send + Sync + 'static,
+) -> Cluster {
+    let cluster = service(async |_| echo().await).nodes(1).script("script", async move |_| {
+        let mut stream = TcpStream::connect("n1:7").await?;
+        stream.write_u8(1).await?;
+        stream.read_u8().await?;
+        claims::mark("connected");
+        script(stream).await
+    });
+    cluster.set(format!(r#"faults=[{{"at": "0s", "upon": {{"mark": "connected"}}, {fault}}}]"#))
+}
+
+#[test]
+fn a_crash_closes_connections_and_refuses_new_ones() {
+    let cluster = after(r#""crash": "n1""#, async |mut stream| {
+        assert_eq!(timeout(SECOND, stream.read(&mut [0])).await??, 0);
+        assert_eq!(
+            TcpStream::connect("n1:7").await.unwrap_err().kind(),
+            ErrorKind::ConnectionRefused
+        );
+        Ok(())
+    });
+    cluster.expect_ok(1..=10);
+}
+
+#[test]
+fn a_power_failure_is_silent_until_the_node_is_back() {
+    let cluster = after(r#""power-failure": "n1", "restart": "2s""#, async |mut stream| {
+        stream.write_u8(2).await?;
+        assert!(timeout(SECOND, stream.read_u8()).await.is_err());
+        assert_eq!(stream.read_u8().await.unwrap_err().kind(), ErrorKind::ConnectionReset);
+        Ok(())
+    });
+    cluster.expect_ok(1..=10);
+}
+
+#[test]
+fn a_connection_survives_a_partition() {
+    let cluster = after(r#""partition": [["n1"], ["script"]], "for": "3s""#, async |mut stream| {
+        let start = Instant::now();
+        stream.write_u8(2).await?;
+        assert_eq!(stream.read_u8().await?, 2);
+        assert!(start.elapsed() >= 3 * SECOND);
+        Ok(())
+    });
+    cluster.expect_ok(1..=10);
+}
+
+#[test]
+fn streams_through_a_proxy_are_never_garbled() {
+    let proxy = async |_| -> Result {
+        let listener = TcpListener::bind("0.0.0.0:80").await?;
+        loop {
+            let (mut near, _) = listener.accept().await?;
+            tokio::spawn(async move {
+                tokio::io::copy_bidirectional(&mut near, &mut TcpStream::connect("n2:7").await?)
+                    .await
+            });
+        }
+    };
+    let exchange = async |sent: &[u8], echo: &mut Vec<u8>| {
+        let mut stream = TcpStream::connect("proxy:80").await?;
+        stream.write_all(sent).await?;
+        stream.shutdown().await?;
+        stream.read_to_end(echo).await
+    };
+    let cluster =
+        service(async |_| echo().await).host("proxy", proxy).script("script", async move |_| {
+            let (sent, start, mut echo) = (b"0123456".repeat(15_000), Instant::now(), Vec::new());
+            while start.elapsed() < 10 * SECOND || echo != sent {
+                echo.clear();
+                _ = timeout(5 * SECOND, exchange(&sent, &mut echo)).await;
+                assert!(sent.starts_with(&echo));
+                sleep(100 * MILLISECOND).await;
+            }
+            Ok(())
+        });
+    let cluster = cluster.set("network.loss=0.05").set("network.duplication=0.2");
+    cluster.set("nemesis=swarm").set("quiet=60s").expect_ok(1..=30);
+}
+
+#[test]
+fn datagrams_reach_other_hosts_with_their_sender() {
+    let cluster = service(async |host| {
+        let socket = UdpSocket::bind((host.address(), 53)).await?;
+        let (_, asker) = socket.recv_from(&mut []).await?;
+        Ok(socket.send_to(host.name().as_bytes(), asker).await?)
+    });
+    let cluster = cluster.script("script", async |host| {
+        let (socket, mut name) = (UdpSocket::bind("0.0.0.0:0").await?, [0; 2]);
+        socket.send_to(&[], "n3:53").await?;
+        let (_, from) = socket.recv_from(&mut name).await?;
+        assert_eq!((&name, Some(from.ip())), (b"n3", host.nodes().last()));
+        Ok(())
+    });
+    cluster.expect_ok(1..=3);
+}
+
+/// A node that expects its file after this fault.
+fn keeping_a_file(fault: &str, syncs: bool) -> Cluster {
+    let cluster = service(async move |_| {
+        if fs::try_exists("data").await? {
+            assert_eq!(fs::read_to_string("data").await?, "kept", "the file is lost");
+            claims::mark("recovered");
+        }
+        let mut file = File::create("data").await?;
+        File::open(".").await?.sync_all().await?;
+        file.write_all(b"kept").await?;
+        Ok(if syncs { file.sync_all().await } else { file.flush().await }?)
+    });
+    let faults = format!(r#"faults=[{{"at": "1s", "{fault}": "n1", "restart": "1s"}}]"#);
+    cluster.nodes(1).set("nemesis=[]").set("disk.survival=0").set(faults)
+}
+
+#[test]
+fn only_a_power_failure_loses_data_and_only_if_it_was_not_synced() {
+    for cluster in [keeping_a_file("crash", false), keeping_a_file("power-failure", true)] {
+        assert_eq!(run(&cluster, 1).coverage.get("recovered"), Some(&1));
+    }
+    expect_failure(&keeping_a_file("power-failure", false), &["the file is lost"]);
+}
+
+#[test]
+fn other_tasks_run_during_an_fsync() {
+    let cluster = scripted(async |_| {
+        let (mut file, start) = (File::create("log").await?, Instant::now());
+        file.write_all(b"entry").await?;
+        let fsync = tokio::spawn(async move { file.sync_all().await });
+        sleep(10 * MILLISECOND).await;
+        assert!(start.elapsed() < 20 * MILLISECOND && !fsync.is_finished());
+        fsync.await??;
+        assert!(start.elapsed() >= SECOND);
+        Ok(())
+    });
+    cluster.set("disk.sync=1s").expect_ok(1..=1);
+}
+
+#[test]
+fn the_destructors_of_a_crashed_node_reach_nothing() {
+    struct Farewell(TcpStream);
+    impl Drop for Farewell {
+        fn drop(&mut self) {
+            _ = self.0.try_write(b"goodbye");
+            let mut context = std::task::Context::from_waker(std::task::Waker::noop());
+            _ = std::pin::pin!(fs::write("goodbye", "")).poll(&mut context);
+            tokio::spawn(async {});
+            panic!("a destructor has run");
+        }
+    }
+    let cluster = service(async |_| {
+        assert!(!fs::try_exists("goodbye").await?);
+        Ok(Farewell(TcpListener::bind("0.0.0.0:7").await?.accept().await?.0))
+    });
+    let cluster = cluster.script("script", async |_| {
+        assert_eq!(TcpStream::connect("n1:7").await?.read(&mut [0]).await?, 0);
+        Ok(())
+    });
+    cluster.set(r#"faults=[{"at": "1s", "crash": "n1", "restart": "1s"}]"#).expect_ok(1..=1);
+}
+
+#[test]
+fn a_service_may_only_end_after_a_disk_error() {
+    let full = service(async |_| Ok(fs::write("big", vec![1; 2 << 20]).await?));
+    let run = run(&full.set("nemesis=[]").set("disk.capacity=1048576"), 1);
+    assert!(run.violations.is_empty(), "{run}");
+    let missing = service(async |_| Ok(fs::read("missing").await?));
+    expect_failure(&missing, &["ended: no such file or directory"]);
+}
+
+#[test]
+fn nothing_after_an_exit_has_an_effect() {
+    let cluster = service::<()>(async |host| {
+        let (mut stream, _) = TcpListener::bind("0.0.0.0:7").await?.accept().await?;
+        host.exit(fs::write("big", vec![1; 2 << 20]).await.unwrap_err());
+        stream.write_all(b"stored").await?;
+        unreachable!()
+    });
+    let cluster = cluster.script("script", async |_| {
+        assert!(TcpStream::connect("n1:7").await?.read_u8().await.is_err());
+        Ok(())
+    });
+    cluster.set("disk.capacity=1048576").expect_ok(1..=1);
+}

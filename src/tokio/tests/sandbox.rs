@@ -1,0 +1,172 @@
+//! Ordinary code repeats, idle time is free, and the real machine is out of reach.
+
+use std::collections::HashSet;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::{Duration, Instant, SystemTime};
+
+use elara::run::{RunOptions, RunVerdict, run_on};
+use elara::system::{Description, System, SystemConfig};
+use elara_tokio::{Cluster, claims, service};
+use proptest::prelude::*;
+use temp_dir::TempDir;
+use tokio::time::sleep;
+
+use crate::{MILLISECOND, SECOND, expect_failure, run, scripted};
+
+/// Expects that a source of randomness depends on the seed, and on nothing else.
+fn expect_seeded(draw: impl AsyncFn() -> String + Send + Sync + 'static) {
+    let cluster = scripted(async move |_| {
+        claims::mark(&draw().await);
+        Ok(())
+    });
+    let [one, again, other] = [1, 1, 2].map(|seed| run(&cluster, seed).coverage);
+    assert!(one == again && one != other, "{one:?}\n{again:?}\n{other:?}");
+}
+
+#[test]
+fn hash_order_and_select_depend_only_on_the_seed() {
+    expect_seeded(async || format!("{:?}", (0..30).collect::<HashSet<_>>()));
+    expect_seeded(async || {
+        let mut branches = String::new();
+        for _ in 0..40 {
+            branches.push(tokio::select! { () = async {} => 'a', () = async {} => 'b' });
+        }
+        branches
+    });
+}
+
+#[test]
+fn the_clocks_of_std_are_those_of_the_node() {
+    let cluster = scripted(async |_| {
+        let (start, date) = (Instant::now(), SystemTime::now());
+        assert_eq!(date.duration_since(SystemTime::UNIX_EPOCH)?.as_secs(), 1_700_000_000);
+        sleep(2 * SECOND).await;
+        assert_eq!((start.elapsed(), date.elapsed()?), (2 * SECOND, 62 * SECOND));
+        Ok(())
+    });
+    let step = r#"faults=[{"at": "1s", "clock": {"nodes": "script", "step": "60s"}}]"#;
+    cluster.set(step).expect_ok(1..=1);
+}
+
+#[test]
+fn an_idle_hour_takes_a_few_events() {
+    let cluster = scripted(async |_| {
+        sleep(3_600 * SECOND).await;
+        Ok(())
+    });
+    let run = run(&cluster.set("duration=3600s"), 1);
+    assert!(run.verdict == RunVerdict::Ok && run.events < 20, "{} events: {run}", run.events);
+}
+
+/// A cluster as on a platform without the overrides.
+struct Unenclosed(Cluster);
+
+impl System for Unenclosed {
+    fn description(&self) -> &'static Description {
+        self.0.description()
+    }
+
+    fn host(&self, config: SystemConfig) -> Box<dyn elara_base::node::host::Host> {
+        System::host(&self.0, config)
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { cases: 24, failure_persistence: None, ..ProptestConfig::default() })]
+
+    #[test]
+    fn timers_fire_at_the_same_times_as_with_a_step_at_each_tick(
+        tasks in prop::collection::vec(prop::collection::vec(0..150_000_u64, 1..5), 1..4),
+    ) {
+        let count = tasks.concat().len() as u64;
+        let cluster = service(async move |_| {
+            let start = tokio::time::Instant::now();
+            // After this, the clock is between two ticks.
+            elara_tokio::task::spawn_blocking(|| ()).await?;
+            for sleeps in tasks.clone() {
+                tokio::spawn(async move {
+                    for micros in sleeps {
+                        sleep(Duration::from_micros(micros)).await;
+                        claims::mark(&format!("{:?}", start.elapsed()));
+                    }
+                });
+            }
+            Ok(())
+        });
+        let cluster = cluster.nodes(1).set("nemesis=[]").set("duration=1s").set("quiet=0s");
+        let (exact, scenario) = (run(&cluster, 1), cluster.scenario());
+        let ticking = run_on(&Unenclosed(cluster), &scenario, &RunOptions::default())?;
+        prop_assert!(ticking.events >= 1_000 && exact.events < 100);
+        prop_assert_eq!(exact.coverage.values().sum::<u64>(), count + exact.coverage["main.returned"]);
+        prop_assert_eq!(exact.coverage, ticking.coverage);
+    }
+}
+
+#[track_caller]
+fn expect_escape<T: 'static>(code: impl AsyncFn() -> T + Send + Sync + 'static, reason: &str) {
+    let cluster = service(async move |_| Ok(code().await)).set("nemesis=[]");
+    let run = run(&cluster, 1);
+    assert!(run.violations.first().is_some_and(|found| found.message.contains(reason)), "{run}");
+}
+
+#[test]
+fn real_sockets_and_threads_are_named_with_their_remedy() {
+    expect_escape(
+        async || tokio::net::TcpListener::bind("127.0.0.1:0").await,
+        "`elara_tokio::net`",
+    );
+    expect_escape(async || std::net::TcpStream::connect("localhost:1").unwrap(), "real network");
+    expect_escape(async || std::thread::spawn(|| ()), "starts a thread");
+    expect_escape(async || tokio::fs::read("log").await, "as tokio's files");
+}
+
+#[test]
+fn real_files_are_not_changed() {
+    let folder = TempDir::new().unwrap();
+    let path = folder.child("log");
+    std::fs::write(&path, "real").unwrap();
+    let [written, removed] = [path.clone(), path.clone()];
+    expect_escape(async move || std::fs::write(&written, ""), "`elara_tokio::fs`");
+    expect_escape(async move || std::fs::remove_file(&removed), "`elara_tokio::fs`");
+    assert_eq!(std::fs::read_to_string(path).unwrap(), "real");
+}
+
+#[test]
+fn code_that_waits_for_real_time_fails_and_does_not_hang() {
+    expect_escape(async || std::thread::sleep(3_600 * SECOND), "blocks its thread");
+    expect_escape(async || std::sync::mpsc::channel::<()>().1.recv_timeout(SECOND), "blocks");
+    let spin = async || {
+        let start = Instant::now();
+        while start.elapsed() < SECOND {}
+    };
+    expect_escape(spin, "it spins");
+}
+
+#[test]
+fn a_leak_is_caught_and_the_usual_causes_are_listed() {
+    static STARTS: AtomicU32 = AtomicU32::new(0);
+    let cluster = scripted(async |_| {
+        sleep(STARTS.fetch_add(1, Ordering::Relaxed) * MILLISECOND).await;
+        Ok(())
+    });
+    expect_failure(&cluster, &["not deterministic", "statics", "`futures::select!`"]);
+}
+
+#[test]
+fn an_invariant_may_not_read_the_real_clock() {
+    let cluster = service(async |_| Ok(Instant::now() + SECOND)).always("one-lease", |leases| {
+        leases.iter().filter(|until| Instant::now() < **until).count() <= 1
+    });
+    expect_failure(&cluster, &["it reads a clock"]);
+}
+
+#[test]
+fn a_call_of_exit_does_not_pass_all_tests() {
+    if std::env::var_os("IS_CHILD").is_some() {
+        scripted(async |_| std::process::exit(0)).expect_ok(7..=7);
+    }
+    let mut child = std::process::Command::new(std::env::current_exe().unwrap());
+    let output = child.arg("a_call_of_exit").env("IS_CHILD", "").output().unwrap();
+    assert!(!output.status.success());
+    assert!(String::from_utf8_lossy(&output.stderr).contains("seed 7: it calls `exit`"));
+}

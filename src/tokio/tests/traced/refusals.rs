@@ -1,0 +1,51 @@
+//! A traced test runs what it defines, or is refused.
+
+use elara::system::Description;
+use elara_tokio::{DEFAULTS, claims};
+
+use super::*;
+
+#[test]
+fn a_panic_in_a_task_fails_the_test() {
+    let check = async |_| {
+        tokio::spawn(async { panic!("the books are wrong") });
+        Ok(())
+    };
+    assert!(failure_text(&cluster(check).nodes(1)).contains("the books are wrong"));
+}
+
+#[test]
+fn a_panic_in_a_thread_fails_the_test() {
+    let check = async |_| thread::Builder::new().spawn(|| panic!("the books are wrong")).map(drop);
+    assert!(failure_text(&cluster(check).nodes(1)).contains("the books are wrong"));
+}
+
+#[test]
+fn a_snapshot_skips_entries() {
+    let check = async |_| {
+        claims::applied(1, "first");
+        claims::snapshot(8, 1, "state");
+        claims::applied(9, "ninth");
+        Ok(())
+    };
+    expect_done(&cluster(check), 2);
+}
+
+#[test]
+fn values_that_the_nodes_would_not_get_are_refused() {
+    let refusal = |cluster: Cluster<u32>| failure_of(|| drop(cluster.traced()));
+    let (batch, plain) = (2, || service(async |_| Ok(0)));
+    assert!(refusal(service(async move |_| Ok(batch))).contains("capture variables"));
+    assert!(refusal(plain().client(&[], async move |_, _| i64::from(batch))).contains("capture"));
+    assert!(refusal(plain().always("true", |_| true)).contains("invariants cannot see"));
+    assert!(refusal(plain().script("script", async |_| Ok(()))).contains("a `script`"));
+}
+
+#[test]
+fn a_second_service_needs_its_own_name() {
+    cluster(async |_| Ok(())).expect_ok(1..=1);
+    let second = || service::<()>(async |_| Err("the second one runs".into())).set("nemesis=[]");
+    assert!(failure_of(|| drop(second().traced())).contains("its own name"));
+    let named = second().described(&Description { name: "second", ..DEFAULTS }).traced();
+    assert!(failure_text(&named).contains("the second one runs"));
+}

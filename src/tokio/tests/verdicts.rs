@@ -1,0 +1,191 @@
+//! A test fails if and only if something in it is wrong.
+
+use std::cell::RefCell;
+use std::future::pending;
+
+use elara::run::{RunOptions, RunVerdict, run_on};
+use elara::system::{Description, OptionKind, OptionSchema};
+use elara_proptest::cases_of;
+use elara_tokio::{Cluster, DEFAULTS, Value, claims, service};
+use proptest::test_runner::{Config, TestError, TestRunner};
+use tokio::time::sleep;
+
+use crate::{SECOND, expect_failure, failure_of, run, scripted};
+
+/// One register in memory, without faults. `start` runs first, and each read goes through `answer`.
+fn register(
+    start: fn(),
+    answer: impl Fn(Value) -> Value + Send + Sync + 'static,
+) -> Cluster<RefCell<Value>> {
+    let cluster = service(async move |_| {
+        start();
+        Ok(RefCell::new(Value::Nil))
+    });
+    let cluster = cluster.client(&["read", "write"], async move |client, operation| {
+        let held = client.service().await;
+        match &*operation.function {
+            "read" => return answer(held.borrow().clone()),
+            "write" => _ = held.replace(operation.value.clone()),
+            _ => assert_eq!(operation.value, Value::list([0.into()]), "only n1 can be a member"),
+        }
+        operation.value
+    });
+    cluster.nodes(1).set("workload.keys=1").set("nemesis=[]").set("duration=2s").set("quiet=1s")
+}
+
+#[test]
+fn a_panic_in_any_task_fails_the_test() {
+    async fn audit() {
+        sleep(SECOND).await;
+        panic!("the books are wrong");
+    }
+    register(|| (), |value| value).expect_ok(1..=2);
+    let starts: [fn(); 3] = [
+        || drop(tokio::spawn(audit())),
+        || drop(tokio::task::spawn_local(audit())),
+        || drop(elara_tokio::task::spawn_blocking(|| panic!("the books are wrong"))),
+    ];
+    for start in starts {
+        expect_failure(
+            &register(start, |value| value),
+            &["n1 panicked: the books are wrong", file!()],
+        );
+    }
+    expect_failure(&register(|| (), |_| panic!("a bad answer")), &["a bad answer"]);
+}
+
+#[test]
+fn the_arguments_of_proptest_reach_the_nodes() {
+    let cases = cases_of(&register(|| (), |value| value).scenario());
+    let mut runner = TestRunner::new(Config { failure_persistence: None, ..Config::default() });
+    let result = runner.run(&(0..4, cases), |(batch, case)| {
+        let answer = move |value| if batch == 2 { Value::Int(-1) } else { value };
+        case.check(&register(|| (), answer)).map(drop)
+    });
+    assert!(matches!(result, Err(TestError::Fail(_, (2, _)))), "{result:?}");
+}
+
+#[test]
+fn each_turn_of_a_loop_runs_its_own_service() {
+    for (is_broken, verdict) in [(false, RunVerdict::Ok), (true, RunVerdict::Violation)] {
+        let answer = move |value| if is_broken { Value::Int(-1) } else { value };
+        assert_eq!(run(&register(|| (), answer), 1).verdict, verdict);
+    }
+}
+
+#[test]
+fn only_a_snapshot_may_skip_entries() {
+    fn apply<const INSTALLS: bool>() {
+        claims::applied(1, "first");
+        if INSTALLS {
+            claims::snapshot(8, 1, "state");
+        }
+        claims::applied(9, "ninth");
+    }
+    register(apply::<true>, |value| value).expect_ok(1..=2);
+    expect_failure(&register(apply::<false>, |value| value), &["applies index 9 after index 1"]);
+}
+
+#[test]
+fn members_change_if_the_description_allows_it() {
+    let cluster = register(|| (), |value| value).host("proxy", async |_| Ok(()));
+    let cluster = cluster.set(r#"faults=[{"at": "1s", "reconfigure": "all"}]"#);
+    expect_failure(&cluster, &["fixed members"]);
+    cluster.described(&Description { relies_on: &[], ..DEFAULTS }).expect_ok(1..=2);
+}
+
+#[test]
+fn a_key_for_servers_is_rejected_as_such() {
+    let cluster = register(|| (), |value| value).set(r#"forbid=["uncaught-exception"]"#);
+    expect_failure(&cluster, &["only for real servers"]);
+}
+
+#[test]
+fn invariants_see_the_state_of_the_service_which_sees_its_options() {
+    const STEP: OptionSchema =
+        OptionSchema { name: "step", kind: OptionKind::Count(1), about: "", exceeds: &[] };
+    let cluster = service(async |host| Ok(u64::from(host.index()) * host.config().number("step")))
+        .described(&Description { options: &[STEP], ..DEFAULTS })
+        .host("other", async |_| Ok(u64::MAX))
+        .always("small", |nodes| nodes.iter().all(|number| *number < 3));
+    cluster.expect_ok(1..=5);
+    let parts = ["`small` is false after a step of n2", "counterexample: 3 nodes"];
+    expect_failure(&cluster.set("system.options.step=3"), &parts);
+}
+
+#[test]
+fn a_script_must_finish_without_an_error() {
+    expect_failure(
+        &scripted(async |_| pending().await).set("checks=safety"),
+        &["script has not finished"],
+    );
+    expect_failure(&scripted(async |_| Err("no luck".into())), &["script ended: no luck"]);
+}
+
+#[test]
+fn shrinking_keeps_the_faults_on_which_a_script_may_rely() {
+    let cluster = scripted(async |_| {
+        sleep(9 * SECOND).await;
+        Err("too late".into())
+    });
+    let cluster = cluster.set(r#"faults=[{"at": "1s", "pause": "n2", "for": "1s"}]"#);
+    expect_failure(
+        &cluster.nodes(3).set("nemesis=swarm"),
+        &["4 nodes, 0 operations, 1 fault", "pause"],
+    );
+}
+
+#[test]
+fn the_names_of_hosts_are_unique() {
+    expect_failure(
+        &scripted(async |_| Ok(())).host("n1", async |_| Ok(())),
+        &["a host `n1` already"],
+    );
+    let twice = || drop(scripted(async |_| Ok(())).host("script", async |_| Ok(())));
+    assert!(failure_of(twice).contains("two hosts are called `script`"));
+}
+
+#[test]
+fn the_error_of_a_client_is_shown_though_it_retries() {
+    let cluster =
+        service(async |_| Ok(())).client(&["read"], async |_, _| Err::<i64, _>("bad page 7"));
+    expect_failure(&cluster.nodes(1).set("nemesis=[]").set("duration=1s"), &["bad page 7"]);
+}
+
+#[test]
+fn tracing_goes_to_the_log_of_the_node_at_its_virtual_time() {
+    let cluster = service(async |_| {
+        sleep(2 * SECOND).await;
+        tracing::debug!("too fine");
+        tracing::info!(target: "raft", term = 7, "elected");
+        Ok(())
+    });
+    let cluster = cluster.nodes(1).set("nemesis=[]");
+    let options = RunOptions { keep_trace: true, ..RunOptions::default() };
+    let traced = run_on(&cluster, &cluster.scenario(), &options).unwrap();
+    let lines =
+        traced.recording.trace.iter().map(|event| (event.at.as_nanos(), event.fact.to_string()));
+    let lines: Vec<_> =
+        lines.filter(|(_, line)| line.contains("elected") || line.contains("fine")).collect();
+    assert!(
+        matches!(&lines[..], [(2_000_000_000, line)] if line.contains("INFO raft: elected term=7")),
+        "{lines:?}"
+    );
+    assert_eq!(traced.digest, run(&cluster, 1).digest);
+}
+
+#[test]
+fn invariants_do_not_pass_a_node_that_hangs_in_its_start() {
+    let cluster = service(async |host| if host.index() == 2 { pending().await } else { Ok(()) });
+    expect_failure(&cluster.eventually("all-agree", |_| true), &["invariants cannot see n3"]);
+}
+
+#[test]
+fn a_fault_of_all_nodes_does_not_restart_the_script() {
+    let cluster = scripted(async |_| {
+        claims::mark("script.began");
+        Ok(())
+    });
+    let cluster = cluster.set(r#"faults=[{"at": "1s", "power-failure": "all", "restart": "1s"}]"#);
+    assert_eq!(run(&cluster, 1).coverage["script.began"], 1);
+}

@@ -1,0 +1,78 @@
+//! Runs an unchanged service as real processes on elara's kernel.
+//!
+//! elara starts the test program again for each node. There the test runs up to its call of
+//! `traced`, which never returns. So a node has the same code as the test, but none of its values,
+//! and a test that depends on values must be refused.
+
+mod backtrace;
+mod guest;
+
+use std::collections::BTreeMap;
+use std::env;
+use std::sync::{Mutex, PoisonError};
+
+use elara::system::System;
+use elara_base::command_line::quoted;
+use elara_explore::testing::command_of_this_test;
+use elara_process::hosts::{PROGRAM, ProgramHost, SERVICE};
+use serde_json::json;
+
+use crate::cluster::{Closure, Cluster, Tracer};
+
+/// The environment variable of a process that is to become a node. It has the system's name.
+const NODE: &str = "ELARA_NODE";
+
+static KERNEL: ProgramHost = ProgramHost(&SERVICE);
+
+impl<S: 'static> Cluster<S> {
+    /// Runs each node as a real process on elara's kernel, so that the service may use any sockets,
+    /// files, threads and statics. That takes 15 to 40 times as long. It needs the feature `traced`,
+    /// and Linux on x86-64 or arm64.
+    ///
+    /// Each of these processes runs the test again up to this call, so keep the code before it
+    /// short, and let it depend on nothing but its source.
+    ///
+    /// # Panics
+    /// If the nodes could not run the test as it is defined: if its functions capture variables, if
+    /// it has invariants, options or other hosts, or if the test has traced another service under
+    /// the same name.
+    #[track_caller]
+    #[allow(clippy::disallowed_methods, reason = "a process learns here that it is a node")]
+    pub fn traced(mut self) -> Self {
+        let name = self.description.name;
+        let command = format!("{NODE}={} {}", quoted(name), command_of_this_test());
+        if let Some(obstacle) = self.obstacle(&command) {
+            panic!("this cluster cannot be traced: {obstacle}");
+        }
+        let node = env::var(NODE).ok();
+        if node.as_deref() == Some(name) {
+            guest::run(&self.service, self.client, self.log_level);
+        }
+        let options = json!({ PROGRAM: command });
+        self.tracer = Some(Tracer { kernel: &KERNEL, options, is_bypassed: node.is_some() });
+        self.whole_description.take();
+        self
+    }
+
+    /// The reason why the processes that this command starts would not be this cluster.
+    fn obstacle(&self, command: &str) -> Option<&'static str> {
+        static DEFINED: Mutex<BTreeMap<String, Vec<Closure>>> = Mutex::new(BTreeMap::new());
+        let mut defined = DEFINED.lock().unwrap_or_else(PoisonError::into_inner);
+        let description = self.description();
+        Some(if self.closures.iter().any(|closure| closure.captures) {
+            "its functions capture variables, such as an argument of proptest or of a loop, which \
+            would have other values in the nodes' processes; use constants"
+        } else if !self.invariants().is_empty() {
+            "invariants cannot see the memory of other processes; use `elara_tokio::claims`"
+        } else if !description.other_hosts.is_empty() {
+            "it has a `host` or a `script`; let the service choose its work by `host.index()`"
+        } else if !description.options.is_empty() || !description.ablations.is_empty() {
+            "options and ablations do not reach other processes; use constants"
+        } else if *defined.entry(command.into()).or_insert(self.closures.clone()) != self.closures {
+            "its nodes would run an earlier service of this test; give each its own name, with \
+            `.described(&Description { name: \"second\", ..DEFAULTS })`"
+        } else {
+            return None;
+        })
+    }
+}
