@@ -168,7 +168,7 @@ impl Node for AsyncNode {
 
     fn waits_for(&self) -> String {
         let error = self.last_error.get();
-        error.map_or_else(String::new, |error| format!("a success, after the error {error:?}"))
+        error.map_or_else(String::new, |error| format!("the end of its errors; the last was {error:?}"))
     }
 }
 

@@ -26,7 +26,7 @@ thread_local! {
     static IS_PARKING: Cell<bool> = const { Cell::new(false) };
     /// Wakes the future that ends the step.
     static STEP: Cell<Option<Waker>> = const { Cell::new(None) };
-    /// At the end of a step: the time from the last tick to the next step.
+    /// At the end of a step: the time for which tokio would sleep.
     static IDLE_FOR: Cell<Option<Duration>> = const { Cell::new(None) };
 }
 
@@ -34,7 +34,7 @@ pub(crate) fn is_parking() -> bool {
     IS_PARKING.get()
 }
 
-/// Makes the current step return. The next is due this long after the last tick.
+/// Makes the current step return. tokio has nothing to do for this long.
 pub(crate) fn end_step(idle_for: Duration) {
     if let Some(step) = STEP.take() {
         IDLE_FOR.set(Some(idle_for));
@@ -98,8 +98,10 @@ impl SteppedRuntime {
             })
             .await
         });
-        let last_tick = Duration::from_millis(now.since(self.started_at).as_millis() as u64);
-        self.started_at + last_tick + idle_for
+        // Timers fire at ticks. Before version 1.55, tokio sleeps for whole ticks, and so past them.
+        let wakes_at = now + idle_for;
+        let ticks = wakes_at.since(self.started_at).as_millis() as u64;
+        Some(self.started_at + Duration::from_millis(ticks)).filter(|tick| now < *tick).unwrap_or(wakes_at)
     }
 
     /// Drops all tasks, and the state of their service, whose destructor may expect a runtime.
