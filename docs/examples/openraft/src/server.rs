@@ -120,8 +120,9 @@ impl Server {
     pub async fn handle(&self, request: Request) -> Response {
         let metrics = self.raft.metrics();
         let (id, leader) = (metrics.borrow().id, metrics.borrow().current_leader);
-        if leader != Some(id) {
-            return Response::NotLeader(leader);
+        if !metrics.borrow().state.is_leader() {
+            // A leader that has removed itself still names itself.
+            return Response::NotLeader(leader.filter(|leader| *leader != id));
         }
         let is_done = match request {
             Request::Read(key) if self.raft.ensure_linearizable().await.is_ok() => {

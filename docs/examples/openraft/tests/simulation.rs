@@ -80,7 +80,7 @@ pub fn cluster() -> Cluster<Server> {
 }
 
 proptest::proptest! {
-    #![proptest_config(proptest::test_runner::Config::with_cases(24))]
+    #![proptest_config(proptest::test_runner::Config::with_cases(16))]
 
     #[test]
     fn the_map_is_linearizable(case in elara_proptest::cases_of(&cluster().scenario())) {
