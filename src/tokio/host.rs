@@ -94,6 +94,7 @@ impl HostContext {
 
     /// The addresses of the nodes that run the service, by index. Do not assume their number:
     /// shrinking tries smaller clusters.
+    #[must_use]
     pub fn nodes(&self) -> impl ExactSizeIterator<Item = IpAddr> + use<> {
         (0..self.nodes).map(|index| address_of(NodeId(index)).into())
     }

@@ -14,7 +14,8 @@ use std::any::Any;
 use std::cell::Cell;
 use std::panic::{self, AssertUnwindSafe};
 use std::rc::Rc;
-use std::sync::{Arc, Once};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use elara_base::node::context::{Context, Machine};
@@ -77,6 +78,7 @@ impl AsyncNode {
     }
 
     fn step(&mut self, ctx: &mut Context<'_, Self>, input: impl FnOnce(&Process)) {
+        notice_panics();
         let Self { process, runtime, clocks, .. } = self;
         let now = ctx.now();
         *clocks = (now, ctx.wall_clock().time);
@@ -113,7 +115,6 @@ impl Node for AsyncNode {
     type Timer = Wake;
 
     fn on_start(&mut self, ctx: &mut Context<'_, Self>) {
-        notice_panics();
         self.process.network().seed(ctx.random().word());
         let main = (self.main)(self.process.host.clone(), Rc::clone(&self.state));
         self.step(ctx, |_| drop(spawn_local(main)));
@@ -168,7 +169,9 @@ impl Node for AsyncNode {
 
     fn waits_for(&self) -> String {
         let error = self.last_error.get();
-        error.map_or_else(String::new, |error| format!("the end of its errors; the last was {error:?}"))
+        error.map_or_else(String::new, |error| {
+            format!("the end of its errors; the last was {error:?}")
+        })
     }
 }
 
@@ -200,20 +203,34 @@ fn run_code<R>(
 }
 
 /// tokio catches the panic of a task. This hook sees it first, so that it can fail the run.
+/// (tokio's `UnhandledPanic::ShutdownRuntime` aborts if the tasks that it drops wake each other.)
 fn notice_panics() {
-    static HOOK: Once = Once::new();
-    HOOK.call_once(|| {
-        // The hook of the simulation is installed by now. It records the place.
-        let previous = panic::take_hook();
-        panic::set_hook(Box::new(move |panic| {
-            let Some(process) = Process::current() else { return previous(panic) };
-            if process.has_exited() {
-                return;
-            }
-            PANIC.set(PANIC.take().or_else(|| {
+    static IS_INSTALLED: AtomicBool = AtomicBool::new(false);
+    static INSTALLING: Mutex<()> = Mutex::new(());
+    /// If a service or another test replaces the hook, the next step installs it again.
+    struct Installed;
+    impl Drop for Installed {
+        fn drop(&mut self) {
+            IS_INSTALLED.store(false, Ordering::Release);
+        }
+    }
+
+    let is_missing = || !IS_INSTALLED.load(Ordering::Acquire);
+    let Some(_turn) = is_missing().then(|| INSTALLING.lock()).filter(|_| is_missing()) else {
+        return;
+    };
+    // The hook of the simulation is installed by now. It records the place.
+    let (previous, installed) = (panic::take_hook(), Installed);
+    panic::set_hook(Box::new(move |panic| {
+        let _owned = &installed;
+        match Process::current() {
+            None => previous(panic),
+            Some(process) if process.has_exited() => {}
+            Some(_) => PANIC.set(PANIC.take().or_else(|| {
                 previous(panic);
                 Some(panic_text(panic.payload()).to_owned())
-            }));
-        }));
-    });
+            })),
+        }
+    }));
+    IS_INSTALLED.store(true, Ordering::Release);
 }

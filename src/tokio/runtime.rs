@@ -58,9 +58,6 @@ impl SteppedRuntime {
         builder.enable_time().start_paused(is_paused);
         #[cfg(tokio_unstable)]
         builder.rng_seed(tokio::runtime::RngSeed::from_bytes(&seed.to_le_bytes()));
-        // Our panic hook notices a panic first, unless the service has replaced it.
-        #[cfg(tokio_unstable)]
-        builder.unhandled_panic(tokio::runtime::UnhandledPanic::ShutdownRuntime);
         if is_paused {
             builder.on_thread_park(|| end_step(TICK));
         } else {
@@ -74,10 +71,7 @@ impl SteppedRuntime {
                 tokio::time::sleep(Duration::from_secs(86_400)).await;
             }
         });
-        #[cfg_attr(not(tokio_unstable), expect(unused_mut))]
-        let mut local_tasks = LocalSet::new();
-        #[cfg(tokio_unstable)]
-        local_tasks.unhandled_panic(tokio::runtime::UnhandledPanic::ShutdownRuntime);
+        let local_tasks = LocalSet::new();
         Self { local_tasks, runtime, started_at: now, paused_at: is_paused.then_some(now) }
     }
 
@@ -101,7 +95,9 @@ impl SteppedRuntime {
         // Timers fire at ticks. Before version 1.55, tokio sleeps for whole ticks, and so past them.
         let wakes_at = now + idle_for;
         let ticks = wakes_at.since(self.started_at).as_millis() as u64;
-        Some(self.started_at + Duration::from_millis(ticks)).filter(|tick| now < *tick).unwrap_or(wakes_at)
+        Some(self.started_at + Duration::from_millis(ticks))
+            .filter(|tick| now < *tick)
+            .unwrap_or(wakes_at)
     }
 
     /// Drops all tasks, and the state of their service, whose destructor may expect a runtime.

@@ -45,7 +45,7 @@ const STACK_BYTES: usize = 16 << 20;
 const UPTIME: Duration = Duration::from_secs(86_400);
 
 /// A node that reads its clock this often in one step is spinning. tokio reads it at each yield.
-const CLOCK_READINGS_MAX: u32 = 3_000_000;
+const CLOCK_READINGS_MAX: u32 = 1_000_000;
 
 const BLOCKS: &str = "it blocks its thread; await `tokio::time::sleep` or an async channel instead";
 const SPINS: &str =

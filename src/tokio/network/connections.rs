@@ -196,7 +196,7 @@ impl Network {
             _ if connection.owns(&segment) => self.receive_known(key, segment),
             // The peer may have restarted. If so, its reset makes way for its next request.
             (Phase::Opening | Phase::HalfOpen | Phase::Open, Content::Open) => {
-                connection.challenge()
+                connection.challenge();
             }
             _ => return self.receive_unknown(&segment),
         }

@@ -43,7 +43,7 @@ fn failure_of(test: impl FnOnce()) -> String {
 /// Expects that a user's test of this cluster fails, with these parts in its message.
 #[track_caller]
 fn expect_failure<S: 'static>(cluster: &Cluster<S>, parts: &[&str]) {
-    let failure = failure_of(|| cluster.expect_ok(1..=20));
+    let failure = failure_of(|| cluster.expect_ok(1..=1));
     for part in parts {
         assert!(failure.contains(part), "no {part:?} in\n{failure}");
     }

@@ -160,13 +160,33 @@ fn an_invariant_may_not_read_the_real_clock() {
     expect_failure(&cluster, &["it reads a clock"]);
 }
 
-#[test]
-fn a_call_of_exit_does_not_pass_all_tests() {
+/// Runs a test that affects its whole process in another one. Expects it to fail with this text.
+fn expect_failure_alone(test: fn(), text: &str) {
     if std::env::var_os("IS_CHILD").is_some() {
-        scripted(async |_| std::process::exit(0)).expect_ok(7..=7);
+        return test();
     }
     let mut child = std::process::Command::new(std::env::current_exe().unwrap());
-    let output = child.arg("a_call_of_exit").env("IS_CHILD", "").output().unwrap();
-    assert!(!output.status.success());
-    assert!(String::from_utf8_lossy(&output.stderr).contains("seed 7: it calls `exit`"));
+    child.args([std::thread::current().name().unwrap(), "--nocapture"]).env("IS_CHILD", "");
+    let output = child.output().unwrap();
+    assert!(!output.status.success() && String::from_utf8_lossy(&output.stderr).contains(text));
+}
+
+#[test]
+fn a_call_of_exit_does_not_pass_all_tests() {
+    let test = || scripted(async |_| std::process::exit(0)).expect_ok(7..=7);
+    expect_failure_alone(test, "seed 7: it calls `exit`");
+}
+
+#[test]
+fn the_panic_hook_of_a_service_hides_no_panic() {
+    let test = || {
+        let cluster = scripted(async |_| {
+            std::panic::set_hook(Box::new(|panic| eprintln!("{panic}")));
+            sleep(SECOND).await;
+            tokio::spawn(async { panic!("the books are wrong") });
+            Ok(())
+        });
+        cluster.expect_ok(1..=1);
+    };
+    expect_failure_alone(test, "script panicked: the books are wrong");
 }

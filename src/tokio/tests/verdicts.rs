@@ -149,7 +149,11 @@ fn the_names_of_hosts_are_unique() {
 fn the_error_of_a_client_is_shown_though_it_retries() {
     let cluster =
         service(async |_| Ok(())).client(&["read"], async |_, _| Err::<i64, _>("bad page 7"));
-    expect_failure(&cluster.nodes(1).set("nemesis=[]").set("duration=1s"), &["bad page 7"]);
+    let cluster = cluster.nodes(1).set("nemesis=[]").set("duration=1s");
+    expect_failure(
+        &cluster.set("workload.clients[0].count=1").set("workload.backoff=0.5s"),
+        &["bad page 7"],
+    );
 }
 
 #[test]
