@@ -5,11 +5,13 @@ use std::io::{self, Cursor};
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 use elara_tokio::claims;
 use openraft::{ChangeMembers, Config, EmptyNode, Raft, SnapshotPolicy, TokioRuntime};
 use serde::{Deserialize, Serialize};
 use tokio::sync::Mutex;
+use tokio::time::timeout;
 
 use super::net::TcpListener;
 use super::network::{self, Peers};
@@ -18,6 +20,8 @@ use super::store::Store;
 openraft::declare_raft_types!(
     pub Types: D = (i64, i64), R = (), Node = EmptyNode, AsyncRuntime = TokioRuntime
 );
+
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(Clone)]
 pub struct Settings {
@@ -136,20 +140,25 @@ impl Server {
     }
 
     async fn set_voters(&self, id: u64, voters: BTreeSet<u64>) -> bool {
-        // A leader that has just removed itself must not begin another change: see docs/findings.md.
-        let mut _turn = None;
-        if let Some(change) = &self.change {
-            _turn = Some(change.lock().await);
-            let is_voter = self.raft.with_raft_state(move |state| {
-                state.membership_state.effective().voter_ids().any(|voter| voter == id)
-            });
-            if is_voter.await != Ok(true) {
+        let turn = match &self.change {
+            Some(change) => Some(change.lock().await),
+            None => None,
+        };
+        let learners = voters.iter().map(|&id| (id, EmptyNode {})).collect();
+        for step in [ChangeMembers::AddNodes(learners), ChangeMembers::ReplaceAllVoters(voters)] {
+            // A leader that has removed itself must not begin a change: see docs/findings.md.
+            if turn.is_some() && !self.is_voter(id).await {
                 return false;
             }
+            // A leader that is deposed may never learn the result.
+            let change = timeout(CHANGE_TIMEOUT, self.raft.change_membership(step, false));
+            let Ok(Ok(_)) = change.await else { return false };
         }
-        let learners =
-            ChangeMembers::AddNodes(voters.iter().map(|&id| (id, EmptyNode {})).collect());
-        self.raft.change_membership(learners, true).await.is_ok()
-            && self.raft.change_membership(voters, false).await.is_ok()
+        true
+    }
+
+    async fn is_voter(&self, id: u64) -> bool {
+        let members = self.raft.with_raft_state(|state| state.membership_state.effective().clone());
+        members.await.is_ok_and(|members| members.voter_ids().any(|voter| voter == id))
     }
 }

@@ -15,13 +15,20 @@ const OPENRAFT: Description = Description {
     ablations: &[
         Ablation { name: "fsync", about: "Never syncs.", violates: &["applied-agree", "panic"] },
         Ablation { name: "late-purge", about: "Purges at once.", violates: &["exit", "panic"] },
-        Ablation { name: "one-change", about: "Lets changes overlap.", violates: &["panic"] },
+        Ablation { name: "one-change", about: "Takes any change.", violates: &["panic"] },
     ],
     survives: &["crash", "power-failure", "pause", "partition", "link", "slower", "reconfigure"],
     relies_on: &[Assumption::DurableDisks, Assumption::AllNodesReturn],
     nodes_min: Some(3),
     ..DEFAULTS
 };
+
+/// A bug of openraft 0.9.26, in about one run of 700: see docs/findings.md.
+const KNOWN: &str = r#"known=[{
+    "name": "a snapshot for an ended replication",
+    "checker": "exit",
+    "matching": "replication channel closed"
+}]"#;
 
 /// The swarm and shrinking also try lower values of a limit.
 const fn limit(name: &'static str, default: u64, about: &'static str) -> OptionSchema {
@@ -66,6 +73,7 @@ pub fn cluster() -> Cluster<Server> {
         .client(&["read", "write"], execute)
         .described(&OPENRAFT)
         .nodes(5)
+        .set(KNOWN)
         .always("applied-agree", move |servers| {
             let mut last = servers.iter().filter_map(|server| server.store.state().applied);
             last.all(|id| *applied.entry(id.index).or_insert(id) == id)
