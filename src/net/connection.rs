@@ -320,7 +320,7 @@ impl Connection {
             // It has overtaken data, or is older than the last data (RFC 5961, section 3.2).
             _ if sequence != self.receiver.next => self.must_send = true,
             _ if self.receiver.is_finished() && !self.sender.is_closed() => {
-                self.end(Some(ErrorKind::BrokenPipe))
+                self.end(Some(ErrorKind::BrokenPipe));
             }
             _ => self.end(Some(ErrorKind::ConnectionReset)),
         }
