@@ -1,133 +1,91 @@
-//! Runs the same service in elara and in turmoil, and prints the processor time of an operation.
+//! Runs the same services in elara and in turmoil, and prints the processor time of an operation.
 //!
-//! Both have three nodes, three clients, as many reads as writes, delays of 0.5 to 2 ms and no faults. turmoil keeps its default
-//! tick of 1 ms, and its clients run on the nodes, because each further host would make it slower. elara's time includes the
-//! start of the nodes and the check of linearizability. The runs alternate, and the table has their medians.
+//! Both have delays of 0.5 to 2 ms and no faults. turmoil keeps its default tick of 1 ms, and its
+//! clients run on the nodes, because each further host would make it slower. elara's time includes
+//! the check of linearizability. The runs alternate, and the table has their medians.
 
-use std::cell::Cell;
-use std::io;
-use std::net::Ipv4Addr;
-use std::rc::Rc;
+mod raft;
+mod store;
+
 use std::time::Duration;
 
 use elara::run::{RunOptions, RunVerdict, run_on};
-use elara_tokio::{Cluster, Node, Operation, Value};
+use elara_tokio::Cluster;
 use nix::sys::resource::{UsageWho, getrusage};
 use nix::sys::time::TimeValLike;
-use tokio::sync::mpsc;
-
-#[path = "."]
-mod on_tokio {
-    use tokio::net::{TcpListener, TcpStream};
-    pub mod service;
-}
-
-#[path = "."]
-mod on_turmoil {
-    use turmoil::net::{TcpListener, TcpStream};
-    pub mod service;
-}
 
 /// The virtual duration of a run.
-const SECONDS: u64 = 20;
+const LENGTH: Duration = Duration::from_secs(20);
 const SEEDS: u64 = 3;
 
 fn main() {
-    let cluster = elara_tokio::service(|node: Node| on_tokio::service::serve(node.index as u8))
-        .client(&["read", "write"], async |_, operation| client(operation).await)
-        .set("nemesis=[]")
-        .set(format!("duration={SECONDS}s"))
-        .set("quiet=0.1s");
-    println!("| pause of a client | turmoil | elara | ratio |");
-    println!("|---|---|---|---|");
+    println!("| service | turmoil | elara | ratio |\n|---|---|---|---|");
+    let mut is_fast = true;
     // The default of `elara-tokio` is 50 ms, and that of a scenario file is 20 ms.
-    for pause in [50, 20, 5, 0] {
-        let cluster = cluster.clone().set(format!("workload.think={pause}ms"));
-        let pairs = (1..=SEEDS).map(|seed| {
-            let turmoil = micros_per_operation(|| run_turmoil(seed, pause));
-            (turmoil, micros_per_operation(|| run_elara(&cluster, seed)))
-        });
-        let pairs: Vec<(f64, f64)> = pairs.collect();
-        let median = |of: fn(&(f64, f64)) -> f64| {
-            let mut values: Vec<f64> = pairs.iter().map(of).collect();
-            values.sort_by(f64::total_cmp);
-            values[values.len() / 2]
-        };
-        let (turmoil, elara, ratio) =
-            (median(|it| it.0), median(|it| it.1), median(|it| it.1 / it.0));
-        println!("| {pause} ms | {turmoil:.0} us | {elara:.0} us | {ratio:.1} |");
+    for (nodes, pause) in [(3, 50), (3, 20), (3, 5), (3, 0), (100, 50)] {
+        let name = format!("key-value store, {nodes} nodes, clients pause {pause} ms");
+        let cluster = store::cluster().nodes(nodes.into()).set(format!("workload.think={pause}ms"));
+        // With 100 nodes, turmoil takes seconds for each virtual second.
+        let length = if nodes == 100 { LENGTH / 20 } else { LENGTH };
+        let ratio =
+            compare(&name, cluster, length, |seed| store::run_turmoil(seed, nodes, pause, length));
+        is_fast &= ratio <= if nodes == 100 { 1.0 } else { 1.5 };
     }
+    is_fast &= compare("openraft, 5 nodes", raft::cluster(), LENGTH, raft::run_turmoil) <= 1.5;
+    assert!(is_fast, "elara may cost 1.5 times as much as turmoil, and less with 100 nodes");
 }
 
-/// `run` returns the number of its operations.
+/// Prints a row, and returns its ratio. `run_turmoil` returns the number of its operations.
+fn compare<S: 'static>(
+    name: &str,
+    cluster: Cluster<S>,
+    length: Duration,
+    run_turmoil: impl Fn(u64) -> u64,
+) -> f64 {
+    let cluster = cluster.set("nemesis=[]").set(format!("duration={length:?}")).set("quiet=0.1s");
+    let scenario = cluster.scenario();
+    let run_elara = |seed| {
+        let options = RunOptions { seed: Some(seed), ..RunOptions::default() };
+        let run = run_on(&cluster, &scenario, &options).expect("the scenario is valid");
+        assert_eq!(run.verdict, RunVerdict::Ok, "{run}");
+        run.operations.ok
+    };
+    let rows = (1..=SEEDS).map(|seed| {
+        let turmoil = micros_per_operation(|| run_turmoil(seed));
+        let elara = micros_per_operation(|| run_elara(seed));
+        [turmoil, elara, elara / turmoil]
+    });
+    let mut rows: Vec<_> = rows.collect();
+    let [turmoil, elara, ratio] = [0, 1, 2].map(|column| {
+        rows.sort_by(|one, other| one[column].total_cmp(&other[column]));
+        rows[rows.len() / 2][column]
+    });
+    println!("| {name} | {turmoil:.0} us | {elara:.0} us | {ratio:.2} |");
+    ratio
+}
+
 fn micros_per_operation(run: impl FnOnce() -> u64) -> f64 {
-    let used = || -> i64 {
-        let usages = [UsageWho::RUSAGE_SELF, UsageWho::RUSAGE_CHILDREN].map(getrusage);
-        let times = usages.into_iter().flatten().map(|it| it.user_time() + it.system_time());
-        times.map(|time| time.num_microseconds()).sum()
+    let used = || {
+        let usage = getrusage(UsageWho::RUSAGE_SELF).expect("the argument is valid");
+        (usage.user_time() + usage.system_time()).num_microseconds()
     };
     let before = used();
     let operations = run();
+    assert!(operations > 30, "the service has done only {operations} operations");
     (used() - before) as f64 / operations as f64
 }
 
-async fn client(Operation { function, key, value }: Operation) -> io::Result<Value> {
-    let line = if function == "read" { format!("get {key}") } else { format!("set {key} {value}") };
-    let answer = on_tokio::service::ask(Ipv4Addr::LOCALHOST.into(), &line).await?;
-    Ok(answer.parse().map_or(Value::Nil, Value::Int))
-}
-
-fn run_elara(cluster: &Cluster, seed: u64) -> u64 {
-    let options = RunOptions { seed: Some(seed), ..RunOptions::default() };
-    let run = run_on(cluster, &cluster.scenario(), &options).expect("the scenario is valid");
-    assert_eq!(run.verdict, RunVerdict::Ok, "{run}");
-    run.operations.ok
-}
-
-fn run_turmoil(seed: u64, pause: u64) -> u64 {
-    use on_turmoil::service::{address, ask, serve};
-    let mut simulation = turmoil::Builder::new()
+fn new_turmoil<'a>(seed: u64) -> turmoil::Sim<'a> {
+    turmoil::Builder::new()
         .rng_seed(seed)
-        .simulation_duration(Duration::from_secs(SECONDS + 1))
+        .simulation_duration(2 * LENGTH)
         .min_message_latency(Duration::from_micros(500))
         .max_message_latency(Duration::from_millis(2))
-        .build();
-    let operations = Rc::new(Cell::new(0));
-    // As in elara, each operation begins on a random node. A client is the state of its random numbers, and moves there.
-    let (nodes, arrivals): (Vec<_>, Vec<_>) = (0..3).map(|_| mpsc::unbounded_channel()).unzip();
-    let nodes = Rc::new(nodes);
-    for (node, arrivals) in (0..).zip(arrivals) {
-        nodes[node as usize].send(3 * seed + u64::from(node)).expect("the node receives");
-        let (nodes, operations) = (Rc::clone(&nodes), Rc::clone(&operations));
-        let execute = Rc::new(async move |state: u64| {
-            let state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-            let [is_read, key, next] = [(state >> 63), (state >> 48) % 3, (state >> 32) % 3];
-            let line = if is_read == 1 {
-                format!("get {key}")
-            } else {
-                format!("set {key} {}", operations.get())
-            };
-            let answer = ask(Ipv4Addr::LOCALHOST.into(), &line).await;
-            operations.set(operations.get() + u64::from(answer.is_ok()));
-            tokio::time::sleep(Duration::from_millis(pause)).await;
-            nodes[next as usize].send(state).expect("the node receives");
-        });
-        let once = Cell::new(Some((arrivals, execute)));
-        simulation.host(address(node), move || {
-            let (mut arrivals, execute) = once.take().expect("no host restarts");
-            async move {
-                tokio::task::spawn_local(async move {
-                    while let Some(state) = arrivals.recv().await {
-                        let execute = Rc::clone(&execute);
-                        tokio::task::spawn_local(async move { execute(state).await });
-                    }
-                });
-                Ok(serve(node).await?)
-            }
-        });
-    }
-    while simulation.elapsed() < Duration::from_secs(SECONDS) {
+        .build()
+}
+
+fn finish_turmoil(mut simulation: turmoil::Sim<'_>, length: Duration) {
+    while simulation.elapsed() < length {
         simulation.step().expect("no host fails");
     }
-    operations.get()
 }

@@ -16,7 +16,7 @@ const PORT: u16 = 7000;
 
 type Store = Arc<Mutex<BTreeMap<String, String>>>;
 
-/// Serves on one of three nodes. Node 0 is the primary.
+/// Serves on one node. Node 0 is the primary, the next two are its backups, and all others forward.
 pub async fn serve(node: u8) -> io::Result<()> {
     let store = Store::default();
     let listener = TcpListener::bind((Ipv4Addr::UNSPECIFIED, PORT)).await?;
