@@ -23,7 +23,7 @@ const OPENRAFT: Description = Description {
     ..DEFAULTS
 };
 
-/// A bug of openraft 0.9.26, in about one run of 700: see docs/findings.md.
+/// A bug of openraft 0.9.26, in about one run of 1,000: see docs/findings.md.
 const KNOWN: &str = r#"known=[{
     "name": "a snapshot for an ended replication",
     "checker": "exit",
