@@ -38,6 +38,9 @@ pub fn merge(arguments: &MergeArguments, program: &Program<'_>) -> Result<Exit, 
     for index in 0..scenario_count {
         let shards: Vec<ShardReport> = files.iter().map(|shards| shards[index].clone()).collect();
         let report = merge::merge(&shards).map_err(Failure::Other)?;
+        if let Some(notice) = merge::fingerprint_notice(&shards) {
+            program.terminal.notice(&notice);
+        }
         printed = printed.and(sweep::print_text(&report, &arguments.output, program));
         merged.push(report);
     }

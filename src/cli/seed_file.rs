@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use elara_base::primitives::sorted::SortedSet;
+use elara_base::system::inputs::Fingerprint;
 use elara_explore::remembered::{self, Remembered};
 use elara_explore::summary::SweepReport;
 
@@ -30,11 +31,21 @@ impl SeedFile {
     pub fn add(&self, sweep: &SweepReport) -> Result<(), Failure> {
         // Another shard may have changed the file meanwhile.
         let saved = self.read()?;
-        let all = remembered::with_failures(&saved, &sweep.failures);
+        let all = remembered::with_failures(&saved, &sweep.failures, &sweep.fingerprint);
         if all == saved {
             return Ok(());
         }
         files::write_atomically(&self.path, &remembered::render(&all))
+    }
+
+    /// A notice if some of the seeds were found with other packages than these.
+    pub fn mismatch(&self, now: &Fingerprint) -> Option<String> {
+        let names = self.read().ok()?.iter().find_map(|line| line.fingerprint.mismatch(now))?;
+        Some(format!(
+            "{} has seeds from a machine that differs in {names}, so they may pass here by luck; \
+             a failure that `--keep` has recorded survives such changes",
+            self.path.display()
+        ))
     }
 
     fn read(&self) -> Result<Vec<Remembered>, Failure> {

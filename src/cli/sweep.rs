@@ -66,6 +66,11 @@ pub fn sweep(arguments: &SweepArguments, program: &Program<'_>) -> Result<Exit, 
         let remaining = arguments.time.map(|time| time.saturating_sub(start.elapsed()));
         let time = remaining.map(|remaining| remaining / (jobs.len() - index) as u32);
         let (mut report, ran) = run_job(job, time, arguments.keep.as_deref(), program);
+        if let Some(notice) =
+            job.seed_file.as_ref().and_then(|file| file.mismatch(&report.fingerprint))
+        {
+            program.terminal.notice(&notice);
+        }
         if let Some(Err(failure)) = job.seed_file.as_ref().map(|seed_file| seed_file.add(&report)) {
             program.terminal.notice(&format!("the failing seeds were not saved: {failure}"));
         }

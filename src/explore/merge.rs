@@ -48,6 +48,20 @@ pub fn merge(reports: &[ShardReport]) -> Result<SweepReport, String> {
     Ok(merged)
 }
 
+/// A notice about the first two shards that have run with different packages, if any have.
+#[must_use]
+pub fn fingerprint_notice(reports: &[ShardReport]) -> Option<String> {
+    reports.iter().enumerate().find_map(|(index, later)| {
+        reports[..index].iter().find_map(|earlier| {
+            let names = earlier.report.fingerprint.mismatch(&later.report.fingerprint)?;
+            Some(format!(
+                "the machines of {} and {} differ in {names}, so a seed may fail on only one of them",
+                earlier.file, later.file
+            ))
+        })
+    })
+}
+
 fn check_same_sweep(one: &ShardReport, other: &ShardReport) -> Result<(), String> {
     let (a, b) = (&one.report, &other.report);
     let differs = |property: &str, left: &str, right: &str| {
@@ -127,6 +141,7 @@ fn add_shard(merged: &mut SweepReport, part: &SweepReport) {
     merged.not_deterministic.sort_unstable();
     merged.differences.extend(part.differences.clone());
     merged.exposure.add(&part.exposure);
+    merged.fingerprint.add(&part.fingerprint);
     merged.events += part.events;
     merged.virtual_ns += part.virtual_ns;
     merged.wall_ns = merged.wall_ns.max(part.wall_ns);

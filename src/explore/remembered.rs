@@ -3,6 +3,7 @@
 //! Commit the file, like a regression test: if a fixed bug returns, the next sweep finds it within seconds. The file is sorted,
 //! and a seed that no longer fails stays until you remove it.
 
+use elara_base::system::inputs::Fingerprint;
 use serde::{Deserialize, Serialize};
 
 use crate::failure::Failure;
@@ -20,6 +21,9 @@ pub struct Remembered {
     pub message: Option<String>,
     /// The version of elara that found it.
     pub elara: String,
+    /// The packages with which it has failed. Of the new seeds of one sweep, only the first has it.
+    #[serde(default, skip_serializing_if = "Fingerprint::is_empty")]
+    pub fingerprint: Fingerprint,
 }
 
 impl Remembered {
@@ -29,6 +33,7 @@ impl Remembered {
             checker: failure.checker.clone(),
             message: None,
             elara: env!("CARGO_PKG_VERSION").to_owned(),
+            fingerprint: Fingerprint::default(),
         }
     }
 }
@@ -59,9 +64,17 @@ pub fn render(remembered: &[Remembered]) -> String {
 
 /// Adds the failures of a sweep to the known entries, sorted by seed. A known seed keeps its line.
 #[must_use]
-pub fn with_failures(entries: &[Remembered], failures: &[Failure]) -> Vec<Remembered> {
+pub fn with_failures(
+    entries: &[Remembered],
+    failures: &[Failure],
+    fingerprint: &Fingerprint,
+) -> Vec<Remembered> {
     let mut all = entries.to_vec();
-    all.extend(failures.iter().map(Remembered::new));
+    let is_new = |failure: &&Failure| entries.iter().all(|known| known.seed != failure.seed);
+    all.extend(failures.iter().filter(is_new).map(Remembered::new));
+    if let Some(first_new) = all.get_mut(entries.len()) {
+        first_new.fingerprint = fingerprint.clone();
+    }
     all.sort_by_key(|entry| entry.seed);
     all.dedup_by_key(|entry| entry.seed);
     all
@@ -77,8 +90,16 @@ mod tests {
 
     #[test]
     fn written_entries_can_be_read_and_known_seeds_keep_their_line() {
-        let first = with_failures(&[], &[failure(9, "first"), failure(4, "other")]);
-        let again = with_failures(&first, &[failure(9, "second"), failure(10, "new")]);
+        let first = with_failures(
+            &[],
+            &[failure(9, "first"), failure(4, "other")],
+            &Fingerprint::default(),
+        );
+        let again = with_failures(
+            &first,
+            &[failure(9, "second"), failure(10, "new")],
+            &Fingerprint::default(),
+        );
         let seeds: Vec<u64> = again.iter().map(|entry| entry.seed).collect();
         assert_eq!(seeds, [4, 9, 10]);
         assert_eq!(again[1].checker, "first");

@@ -4,6 +4,7 @@
 //! of the runs.
 
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
+use elara_base::system::inputs::Fingerprint;
 use elara_base::words::count_of;
 use elara_run::report::{Exposure, RunReport, RunVerdict};
 use serde::{Deserialize, Serialize};
@@ -99,6 +100,10 @@ pub struct SweepReport {
     pub coverage: SortedMap<String, u64>,
     /// Coverage marks of the system and of the scenario that no run reached.
     pub never_reached: SortedSet<String>,
+    /// The installed programs and libraries that the runs have used.
+    #[serde(default, skip_serializing_if = "Fingerprint::is_empty")]
+    #[doc(hidden)]
+    pub fingerprint: Fingerprint,
     /// The first failing run, for callers in code.
     #[serde(skip)]
     pub first_failure: Option<Box<RunReport>>,

@@ -13,6 +13,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use elara_base::node::hosted::panic_text;
 use elara_base::primitives::digest::Digest;
 use elara_base::primitives::sorted::SortedSet;
+use elara_run::inputs::fingerprint;
 use elara_run::options::RunOptions;
 use elara_run::pool::Pool;
 use elara_run::repeat::{Repeater, Repetition};
@@ -234,6 +235,7 @@ fn record(report: &mut SweepReport, finished: FinishedRun, failure: Option<Failu
         report.remembered.failures += u64::from(failure.is_some());
     }
     report.run_twice += u64::from(finished.was_compared);
+    report.fingerprint.add(&fingerprint(&finished.run));
     report.add_problems(&finished.run);
     if let Some(failure) = failure {
         report.add_failure(failure);

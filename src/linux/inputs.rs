@@ -1,13 +1,14 @@
 //! The only way from a program to the real machine's files, working directory and `PATH`.
 //!
 //! During a run, each lookup and each listing is remembered. So all nodes see the same files, and
-//! a failure can be recorded with them. Checksums are computed only for a record. In a replay,
-//! the answers come through a `View` that makes this machine look like the recorded one.
+//! a failure can be recorded with them. The answers come through a `View`, which makes this machine
+//! look like any other one, and in a replay like the recorded one.
 //!
 //! All kernels of a run are on one thread, which holds this state. Outside [`with_inputs`],
 //! programs see the machine as it is. Paths are those that programs see, unless they are *real*.
 
 mod machine;
+mod search_path;
 mod view;
 mod watch;
 
@@ -17,7 +18,7 @@ use std::ffi::OsString;
 use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
 
-use elara_base::system::inputs::{ListedName, RecordedFile, RecordedInputs};
+use elara_base::system::inputs::{Fingerprint, ListedName, RecordedFile, RecordedInputs};
 
 pub(crate) use self::machine::RealFile;
 pub use self::machine::own_inputs;
@@ -42,10 +43,16 @@ pub struct RunInputs {
 }
 
 /// Executes `run`, whose programs see the `recorded` machine as far as possible, or else this one.
+/// The real `folder`, which may be relative, is their [`directory`].
 pub fn with_inputs<T>(
     recorded: Option<&RecordedInputs>,
+    folder: &Path,
     run: impl FnOnce() -> T,
 ) -> (T, RunInputs) {
+    with_view(View::pinned(recorded.cloned().unwrap_or_else(own_inputs), folder), run)
+}
+
+fn with_view<T>(view: View, run: impl FnOnce() -> T) -> (T, RunInputs) {
     /// Puts the earlier state back, also after a panic.
     struct Outer(Option<RunInputs>);
     impl Drop for Outer {
@@ -53,7 +60,7 @@ pub fn with_inputs<T>(
             CURRENT.set(self.0.take());
         }
     }
-    let view = Arc::new(recorded.map_or_else(View::of_this_machine, View::of_record));
+    let view = Arc::new(view);
     let (restoration, files, listings) = (view.restoration(), BTreeMap::new(), BTreeMap::new());
     let _outer = Outer(CURRENT.replace(Some(RunInputs { view, restoration, files, listings })));
     let result = run();
@@ -109,6 +116,18 @@ impl RunInputs {
         })
     }
 
+    /// The `PATH`, and the checksums of the installed programs and libraries that the run has used.
+    #[must_use]
+    pub fn fingerprint(&self) -> Fingerprint {
+        let installed = self.files.iter().filter_map(|(path, file)| {
+            let path = path.to_str().filter(|path| tells_version(path, file))?;
+            let checksum = machine::checksum(&self.view.real_path(path.as_ref()))?;
+            Some((path.to_owned(), format!("{checksum:08x}")))
+        });
+        let search_path = self.view.visible_search_path().map(|path| ("PATH".to_owned(), path));
+        Fingerprint(installed.chain(search_path).collect())
+    }
+
     /// In a replay: a clause about each file that is not as recorded.
     #[must_use]
     pub fn changes(&self) -> Vec<String> {
@@ -130,6 +149,22 @@ impl RunInputs {
     }
 }
 
+/// Whether a file belongs to an installed package, and is likely to change with its version.
+fn tells_version(path: &str, file: &RealFile) -> bool {
+    let RealFile::Regular { mode, .. } = file else { return false };
+    let in_python_package =
+        path.rsplit_once("-packages/").and_then(|(_, rest)| rest.split_once('/'));
+    let is_library = in_python_package.is_some_and(|(_, rest)| rest == "__init__.py")
+        || [".so", ".jar", "/package.json"].iter().any(|ending| path.ends_with(ending))
+        || (path.contains(".so.") && !path.starts_with("/etc/"));
+    (is_library || mode & 0o100 != 0) && !view::is_of_project(path.as_ref())
+}
+
+/// The path at which the user's shell would have found a program that is linked on the `PATH`.
+pub(crate) fn linked_program(path: &Path) -> Option<PathBuf> {
+    in_run(|run| run.view.link_target(path))?
+}
+
 /// The file at an absolute path that leads through no symbolic link.
 pub(crate) fn look_up(path: &Path) -> RealFile {
     in_run(|run| run.look_up(path)).unwrap_or_else(|| machine::look_up(path))
@@ -145,21 +180,24 @@ pub fn real_path(path: &Path) -> PathBuf {
     in_run(|run| run.view.real_path(path)).unwrap_or_else(|| path.to_owned())
 }
 
-/// The inverse of [`real_path`].
+/// The path by which programs have reached a real file.
 pub(crate) fn visible_path(real: &Path) -> PathBuf {
-    in_run(|run| run.view.visible_path(real)).unwrap_or_else(|| real.to_owned())
+    let seen = |run: &mut RunInputs| {
+        run.view.visible_paths(real).find(|path| run.files.contains_key(path.as_os_str()))
+    };
+    in_run(seen).flatten().unwrap_or_else(|| real.to_owned())
 }
 
-/// elara's working directory.
+/// The directory from which the relative paths of commands start.
 #[must_use]
 pub fn directory() -> PathBuf {
-    in_run(|run| run.view.directory.clone()).unwrap_or_else(machine::directory)
+    in_run(|run| run.view.project.clone()).unwrap_or_else(machine::directory)
 }
 
 /// The `PATH` of programs.
 #[must_use]
 pub fn search_path() -> Option<String> {
-    in_run(|run| run.view.search_path.clone()).unwrap_or_else(machine::search_path)
+    in_run(|run| run.view.visible_search_path()).unwrap_or_else(machine::search_path)
 }
 
 /// Like [`Path::canonicalize`], in the tree that programs see.

@@ -91,7 +91,7 @@ fn search_path() -> Option<String> {
     inputs::search_path().map(|path| format!("PATH={path}"))
 }
 
-/// The real file that programs see at a path. In a replay it may be somewhere else.
+/// The real file that programs see at a path.
 pub(crate) fn real(path: &Path) -> Option<PathBuf> {
     inputs::resolve(path).map(|path| inputs::real_path(&path))
 }
@@ -149,11 +149,11 @@ pub fn check(command: &str) -> Result<(), String> {
     if command.trim().is_empty() {
         return Err("no command was given; set `system.options.program`".to_owned());
     }
-    check_in(Path::new(""), command)
+    check_program(command)
 }
 
-/// Like [`check`], for a command that starts in this directory.
-pub(crate) fn check_in(folder: &Path, command: &str) -> Result<(), String> {
+/// Like [`check`], for a command that may be empty.
+pub(crate) fn check_program(command: &str) -> Result<(), String> {
     let mut search_path =
         OsString::from(inputs::search_path().as_deref().unwrap_or("/bin:/usr/bin"));
     for word in plain_words(command).0 {
@@ -162,8 +162,8 @@ pub(crate) fn check_in(folder: &Path, command: &str) -> Result<(), String> {
             Some(_) => {}
             None if KEYWORDS.contains(&&*word) => break,
             None => {
-                let checked = find(folder, &word, &search_path)
-                    .and_then(|file| check_file(&file, &search_path));
+                let checked =
+                    find(&word, &search_path).and_then(|file| check_file(&file, &search_path));
                 return checked
                     .map_err(|why| format!("`{}` cannot be started: {why}", excerpt(command)));
             }
@@ -201,10 +201,10 @@ fn in_path(name: &str, search_path: &OsString) -> Option<PathBuf> {
 }
 
 /// The file that a word names. One with a dot, such as `node.py`, may be in the working directory.
-fn find(folder: &Path, word: &str, search_path: &OsString) -> Result<PathBuf, String> {
-    let exists = real(&folder.join(word)).is_some();
+fn find(word: &str, search_path: &OsString) -> Result<PathBuf, String> {
+    let exists = real(word.as_ref()).is_some();
     if word.contains('/') || (word.contains('.') && exists) {
-        return Ok(folder.join(word));
+        return Ok(word.into());
     }
     in_path(word, search_path).ok_or_else(|| {
         let name = excerpt(word);
@@ -221,7 +221,8 @@ fn check_file(file: &Path, search_path: &OsString) -> Result<(), String> {
     let name = excerpt(&quoted(&file.to_string_lossy()));
     if !real(file).is_some_and(|it| it.is_file()) {
         return Err(format!(
-            "there is no file {name}; build it, or correct its path, which starts at the working directory"
+            "there is no file {name}; build it, or correct its path, which starts at {}",
+            inputs::real_path(&inputs::directory()).display()
         ));
     }
     if !is_executable(file) {

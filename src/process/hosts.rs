@@ -87,9 +87,8 @@ pub fn check(config: &SystemConfig) -> Result<(), String> {
 ///
 /// # Errors
 /// The reason why it cannot, and the remedy.
-pub fn check_command(config: &SystemConfig, command: &str) -> Result<(), String> {
-    let folder = config.deployment().map_or("", |(deployment, _)| &deployment.folder);
-    crate::command::check_in(folder.as_ref(), command)
+pub fn check_command(command: &str) -> Result<(), String> {
+    crate::command::check_program(command)
 }
 
 /// The option that names the program.

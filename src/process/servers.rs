@@ -66,11 +66,10 @@ pub(crate) fn host(deployment: &Deployment, clients: usize) -> Box<dyn Host> {
 /// # Errors
 /// The command that cannot be started, and the remedy.
 pub fn check(deployment: &Deployment) -> Result<(), String> {
-    let folder = Path::new(&deployment.folder);
-    if command::real(folder).is_none_or(|it| it.is_file()) {
+    if !command::real(Path::new(".")).is_some_and(|folder| folder.is_dir()) {
         return Err(format!(
             "there is no directory {}; correct the key `folder`",
-            folder.display()
+            deployment.folder
         ));
     }
     // A command with a `PATH` of its own, or one that `init` may create, can only be found when it starts.
@@ -99,7 +98,7 @@ pub fn check(deployment: &Deployment) -> Result<(), String> {
             commands.push(command);
         }
     }
-    let checked = commands.into_iter().try_for_each(|command| command::check_in(folder, command));
+    let checked = commands.into_iter().try_for_each(|command| command::check_program(command));
     checked.map_err(|why| match install_hint(deployment) {
         Some(hint) => format!("{why}. {hint}"),
         None => why,
@@ -190,7 +189,7 @@ impl Site {
         let variables =
             line.environment.iter().map(|(name, value)| format!("{name}={}", fill(value)));
         let page_cache = self.state.borrow_mut().page_caches.entry(ctx.id()).or_default().clone();
-        let folder = Path::new(&self.deployment.folder);
+        let folder = Path::new(".");
         let launch = command::launch(&fill(&line.run), folder, &variables.collect::<Vec<_>>());
         let aliases =
             self.deployment.nodes().map(|(id, kind, _)| (id, kind.name.clone())).collect();

@@ -1,6 +1,6 @@
 //! The real files of a run of programs: their record, and their changes since a recording.
 
-use elara_base::system::inputs::RecordedInputs;
+use elara_base::system::inputs::{Fingerprint, RecordedInputs};
 
 use crate::programs::RunInputs;
 use crate::report::RunReport;
@@ -12,6 +12,12 @@ const NAMED_MAX: usize = 10;
 #[must_use]
 pub fn record_inputs(run: &RunReport) -> Option<RecordedInputs> {
     run.inputs.as_ref()?.record()
+}
+
+/// The fingerprint of the packages that this run has used.
+#[must_use]
+pub fn fingerprint(run: &RunReport) -> Fingerprint {
+    run.inputs.as_ref().map(RunInputs::fingerprint).unwrap_or_default()
 }
 
 /// Names the files that differ from the `inputs` of the replayed scenario, if there are any.

@@ -228,8 +228,10 @@ fn with_simulation<T>(
     if !system.runs_programs() {
         return Ok((run()?, None));
     }
-    let ((result, seen), host_error) =
-        programs::catch_host_error(|| programs::with_inputs(scenario.inputs.as_ref(), run));
+    let folder = scenario.system.deployment.as_ref().map_or("", |servers| &servers.folder);
+    let ((result, seen), host_error) = programs::catch_host_error(|| {
+        programs::with_inputs(scenario.inputs.as_ref(), folder.as_ref(), run)
+    });
     match (result, host_error) {
         (_, Some(error)) => Err(RunError::of_machine(error)),
         (Ok(result), None) => Ok((result, Some(seen))),
@@ -267,7 +269,7 @@ fn simulate<T>(
     system.check_options(&config).map_err(RunError::of_machine)?;
     // Other commands run among the files of a server, which may include their programs.
     for (_, command) in scenario.commands_of_faults().iter().filter(|it| it.0 == "administer") {
-        system.check_command(&config, command).map_err(RunError::of_machine)?;
+        system.check_command(command).map_err(RunError::of_machine)?;
     }
     let first_disks = scenario.system.deployment.as_ref().map(programs::first_disks);
     let first_disks = first_disks.transpose().map_err(RunError::new)?.unwrap_or_default();

@@ -6,7 +6,7 @@ use elara_base::node::StackFrame;
 use elara_base::primitives::ids::NodeId;
 use elara_base::system::OwnWorkload;
 use elara_base::system::deployment::Deployment;
-use elara_base::system::inputs::RecordedInputs;
+use elara_base::system::inputs::{Fingerprint, RecordedInputs};
 use elara_base::trace::Event;
 use elara_simulation::world::disk::FirstDisk;
 
@@ -77,6 +77,12 @@ impl NoInputs {
         None
     }
 
+    /// It is empty.
+    #[must_use]
+    pub fn fingerprint(&self) -> Fingerprint {
+        Fingerprint::default()
+    }
+
     /// No file can have changed.
     #[must_use]
     pub const fn changes(&self) -> Vec<String> {
@@ -92,6 +98,7 @@ pub fn own_inputs() -> RecordedInputs {
 
 pub(crate) fn with_inputs<T>(
     _: Option<&RecordedInputs>,
+    _: &std::path::Path,
     run: impl FnOnce() -> T,
 ) -> (T, RunInputs) {
     (run(), RunInputs)

@@ -39,8 +39,8 @@ impl System for ProgramHost {
         hosts::check(config)
     }
 
-    fn check_command(&self, config: &SystemConfig, command: &str) -> Result<(), String> {
-        hosts::check_command(config, command)
+    fn check_command(&self, command: &str) -> Result<(), String> {
+        hosts::check_command(command)
     }
 
     fn check_machine(&self) -> Result<(), String> {

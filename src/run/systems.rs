@@ -92,7 +92,7 @@ pub trait System: Sync {
     /// # Errors
     /// The name of the missing program, and the fix.
     #[doc(hidden)]
-    fn check_command(&self, _config: &SystemConfig, _command: &str) -> Result<(), String> {
+    fn check_command(&self, _command: &str) -> Result<(), String> {
         Ok(())
     }
 }

@@ -41,7 +41,7 @@ impl Object for RecordedInputs {
             "the inputs",
             "The real machine, as the programs of a recorded failure saw it.",
         );
-        keys.key("directory", "the path at which programs see the working directory")
+        keys.key("directory", "the working directory of elara")
             .required(&mut self.directory, DIRECTORY);
         keys.key("path", "their variable PATH").omit_none(&mut self.search_path, TEXT);
         keys.key("files", "the paths that they looked up, and what they found")

@@ -3,17 +3,56 @@
 //! A race repeats only if the program makes the same system calls again. One more folder on the
 //! `PATH` or a newer modification time changes them, so a recorded failure has all of this.
 
+use serde::{Deserialize, Serialize};
+
 use crate::primitives::sorted::SortedMap;
+use crate::words::join_list;
 
 /// The real machine, as the programs of a recorded failure saw it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RecordedInputs {
     /// The absolute path of elara's working directory.
     pub directory: String,
-    /// The variable `PATH`, if it was set.
+    /// The variable `PATH`. Programs find the files of the folders after `/_path` in that one.
     pub search_path: Option<String>,
     /// All that the programs have looked up, by absolute path.
     pub files: SortedMap<String, RecordedFile>,
+}
+
+/// The inputs of some runs that elara cannot pin: the `PATH`, and a checksum for each installed
+/// program and library. Runs use different files, so only common entries can be compared.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Fingerprint(pub SortedMap<String, String>);
+
+impl Fingerprint {
+    /// Whether no program has run.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Adds the entries that it lacks.
+    pub fn add(&mut self, other: &Self) {
+        for (name, value) in &other.0 {
+            self.0.entry(name.clone()).or_insert_with(|| value.clone());
+        }
+    }
+
+    /// Names the first few entries that differ, if any do.
+    #[must_use]
+    pub fn mismatch(&self, other: &Self) -> Option<String> {
+        const NAMED_MAX: usize = 5;
+        let differing = self
+            .0
+            .iter()
+            .filter(|(name, own)| other.0.get(*name).is_some_and(|value| value != *own));
+        let mut names: Vec<String> = differing.map(|(name, _)| name.clone()).collect();
+        if names.len() > NAMED_MAX {
+            let rest = names.split_off(NAMED_MAX).len();
+            names.push(format!("{rest} more"));
+        }
+        (!names.is_empty()).then(|| join_list(names))
+    }
 }
 
 /// The result of looking up a path.

@@ -3,7 +3,9 @@
 
 mod loader;
 
+use std::ffi::OsStr;
 use std::os::fd::AsFd;
+use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::os::unix::fs::FileExt;
 use std::rc::Rc;
 
@@ -13,6 +15,7 @@ use crate::arguments::{Fd, PathPointer};
 use crate::call::Call;
 use crate::errno::{E2BIG, EINVAL, ELOOP, ENAMETOOLONG, ENOEXEC, Result, ensure};
 use crate::files::{self, Executable};
+use crate::inputs::linked_program;
 use crate::memory::{Pointer, Structure};
 use crate::processes::ProgramImage;
 use crate::timers::TimerId;
@@ -104,6 +107,13 @@ fn load(
     let name = name[..name.len().min(NAME_MAX)].to_vec();
     if arguments.is_empty() {
         arguments.push(Vec::new());
+    }
+    // A program may look for its files beside itself, so it must not learn of elara's link.
+    if let Some(program) = linked_program(OsStr::from_bytes(&path).as_ref()) {
+        let link = std::mem::replace(&mut path, program.into_os_string().into_vec());
+        if link.ends_with(&arguments[0]) {
+            arguments[0].clone_from(&path);
+        }
     }
     for _ in 0..=INTERPRETERS_MAX {
         let mut header = Structure::zeroed(HEADER_SIZE);

@@ -13,6 +13,7 @@ use elara_base::system::inputs::{ListedKind, ListedName, RecordedFile, RecordedI
 
 use crate::files::{HOME, open_real};
 use crate::host_error::checked;
+use crate::inputs::search_path::pinned;
 
 /// The number of bytes at the start of a file that its checksum covers.
 const CHECKED_BYTES_MAX: u64 = 1 << 30;
@@ -51,7 +52,8 @@ impl RealFile {
 #[must_use]
 pub fn own_inputs() -> RecordedInputs {
     let directory = directory().to_string_lossy().into_owned();
-    RecordedInputs { directory, search_path: search_path(), ..RecordedInputs::default() }
+    let search_path = Some(pinned(&search_path().unwrap_or_else(|| "/bin".to_owned())));
+    RecordedInputs { directory, search_path, ..RecordedInputs::default() }
 }
 
 pub(super) fn directory() -> PathBuf {
@@ -111,7 +113,7 @@ pub(super) fn list(directory: &Path) -> Vec<ListedName> {
 
 /// `None` if the file cannot be read. Each version of a file is read once, because the shrinker
 /// replays a record thousands of times.
-fn checksum(path: &Path) -> Option<u32> {
+pub(super) fn checksum(path: &Path) -> Option<u32> {
     static KNOWN: Mutex<BTreeMap<[u64; 5], u32>> = Mutex::new(BTreeMap::new());
     let known = || KNOWN.lock().unwrap_or_else(PoisonError::into_inner);
     let file = open_real(path).ok()?;

@@ -1,12 +1,15 @@
-//! Makes this machine look like the one on which a failure was recorded.
+//! Makes this machine look like any other one, so that a seed is the same run everywhere. The
+//! project shows at a fixed path, and without Python's caches.
 //!
-//! Files that have moved show at their recorded paths. Modes, modification times and listings are
-//! the recorded ones, and what was absent stays so. Content always comes from this machine.
+//! A replay goes further. Files that have moved show at their recorded paths. Modes, modification
+//! times and listings are the recorded ones, and what was absent stays so. Content always comes
+//! from this machine.
 
 use std::collections::BTreeMap;
-use std::env;
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
+use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
+use std::{env, iter};
 
 use elara_base::primitives::printable::printable_line;
 use elara_base::primitives::sorted::SortedMap;
@@ -15,6 +18,13 @@ use elara_base::system::inputs::{ListedName, RecordedFile, RecordedInputs};
 use crate::files::GENERATED;
 use crate::inputs::DIRECTORY_MODE;
 use crate::inputs::machine::{self, RealFile};
+use crate::inputs::search_path::{self, LINKS};
+
+/// The path at which programs see the project. Each `_` is one of the folders above it, so that
+/// `../target` works, also in a program that removes the `..` from a path by itself.
+const PROJECT: &str = "/_/_/_/_/_/_project";
+
+const PYTHON_CACHE: &str = "__pycache__";
 
 /// The greatest number of characters of a path in a message.
 const SHOWN_MAX: usize = 300;
@@ -31,7 +41,10 @@ pub(super) enum Restoration {
 
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct View {
+    /// elara's working directory; in a replay, the recorded one.
     pub directory: PathBuf,
+    /// The directory from which the relative paths of commands start.
+    pub project: PathBuf,
     pub search_path: Option<String>,
     /// The real path of each file or tree that is not where it was.
     moves: BTreeMap<PathBuf, PathBuf>,
@@ -44,22 +57,26 @@ impl View {
     pub fn of_this_machine() -> Self {
         Self {
             directory: machine::directory(),
+            project: machine::directory(),
             search_path: machine::search_path(),
             ..Self::default()
         }
     }
 
-    pub fn of_record(record: &RecordedInputs) -> Self {
+    /// The view in which `folder` is the project. Outside a replay, `record` has no files.
+    pub fn pinned(record: RecordedInputs, folder: &Path) -> Self {
         let mut view = Self {
-            directory: record.directory.clone().into(),
-            search_path: record.search_path.clone(),
+            directory: record.directory.into(),
+            project: PROJECT.into(),
+            search_path: record.search_path,
             recorded: record.files.clone(),
             ..Self::default()
         };
         let needed = (record.files.iter())
             .filter(|(_, it)| matches!(it, RecordedFile::File { .. } | RecordedFile::Link(_)));
         let needed: Vec<&Path> = needed.map(|(path, _)| Path::new(path)).collect();
-        view.find_project(&needed);
+        view.find_directory(&needed);
+        view.show_project(folder, &needed);
         for path in &needed {
             view.moves.extend(view.find_program(path));
         }
@@ -68,9 +85,26 @@ impl View {
         view
     }
 
-    /// Takes the working directory for a copy of the recorded one. Its neighbours may have been
-    /// copied with it, as `../target` is with a crate of a workspace.
-    fn find_project(&mut self, needed: &[&Path]) {
+    /// Shows a folder at [`PROJECT`]. If it has none of the recorded files, the replay was started
+    /// in another directory, and the recorded one may still exist.
+    fn show_project(&mut self, folder: &Path, needed: &[&Path]) {
+        let here = machine::directory().join(self.real_path(folder));
+        let has_files = |project: &PathBuf| {
+            let mut inside = needed.iter().filter_map(|path| path.strip_prefix(PROJECT).ok());
+            inside.any(|path| exists(&project.join(path)))
+        };
+        let found = [here.clone(), self.directory.join(folder)].into_iter().find(has_files);
+        let real = found.unwrap_or(here);
+        let mut real = real.canonicalize().unwrap_or(real);
+        for visible in Path::new(PROJECT).ancestors().filter(|path| is_of_project(path)) {
+            self.moves.insert(visible.into(), real.clone());
+            real.pop();
+        }
+    }
+
+    /// For absolute paths, takes the working directory for a copy of the recorded one. Its
+    /// neighbours may have been copied with it, as `../target` is with a crate of a workspace.
+    fn find_directory(&mut self, needed: &[&Path]) {
         let (then, now) = (&self.directory, machine::directory());
         let inside: Vec<_> = needed.iter().filter_map(|it| it.strip_prefix(then).ok()).collect();
         let has_files = |directory: &Path| inside.iter().any(|it| exists(&directory.join(it)));
@@ -99,7 +133,7 @@ impl View {
     fn find_program(&self, path: &Path) -> Option<(PathBuf, PathBuf)> {
         let (old, name) = (path.parent()?, path.file_name()?);
         let is_on_path = self.search_path.as_ref()?.split(':').any(|it| Path::new(it) == old);
-        if !is_on_path || exists(&self.real_path(path)) {
+        if !is_on_path || old == Path::new(LINKS) || exists(&self.real_path(path)) {
             return None;
         }
         let new = env::split_paths(&machine::search_path()?).find(|it| it.join(name).is_file())?;
@@ -115,7 +149,7 @@ impl View {
     fn change(&self, path: &Path) -> Option<&'static str> {
         use RecordedFile::{Absent, File};
         let real = self.real_path(path);
-        match (self.recorded(path)?, &machine::look_up(&real).record(&real)) {
+        match (self.recorded(path)?, &self.current(path).record(&real)) {
             (_, Absent) => Some("is missing"),
             (File { checksum: then, .. }, File { checksum: 0, .. }) if *then != 0 => {
                 Some("is empty or cannot be read")
@@ -142,10 +176,10 @@ impl View {
             } else {
                 "is new"
             };
-            (was_absent && exists(&self.real_path(path))).then(|| (path.to_owned(), what))
+            (was_absent && self.current(path) != RealFile::Absent).then(|| (path.to_owned(), what))
         });
         let mut all: Vec<_> = self.changed.iter().cloned().chain(new).collect();
-        all.sort_by_key(|(path, _)| !path.starts_with(&self.directory));
+        all.sort_by_key(|(path, _)| self.after_change_of(path));
         let shown = |path| printable_line(&self.real_path(path).to_string_lossy(), SHOWN_MAX);
         all.iter().map(|(path, what)| format!("{} {what}", shown(path))).collect()
     }
@@ -157,7 +191,7 @@ impl View {
     }
 
     fn after_change_of(&self, path: &Path) -> Restoration {
-        if path.starts_with(&self.directory) {
+        if path.starts_with(&self.project) || path.starts_with(&self.directory) {
             Restoration::Nowhere
         } else {
             Restoration::InDirectory
@@ -180,7 +214,7 @@ impl View {
                 _ => RealFile::Directory { mode: DIRECTORY_MODE },
             };
         }
-        let file = machine::look_up(&self.real_path(path));
+        let file = self.current(path);
         match (self.restored(path, *restoration), &file) {
             (Some(RecordedFile::Absent), _) => return RealFile::Absent,
             (
@@ -204,7 +238,12 @@ impl View {
     pub fn list(&self, path: &Path, restoration: Restoration) -> Vec<ListedName> {
         match self.restored(path, restoration) {
             Some(RecordedFile::Directory { names: Some(names), .. }) => names.clone(),
-            _ => machine::list(&self.real_path(path)),
+            _ if self.is_hidden(path) => Vec::new(),
+            _ => {
+                let mut names = machine::list(&self.real_path(path));
+                names.retain(|(name, _)| !self.is_hidden(&path.join(OsStr::from_bytes(name))));
+                names
+            }
         }
     }
 
@@ -212,12 +251,52 @@ impl View {
         translate(path, self.moves.iter())
     }
 
-    pub fn visible_path(&self, real: &Path) -> PathBuf {
-        if self.recorded(real).is_some() && self.real_path(real) == real {
-            return real.to_owned();
-        }
-        translate(real, self.moves.iter().map(|(visible, real)| (real, visible)))
+    /// All paths at which a real file shows.
+    pub fn visible_paths(&self, real: &Path) -> impl Iterator<Item = PathBuf> {
+        let moved =
+            self.moves.iter().map(|(visible, to)| translate(real, iter::once((to, visible))));
+        iter::once(real.to_owned()).chain(moved).filter(move |path| self.real_path(path) == real)
     }
+
+    pub fn visible_search_path(&self) -> Option<String> {
+        Some(search_path::split(self.search_path.as_ref()?).0)
+    }
+
+    /// The target of a link in [`LINKS`].
+    pub fn link_target(&self, link: &Path) -> Option<PathBuf> {
+        let name = link.file_name().filter(|_| link.parent() == Some(LINKS.as_ref()))?;
+        let (_, folders) = search_path::split(self.search_path.as_ref()?);
+        let mut targets = folders.into_iter().map(|folder| Path::new(folder).join(name));
+        targets.find(|target| self.real_path(target).is_file())
+    }
+
+    /// The file at a path, without any restoration.
+    fn current(&self, path: &Path) -> RealFile {
+        match self.link_target(path) {
+            Some(target) => RealFile::Link(target),
+            None if path == Path::new(LINKS) => RealFile::Directory { mode: DIRECTORY_MODE },
+            None if self.is_hidden(path) => RealFile::Absent,
+            None => machine::look_up(&self.real_path(path)),
+        }
+    }
+
+    fn is_hidden(&self, path: &Path) -> bool {
+        if !is_of_project(path) {
+            return false;
+        }
+        // Installed packages, as in `.venv/lib/python3.12`, have their caches on every machine.
+        let is_cache =
+            path.ends_with(PYTHON_CACHE) && !path.to_string_lossy().contains("/lib/python3");
+        // A folder above the project may be the root. It must not lead to the real `/proc`.
+        let real = self.real_path(path);
+        is_cache
+            || (GENERATED.iter().any(|top| real.starts_with(top)) && !real.starts_with("/dev/shm"))
+    }
+}
+
+/// Whether a path leads into [`PROJECT`], or into one of its neighbours.
+pub(super) fn is_of_project(path: &Path) -> bool {
+    path.starts_with("/_")
 }
 
 fn exists(real: &Path) -> bool {

@@ -6,7 +6,8 @@ use std::ffi::OsString;
 use std::path::PathBuf;
 use std::sync::{Mutex, PoisonError};
 
-use crate::inputs::{RunInputs, machine, with_inputs};
+use crate::inputs::view::View;
+use crate::inputs::{RunInputs, machine, with_view};
 
 /// The real files as some runs have first seen them.
 #[derive(Debug, Default)]
@@ -16,7 +17,7 @@ impl InputWatch {
     /// Executes `run`. Also returns a file that its programs have seen, and that was different in
     /// an earlier run, or is different now.
     pub fn run<T>(&self, run: impl FnOnce() -> T) -> (T, Option<PathBuf>) {
-        let (result, seen) = with_inputs(None, run);
+        let (result, seen) = with_view(View::of_this_machine(), run);
         let changed = seen.change_since().or_else(|| {
             let mut first = self.0.lock().unwrap_or_else(PoisonError::into_inner);
             first.get_or_insert_with(|| seen.clone()).add(seen)

@@ -1,8 +1,9 @@
 """`server.py ID ADDRESS` runs a node of the libdqlite on the PATH, with quick elections and frequent snapshots."""
-import ctypes, shutil, sys, time
+import ctypes, os, shutil, sys, time
 import wire
 
-dqlite, node, address = ctypes.CDLL(shutil.which("libdqlite.so")), ctypes.c_void_p(), f"{sys.argv[2]}:9000".encode()
+dqlite = ctypes.CDLL(os.path.realpath(shutil.which("libdqlite.so")))
+node, address = ctypes.c_void_p(), f"{sys.argv[2]}:9000".encode()
 dqlite.dqlite_node_errmsg.restype = ctypes.c_char_p
 if (
     dqlite.dqlite_node_create(ctypes.c_uint64(int(sys.argv[1])), address, b"data", ctypes.byref(node))
