@@ -6,6 +6,7 @@
 //!
 //! A crash or a power failure drops the `Node` value, and a restart builds a new one. Only the disk's contents survive.
 
+pub mod backtrace;
 pub mod context;
 pub mod disk;
 pub mod effects;
@@ -162,8 +163,9 @@ pub trait Node: Sized + 'static {
         String::new()
     }
 
-    /// The variables that the animation of a lesson can draw, each as a name and a few short items:
-    /// `("queue", vec!["job 7".into(), "job 8".into()])`. Other runs never call this.
+    /// The variables that a report page shows, and that the animation of a lesson can draw. Each is
+    /// a name and a few short items:
+    /// `("queue", vec!["job 7".into(), "job 8".into()])`. A search never calls this.
     fn variables(&self) -> Vec<(&'static str, Vec<Text>)> {
         Vec::new()
     }

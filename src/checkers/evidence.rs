@@ -38,6 +38,9 @@ pub struct Violation {
     /// The node whose own failure this is, if a fault has struck its disk before.
     #[doc(hidden)]
     pub damaged: Option<DamagedNode>,
+    /// For an invariant or a panic: the inside of the nodes, if the run has recorded states.
+    #[doc(hidden)]
+    pub dump: Option<Box<crate::invariant::StateDump>>,
 }
 
 /// A node that has failed after a fault of its disk. The verdict decides whether that excuses it.

@@ -9,11 +9,13 @@
 //! default quiet phase is too short for an `eventually` to fail, and is extended.
 
 use std::any::Any;
+use std::fmt;
 use std::marker::PhantomData;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use elara_base::node::hosted::panic_text;
 use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::text::Text;
 use elara_base::primitives::time::Instant;
 use elara_base::trace::{Event, Fact, Moment};
 use elara_base::words::format_duration;
@@ -24,6 +26,34 @@ use crate::{Evidence, Property, Verdict, Violation, When};
 
 /// A running node, and its memory.
 pub type NodeMemory<'a> = (NodeId, &'a dyn Any);
+
+/// Writes the memory of a node as `{:?}` does.
+pub type StateFormat = fn(&dyn Any, &mut dyn fmt::Write) -> fmt::Result;
+
+/// The format of nodes of the type `N`.
+#[must_use]
+pub fn debug_format<N: fmt::Debug + 'static>() -> StateFormat {
+    |memory, text| {
+        write!(text, "{:?}", memory.downcast_ref::<N>().expect("all nodes have one type"))
+    }
+}
+
+/// The inside of the nodes at a violation, as a debugger would show it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct StateDump {
+    /// When it was taken.
+    pub at: Instant,
+    /// The state of each running node, in its [`StateFormat`].
+    pub states: Vec<(NodeId, String)>,
+    /// The node whose handler has caused the violation, if one has.
+    pub handled_by: Option<NodeId>,
+    /// Its state before that handler, if that is known.
+    pub before: Option<String>,
+    /// The notes and the log lines of that handler.
+    pub notes: Vec<Text>,
+    /// If it has panicked: the functions that were running, the innermost one first.
+    pub backtrace: Vec<String>,
+}
 
 /// The memory of the running nodes, in the order of their ids. A node that is down has no memory,
 /// so it is missing; so is one that has not started yet.
@@ -118,6 +148,7 @@ impl Invariant {
             condition,
             has_held: false,
             false_since: None,
+            dump: None,
             lapse: None,
             last_operation: None,
             is_audit: false,
@@ -135,6 +166,8 @@ pub struct Inspection<'a> {
     pub handled_by: Option<NodeId>,
     /// The running nodes.
     pub nodes: &'a [NodeMemory<'a>],
+    /// Dumps their states, if the run records states now.
+    pub dump: &'a dyn Fn() -> Option<Box<StateDump>>,
 }
 
 pub(super) struct InvariantChecker {
@@ -144,6 +177,8 @@ pub(super) struct InvariantChecker {
     has_held: bool,
     /// If it is false now: since when, and the latest problem.
     false_since: Option<(Instant, String)>,
+    /// The latest states in which an eventual invariant was false.
+    dump: Option<Box<StateDump>>,
     /// The verdict on an eventual invariant that was false after its deadline.
     lapse: Option<Verdict>,
     /// The last time at which a client began or ended an operation, before the audit.
@@ -198,7 +233,8 @@ impl InvariantChecker {
             let recovery = format_duration(recovery);
             format!("`{name}` does not stay true, though the system has had {recovery} to recover")
         };
-        self.lapse = Some(Verdict::Violation(Violation::new(now, with_problem(state, problem))));
+        let violation = Violation::new(now, with_problem(state, problem));
+        self.lapse = Some(Verdict::Violation(Violation { dump: self.dump.take(), ..violation }));
     }
 
     fn finish_eventually(&mut self, end: Instant, run: &RunState) -> Verdict {
@@ -233,7 +269,7 @@ impl BuiltInChecker for InvariantChecker {
     }
 
     fn inspect(&mut self, inspection: Inspection<'_>, run: &RunState) -> Result<(), Violation> {
-        let Inspection { moment, handled_by, nodes } = inspection;
+        let Inspection { moment, handled_by, nodes, dump } = inspection;
         match (self.when, handled_by) {
             (When::Always, Some(node)) => {
                 self.evaluate(moment.at, nodes);
@@ -247,6 +283,9 @@ impl BuiltInChecker for InvariantChecker {
                 let healed = nodes.iter().filter(|(node, _)| run.quiet.live_since(*node).is_some());
                 self.check_deadline(moment.at, run);
                 self.evaluate(moment.at, &healed.copied().collect::<Vec<_>>());
+                if self.false_since.is_some() {
+                    self.dump = dump().or(self.dump.take());
+                }
             }
             (When::Sometimes, Some(_)) if !self.has_held => {
                 self.evaluate(moment.at, nodes);

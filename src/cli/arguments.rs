@@ -233,7 +233,7 @@ pub struct ReplayArguments {
     /// Also run it with another program, such as an older version (a path), and show where the runs differ
     #[arg(long, value_name = "PROGRAM")]
     pub on: Option<PathBuf>,
-    /// Stop at a virtual time, and leave the processes of a node to a debugger, as in n1@2.5s
+    /// Stop at a virtual time, and leave the processes of a node or a client to a debugger, as in n1@2.5s
     #[arg(long, value_name = "NODE@TIME", value_parser = parse_breakpoint, conflicts_with_all = ["on", "strace"])]
     pub debug: Option<(String, Instant)>,
     #[command(flatten)]
@@ -267,7 +267,8 @@ pub struct OutputArguments {
     #[arg(long, value_name = "TIME", requires = "report", value_parser = parse_instant)]
     #[arg(help_heading = OUTPUT)]
     pub at: Option<Instant>,
-    /// Write each node's disk into this folder, as the last power failure before the violation left it
+    /// Write each node's disk into this folder, as the last power failure before the violation left it,
+    /// and the files at the end of the run into its subfolder at-end
     #[arg(long, value_name = "FOLDER", help_heading = EXPORTS)]
     pub export: Option<PathBuf>,
     /// Write the log of each program into this folder, and all of them in order as merged.txt,

@@ -3,15 +3,15 @@
 use std::time::Duration;
 use std::{io, thread};
 
-use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::time::Instant;
 use elara_report::Exit;
 use elara_run::detach_at;
 use elara_run::programs::name_frames;
 use elara_run::report::RunReport;
 use elara_run::systems::System;
-use elara_scenario::{Scenario, name_hint};
+use elara_scenario::{Scenario, duration_text};
 
+use crate::tap::check_machine_name;
 use crate::terminal::Terminal;
 use crate::{Failure, interrupt};
 
@@ -28,7 +28,15 @@ pub fn stop_for_debugger(
     (scenario, system): (&Scenario, &dyn System),
     terminal: &Terminal,
 ) -> Result<Exit, Failure> {
-    let detached = detach_at(system, scenario, node_named(name, scenario)?, time);
+    if !system.runs_programs() {
+        return Err(Failure::Other(format!(
+            "`--debug` is only for real programs, and these nodes run inside this process; start the \
+             replay in a debugger, or see the state of {name} with `--report run.html --at {}`",
+            duration_text(time.since(Instant::ZERO))
+        )));
+    }
+    check_machine_name(name, scenario)?;
+    let detached = detach_at(system, scenario, name, time);
     let Some(detached) = detached.map_err(|error| Failure::cannot_run(&scenario.name, &error))?
     else {
         return Err(Failure::Other(format!(
@@ -54,12 +62,4 @@ pub fn stop_for_debugger(
         thread::sleep(Duration::from_millis(50));
     }
     Ok(Exit::AsExpected)
-}
-
-fn node_named(name: &str, scenario: &Scenario) -> Result<NodeId, Failure> {
-    let cluster = &scenario.cluster;
-    cluster.nodes().find(|&node| cluster.name(node) == name).ok_or_else(|| {
-        let hint = name_hint(name, cluster.nodes().map(|node| cluster.name(node)));
-        Failure::Other(format!("there is no node `{name}`; {hint}"))
-    })
 }

@@ -2,17 +2,18 @@
 
 use std::path::Path;
 
-use elara_base::primitives::time::Instant;
 use elara_base::words::join_list;
-use elara_crash::export::{check_destination, export};
-use elara_run::disks_after_power_failure;
-use elara_run::options::RunOptions;
+use elara_crash::export::{check_destination, export, has_files};
+use elara_run::disks_of;
 use elara_run::report::RunReport;
 use elara_run::systems::System;
 use elara_scenario::Scenario;
 
 use crate::terminal::Terminal;
 use crate::{Failure, files};
+
+/// The subfolder for the files at the end of the run.
+const END: &str = "at-end";
 
 fn cannot_export(folder: &Path, error: &std::io::Error) -> Failure {
     Failure::Other(format!("cannot export to {}: {error}", folder.display()))
@@ -24,31 +25,36 @@ pub fn check(folder: &Path) -> Result<(), Failure> {
     if folder.exists() { Ok(()) } else { files::check_writable(folder) }
 }
 
-/// Repeats a run up to its first violation, and writes a subfolder for each node that has lost power by then.
+/// Repeats a run, and writes a subfolder for each node that has lost power before the violation.
+/// [`END`] gets one for each node or client that has written any files.
 pub fn write_disks(
-    (system, scenario, options): (&dyn System, &Scenario, &RunOptions),
+    (system, scenario): (&dyn System, &Scenario),
     run: &RunReport,
     folder: &Path,
     terminal: &Terminal,
 ) -> Result<(), Failure> {
-    let violation = run.conclusive_violations().next().or(run.violations.first());
-    let end = Instant::from_nanos(violation.map_or(run.virtual_ns, |it| it.at_ns));
-    let Some(last) = run.overview.power_losses.iter().rfind(|it| it.at <= end) else {
-        let when = if violation.is_some() { "before the violation" } else { "in this run" };
-        terminal.notice(&format!("nothing was exported: no node has lost power {when}"));
-        return Ok(());
-    };
-    let options = RunOptions { keep_trace: false, ..options.clone() };
-    let disks = disks_after_power_failure(system, scenario, &options, last.at)
+    let disks = disks_of(system, scenario, run)
         .map_err(|error| Failure::cannot_run(&scenario.name, &error))?;
-    files::create_folder(folder)?;
-    let mut written = Vec::new();
-    for (node, mut disk) in disks {
-        let to = folder.join(scenario.cluster.name(node));
-        let exported = export(&mut disk, None, &to).map_err(|error| cannot_export(&to, &error))?;
-        exported.notices().iter().for_each(|notice| terminal.notice(notice));
-        written.push(to.display().to_string());
+    let mut at_end = disks.at_end;
+    at_end.retain(|_, disk| has_files(disk));
+    if disks.after_power_failure.is_empty() && at_end.is_empty() {
+        terminal.notice("nothing was exported: no node has any files");
     }
-    terminal.notice(&format!("exported what the power failure has left to {}", join_list(written)));
+    for (disks, folder, what) in [
+        (disks.after_power_failure, folder, "what the power failure has left"),
+        (at_end, &folder.join(END), "the files at the end of the run"),
+    ] {
+        let mut written = Vec::new();
+        for (machine, mut disk) in disks {
+            let to = folder.join(run.overview.endpoint_name(machine.into()));
+            let exported =
+                export(&mut disk, None, &to).map_err(|error| cannot_export(&to, &error))?;
+            exported.notices().iter().for_each(|notice| terminal.notice(notice));
+            written.push(to.display().to_string());
+        }
+        if !written.is_empty() {
+            terminal.notice(&format!("exported {what} to {}", join_list(written)));
+        }
+    }
     Ok(())
 }

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Instant as WallClock;
 
-use elara_base::primitives::time::nanos;
+use elara_base::primitives::time::{Instant, nanos};
 use elara_check::remarks_of;
 use elara_explore::diagnosis::{DiagnosisEffort, add_diagnosis};
 use elara_report::page::RunPage;
@@ -20,8 +20,9 @@ use elara_run::programs::measure_usage;
 use elara_run::repeat::{Repeater, Repetition};
 use elara_run::report::{RunReport, RunVerdict, StopCause};
 use elara_run::systems::System;
-use elara_run::{expand, run_until};
+use elara_run::{expand, run_explained, run_until};
 use elara_scenario::Scenario;
+use elara_scenario::systems::is_built_in;
 use elara_simulation::world::fault::Fault;
 use elara_story::Story;
 use serde::Serialize;
@@ -47,6 +48,19 @@ struct Job<'a> {
     origin: ScenarioSource<'a>,
     /// Whether to run twice and compare.
     check_determinism: bool,
+    is_replay: bool,
+}
+
+impl Job<'_> {
+    /// Whether the user's code runs inside this process.
+    fn runs_own_code(&self) -> bool {
+        !self.system.runs_programs() && !is_built_in(self.system.description())
+    }
+
+    /// Whether a second run would repeat the user's output, and hit their breakpoints again.
+    fn is_single_run(&self) -> bool {
+        self.is_replay && self.runs_own_code()
+    }
 }
 
 /// A run, and the story of its violation.
@@ -184,7 +198,16 @@ fn new_job<'a>(
     let without = arguments.without.clone();
     let options = RunOptions { seed, without, ..run_options(&arguments.output) };
     let check_determinism = arguments.output.check_determinism;
-    Job { name: name.to_owned(), system, scenario, options, command, origin, check_determinism }
+    Job {
+        name: name.to_owned(),
+        system,
+        scenario,
+        options,
+        command,
+        origin,
+        check_determinism,
+        is_replay: false,
+    }
 }
 
 fn run_options(output: &OutputArguments) -> RunOptions {
@@ -192,6 +215,7 @@ fn run_options(output: &OutputArguments) -> RunOptions {
     RunOptions {
         keep_trace: has_events || output.diagram.is_some() || output.report.is_some(),
         keep_events: output.logs.is_some(),
+        states_from: output.report.as_ref().map(|_| Instant::ZERO),
         keep_history: output.history.is_some(),
         ..RunOptions::default()
     }
@@ -215,12 +239,13 @@ fn run_and_report(
         && matches!(repeat_job(job, &mut report, &job.options)?, Repetition::Same(_));
     log.lines(&report).for_each(|line| program.terminal.notice(&line));
     let story = build_story(job, &mut report, program);
+    move_states_to_focus(job, &mut report, story.as_ref(), output.at)?;
     if report.verdict != RunVerdict::Ok || output.verbosity.verbose {
         debugging::name_functions(&mut report);
     }
     written = written.and(write_files(job, &report, story.as_ref(), output));
     if let Some(folder) = &output.export {
-        let run = (job.system, &job.scenario, &job.options);
+        let run = (job.system, &job.scenario);
         written = written.and(export::write_disks(run, &report, folder, &program.terminal));
     }
     if output.format == Format::Text {
@@ -253,9 +278,9 @@ fn run_and_report(
 fn run_job(job: &Job<'_>, options: &RunOptions) -> Result<RunReport, Failure> {
     let start = WallClock::now();
     let length = job.scenario.length();
-    let run = || {
-        measure_usage(|| run_until(job.system, &job.scenario, options, &interrupt::is_interrupted))
-    };
+    let run = if job.is_single_run() { run_explained } else { run_until };
+    let run =
+        || measure_usage(|| run(job.system, &job.scenario, options, &interrupt::is_interrupted));
     // A bar would tear the lines of the system calls.
     let (result, usage) = if options.tap.as_ref().is_some_and(|tap| tap.interest().calls) {
         run()
@@ -312,12 +337,14 @@ fn build_story(job: &Job<'_>, report: &mut RunReport, program: &Program<'_>) -> 
     if report.violations.is_empty() {
         return None;
     }
-    if report.recording.trace.is_empty() {
+    let lacks_state =
+        !job.is_single_run() && job.options.states_from.is_none() && job.runs_own_code();
+    if report.recording.trace.is_empty() || lacks_state {
         let cannot_explain = |reason: &dyn Display| {
             program.terminal.notice(&format!("the violation cannot be explained: {reason}"));
             None
         };
-        match repeat_job(job, report, &RunOptions { keep_events: true, ..job.options.clone() }) {
+        match repeat_job(job, report, &job.options.clone().explaining(report)) {
             // Events are numbered differently in a traced run, so the whole report is replaced.
             Ok(Repetition::Same(traced)) => *report = traced,
             Ok(Repetition::CutShort(traced)) => {
@@ -332,7 +359,7 @@ fn build_story(job: &Job<'_>, report: &mut RunReport, program: &Program<'_>) -> 
         return Story::of_excused(&job.scenario, report);
     };
     // A diagnosis compares runs, so it proves nothing about nodes that are not deterministic.
-    if report.difference.is_some() {
+    if report.difference.is_some() || job.is_single_run() {
         return Some(story);
     }
     // Losses are listed in the records of `shrink` and `crash-test`, which are short.
@@ -349,6 +376,23 @@ fn build_story(job: &Job<'_>, report: &mut RunReport, program: &Program<'_>) -> 
         (effort, &interrupt::is_interrupted),
     );
     Some(story)
+}
+
+/// Repeats a run whose states have filled their room before the moment that its page is about.
+fn move_states_to_focus(
+    job: &Job<'_>,
+    run: &mut RunReport,
+    story: Option<&Story>,
+    at: Option<Instant>,
+) -> Result<(), Failure> {
+    let Some(focus) = at.or(story.map(|story| story.at)) else { return Ok(()) };
+    if run.recording.snapshots_end.is_some_and(|end| end <= focus) {
+        let options = job.options.clone().showing(run, focus.as_nanos());
+        if let Repetition::Same(again) = repeat_job(job, run, &options)? {
+            run.recording = again.recording;
+        }
+    }
+    Ok(())
 }
 
 fn write_files(
@@ -407,9 +451,10 @@ pub fn page_data(
         command: format!("{} --seed {}", program.run_command(name, &[], set), scenario.seed),
         system,
         scenario,
-        options: RunOptions { keep_trace: true, ..RunOptions::default() },
+        options: RunOptions { keep_trace: true, ..RunOptions::default().explained() },
         origin: ScenarioSource::Scenario { name, without: &[], set },
         check_determinism: false,
+        is_replay: false,
     };
     let mut run = RunReport { replay: job.command.clone(), ..run_job(&job, &job.options)? };
     let story = build_story(&job, &mut run, program);

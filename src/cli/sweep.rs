@@ -94,11 +94,11 @@ fn trace_examples(
     program: &Program<'_>,
 ) -> Vec<TracedFailure> {
     let repeater = Repeater::new(job.system, &job.scenario);
-    let options = RunOptions { keep_trace: true, ..RunOptions::default() };
     let mut traced = Vec::new();
     for cause in report.causes.clone() {
         let mut run = report.examples[&cause.example.seed].clone();
         run.replay = cause.example.replay;
+        let options = RunOptions::default().showing(&run, cause.example.at_ns);
         match repeater.repeat(&mut run, &options) {
             Ok(Repetition::Same(again)) => run = again,
             Ok(Repetition::CutShort(_)) => {}

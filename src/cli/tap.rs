@@ -7,9 +7,8 @@ use std::sync::Mutex;
 
 use elara_base::node::tap::{Tap, TapInterest, Tapped};
 use elara_base::primitives::time::Instant;
-use elara_base::trace::Endpoint;
-use elara_base::words::Words;
 use elara_report::pcap;
+use elara_run::machine_names;
 use elara_run::systems::System;
 use elara_scenario::{Scenario, name_hint};
 
@@ -113,12 +112,9 @@ impl Capture {
 }
 
 /// The clients and the administrator of real servers run programs too.
-fn check_machine_name(name: &str, scenario: &Scenario) -> Result<(), Failure> {
-    let (nodes, clients) = (&scenario.cluster.names, scenario.workload.groups().count());
-    let count = nodes.len() + if scenario.system.deployment.is_some() { clients + 1 } else { 0 };
-    let words = Words::of_cluster(nodes, clients);
-    let names: Vec<String> = (0..count as u32).map(|it| words.endpoint(Endpoint(it))).collect();
-    if name == ALL_NODES || names.iter().any(|it| it == name) {
+pub fn check_machine_name(name: &str, scenario: &Scenario) -> Result<(), Failure> {
+    let names = machine_names(scenario);
+    if name == ALL_NODES || names.iter().any(|known| known == name) {
         return Ok(());
     }
     let hint = name_hint(name, names.iter().map(String::as_str));

@@ -69,6 +69,11 @@ pub fn check_destination(to: &Path) -> io::Result<()> {
     }
 }
 
+/// Whether an [`export`] of this disk may write anything.
+pub fn has_files(disk: &mut dyn DiskDriver) -> bool {
+    !Disk::new(disk, &mut Effects::default()).names("").is_ok_and(|names| names.is_empty())
+}
+
 /// Writes the working directory of a program, or the disk of any other node, into the folder `to`. `folder` is the real directory
 /// in which a command has run: its untouched files are copied too. The disk is read, so its later random numbers differ.
 ///

@@ -66,6 +66,7 @@ impl Account {
             (&worst.checker, words(worst), [head].into_iter().chain(facts).collect())
         };
         lines.extend(also_violated(run, checker));
+        lines.extend(run.state_lines());
         lines.extend(run.stopped.as_ref().map(|stop| format!("Note: {stop}.")));
         let first_broken =
             (first.checker != *checker).then(|| format!("{}: {}", first.checker, words(first)));
@@ -102,7 +103,7 @@ pub(super) fn traced(
     run: &mut RunReport,
 ) -> Option<RunReport> {
     run.conclusive_violations().next()?;
-    let options = RunOptions { keep_events: true, ..RunOptions::default() };
+    let options = RunOptions::default().explaining(run);
     match Repeater::new(system, scenario).repeat(run, &options) {
         Ok(Repetition::Same(traced)) => Some(traced),
         Ok(Repetition::CutShort(_) | Repetition::Different) | Err(_) => None,

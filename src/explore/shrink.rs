@@ -386,7 +386,7 @@ impl Shrinker<'_> {
         let complete = !self.runner.must_stop();
         let checker = self.runner.checker().to_owned();
         let mut scenario = self.best.scenario.clone();
-        let traced = RunOptions { keep_trace: true, ..RunOptions::default() };
+        let traced = RunOptions { keep_trace: true, ..RunOptions::default().explained() };
         let (Repetition::Same(report) | Repetition::CutShort(report)) =
             Repeater::new(system, &scenario).repeat(&mut self.best.report, &traced)?
         else {

@@ -17,8 +17,8 @@ pub use elara_crash::this_test::command_of_this_test;
 use elara_run::options::RunOptions;
 use elara_run::repeat::{Repeater, difference_notice};
 use elara_run::report::{RunReport, RunVerdict};
-use elara_run::run_on;
 use elara_run::systems::{System, shipped};
+use elara_run::{run_explained, run_on};
 use elara_scenario::book::descriptions;
 use elara_scenario::expectations::Expectation;
 use elara_scenario::{Scenario, seed};
@@ -73,7 +73,7 @@ pub fn expect_ok(file: &str, seeds: RangeInclusive<u64>) {
 }
 
 /// Runs a scenario with each of these seeds in parallel, and expects every run to be ok. If the
-/// environment variable `ELARA_SEED` is set, only that seed runs.
+/// environment variable `ELARA_SEED` is set, only that seed runs: once, and without shrinking.
 ///
 /// # Panics
 /// At the first violation: with its shrunk counterexample, which is saved in `target/elara`, and
@@ -81,7 +81,13 @@ pub fn expect_ok(file: &str, seeds: RangeInclusive<u64>) {
 /// reached a `sometimes` of the system, or if there are no seeds.
 #[track_caller]
 pub fn expect_ok_on(system: &dyn System, scenario: &Scenario, seeds: RangeInclusive<u64>) {
-    let (from, to) = chosen_seed().map_or(seeds.into_inner(), |seed| (seed, seed));
+    if let Some(seed) = chosen_seed() {
+        let run = hold(system, &Scenario { seed, ..scenario.clone() }, ShrinkBudget::default());
+        let run = run.unwrap_or_else(|message| panic!("{message}"));
+        assert!(run.as_expected, "seed {seed} is unknown: {}", run.unknown_because.join("; "));
+        return;
+    }
+    let (from, to) = seeds.into_inner();
     assert!(from <= to, "the range of seeds is empty, so the test would run nothing");
     let scenario = &expecting_ok(scenario);
     let options = SweepOptions {
@@ -122,8 +128,14 @@ pub fn hold(
 ) -> Result<RunReport, String> {
     let (scenario, options) = (&expecting_ok(scenario), &RunOptions::default());
     let cannot_run = |error| format!("cannot run {}: {error}", scenario.name);
-    let mut run = run_on(system, scenario, options).map_err(cannot_run)?;
-    if is_run_twice(run.seed) {
+    let is_replay = chosen_seed().is_some();
+    let run = if is_replay {
+        run_explained(system, scenario, options, &|| false)
+    } else {
+        run_on(system, scenario, options)
+    };
+    let mut run = run.map_err(cannot_run)?;
+    if !is_replay && is_run_twice(run.seed) {
         Repeater::new(system, scenario).repeat(&mut run, options).map_err(cannot_run)?;
     }
     match (run.fails(), &run.difference) {

@@ -8,6 +8,7 @@ mod operations;
 mod relevance;
 mod selection;
 mod spans;
+mod states;
 mod window;
 
 use elara_base::primitives::ids::NodeId;
@@ -22,6 +23,7 @@ pub(crate) use crate::scene::operations::harms;
 pub use crate::scene::operations::{Activity, Harm, Proof, SceneOperation};
 pub(crate) use crate::scene::spans::COLOURS;
 pub use crate::scene::spans::{Absence, SceneFault, SceneRole};
+pub use crate::scene::states::StateChange;
 use crate::scene::window::Window;
 use crate::text::expectation;
 
@@ -79,6 +81,12 @@ pub struct Scene {
     /// elections, and the latest claims of each node before the next complete part. A page writes them with their fields.
     #[serde(skip)]
     pub events: Vec<SceneEvent>,
+    /// The changes of the nodes' states at these events.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub states: Vec<StateChange>,
+    /// The time from which the states are unknown, if they were too large to keep them all.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub states_end_ns: Option<u64>,
     /// The gaps: the number of the next event, and how many events are missing before it.
     pub missing: Vec<(u64, u64)>,
     /// The evidence of the violation: each fact, with its event if it has one.
@@ -193,10 +201,13 @@ impl Scene {
                 })
                 .collect(),
             events: Vec::new(),
+            states: Vec::new(),
+            states_end_ns: run.recording.snapshots_end.map(Instant::as_nanos),
             activity: operations::activity(run, index),
         };
         scene.events = events::in_words((run, &words), &events, &scene);
         events::rank(&mut scene);
+        scene.states = states::changes(run, &words, &scene.events);
         scene
     }
 

@@ -3,7 +3,7 @@
 use elara_explore::shrink::{Shrunk, Size};
 use serde_json::{Value, json};
 
-use crate::text::{ColorMode, Detail, Style, TextColor, span, wrapped};
+use crate::text::{ColorMode, Detail, Style, TextColor, span, state_text, wrapped};
 
 /// Where the command line saved the shrunk failure, and how long shrinking took.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -32,6 +32,7 @@ pub fn text(shrunk: &Shrunk, saved: &SavedRecord, style: Style) -> String {
             }
             text.push('\n');
         }
+        text += &state_text(&shrunk.report, "  ");
     }
     if !shrunk.harsher.is_empty() {
         text += &format!("{}\n", colors.paint(TextColor::Bold, "Harsher than the original"));

@@ -116,7 +116,13 @@ pub fn render(run: &RunReport, story: Option<&Story>, next: Option<&str>, style:
         }
         None => course::render(run, style.width),
     };
-    head + &middle + &tail
+    head + &middle + &state_text(run, "") + &tail
+}
+
+/// The paragraph about the state of the nodes at a violation, if there is one. It is not wrapped.
+pub(crate) fn state_text(run: &RunReport, indent: &str) -> String {
+    let text: String = run.state_lines().iter().flat_map(|line| [indent, line, "\n"]).collect();
+    if text.is_empty() { text } else { text + "\n" }
 }
 
 /// The number of rows that a text takes in a terminal with `width` columns. Colours take no room.

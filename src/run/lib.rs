@@ -27,6 +27,7 @@ pub mod report;
 mod overview;
 pub mod pool;
 pub mod shard;
+pub mod state;
 mod stop;
 pub mod systems;
 mod usage;
@@ -39,22 +40,23 @@ use std::ops::ControlFlow;
 
 use elara_base::node::Detached;
 use elara_base::primitives::ids::NodeId;
-use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::Instant;
 use elara_base::system::deployment;
+use elara_base::trace::Endpoint;
+use elara_base::words::Words;
 use elara_checkers::PANIC;
 use elara_scenario::{Scenario, ScenarioError};
 use elara_simulation::Simulation;
+use elara_simulation::inspection::RunDisks;
 use elara_simulation::options::{RecordingLevel, SimulationOptions};
 use elara_simulation::world::assumptions::{Assumptions, Budget};
-use elara_simulation::world::disk::SimulatedDisk;
 
 use crate::nemesis::Experiment;
 pub use crate::nemesis::expand;
 use crate::options::RunOptions;
 use crate::overview::RunContext;
 use crate::programs::RunInputs;
-use crate::report::RunReport;
+use crate::report::{RunReport, StopCause};
 use crate::systems::System;
 
 /// Why a scenario cannot be run.
@@ -142,6 +144,24 @@ pub fn run_until(
     run_valid(system, scenario, options, stop)
 }
 
+/// Like [`run_until`], but keeps all that explains a failure. So the output and the breakpoints of
+/// the nodes belong to a single run. Only if its trace gets full, it is repeated without one.
+///
+/// # Errors
+/// As [`run`].
+pub fn run_explained(
+    system: &dyn System,
+    scenario: &Scenario,
+    options: &RunOptions,
+    stop: &(dyn Fn() -> bool + Sync),
+) -> Result<RunReport, RunError> {
+    let run = run_until(system, scenario, &options.clone().explained(), stop)?;
+    if run.was_stopped_by(StopCause::Trace) && !options.keep_trace {
+        return run_until(system, scenario, options, stop);
+    }
+    Ok(run)
+}
+
 /// Runs a scenario without validating it. The shrinker makes thousands of short runs, and validating a long script takes as
 /// long as a run.
 ///
@@ -170,37 +190,50 @@ pub fn run_valid(
     .map(|(report, inputs)| RunReport { inputs, ..report })
 }
 
-/// Runs a valid scenario up to a time, and gives up the real processes of a node for a debugger. `None` if it has none then.
+/// Runs a valid scenario up to a time, and gives up the real processes of a node or a client for a
+/// debugger. `None` if it has none then.
 ///
 /// # Errors
 /// As [`run_valid`].
 pub fn detach_at(
     system: &dyn System,
     scenario: &Scenario,
-    node: NodeId,
+    machine: &str,
     time: Instant,
 ) -> Result<Option<Detached>, RunError> {
     with_simulation(system, scenario, &RunOptions::default(), |simulation, context| {
-        // A swarm may have left the node out.
-        let exists = node.index() < context.scenario.cluster.size();
-        exists.then(|| simulation.detach_at(node, time)).flatten()
+        // A swarm may have left some machines out.
+        let index = machine_names(context.scenario).iter().position(|name| name == machine)?;
+        simulation.detach_at(NodeId(index as u32), time)
     })
     .map(|(detached, _)| detached)
 }
 
-/// Runs a valid scenario up to a time. Returns the disk of each node that has lost power by then, as its last power failure has
-/// left it.
+/// The names of all machines in the order of their numbers. Only clients of real servers have one.
+#[must_use]
+pub fn machine_names(scenario: &Scenario) -> Vec<String> {
+    let (nodes, clients) = (&scenario.cluster.names, scenario.workload.groups().count());
+    let count = nodes.len() + if scenario.system.deployment.is_some() { clients + 1 } else { 0 };
+    let words = Words::of_cluster(nodes, clients);
+    (0..count as u32).map(|number| words.endpoint(Endpoint(number))).collect()
+}
+
+/// Repeats a run for its disks. Power failures after its first violation do not count.
 ///
 /// # Errors
 /// As [`run_valid`].
-pub fn disks_after_power_failure(
+pub fn disks_of(
     system: &dyn System,
     scenario: &Scenario,
-    options: &RunOptions,
-    time: Instant,
-) -> Result<SortedMap<NodeId, SimulatedDisk>, RunError> {
-    with_enclosed_simulation(system, scenario, options, |simulation, _| {
-        simulation.disks_after_power_failure(time)
+    run: &RunReport,
+) -> Result<RunDisks, RunError> {
+    let options =
+        RunOptions { seed: Some(run.seed), without: run.without.clone(), ..RunOptions::default() };
+    let end = Instant::from_nanos(run.virtual_ns);
+    let first = run.conclusive_violations().next().or(run.violations.first());
+    let violation = first.map_or(end, |violation| violation.found.at);
+    with_enclosed_simulation(system, scenario, &options, |simulation, _| {
+        simulation.disks(violation, end)
     })
     .map(|(disks, _)| disks)
 }
@@ -292,7 +325,7 @@ fn simulate<T>(
         },
         clocks_understate: scenario.clock.may_exceed_bound(scenario.length()),
     };
-    let mut simulation = simulation_options(scenario, options);
+    let mut simulation = simulation_options(system, scenario, options);
     (simulation.runs_programs, simulation.swarm) = (system.runs_programs(), swarm);
     // Three recovery times: to recover if there was no quiet phase, for the last operations, and for the audit's reads.
     // Real servers get only the two that `progress` needs, because their time is expensive.
@@ -321,11 +354,19 @@ fn simulate<T>(
     Ok(then(simulation.with_first_disks(&first_disks), context))
 }
 
-fn simulation_options(scenario: &Scenario, options: &RunOptions) -> SimulationOptions {
+fn simulation_options(
+    system: &dyn System,
+    scenario: &Scenario,
+    options: &RunOptions,
+) -> SimulationOptions {
+    let is_lesson = options.keep_trace && scenario.lesson.is_some();
+    let states_from = if is_lesson {
+        Some(Instant::ZERO)
+    } else {
+        options.states_from.filter(|_| !system.runs_programs())
+    };
     let recording = match options {
-        RunOptions { keep_trace: true, .. } if scenario.lesson.is_some() => {
-            RecordingLevel::Snapshots
-        }
+        RunOptions { keep_trace: true, .. } if states_from.is_some() => RecordingLevel::Snapshots,
         RunOptions { keep_trace: true, .. } => RecordingLevel::Trace,
         RunOptions { keep_events: true, .. }
             if scenario.system.description.has_wrapped_messages() =>
@@ -358,6 +399,8 @@ fn simulation_options(scenario: &Scenario, options: &RunOptions) -> SimulationOp
         has_setup: scenario.system.description.has_setup,
         tail: scenario.tail.unwrap_or_default(),
         recording,
+        states_from,
+        state_format: system.state_format(),
         tap: options.tap.clone(),
         limits: scenario.limits,
         events_max: options.events_max,

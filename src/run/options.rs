@@ -8,6 +8,8 @@ use elara_base::node::unsynced::AddedSync;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::time::Instant;
 
+use crate::report::{RunReport, ViolationReport};
+
 /// Options of one run.
 #[derive(Clone, Debug, Default)]
 pub struct RunOptions {
@@ -22,6 +24,10 @@ pub struct RunOptions {
     pub keep_events: bool,
     /// Whether the report keeps the operations of the clients.
     pub keep_history: bool,
+    /// From this time on, a false invariant or a panic shows the state of the nodes. With
+    /// `keep_trace`, the report also keeps their states after each handler.
+    #[doc(hidden)]
+    pub states_from: Option<Instant>,
     /// Stops at the first violation of this checker, without running the others. Searches use it: they only need to know whether
     /// the violation still occurs. A checker that decides at the end of a run stops nothing early.
     pub stop_at: Option<String>,
@@ -36,6 +42,40 @@ pub struct RunOptions {
     /// Updated during the run.
     #[doc(hidden)]
     pub progress: Progress,
+}
+
+/// A page of a long run has the states of about this many events before its focus.
+const EVENTS_BEFORE_FOCUS: u64 = 500;
+
+#[doc(hidden)]
+impl RunOptions {
+    /// The options of a run that can be explained without a repetition.
+    #[must_use]
+    pub fn explained(self) -> Self {
+        Self { keep_events: true, states_from: Some(Instant::ZERO), ..self }
+    }
+
+    /// The options for repeating a run, to explain its violations.
+    #[must_use]
+    pub fn explaining(self, run: &RunReport) -> Self {
+        // The states that violate an `eventually` may be much older than its deadline.
+        let needed_from = |violation: &ViolationReport| {
+            if violation.property.is_liveness() { Instant::ZERO } else { violation.found.at }
+        };
+        Self {
+            keep_events: true,
+            states_from: run.violations.iter().map(needed_from).min(),
+            ..self
+        }
+    }
+
+    /// The options for repeating a run, for a page about the moment `focus_ns`.
+    #[must_use]
+    pub fn showing(self, run: &RunReport, focus_ns: u64) -> Self {
+        let lead_ns = (run.virtual_ns / run.events.max(1)).saturating_mul(EVENTS_BEFORE_FOCUS);
+        let states_from = Some(Instant::from_nanos(focus_ns.saturating_sub(lead_ns)));
+        Self { keep_trace: true, states_from, ..self }
+    }
 }
 
 /// The virtual time that a run has reached. The run writes it, and any thread may read it.

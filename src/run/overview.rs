@@ -92,6 +92,7 @@ pub(super) fn report(context: RunContext<'_>, mut outcome: Outcome) -> RunReport
             trace: outcome.trace,
             texts: outcome.texts,
             snapshots: outcome.snapshots,
+            snapshots_end: outcome.snapshots_end,
             history: outcome.history,
         },
         ..judged
@@ -165,6 +166,7 @@ fn violations(outcome: &Outcome, overview: &Overview) -> Vec<ViolationReport> {
             at_ns: found.at.as_nanos(),
             message: words.resolve(&found.message),
             evidence: found.evidence.iter().map(|fact| fact.line(&words)).collect(),
+            state: found.dump.iter().flat_map(|dump| crate::state::lines(dump, &words)).collect(),
             status: ViolationStatus::Counts,
             property,
             found,

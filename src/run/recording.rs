@@ -2,6 +2,7 @@
 
 use elara_base::history::HistoryEvent;
 use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::time::Instant;
 use elara_base::trace::Event;
 use elara_simulation::outcome::NodeSnapshot;
 
@@ -13,9 +14,12 @@ pub struct RunRecording {
     /// Texts for some events, by event number, such as the content of a message or the name of a timer.
     #[doc(hidden)]
     pub texts: SortedMap<u64, String>,
-    /// The memory of nodes after each handler, if the scenario is a lesson.
+    /// The memory of nodes after each handler, for a lesson or a page.
     #[doc(hidden)]
     pub snapshots: Vec<NodeSnapshot>,
+    /// The time from which there was no room for more snapshots, if there is one.
+    #[doc(hidden)]
+    pub snapshots_end: Option<Instant>,
     /// The history of the clients.
     pub history: Vec<HistoryEvent>,
 }

@@ -312,6 +312,14 @@ impl RunReport {
         })
     }
 
+    /// The lines about the state at the first violation that has any.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn state_lines(&self) -> Vec<String> {
+        let first = self.conclusive_violations().find(|violation| !violation.state.is_empty());
+        first.map(|violation| violation.state.clone()).unwrap_or_default()
+    }
+
     /// Whether it has a violation that is neither known nor expected, or lacks the expected one.
     /// An unknown run neither fails nor passes.
     #[must_use]

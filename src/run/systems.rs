@@ -2,6 +2,7 @@
 //!
 //! elara's own systems are found by name. Library users build theirs in code, with [`OwnSystem`]; both run in the same way.
 
+use std::fmt;
 use std::sync::Arc;
 
 use elara_base::book::ShippedSystem;
@@ -9,7 +10,9 @@ use elara_base::node::Node;
 use elara_base::node::host::{Host, Nodes};
 use elara_base::primitives::ids::NodeId;
 use elara_base::system::{DEFAULT_DESCRIPTION, Description, SystemConfig};
-use elara_checkers::invariant::{Invariant, InvariantResult, NodeStates};
+use elara_checkers::invariant::{
+    Invariant, InvariantResult, NodeStates, StateFormat, debug_format,
+};
 use elara_checkers::{Checker, Property, When};
 use elara_scenario::book::SYSTEMS;
 use elara_scenario::systems::SystemChoice;
@@ -48,6 +51,12 @@ pub trait System: Sync {
     #[doc(hidden)]
     fn invariants(&self) -> &[Invariant] {
         &[]
+    }
+
+    /// The format of the memory of its nodes, if reports show it.
+    #[doc(hidden)]
+    fn state_format(&self) -> Option<StateFormat> {
+        None
     }
 
     /// The properties of the system's own checkers and invariants.
@@ -137,6 +146,7 @@ pub struct OwnSystem<N> {
     factory: Arc<NodeFactory<N>>,
     checkers: Vec<Box<CheckerFactory>>,
     invariants: Vec<Invariant>,
+    state_format: Option<StateFormat>,
 }
 
 impl<N: Node> OwnSystem<N> {
@@ -157,7 +167,18 @@ impl<N: Node> OwnSystem<N> {
             factory: Arc::new(factory),
             checkers: Vec::new(),
             invariants: Vec::new(),
+            state_format: None,
         }
+    }
+
+    /// Shows the `Debug` text of each node in the report page, and at a panic or a false
+    /// invariant. [`always`](Self::always) and [`eventually`](Self::eventually) imply it.
+    #[must_use]
+    pub fn show_state(self) -> Self
+    where
+        N: fmt::Debug,
+    {
+        Self { state_format: Some(debug_format::<N>()), ..self }
     }
 
     /// Adds a safety invariant: `holds` must be true after every handler of every node.
@@ -169,9 +190,12 @@ impl<N: Node> OwnSystem<N> {
         mut self,
         name: &'static str,
         holds: impl FnMut(&NodeStates<'_, N>) -> R + Clone + Send + Sync + 'static,
-    ) -> Self {
+    ) -> Self
+    where
+        N: fmt::Debug,
+    {
         self.invariants.push(Invariant::new(name, When::Always, holds));
-        self
+        self.show_state()
     }
 
     /// Adds a liveness property: when the faults are over, `holds` must become true and stay true.
@@ -185,9 +209,12 @@ impl<N: Node> OwnSystem<N> {
         mut self,
         name: &'static str,
         holds: impl FnMut(&NodeStates<'_, N>) -> R + Clone + Send + Sync + 'static,
-    ) -> Self {
+    ) -> Self
+    where
+        N: fmt::Debug,
+    {
         self.invariants.push(Invariant::new(name, When::Eventually, holds));
-        self
+        self.show_state()
     }
 
     /// Adds a coverage point: `holds` must be true at some moment of some run. If it never is, a
@@ -225,6 +252,10 @@ impl<N: Node> System for OwnSystem<N> {
 
     fn checkers(&self, _: &SystemConfig) -> Vec<Box<dyn Checker>> {
         self.checkers.iter().map(|build| build()).collect()
+    }
+
+    fn state_format(&self) -> Option<StateFormat> {
+        self.state_format
     }
 
     fn invariants(&self) -> &[Invariant] {

@@ -15,6 +15,10 @@ pub struct ViolationReport {
     pub message: String,
     /// The evidence, in order.
     pub evidence: Vec<String>,
+    /// For an invariant or a panic: lines with the state of the nodes, the changes and the notes of
+    /// the last handler, and the backtrace. Only a run that is explained has them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub state: Vec<String>,
     /// Whether it counts against the system.
     pub status: ViolationStatus,
     /// The violated property.

@@ -11,12 +11,9 @@ use elara_base::node::timers::TimerKey;
 use elara_base::primitives::ids::{GroupId, NodeId};
 use elara_base::system::{SETUP_DONE, THREAD_STARVED};
 use elara_base::trace::Fact;
-use elara_base::trace::excerpt::TraceText;
 
 use crate::faults::SeenSign;
 use crate::machine::{PendingEffect, QueuedInput};
-use crate::options::RecordingLevel;
-use crate::outcome::NodeSnapshot;
 use crate::panics::run_node_code;
 use crate::{QueuedEvent, Simulation, SimulationPhase};
 
@@ -40,6 +37,10 @@ impl Simulation {
 
     /// Runs one handler now. Its effects start after the handler's processor time.
     fn run_handler(&mut self, node: NodeId, cause: u64, input: Input) {
+        let is_watched = self.states.is_on(self.now);
+        if is_watched {
+            self.before_watched_handler(node);
+        }
         let machines = self.machines.len() as u32;
         let machine = &mut self.machines[node.index()];
         machine.disk.begin_handler();
@@ -58,29 +59,14 @@ impl Simulation {
         let view = Machine::new(parts).with_version(machine.version);
         run_node_code(node, || self.host.handle(input, view, &mut machine.timers));
         machine.busy_until = self.effects.now;
-        if self.observer.recording == RecordingLevel::Snapshots {
-            self.take_snapshot(node);
+        if is_watched {
+            self.after_watched_handler(node);
         }
         self.queue_timers(node);
         self.perform_effects(node, cause);
         if self.observer.checkers.has_invariants() {
             self.check_invariants(Some(node), cause);
         }
-    }
-
-    /// Records the memory of a node whose handler has just returned.
-    #[cold]
-    fn take_snapshot(&mut self, node: NodeId) {
-        let timers = self.machines[node.index()].timers.deadlines().map(|(timer, deadline)| {
-            let mut name = TraceText::default();
-            // The write fails when the excerpt is full.
-            let _ = self.host.describe_timer(node, timer, &mut name);
-            (name.into(), deadline)
-        });
-        let (timers, variables) =
-            run_node_code(node, || (timers.collect(), self.host.variables(node)));
-        let (after, at) = (self.observer.trace.last_number(), self.effects.now);
-        self.observer.outcome.snapshots.push(NodeSnapshot { node, after, at, variables, timers });
     }
 
     /// Queues the events of the timers that were set or rescheduled.

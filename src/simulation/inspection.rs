@@ -10,6 +10,14 @@ use crate::Simulation;
 use crate::panics::catch_node_panic;
 use crate::world::disk::{FirstDisk, SimulatedDisk};
 
+/// The disks of a run. The machines of clients have the numbers after those of the nodes.
+pub struct RunDisks {
+    /// Those that have lost power, as their last power failure has left them.
+    pub after_power_failure: SortedMap<NodeId, SimulatedDisk>,
+    /// All of them at the end, with their unsynced changes.
+    pub at_end: SortedMap<NodeId, SimulatedDisk>,
+}
+
 impl Simulation {
     /// Runs all events up to a time, and then gives up the real processes of a node for a debugger. `None` if the node has none
     /// then, or if the run ends before.
@@ -21,23 +29,23 @@ impl Simulation {
         detached.ok()?
     }
 
-    /// Runs all events up to a time. Returns the disk of each node that has lost power by then, as its last power failure has
-    /// left it.
+    /// Runs all events up to `end`. The power failures that count are those up to `violation`.
     #[must_use]
-    pub fn disks_after_power_failure(mut self, time: Instant) -> SortedMap<NodeId, SimulatedDisk> {
+    pub fn disks(mut self, violation: Instant, end: Instant) -> RunDisks {
         let mut disks: SortedMap<NodeId, SimulatedDisk> = SortedMap::new();
         let mut keep_disks = |simulation: &Self| {
             for machine in &simulation.machines {
                 let known = disks.get(&machine.id).map_or(0, DiskDriver::power_failures);
-                if machine.disk.power_failures() > known {
+                if simulation.now <= violation && machine.disk.power_failures() > known {
                     disks.insert(machine.id, machine.disk.clone());
                 }
             }
         };
         // A node that panics ends the run, and is often the reason why somebody wants its disk.
-        let _ = catch_node_panic(|| self.run_to(time, &mut keep_disks));
+        let _ = catch_node_panic(|| self.run_to(end, &mut keep_disks));
         self.drop_nodes();
-        disks
+        let at_end = self.machines.into_iter().map(|machine| (machine.id, machine.disk)).collect();
+        RunDisks { after_power_failure: disks, at_end }
     }
 
     /// Runs all events up to a time, by which the nodes have stopped. Returns their disks, for the start of other runs.

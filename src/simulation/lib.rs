@@ -39,7 +39,7 @@ mod clients;
 mod delivery;
 mod faults;
 mod handlers;
-mod inspection;
+pub mod inspection;
 pub mod latency;
 mod limits;
 mod links;
@@ -50,6 +50,7 @@ pub mod outcome;
 mod panics;
 mod servers;
 mod start;
+mod states;
 pub mod world;
 
 use elara_base::node::Node;
@@ -77,6 +78,7 @@ use crate::observe::Observer;
 use crate::options::{RecordingLevel, SimulationOptions};
 use crate::outcome::Outcome;
 use crate::panics::{catch_node_panic, run_node_code};
+use crate::states::StateRecorder;
 use crate::world::clock::Clocks;
 use crate::world::fault::TriggerSign;
 use crate::world::nemesis::swizzle;
@@ -166,6 +168,7 @@ pub struct Simulation {
     clocks: Clocks,
     faults: Faults,
     observer: Observer,
+    states: StateRecorder,
     /// A buffer for the current handler's effects.
     effects: Effects,
     /// A buffer for the current client's actions.
@@ -217,6 +220,7 @@ impl Simulation {
             clocks: Clocks::new(seed, cluster, &options.clock),
             faults: Faults::default(),
             observer: Observer::new(&options, checkers),
+            states: StateRecorder::new(&options),
             host,
             now: Instant::ZERO,
             phase: SimulationPhase::Calm,
@@ -256,8 +260,10 @@ impl Simulation {
         mut self,
         on_progress: &mut dyn FnMut(Instant) -> ControlFlow<()>,
     ) -> Outcome {
+        panics::WANTS_BACKTRACE.set(self.options.states_from.is_some());
         if let Err(panic) = catch_node_panic(|| self.run_events(on_progress)) {
-            self.observer.record_panic(self.now, &panic);
+            let dump = self.dump_at_panic(&panic);
+            self.observer.record_panic(self.now, &panic, dump);
         }
         self.finish()
     }
@@ -378,7 +384,7 @@ impl Simulation {
                 run_node_code(node, || self.host.waits_for(node))
             }) {
                 Ok(text) => waiting.push((node, text)),
-                Err(panic) => self.observer.record_panic(self.now, &panic),
+                Err(panic) => self.observer.record_panic(self.now, &panic, None),
             }
         }
         let (missed, has_nemesis_struck) = (self.missed_faults(), self.has_nemesis_struck());
@@ -417,7 +423,7 @@ impl Simulation {
             // Messages remain only after a panic, which has been reported already.
             run_node_code(NodeId(0), || self.host.clear());
         }) {
-            self.observer.record_panic(self.now, &panic);
+            self.observer.record_panic(self.now, &panic, None);
         }
     }
 }

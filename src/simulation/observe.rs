@@ -13,7 +13,7 @@ use elara_base::system::deployment::Deployment;
 use elara_base::trace::notice::NoticeReader;
 use elara_base::trace::{Endpoint, Event, Fact, FactOrigin, Interest, Moment, Stop, Trace};
 use elara_base::words::Words;
-use elara_checkers::invariant::Inspection;
+use elara_checkers::invariant::{Inspection, StateDump};
 use elara_checkers::{Checkers, Novelty, PANIC, Property, Verdict, Violation};
 use regex_lite::Regex;
 
@@ -285,15 +285,16 @@ impl Observer {
     }
 
     /// Records a panic in node code. Only the first one counts, because it may have caused the others.
-    pub fn record_panic(&mut self, at: Instant, panic: &NodePanic) {
+    pub fn record_panic(&mut self, at: Instant, panic: &NodePanic, dump: Option<Box<StateDump>>) {
         if self.has_panicked() {
             return;
         }
-        let NodePanic { node, message, location } = panic;
+        let NodePanic { node, message, location, .. } = panic;
         let place = location.as_ref().map(|it| format!(", at {it}")).unwrap_or_default();
         let message = Text::from(format!("{node} panicked: ")).quote(message).quote(place);
         let violation = Violation::new(at, message);
-        let violation = Violation { signature: location.clone(), ends_run: true, ..violation };
+        let violation =
+            Violation { signature: location.clone(), ends_run: true, dump, ..violation };
         self.outcome.add_violation(PANIC, violation, Novelty::New, self.stop_at.as_deref());
     }
 
@@ -356,14 +357,19 @@ impl Simulation {
             .filter_map(|machine| Some((machine.id, self.host.memory(machine.id)?)))
             .collect();
         let moment = Moment { at: self.now, event };
-        let inspection = Inspection { moment, handled_by, nodes: &nodes };
+        let states = &self.states;
+        let dump = &|| states.has_budget().then(|| states.dump(moment.at, &nodes, None))?;
+        let inspection = Inspection { moment, handled_by, nodes: &nodes, dump };
 
         // An invariant catches its own panics. As node code, it does not print them.
         let observer = &mut self.observer;
         let node = handled_by.unwrap_or(NodeId(0));
-        for (property, violation, novelty) in
+        for (property, mut violation, novelty) in
             run_node_code(node, || observer.checkers.inspect(inspection))
         {
+            if novelty != Novelty::Repeated {
+                violation.dump = states.dump(moment.at, &nodes, handled_by);
+            }
             observer.outcome.add_violation(
                 property,
                 violation,

@@ -6,8 +6,10 @@ use std::time::Duration;
 use elara_base::node::tap::Tap;
 use elara_base::node::unsynced::AddedSync;
 use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::time::Instant;
 use elara_base::system::SessionSupport;
 use elara_base::system::deployment::Deployment;
+use elara_checkers::invariant::StateFormat;
 
 use crate::client::workload::WorkloadOptions;
 use crate::world::assumptions::Assumptions;
@@ -72,6 +74,10 @@ pub struct SimulationOptions {
     pub watched_lines: Vec<&'static str>,
     /// The parts of the run to keep.
     pub recording: RecordingLevel,
+    /// The time from which snapshots are taken, and violations get a dump of the nodes' states.
+    pub states_from: Option<Instant>,
+    /// The format of those states, if the nodes have one.
+    pub state_format: Option<StateFormat>,
     /// The reader of system calls and packets.
     pub tap: Option<Arc<dyn Tap>>,
 }
@@ -103,6 +109,8 @@ impl Default for SimulationOptions {
             stop_at: None,
             watched_lines: Vec::new(),
             recording: RecordingLevel::Digest,
+            states_from: None,
+            state_format: None,
             tap: None,
         }
     }
@@ -120,7 +128,7 @@ pub enum RecordingLevel {
     Events,
     /// Also the nodes' descriptions of their messages and timers. Writing them takes longer than the rest of the run.
     Trace,
-    /// Also the variables and the timers of a node after each of its handlers.
+    /// Also the state and the timers of a node after each of its handlers.
     Snapshots,
 }
 

@@ -114,6 +114,8 @@ pub struct Outcome {
     pub texts: SortedMap<u64, String>,
     /// The memory of nodes, in order, if it was kept.
     pub snapshots: Vec<NodeSnapshot>,
+    /// The time from which there was no room for more of them, if there is one.
+    pub snapshots_end: Option<Instant>,
 }
 
 /// The memory of a node after a handler.
@@ -125,6 +127,8 @@ pub struct NodeSnapshot {
     pub after: u64,
     /// The time at which the handler ends.
     pub at: Instant,
+    /// Its `Debug` text, if its system shows states.
+    pub state: Option<String>,
     /// Its [variables](elara_base::node::Node::variables).
     pub variables: Vec<(&'static str, Vec<Text>)>,
     /// Its timers, each with the time at which it fires.

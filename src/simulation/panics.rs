@@ -5,6 +5,7 @@
 //! [`catch_node_panic`]: one `catch_unwind` for each run, not for each message. A panic outside node code is a bug in elara or a
 //! checker, and is passed on.
 
+use std::backtrace::Backtrace;
 use std::cell::Cell;
 use std::panic::{AssertUnwindSafe, PanicHookInfo, catch_unwind, resume_unwind};
 use std::sync::Once;
@@ -15,6 +16,9 @@ use elara_base::primitives::ids::NodeId;
 thread_local! {
     /// The node whose code is running.
     static RUNNING: Cell<Option<NodeId>> = const { Cell::new(None) };
+    /// Whether somebody will read the backtrace of a panic. A search may have thousands of panics.
+    pub(super) static WANTS_BACKTRACE: Cell<bool> = const { Cell::new(false) };
+    static BACKTRACE: Cell<Option<Backtrace>> = const { Cell::new(None) };
     /// The location of the last panic in node code.
     static LOCATION: Cell<Option<String>> = const { Cell::new(None) };
 }
@@ -25,6 +29,7 @@ pub(super) struct NodePanic {
     pub message: String,
     /// File, line and column, if they are known.
     pub location: Option<String>,
+    pub backtrace: Option<Backtrace>,
 }
 
 #[inline]
@@ -43,9 +48,12 @@ pub(super) fn catch_node_panic<R>(run: impl FnOnce() -> R) -> Result<R, NodePani
     let result = catch_unwind(AssertUnwindSafe(run));
     let running = RUNNING.replace(outer);
     result.map_err(|panic| match running {
-        Some(node) => {
-            NodePanic { node, message: panic_text(&*panic).to_owned(), location: LOCATION.take() }
-        }
+        Some(node) => NodePanic {
+            node,
+            message: panic_text(&*panic).to_owned(),
+            location: LOCATION.take(),
+            backtrace: BACKTRACE.take(),
+        },
         None => resume_unwind(panic),
     })
 }
@@ -58,6 +66,7 @@ fn install_hook() {
         std::panic::set_hook(Box::new(move |info: &PanicHookInfo<'_>| {
             // Where panics cannot be caught (WebAssembly), the printed message is all that remains.
             if RUNNING.get().is_some() && cfg!(panic = "unwind") {
+                BACKTRACE.set(WANTS_BACKTRACE.get().then(Backtrace::force_capture));
                 LOCATION.set(info.location().map(ToString::to_string));
             } else {
                 previous(info);

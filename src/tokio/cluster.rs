@@ -1,11 +1,11 @@
 //! The definition of a test: the service, its clients, other hosts, invariants and the scenario.
 
 use std::any::TypeId;
-use std::fs;
 use std::marker::PhantomData;
 use std::ops::RangeInclusive;
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
+use std::{fmt, fs};
 
 use elara::checker::{Checker, When};
 use elara::scenario::Scenario;
@@ -15,7 +15,7 @@ use elara::system::{
 use elara_base::node::host::{Host, Nodes};
 use elara_base::system::OtherHost;
 use elara_checkers::exit::Exit;
-use elara_checkers::invariant::Invariant;
+use elara_checkers::invariant::{Invariant, StateFormat, debug_format};
 use elara_net::packet::PACKET_NAMES;
 use serde_json::{Value as Json, json};
 use tracing_core::{Dispatch, Level, LevelFilter, dispatcher};
@@ -55,6 +55,7 @@ pub fn service<S: 'static>(
         functions: &[],
         other_hosts: Vec::new(),
         invariants: Vec::new(),
+        state_format: None,
         checkers: Vec::new(),
         description: DEFAULTS,
         changes: Vec::new(),
@@ -78,6 +79,7 @@ pub struct Cluster<S = ()> {
     functions: &'static [&'static str],
     other_hosts: Vec<(OtherHost, Main)>,
     invariants: Vec<Invariant>,
+    state_format: Option<StateFormat>,
     checkers: Vec<Box<dyn Fn() -> Box<dyn Checker> + Send + Sync>>,
     pub(crate) description: Description,
     changes: Vec<String>,
@@ -169,8 +171,11 @@ impl<S: 'static> Cluster<S> {
         self,
         name: &'static str,
         holds: impl FnMut(&NodeStates<'_, S>) -> R + Clone + Send + Sync + 'static,
-    ) -> Self {
-        self.with_invariant(name, When::Always, holds)
+    ) -> Self
+    where
+        S: fmt::Debug,
+    {
+        self.with_invariant(name, When::Always, holds).show_state()
     }
 
     /// Adds a liveness property: see [`OwnSystem::eventually`](elara::system::OwnSystem::eventually).
@@ -178,8 +183,11 @@ impl<S: 'static> Cluster<S> {
         self,
         name: &'static str,
         holds: impl FnMut(&NodeStates<'_, S>) -> R + Clone + Send + Sync + 'static,
-    ) -> Self {
-        self.with_invariant(name, When::Eventually, holds)
+    ) -> Self
+    where
+        S: fmt::Debug,
+    {
+        self.with_invariant(name, When::Eventually, holds).show_state()
     }
 
     /// Adds a coverage point: see [`OwnSystem::sometimes`](elara::system::OwnSystem::sometimes).
@@ -189,6 +197,15 @@ impl<S: 'static> Cluster<S> {
         holds: impl FnMut(&NodeStates<'_, S>) -> R + Clone + Send + Sync + 'static,
     ) -> Self {
         self.with_invariant(name, When::Sometimes, holds)
+    }
+
+    /// Shows the `Debug` text of each node's state in the report page, and at a panic or a false
+    /// invariant. [`always`](Self::always) and [`eventually`](Self::eventually) imply it.
+    pub fn show_state(self) -> Self
+    where
+        S: fmt::Debug,
+    {
+        Self { state_format: Some(debug_format::<S>()), ..self }
     }
 
     fn with_invariant<R: InvariantResult>(
@@ -369,6 +386,10 @@ impl<S: 'static> System for Cluster<S> {
         }
         checkers.extend(self.checkers.iter().map(|build| build()));
         checkers
+    }
+
+    fn state_format(&self) -> Option<StateFormat> {
+        self.state_format
     }
 
     fn invariants(&self) -> &[Invariant] {

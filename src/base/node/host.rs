@@ -240,7 +240,7 @@ impl<N: Node> Host for Nodes<N> {
     }
 
     fn detach(&mut self, node: NodeId) -> Option<Detached> {
-        self.processes[node.index()].node.as_mut()?.detach()
+        self.processes.get_mut(node.index())?.node.as_mut()?.detach()
     }
 
     fn kind(&self, message: MessageKey) -> &'static str {

@@ -49,7 +49,7 @@ static TICKETS: Description = Description {
 };
 
 /// A node. All of this is in memory: a crash loses it, and `on_start` restores it from the disk.
-#[derive(Default)]
+#[derive(Debug, Default)]
 struct Tickets {
     /// The size of a block.
     block: u64,

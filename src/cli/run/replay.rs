@@ -74,8 +74,16 @@ fn replay_job<'a>(
             )));
         }
     };
-    // A seed has no recorded digest, so only a second run shows that it repeats.
-    let check_determinism = output.check_determinism || scenario.failure.is_none();
+    let check_determinism = output.check_determinism;
     let options = run_options(output);
-    Ok(Job { name: name.clone(), system, scenario, options, command, origin, check_determinism })
+    Ok(Job {
+        name: name.clone(),
+        system,
+        scenario,
+        options,
+        command,
+        origin,
+        check_determinism,
+        is_replay: true,
+    })
 }

@@ -14,11 +14,12 @@ use elara_run::systems::System;
 use elara_scenario::Scenario;
 use elara_scenario::fault::format_fault;
 use elara_scenario::systems::is_built_in;
+use elara_story::Story;
 
 use crate::account::{Account, also_violated};
 use crate::failure::{failure_scenario, file_name};
 use crate::shrink::{RUNS_MAX_DEFAULT, ShrinkError, ShrinkOptions, Shrunk, Size, shrink};
-use crate::testing::{FOLDER, SEED_VARIABLE};
+use crate::testing::{FOLDER, SEED_VARIABLE, chosen_seed};
 
 /// The lines of the explanation of a shrunk run.
 const EXPLANATION_LINES_MAX: usize = 19;
@@ -51,7 +52,8 @@ pub(super) fn report(
     let (mut lines, saved) = if let Some(shrunk) = try_shrink(system, scenario, &mut run, budget) {
         let mut story = shrunk.explanation();
         story.extend(also_violated(&shrunk.report, &shrunk.story.checker));
-        let lines = [shortened(story), counterexample(&shrunk)].concat();
+        let lines =
+            [shortened(story), shrunk.report.state_lines(), counterexample(&shrunk)].concat();
         (lines, save(&shrunk.scenario, &shrunk.file_name))
     } else {
         let record = failure_scenario(scenario, &run).expect("the violation was not expected");
@@ -71,7 +73,11 @@ fn try_shrink(
     run: &mut RunReport,
     budget: ShrinkBudget,
 ) -> Option<Shrunk> {
-    if budget.runs == 0 || system.runs_programs() || run.difference.is_some() {
+    if budget.runs == 0
+        || chosen_seed().is_some()
+        || system.runs_programs()
+        || run.difference.is_some()
+    {
         return None;
     }
     let start = WallClock::now();
@@ -98,7 +104,11 @@ pub(super) fn explanation(
     scenario: &Scenario,
     run: &mut RunReport,
 ) -> Vec<String> {
-    let mut lines = Account::repeating(system, scenario, run).story;
+    let mut lines = if run.recording.trace.is_empty() {
+        Account::repeating(system, scenario, run).story
+    } else {
+        Account::of(run, Story::of_first(scenario, run).as_ref()).story
+    };
     // The nodes run the same code, so one is enough. One that has ended has the most to show.
     let broken = run.symptoms.iter().rev().max_by_key(|it| it.symptoms.standard_error.len());
     if let Some(NodeSymptoms { node, symptoms }) = broken {

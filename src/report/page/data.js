@@ -27,8 +27,9 @@ import { firstWhere } from "./dom.js";
  *   causes: number[], off: string[], faults: Fault[], absences: Absence[], roles: Role[],
  *   operations: Operation[], events: Event[], checker: string, "is-seen": boolean, "around-ns": number,
  *   missing: [number, number][], evidence: [string, number | null][], "also-violated": [number, string][],
- *   diagnosis?: string[] }} Scene
- * @typedef {{ checker: string, "at-ns": number, message: string, evidence: string[] }} Violation
+ *   diagnosis?: string[], states?: StateChange[], "states-end-ns"?: number }} Scene
+ * @typedef {{ event: number, lane: number, fields: [string, string | null][] }} StateChange
+ * @typedef {{ checker: string, "at-ns": number, message: string, evidence: string[], state?: string[] }} Violation
  * @typedef {{ elara: string, scenario: string, system: string, seed: number | string, without: string[], verdict: string,
  *   "as-expected": boolean, violations: Violation[], "unknown-because": string[], held: string[],
  *   "nothing-to-check": Record<string, string>, "never-reached": string[], digest: string, "virtual-ns": number,

@@ -3,6 +3,7 @@
 import { make, moment, sentence } from "./dom.js";
 import { said } from "./data.js";
 import { claimsTable } from "./claims.js";
+import { stateView } from "./state.js";
 
 /** @typedef {import("./data.js").Known} Known */
 /** @typedef {import("./layout.js").View} View */
@@ -53,6 +54,9 @@ export function details(known, view, actions, hooks) {
   const more = known.detail(view.at);
   if (more && (event.kind === "sent" || event.kind === "delivered")) element.append(make("pre", {}, more));
   else if (more && event.kind !== "disk") element.append(make("p", {}, sentence(more)));
+  const dump = isViolation ? known.run.violations.find(({ state }) => state)?.state : undefined;
+  if (dump) element.append(make("pre", {}, dump.join("\n")));
+  element.append(...stateView(known, view, actions));
   element.append(make("h4", {}, `What nodes claim at ${moment(event["at-ns"])} s`), claimsTable(known, view, actions.node));
   return element;
 }

@@ -11,6 +11,7 @@ import { historyView, keyWord, runBars } from "./history.js";
 import { ZOOM_MIN } from "./layout.js";
 import { picture } from "./picture.js";
 import { player } from "./player.js";
+import { eventSearch } from "./search.js";
 
 const ZOOM = 1.6;
 const ZOOM_MAX = ZOOM ** 7;
@@ -129,6 +130,7 @@ export function runPage(element, page, hooks, signal) {
     },
     tools,
     filters,
+    eventSearch(known, view, actions.select),
     drawing.element,
   );
 

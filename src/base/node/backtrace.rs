@@ -1,0 +1,102 @@
+//! The backtrace of a panic in a node.
+//!
+//! It has dozens of frames of elara, of tokio and of the standard library, and a report shows few
+//! lines. So only the frames of the node and of its other dependencies are kept.
+
+/// The frames that are left out, by a part of their place.
+const RUNTIME_FILES: [&str; 4] = ["/rustc/", "tokio/traced", "/rustlib/", "/tokio-1."];
+
+/// The same by the start of their function. Those of the C library have no path.
+const RUNTIME_FUNCTIONS: [&str; 9] = [
+    "std::",
+    "core::",
+    "alloc::",
+    "test::",
+    "__rustc::",
+    "tokio::",
+    "elara_base::",
+    "elara_simulation::",
+    "elara_tokio::",
+];
+
+/// The panic hook runs inside this function.
+const BEFORE_NODE: &str = "__rust_end_short_backtrace";
+
+/// The callers of node code, by a part of their function or their place.
+const AFTER_NODE: [&str; 5] = [
+    "elara_simulation::",
+    "/node/host.rs:",
+    "/tokio/host.rs:",
+    "/runtime/task/core.rs:",
+    "tokio::runtime::task::",
+];
+
+/// The number of frames that are kept, from the innermost one on.
+const FRAMES_MAX: usize = 20;
+
+/// One line for each frame that is kept. `backtrace` is the text of a [`std::backtrace::Backtrace`],
+/// in which the line of a frame may be followed by one with its place.
+#[must_use]
+pub fn own_frames(backtrace: &str) -> Vec<String> {
+    let mut frames: Vec<(&str, Option<&str>)> = Vec::new();
+    for line in backtrace.lines().map(str::trim) {
+        match (line.strip_prefix("at "), frames.last_mut()) {
+            (Some(place), Some(frame)) => frame.1 = Some(place),
+            _ => frames.push((line.split_once(": ").map_or(line, |(_, function)| function), None)),
+        }
+    }
+    let first = frames.iter().position(|(function, _)| function.contains(BEFORE_NODE)).unwrap_or(0);
+    let inside = frames[first..].iter().take_while(|(function, place)| {
+        !AFTER_NODE
+            .iter()
+            .any(|part| function.contains(part) || place.is_some_and(|place| place.contains(part)))
+    });
+    let own = inside.filter_map(|&(function, place)| own_frame(function, place));
+    own.take(FRAMES_MAX).collect()
+}
+
+/// The line for a frame; `None` if it is left out.
+fn own_frame(function: &str, place: Option<&str>) -> Option<String> {
+    let path = function.trim_start_matches('<');
+    if RUNTIME_FUNCTIONS.iter().any(|start| path.starts_with(start)) {
+        return None;
+    }
+    let Some(place) = place else { return path.contains("::").then(|| function.to_owned()) };
+    if RUNTIME_FILES.iter().any(|part| place.contains(part)) || !place.contains(".rs:") {
+        return None;
+    }
+    // The place of a published crate starts with its name and version.
+    let published = place.split_once("/registry/src/").and_then(|(_, rest)| rest.split_once('/'));
+    Some(format!("{} in {function}", published.map_or(place, |(_, rest)| rest)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_frames_of_the_service_stay() {
+        let backtrace = "   0: core::panicking::panic_fmt
+             at /rustc/5980/library/core/src/panicking.rs:80:14
+   1: store::apply
+             at ./src/store.rs:7:5
+   2: <tokio::task::local::RunUntil<T> as core::future::future::Future>::poll
+   3: <redb::Table as Drop>::drop
+   4: block_on<F>
+             at /home/u/.cargo/registry/src/index.crates.io-1949/tokio-1.54.2/src/runtime/runtime.rs:348:18
+   5: commit
+             at /home/u/.cargo/registry/src/index.crates.io-1949/redb-3.0.0/src/db.rs:9:1
+   6: __libc_start_main
+   7: elara_simulation::Simulation::run_handler
+   8: store::tests::run
+";
+        assert_eq!(
+            own_frames(backtrace),
+            [
+                "./src/store.rs:7:5 in store::apply",
+                "<redb::Table as Drop>::drop",
+                "redb-3.0.0/src/db.rs:9:1 in commit"
+            ]
+        );
+    }
+}

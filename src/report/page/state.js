@@ -1,0 +1,60 @@
+// The state of a node after the current event, with the fields that the event has changed.
+
+import { make } from "./dom.js";
+
+/**
+ * The fields of a node after an event, and the earlier values of those that it has changed.
+ * @param {import("./data.js").StateChange[]} changes those of the node
+ * @param {number} event
+ */
+function fieldsAfter(changes, event) {
+  /** @type {Map<string, string | null>} */
+  const values = new Map();
+  /** @type {Map<string, string | null>} */
+  const earlier = new Map();
+  for (const change of changes.filter((it) => it.event <= event)) {
+    for (const [path, value] of change.fields) {
+      if (change.event === event) earlier.set(path, values.get(path) ?? null);
+      values.set(path, value);
+    }
+  }
+  // Fields keep the order of their declaration, and new items go to their collections.
+  const top = (/** @type {string} */ path) => path.split(/[.[]/)[0];
+  const tops = [...new Set([...values.keys()].map(top))];
+  const { compare } = new Intl.Collator("en", { numeric: true });
+  const rows = [...values].filter(([path, value]) => value !== null || earlier.has(path));
+  rows.sort(([one], [other]) => tops.indexOf(top(one)) - tops.indexOf(top(other)) || compare(one, other));
+  return { rows, earlier };
+}
+
+/**
+ * @param {import("./data.js").Known} known
+ * @param {import("./layout.js").View} view
+ * @param {import("./picture.js").Actions} actions
+ */
+export function stateView({ scene, events, lanes, violation }, view, actions) {
+  const { states } = scene;
+  const event = events[view.at === violation ? view.at - 1 : view.at];
+  if (!states || !event) return [];
+  if (event.event < states[0].event || event["at-ns"] >= (scene["states-end-ns"] ?? Infinity)) {
+    const click = () => actions.missing(event["at-ns"]);
+    return [make("p", {}, make("button", { class: "link", click }, "The state at this moment is left out"))];
+  }
+  const nodes = scene.lanes.filter(({ group }) => !group).map(({ name }) => name);
+  const latest = nodes[states.findLast((it) => it.event <= event.event)?.lane ?? 0];
+  const node = [view.node, event.on ?? ""].find((name) => nodes.includes(name)) ?? latest;
+  const own = states.filter(({ lane }) => lane === lanes.get(node));
+  const { rows, earlier } = fieldsAfter(own, event.event);
+  /** @param {[string, string | null]} field */
+  const row = ([path, value]) => {
+    const content = earlier.has(path) ? [make("del", {}, earlier.get(path) ?? ""), " ", make("ins", {}, value ?? "")] : [value ?? ""];
+    return make("tr", {}, make("th", {}, path), make("td", {}, ...content));
+  };
+  /** @param {string} name */
+  const button = (name) => make("button", { "aria-pressed": String(name === node), click: () => actions.node(name) }, name);
+  return [
+    make("h4", {}, `The state of ${node}`),
+    make("p", { class: "nodes" }, ...nodes.map(button)),
+    rows.length > 0 ? make("table", { class: "fields" }, ...rows.map(row)) : make("p", {}, "It is down, or shows no state."),
+  ];
+}

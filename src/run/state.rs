@@ -1,0 +1,100 @@
+//! The state of the nodes at a violation, in a few lines. Long states are cut to their differences.
+
+mod tree;
+
+use elara_base::primitives::printable::printable_line;
+use elara_base::primitives::time::Instant;
+use elara_base::words::{Words, format_duration};
+use elara_checkers::invariant::StateDump;
+
+pub use crate::state::tree::fields;
+use crate::state::tree::{Difference, SHORT, differences};
+
+/// A state or a value is shown whole if it has at most this many characters.
+const WHOLE_MAX: usize = 120;
+/// The number of rows of each list, and of those about the items of one collection.
+const ROWS_MAX: usize = 10;
+const ITEM_ROWS_MAX: usize = 3;
+
+/// Headings, each followed by indented rows.
+pub(crate) fn lines(dump: &StateDump, words: &Words<'_>) -> Vec<String> {
+    let mut sections = vec![("Backtrace".to_owned(), dump.backtrace.clone())];
+    if let Some(node) = dump.handled_by {
+        let name = words.node(node);
+        let last_notes = &dump.notes[dump.notes.len().saturating_sub(ROWS_MAX)..];
+        let notes = last_notes.iter().map(|note| words.resolve(note));
+        sections.push((format!("In its last step, {name} noted"), notes.collect()));
+        let after = dump.states.iter().find(|(other, _)| *other == node);
+        if let Some((before, (_, after))) = dump.before.as_ref().zip(after) {
+            let rows = differences(&[before, after]).into_iter().map(|(path, values)| {
+                (path, format!("{} -> {}", shown(values[0]), shown(values[1])))
+            });
+            sections.push((format!("In its last step, {name} changed"), selected(rows.collect())));
+        }
+    }
+    sections.push(states(dump, words));
+    let section = |(heading, rows): (String, Vec<String>)| {
+        let heading = (!rows.is_empty()).then(|| heading + ":");
+        heading.into_iter().chain(rows.into_iter().map(|row| format!("  {row}")))
+    };
+    sections.into_iter().flat_map(section).collect()
+}
+
+fn states(dump: &StateDump, words: &Words<'_>) -> (String, Vec<String>) {
+    let names: Vec<String> = dump.states.iter().map(|(node, _)| words.node(*node)).collect();
+    let states: Vec<&str> = dump.states.iter().map(|(_, state)| state.as_str()).collect();
+    let at = format_duration(dump.at.since(Instant::ZERO));
+    if states.len() <= ROWS_MAX && states.iter().all(|state| state.len() <= WHOLE_MAX) {
+        let rows =
+            names.iter().zip(states).map(|(name, state)| format!("{name}: {}", shown(Some(state))));
+        return (format!("State at {at}"), rows.collect());
+    }
+    let mut differing = differences(&states);
+    if differing.is_empty() {
+        let rows = fields(states[0]).into_iter().map(|(path, value)| (path, shown(Some(&value))));
+        return (format!("State of {} at {at}", names.join(", ")), selected(rows.collect()));
+    }
+    // A replica that lags is normal. Two that disagree are the likelier cause.
+    differing
+        .sort_by_key(|(_, values)| values.iter().flatten().min() == values.iter().flatten().max());
+    let rows = differing.into_iter().map(|difference| by_node(difference, &names));
+    (format!("State at {at}, where the nodes differ"), selected(rows.collect()))
+}
+
+/// Each distinct value, with the nodes that have it.
+fn by_node((path, values): Difference<'_>, names: &[String]) -> (String, String) {
+    let mut groups: Vec<(Option<&str>, Vec<&str>)> = Vec::new();
+    for (value, name) in values.into_iter().zip(names) {
+        match groups.iter_mut().find(|(known, _)| *known == value) {
+            Some((_, nodes)) => nodes.push(name),
+            None => groups.push((value, vec![name])),
+        }
+    }
+    let groups =
+        groups.iter().map(|(value, nodes)| format!("{} on {}", shown(*value), nodes.join(", ")));
+    (path, printable_line(&groups.collect::<Vec<_>>().join("; "), 3 * WHOLE_MAX))
+}
+
+fn shown(value: Option<&str>) -> String {
+    printable_line(value.unwrap_or("absent"), WHOLE_MAX)
+}
+
+/// The first rows. One long collection must not push out the fields after it.
+fn selected(rows: Vec<(String, String)>) -> Vec<String> {
+    let (total, mut collections, mut lines) = (rows.len(), Vec::new(), Vec::new());
+    for (path, text) in rows {
+        let collection = path.split('[').next().unwrap_or_default().to_owned();
+        let siblings = collections.iter().filter(|other| **other == collection).count();
+        if lines.len() < ROWS_MAX && siblings < ITEM_ROWS_MAX {
+            collections.push(collection);
+            lines.push(format!("{}: {text}", printable_line(&path, SHORT)));
+        }
+    }
+    let rest = total - lines.len();
+    lines.extend(
+        (rest > 0).then(|| {
+            format!("and {rest} more; `--report` writes a page with the state at each step")
+        }),
+    );
+    lines
+}

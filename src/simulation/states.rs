@@ -1,0 +1,178 @@
+//! Records the state of nodes, for the explanation of a failure and for the report page.
+//!
+//! A state often has a log, so formatting it after each handler takes quadratic time. Only a run
+//! that somebody will look at does so, from a given time on and within a budget.
+
+use std::any::Any;
+use std::cell::Cell;
+use std::fmt;
+
+use elara_base::node::backtrace::own_frames;
+use elara_base::node::effects::Effect;
+use elara_base::node::note::NoteKind;
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::text::Text;
+use elara_base::primitives::time::Instant;
+use elara_base::trace::excerpt::TraceText;
+use elara_checkers::invariant::{NodeMemory, StateDump, StateFormat};
+
+use crate::Simulation;
+use crate::options::{RecordingLevel, SimulationOptions};
+use crate::outcome::NodeSnapshot;
+use crate::panics::{NodePanic, catch_node_panic, run_node_code};
+
+/// A longer state is cut.
+const STATE_BYTES_MAX: usize = 1 << 20;
+/// The size of all snapshots of a run.
+const KEPT_BYTES_MAX: usize = 16 << 20;
+/// The size of all states that are formatted in case the next handler fails: a few seconds of work.
+const FORMATTED_BYTES_MAX: usize = 256 << 20;
+/// The estimated size of a snapshot without content, and of an item of a variable.
+const ITEM_BYTES: usize = 32;
+
+#[derive(Default)]
+pub(super) struct StateRecorder {
+    from: Option<Instant>,
+    format: Option<StateFormat>,
+    formatted_bytes: Cell<usize>,
+    kept_bytes: usize,
+    /// The node whose handler is running.
+    running: Option<NodeId>,
+    /// The state before the latest handler, and that handler's notes.
+    before: Option<String>,
+    notes: Vec<Text>,
+}
+
+impl StateRecorder {
+    pub fn new(options: &SimulationOptions) -> Self {
+        Self { from: options.states_from, format: options.state_format, ..Self::default() }
+    }
+
+    #[inline]
+    pub fn is_on(&self, now: Instant) -> bool {
+        self.from.is_some_and(|from| from <= now)
+    }
+
+    pub fn has_budget(&self) -> bool {
+        self.formatted_bytes.get() < FORMATTED_BYTES_MAX
+    }
+
+    /// Looking must not change the verdict, so a panic of `Debug` is only shown.
+    fn text(&self, node: NodeId, memory: &dyn Any) -> Option<String> {
+        let (format, mut text) = (self.format?, LimitedText::default());
+        let text = match catch_node_panic(|| run_node_code(node, || format(memory, &mut text))) {
+            Ok(Ok(())) => text.0,
+            Ok(Err(fmt::Error)) => text.0 + "...",
+            Err(panic) => format!("its `Debug` panicked: {}", panic.message),
+        };
+        self.formatted_bytes.set(self.formatted_bytes.get() + text.len());
+        Some(text)
+    }
+
+    /// The states of these nodes. With `handled_by`, also what its latest handler has done.
+    pub fn dump(
+        &self,
+        at: Instant,
+        nodes: &[NodeMemory<'_>],
+        handled_by: Option<NodeId>,
+    ) -> Option<Box<StateDump>> {
+        if !self.is_on(at) {
+            return None;
+        }
+        let states =
+            nodes.iter().filter_map(|&(node, memory)| Some((node, self.text(node, memory)?)));
+        let mut dump =
+            StateDump { at, states: states.collect(), handled_by, ..StateDump::default() };
+        if handled_by.is_some() {
+            (dump.before, dump.notes) = (self.before.clone(), self.notes.clone());
+        }
+        Some(Box::new(dump))
+    }
+}
+
+#[derive(Default)]
+struct LimitedText(String);
+
+impl fmt::Write for LimitedText {
+    fn write_str(&mut self, part: &str) -> fmt::Result {
+        if self.0.len() + part.len() > STATE_BYTES_MAX {
+            return Err(fmt::Error);
+        }
+        self.0.push_str(part);
+        Ok(())
+    }
+}
+
+impl Simulation {
+    fn state_of(&self, node: NodeId) -> Option<String> {
+        self.states.text(node, self.host.memory(node)?)
+    }
+
+    #[cold]
+    pub(super) fn before_watched_handler(&mut self, node: NodeId) {
+        // If the recording begins in the middle of a run, an idle node may never have a snapshot.
+        if self.states.kept_bytes == 0 && self.now > Instant::ZERO {
+            let running = self.machines.iter().filter(|machine| machine.has_valid_memory());
+            for other in running.map(|machine| machine.id).collect::<Vec<_>>() {
+                self.take_snapshot(other, self.now);
+            }
+        }
+        self.states.running = Some(node);
+        self.states.before = self.states.has_budget().then(|| self.state_of(node)).flatten();
+    }
+
+    #[cold]
+    pub(super) fn after_watched_handler(&mut self, node: NodeId) {
+        self.states.running = None;
+        self.keep_notes();
+        self.take_snapshot(node, self.effects.now);
+    }
+
+    fn keep_notes(&mut self) {
+        let notes = self.effects.list.iter().filter_map(|(_, effect)| match effect {
+            Effect::Note(_, note) if note.kind != NoteKind::State => Some(note.text.clone()),
+            _ => None,
+        });
+        self.states.notes = notes.collect();
+    }
+
+    /// The notes of a handler that has panicked never reach the trace, so only this has them.
+    pub(super) fn dump_at_panic(&mut self, panic: &NodePanic) -> Option<Box<StateDump>> {
+        self.keep_notes();
+        let memory =
+            Vec::from_iter(self.host.memory(panic.node).map(|memory| (panic.node, memory)));
+        let mut dump = self.states.dump(self.now, &memory, self.states.running)?;
+        dump.backtrace =
+            panic.backtrace.iter().flat_map(|frames| own_frames(&frames.to_string())).collect();
+        Some(dump)
+    }
+
+    fn take_snapshot(&mut self, node: NodeId, at: Instant) {
+        if self.observer.recording < RecordingLevel::Snapshots {
+            return;
+        }
+        if self.states.kept_bytes > KEPT_BYTES_MAX {
+            self.observer.outcome.snapshots_end.get_or_insert(self.now);
+            return;
+        }
+        let timers = self.machines[node.index()].timers.deadlines().map(|(timer, deadline)| {
+            let mut name = TraceText::default();
+            // The write fails when the excerpt is full.
+            let _ = self.host.describe_timer(node, timer, &mut name);
+            (name.into(), deadline)
+        });
+        let (timers, variables) =
+            run_node_code(node, || (timers.collect(), self.host.variables(node)));
+        let (after, state) = (self.observer.trace.last_number(), self.state_of(node));
+        let items: usize = variables.iter().map(|(_, items)| 1 + items.len()).sum();
+        self.states.kept_bytes += (1 + items) * ITEM_BYTES + state.as_ref().map_or(0, String::len);
+        self.observer.outcome.snapshots.push(NodeSnapshot {
+            node,
+            after,
+            at,
+            state,
+            variables,
+            timers,
+        });
+    }
+}
