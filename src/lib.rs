@@ -209,9 +209,9 @@ pub mod explore {
 /// Scenarios as `#[test]` functions. A failure prints the shrunk counterexample, its explanation,
 /// and the command that replays it. Paths are relative to the root of the package.
 pub mod testing {
+    pub use elara_explore::testing::{expect_fixed, expect_ok_on, load_for, replay_on};
     #[cfg(feature = "book")]
     pub use elara_explore::testing::{expect_ok, load};
-    pub use elara_explore::testing::{expect_ok_on, load_for, replay_on};
 }
 
 /// Crash-consistency tests: power fails at every step of a closure that uses real files.

@@ -67,6 +67,7 @@ Examples:
 const REPLAY_EXAMPLES: &str = "\
 Examples:
   elara replay failure.json
+  elara replay regressions/
   elara replay my.json --seed 7
   elara replay failure.json -v --trace trace.jsonl
   elara replay failure.json --on ./elara-1.2
@@ -111,7 +112,7 @@ pub enum Command {
     Playground(PlaygroundArguments),
     /// Run scenarios, and again whenever a scenario or a program has changed
     Watch(WatchArguments),
-    /// Run a failing seed or a recorded failure again, and check that it is the same run
+    /// Run a failing seed or a recorded failure again; after a change of the code, tell whether the bug is fixed
     Replay(ReplayArguments),
     /// Run scenarios under many seeds, on all cores
     Sweep(SweepArguments),
@@ -218,9 +219,9 @@ pub struct RunArguments {
 #[derive(Args, Debug)]
 #[command(before_help = REPLAY_EXAMPLES)]
 pub struct ReplayArguments {
-    /// A recorded failure; with --seed, any scenario file or the name of a shipped scenario
-    #[arg(value_name = "FILE")]
-    pub file: String,
+    /// Recorded failures, or folders of them; with --seed, any scenario file or the name of a shipped scenario
+    #[arg(value_name = "FILE", required = true)]
+    pub files: Vec<String>,
     /// The seed that failed: a number, or a git commit hash
     #[arg(long, value_name = "N", value_parser = parse_seed, allow_negative_numbers = true)]
     pub seed: Option<u64>,

@@ -2,19 +2,18 @@
 
 #![allow(clippy::disallowed_types, reason = "the duration is measured with the wall clock")]
 
+mod outputs;
 mod replay;
 
 use std::fmt::Display;
-use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Instant as WallClock;
 
 use elara_base::primitives::time::{Instant, nanos};
-use elara_check::remarks_of;
 use elara_explore::diagnosis::{DiagnosisEffort, add_diagnosis};
 use elara_report::page::RunPage;
 use elara_report::scene::Scene;
-use elara_report::{Exit, history, page};
+use elara_report::{Exit, page};
 use elara_run::options::RunOptions;
 use elara_run::programs::measure_usage;
 use elara_run::repeat::{Repeater, Repetition};
@@ -25,16 +24,17 @@ use elara_scenario::Scenario;
 use elara_scenario::systems::is_built_in;
 use elara_simulation::world::fault::Fault;
 use elara_story::Story;
-use serde::Serialize;
 
 use crate::arguments::program::LogArguments;
 use crate::arguments::{Format, OutputArguments, RunArguments, TraceFile, TraceFormat};
 use crate::next::{self, ScenarioSource};
 use crate::program::Program;
+use crate::run::outputs::{check_writable, print_document, write_files};
+pub use crate::run::outputs::{has_extension, write_page};
 pub use crate::run::replay::replay;
 use crate::tap::LiveOutput;
 use crate::terminal::Terminal;
-use crate::{Failure, debugging, export, files, interrupt, progress};
+use crate::{Failure, debugging, export, interrupt, progress};
 
 /// A scenario, and how to run it.
 struct Job<'a> {
@@ -68,44 +68,50 @@ type Explained = (RunReport, Option<Story>);
 
 /// Runs scenarios. All of them are read before the first one runs.
 pub fn run(arguments: &RunArguments, program: &Program<'_>) -> Result<Exit, Failure> {
-    check_single_run(arguments)?;
-    check_writable(&arguments.output, arguments.drawn.as_deref())?;
+    let runs = if arguments.program.is_given() {
+        arguments.program.test_count
+    } else {
+        arguments.scenarios.len() as u64
+    };
+    check_writable(runs, &arguments.output, arguments.drawn.as_deref())?;
     let jobs: Vec<Job<'_>> = if arguments.program.is_given() {
         program_jobs(arguments, program)?
     } else {
         let jobs = arguments.scenarios.iter().map(|name| scenario_job(name, arguments, program));
         jobs.collect::<Result<_, _>>()?
     };
+    run_each(&jobs, &arguments.output, |job| {
+        let first = first_run(job, &arguments.output, program)?;
+        let (explained, exit) =
+            report_run(job, first, &arguments.output, arguments.program.log, program)?;
+        let drawn = write_drawn(job, &explained.0, arguments, program);
+        Ok((explained, exit.and_then(|exit| drawn.map(|()| exit))))
+    })
+}
+
+/// Runs jobs until an error or Ctrl-C, and prints the document about those that have ended.
+fn run_each(
+    jobs: &[Job<'_>],
+    output: &OutputArguments,
+    run_one: impl Fn(&Job<'_>) -> Result<(Explained, Result<Exit, Failure>), Failure>,
+) -> Result<Exit, Failure> {
     interrupt::catch_interrupts();
     let mut reports = Vec::new();
     let mut exit = Exit::AsExpected;
-    // An error is reported after the results so far.
     let result = jobs.iter().try_for_each(|job| {
         if interrupt::is_interrupted() && !reports.is_empty() {
             exit = exit.more_severe(Exit::Unknown);
             return Ok(());
         }
-        let (explained, job_exit) =
-            run_and_report(job, &arguments.output, arguments.program.log, program)?;
-        let drawn = write_drawn(job, &explained.0, arguments, program);
+        let (explained, job_exit) = run_one(job)?;
         reports.push(explained);
         exit = exit.more_severe(job_exit?);
-        drawn
+        Ok(())
     });
     if !reports.is_empty() {
-        print_document(&reports, &arguments.output)?;
+        print_document(&reports, output)?;
     }
     result.map(|()| exit)
-}
-
-/// Checks the output files before the run, so that its result is not lost.
-fn check_writable(output: &OutputArguments, drawn: Option<&Path>) -> Result<(), Failure> {
-    output.export.as_deref().map_or(Ok(()), export::check)?;
-    output.logs.as_deref().map_or(Ok(()), files::check_folder)?;
-    let trace = output.trace.as_ref().map(|trace| &trace.path);
-    let files = [trace, output.history.as_ref(), output.diagram.as_ref(), output.report.as_ref()];
-    let mut files = files.into_iter().flatten().map(PathBuf::as_path).chain(drawn);
-    files.try_for_each(files::check_writable)
 }
 
 /// Writes the scenario with the random choices of its seed, and with the patterns that are off.
@@ -125,21 +131,6 @@ fn write_drawn(
     let failure = original.failure.clone().filter(|_| is_unchanged);
     let scenario = Scenario { seed, without, failure, ..expand(original, run) };
     program.write_scenario(path, &scenario)
-}
-
-fn check_single_run(arguments: &RunArguments) -> Result<(), Failure> {
-    let RunArguments { program, scenarios, .. } = arguments;
-    let runs = if program.is_given() { program.test_count } else { scenarios.len() as u64 };
-    let output = &arguments.output;
-    let files =
-        [&output.history, &output.diagram, &output.report, &output.export, &arguments.drawn];
-    let writes_files =
-        output.trace.is_some() || output.logs.is_some() || files.iter().any(|file| file.is_some());
-    if runs > 1 && writes_files {
-        let message = "a file holds one run; name one scenario, or write no files";
-        return Err(Failure::Other(message.into()));
-    }
-    Ok(())
 }
 
 /// The jobs that run a program on each node: one for each seed.
@@ -221,20 +212,29 @@ fn run_options(output: &OutputArguments) -> RunOptions {
     }
 }
 
-/// Runs a job, writes its files, and prints its report if the format is text. If a file cannot be
-/// written, that error takes the place of the exit code.
-fn run_and_report(
+/// A run, and the result of writing its live output.
+type FirstRun = (RunReport, Result<(), Failure>);
+
+fn first_run(
     job: &Job<'_>,
+    output: &OutputArguments,
+    program: &Program<'_>,
+) -> Result<FirstRun, Failure> {
+    let live = Arc::new(LiveOutput::open(output, &job.scenario, job.system)?);
+    let run = run_job(job, &RunOptions { tap: Some(live.clone()), ..job.options.clone() })?;
+    Ok((RunReport { replay: job.command.clone(), ..run }, live.finish(&program.terminal)))
+}
+
+/// Explains a run, writes its files, and prints its report if the format is text. If a file cannot
+/// be written, that error takes the place of the exit code.
+fn report_run(
+    job: &Job<'_>,
+    (mut report, mut written): FirstRun,
     output: &OutputArguments,
     log: LogArguments,
     program: &Program<'_>,
 ) -> Result<(Explained, Result<Exit, Failure>), Failure> {
-    let live = Arc::new(LiveOutput::open(output, &job.scenario, job.system)?);
-    let mut report = run_job(job, &RunOptions { tap: Some(live.clone()), ..job.options.clone() })?;
-    let mut written = live.finish(&program.terminal);
-    report.replay.clone_from(&job.command);
     // All repetitions come before the report, because any of them may find a violation.
-    let mismatch = replay_mismatch(job, &mut report)?;
     let is_identical = job.check_determinism
         && matches!(repeat_job(job, &mut report, &job.options)?, Repetition::Same(_));
     log.lines(&report).for_each(|line| program.terminal.notice(&line));
@@ -259,12 +259,6 @@ fn run_and_report(
         ))?;
     }
     let mut exit = Exit::of(&report);
-    if let Some(reason) = mismatch {
-        program
-            .terminal
-            .notice(&format!("this is not the run that {} records: {reason}", job.name));
-        exit = Exit::NotDeterministic;
-    }
     if let Some(difference) = report.difference_notice() {
         program.terminal.notice(&difference);
     } else if is_identical {
@@ -308,15 +302,6 @@ fn repeat_job(
     result.map_err(|error| Failure::cannot_run(&job.name, &error))
 }
 
-/// Why the replay of a recorded failure is not the recorded run; `None` if it is, or is no replay.
-fn replay_mismatch(job: &Job<'_>, run: &mut RunReport) -> Result<Option<String>, Failure> {
-    let (ScenarioSource::Record(_), Some(recorded)) = (job.origin, &job.scenario.failure) else {
-        return Ok(None);
-    };
-    let mismatch = repeater(job).replay_mismatch(run, recorded);
-    mismatch.map_err(|error| Failure::cannot_run(&job.name, &error))
-}
-
 /// Rejects a partial run, which would differ from any other only because it is shorter.
 pub fn whole(run: RunReport) -> Result<RunReport, Failure> {
     match &run.stopped {
@@ -346,7 +331,9 @@ fn build_story(job: &Job<'_>, report: &mut RunReport, program: &Program<'_>) -> 
         };
         match repeat_job(job, report, &job.options.clone().explaining(report)) {
             // Events are numbered differently in a traced run, so the whole report is replaced.
-            Ok(Repetition::Same(traced)) => *report = traced,
+            Ok(Repetition::Same(traced)) => {
+                *report = RunReport { variations: report.variations.take(), ..traced }
+            }
             Ok(Repetition::CutShort(traced)) => {
                 let full = traced.stopped.filter(|stop| stop.cause == StopCause::Trace);
                 return full.and_then(|stop| cannot_explain(&stop));
@@ -395,50 +382,6 @@ fn move_states_to_focus(
     Ok(())
 }
 
-fn write_files(
-    job: &Job<'_>,
-    report: &RunReport,
-    story: Option<&Story>,
-    output: &OutputArguments,
-) -> Result<(), Failure> {
-    write_pictures(job, report, story, output)?;
-    if let Some(TraceFile { path, format: TraceFormat::Events(render) }) = &output.trace {
-        files::write_atomically(path, &render(report))?;
-    }
-    if let Some(folder) = &output.logs {
-        files::create_folder(folder)?;
-        for (name, log) in elara_report::logs::render(report) {
-            files::write_atomically(&folder.join(name), &log)?;
-        }
-    }
-    if let Some(path) = &output.history {
-        let render = if has_extension(path, "edn") { history::edn } else { history::json_lines };
-        files::write_atomically(path, &render(&report.recording.history, &remarks_of(report)))?;
-    }
-    Ok(())
-}
-
-/// Writes the diagram and the page of a run.
-fn write_pictures(
-    job: &Job<'_>,
-    report: &RunReport,
-    story: Option<&Story>,
-    output: &OutputArguments,
-) -> Result<(), Failure> {
-    if output.diagram.is_none() && output.report.is_none() {
-        return Ok(());
-    }
-    let scene = Scene::around(report, story, output.at);
-    if let Some(path) = &output.diagram {
-        files::write_atomically(path, &elara_report::diagram::render(report, &scene))?;
-    }
-    if let Some(path) = &output.report {
-        let scenario = &job.scenario.to_json();
-        write_page(path, &RunPage { run: report, scene: &scene, scenario })?;
-    }
-    Ok(())
-}
-
 /// The data of the page of a run, as `--report` writes it.
 pub fn page_data(
     name: &str,
@@ -460,28 +403,4 @@ pub fn page_data(
     let story = build_story(&job, &mut run, program);
     let scene = Scene::of(&run, story.as_ref());
     Ok(page::data(&RunPage { run: &run, scene: &scene, scenario: &job.scenario.to_json() }))
-}
-
-/// Writes a page, or only its data if the name of the file ends in `.json`.
-pub fn write_page(path: &Path, content: &impl Serialize) -> Result<(), Failure> {
-    let render = if has_extension(path, "json") { page::data } else { page::render };
-    files::write_atomically(path, &render(content))
-}
-
-pub fn has_extension(path: &Path, expected: &str) -> bool {
-    path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case(expected))
-}
-
-/// Prints the JSON or XML document.
-fn print_document(
-    runs: &[(RunReport, Option<Story>)],
-    output: &OutputArguments,
-) -> Result<(), Failure> {
-    match output.format {
-        Format::Text => Ok(()),
-        Format::Json => {
-            Terminal::print(&elara_report::json::render(runs.iter().map(|(run, _)| run)))
-        }
-        Format::Junit => Terminal::print(&elara_report::junit::render(runs)),
-    }
 }

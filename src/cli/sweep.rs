@@ -5,6 +5,7 @@
 use std::path::Path;
 use std::time::{Duration, Instant as WallClock};
 
+use elara_base::command_line::quoted;
 use elara_base::primitives::sorted::SortedSet;
 use elara_base::primitives::time::nanos;
 use elara_explore::account::story_of_cause;
@@ -135,7 +136,7 @@ fn new_job<'a>(
         without: arguments.without.clone(),
         failures_max: arguments.max_failures,
         remembered: seed_file.as_ref().map_or(Ok(SortedSet::new()), SeedFile::seeds)?,
-        command: program.run_command(name, &arguments.without, &arguments.set),
+        command: program.command_for("replay", &quoted(name), &arguments.without, &arguments.set),
         repeats_first: false,
     };
     Ok(Job { name: name.to_owned(), system, scenario, options, seed_file })
@@ -189,10 +190,7 @@ fn run_job(
         bar.record_run(ended.runs, ended.failure.is_some());
         if let (Some(failure), Some(folder)) = (ended.failure, keep) {
             match record_failure(&job.scenario, ended.run, folder, program) {
-                Ok(file) => {
-                    failure.replay = program.replay_command(&file);
-                    failure.file = Some(file);
-                }
+                Ok(file) => failure.file = Some(file),
                 Err(error) => drop(write_errors.insert(error.to_string())),
             }
         }

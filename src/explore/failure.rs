@@ -1,5 +1,7 @@
 //! Defines which runs are failures, and records failures for replay.
 
+use std::path::Path;
+
 use elara_run::expand;
 use elara_run::inputs::record_inputs;
 use elara_run::report::{EarlyStop, Expectation, RunReport, Severity, StopCause, ViolationReport};
@@ -113,21 +115,23 @@ pub fn failure_scenario(scenario: &Scenario, run: &RunReport) -> Option<Scenario
         // The replay must end at the same event.
         explicit.limits.events = Some(run.events.max(1));
     }
-    Some(Scenario {
+    // Paired runs do not matter for the replay.
+    let explicit = Scenario {
         seed: run.seed,
         without: run.without.clone(),
-        // Paired runs do not matter for the replay.
         ablations: Vec::new(),
-        failure: Some(RecordedFailure {
-            checker: failure.checker,
-            shrunk: false,
-            digest: failure.digest,
-            elara: run.elara.clone(),
-            command: failure.replay,
-        }),
-        inputs: record_inputs(run),
         ..explicit
-    })
+    };
+    let failure = RecordedFailure {
+        checker: failure.checker,
+        shrunk: false,
+        digest: failure.digest,
+        elara: run.elara.clone(),
+        command: failure.replay,
+        settings: Some(explicit.settings_digest()),
+        variations: None,
+    };
+    Some(Scenario { failure: Some(failure), inputs: record_inputs(run), ..explicit })
 }
 
 /// The maximal length of a file name, in bytes. File systems allow 255, and the temporary file has a longer name.
@@ -152,6 +156,14 @@ pub fn file_name(run: &RunReport) -> String {
         name = format!("{name}-{}", run.digest);
     }
     name + ".json"
+}
+
+/// The file name of the record of a failing variation of this record.
+#[must_use]
+pub fn variation_file_name(record: &Path, run: &RunReport) -> String {
+    let stem = record.file_stem().unwrap_or_default().to_string_lossy();
+    let original = stem.split("-variation-").next().filter(|stem| *stem != "-").unwrap_or("input");
+    format!("{original}-variation-{:.6}.json", run.digest)
 }
 
 #[cfg(test)]

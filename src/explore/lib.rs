@@ -6,7 +6,7 @@
 //! ```text
 //! seeds, shard, remembered seeds --> queue --> pool of threads --> runs, in order --> SweepReport --> merge of shards
 //!                                                                       |
-//!                                                                   recorded failures --> shrink
+//!                                                                   recorded failures --> shrink --> variations
 //! ```
 //!
 //! Paired runs (`ablate.rs`) repeat a sweep with a pattern on and off.
@@ -27,3 +27,4 @@ pub mod summary;
 pub mod sweep;
 pub mod shrink;
 pub mod testing;
+pub mod variations;

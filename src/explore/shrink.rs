@@ -36,7 +36,7 @@ mod node_removal;
 mod operations;
 mod passes;
 mod runner;
-mod simplify;
+pub(crate) mod simplify;
 mod size;
 mod slow;
 pub(crate) mod times;
@@ -65,6 +65,7 @@ use crate::failure::{file_name, violations_by_harm};
 use crate::shrink::explained::{ExplainedRun, explain_run};
 use crate::shrink::harsher::FaultOrigins;
 use crate::shrink::runner::{CandidateRunner, FailingRun, violation_by};
+use crate::variations::failure_rate;
 
 /// The default limit of runs.
 pub const RUNS_MAX_DEFAULT: u64 = 20_000;
@@ -392,12 +393,17 @@ impl Shrinker<'_> {
         else {
             return Err(ShrinkError::NotDeterministic(Box::new(self.best.report)));
         };
+        let ShrinkOptions { pool, stop, .. } = self.options;
         scenario.failure = Some(RecordedFailure {
             checker: checker.clone(),
             digest: report.digest.clone(),
             elara: report.elara.clone(),
             command: self.options.command.clone(),
             shrunk: complete,
+            settings: Some(scenario.settings_digest()),
+            variations: complete
+                .then(|| failure_rate(system, &scenario, &checker, pool, stop))
+                .flatten(),
         });
         let ExplainedRun { report, mut story } = explain_run(&scenario, report, &checker)?;
         let effort = (DiagnosisEffort::Whole, self.options.stop);

@@ -6,6 +6,7 @@
 //! This is the only library code that uses files, because a test has no command line to do it.
 
 mod counterexample;
+mod regressions;
 
 use std::num::NonZeroU64;
 use std::ops::RangeInclusive;
@@ -27,9 +28,13 @@ use crate::seeds::Seeds;
 use crate::sweep::{SweepOptions, is_run_twice, sweep};
 pub use crate::testing::counterexample::ShrinkBudget;
 use crate::testing::counterexample::explanation;
+pub use crate::testing::regressions::{expect_fixed, record_files};
 
 /// The environment variable with the only seed that tests run.
 const SEED_VARIABLE: &str = "ELARA_SEED";
+
+/// The environment variable with the command that starts the command line of the user's crate.
+pub const COMMAND_VARIABLE: &str = "ELARA_COMMAND";
 
 /// The folder for recorded failures.
 pub const FOLDER: &str = "target/elara";

@@ -14,6 +14,7 @@ use elara_explore::causes::CauseReport;
 use elara_explore::failure::Failure;
 use elara_explore::summary::SweepReport;
 use elara_run::report::{RunReport, RunVerdict};
+use elara_run::variations::VariationReport;
 use elara_story::Story;
 
 use crate::crash_test::{check_output, conditions, safe, sentences, subject};
@@ -234,6 +235,7 @@ fn case(run: &RunReport, story: Option<&Story>, xml: &mut String) {
         (found.map_or_else(|| "missing-violation".into(), |it| it.checker), message, story)
     };
     lines.extend(run.difference_notice());
+    lines.extend(run.variations.iter().flat_map(VariationReport::lines));
     *xml += &format!("{head}>\n");
     let text = format!("{}\nreplay: {}", lines.join("\n"), run.replay);
     problem((tag, &kind), &message, &text, xml);

@@ -54,6 +54,12 @@ pub fn text(shrunk: &Shrunk, saved: &SavedRecord, style: Style) -> String {
         (false, _) => "stopped at the limit of runs or time; a shorter one may exist",
     };
     text += &format!("{runs} runs in {}; {end}\n", span(saved.wall_ns));
+    if let Some(rate) = shrunk.scenario.failure.as_ref().and_then(|failure| failure.variations) {
+        text += &format!(
+            "{} of {} variations fail too; after a fix, `replay` tries them again\n",
+            rate.failed, rate.runs
+        );
+    }
     text += &format!("Written to {}\n", saved.file);
     text += &format!("Replay      {}\n", colors.paint(TextColor::Bold, &saved.replay));
     text

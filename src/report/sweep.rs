@@ -173,6 +173,9 @@ fn failures(sweep: &SweepReport, style: Style, page: &mut Page) {
             indented(&stop.to_string(), page);
         }
         page.line(&format!("  {}", style.colors.paint(TextColor::Bold, &example.replay)));
+        if let Some(file) = &example.file {
+            page.line(&format!("  recorded in {file}"));
+        }
         if style.detail == Detail::Verbose {
             other_failures(sweep, group, page);
         }

@@ -101,6 +101,17 @@ pub const ROWS_MAX: usize = 35;
 /// It is not wrapped, so that scripts get all of it.
 #[must_use]
 pub fn render(run: &RunReport, story: Option<&Story>, next: Option<&str>, style: Style) -> String {
+    let Some(variations) = &run.variations else { return of_run(run, story, next, style) };
+    let mut lines = variations.lines();
+    lines[0] = style.colors.paint(color(run), &lines[0]);
+    let text = lines.join("\n") + "\n";
+    if run.as_expected && style.detail != Detail::Verbose {
+        return text;
+    }
+    text + &of_run(run, story, next, style)
+}
+
+fn of_run(run: &RunReport, story: Option<&Story>, next: Option<&str>, style: Style) -> String {
     if style.detail == Detail::Quiet {
         return quiet(run, story, style.colors);
     }

@@ -31,6 +31,7 @@ pub mod state;
 mod stop;
 pub mod systems;
 mod usage;
+pub mod variations;
 mod verdict;
 mod violation;
 pub mod warnings;

@@ -5,11 +5,13 @@
 //! through [`Repeater::repeat`], which keeps two promises: a violation that any of the runs has
 //! found stays in the report, and a difference is recorded there.
 
+use std::fmt;
 use std::mem::take;
 
 use elara_base::trace::{Event, Fact};
 use elara_scenario::Scenario;
 use elara_scenario::expectations::RecordedFailure;
+use elara_scenario::systems::is_built_in;
 
 use crate::inputs::changed_inputs;
 use crate::options::RunOptions;
@@ -41,6 +43,27 @@ pub enum Repetition {
     CutShort(RunReport),
     /// The runs differ. [`RunReport::difference`] of the first one says how.
     Different,
+}
+
+/// Why a replay is not the run that its scenario records.
+#[derive(Debug)]
+pub enum Mismatch {
+    /// The code or the scenario has changed, as this clause says.
+    Changed(String),
+    /// Repetitions of the replay differ too.
+    NotDeterministic,
+    /// All known inputs are the recorded ones.
+    Unexplained,
+}
+
+impl fmt::Display for Mismatch {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Changed(change) => change,
+            Self::NotDeterministic => "the nodes are not deterministic",
+            Self::Unexplained => "no recorded input has changed, so the cause may be another processor or another build of elara",
+        })
+    }
 }
 
 impl<'a> Repeater<'a> {
@@ -104,28 +127,39 @@ impl<'a> Repeater<'a> {
         self,
         replay: &mut RunReport,
         recorded: &RecordedFailure,
-    ) -> Result<Option<String>, RunError> {
+    ) -> Result<Option<Mismatch>, RunError> {
         if replay.digest == recorded.digest || replay.is_partial() {
             return Ok(None);
         }
-        for _ in 0..RUNS {
-            let repetition = self.repeat(replay, &RunOptions::default())?;
+        let change = self.change_since(replay, recorded);
+        for _ in 0..if change.is_some() { 1 } else { RUNS } {
+            self.repeat(replay, &RunOptions::default())?;
             if replay.difference.is_some() {
-                return Ok(Some("the nodes are not deterministic".to_owned()));
-            }
-            if let Repetition::CutShort(_) = repetition {
-                return Ok(Some("the search for the reason was interrupted".to_owned()));
+                return Ok(Some(Mismatch::NotDeterministic));
             }
         }
-        if let Some(changes) = changed_inputs(replay) {
-            return Ok(Some(changes));
-        }
+        let knows_code = self.scenario.inputs.is_some()
+            || (is_built_in(self.system.description()) && !self.system.runs_programs());
+        Ok(Some(match change {
+            Some(change) => Mismatch::Changed(change),
+            None if knows_code => Mismatch::Unexplained,
+            None => {
+                Mismatch::Changed("the run is the same each time, so the code has changed".into())
+            }
+        }))
+    }
+
+    fn change_since(self, replay: &RunReport, recorded: &RecordedFailure) -> Option<String> {
         let (then, now) = (&recorded.elara, &replay.elara);
-        let versions =
-            if then == now { String::new() } else { format!(" (elara {then} then, {now} now)") };
-        Ok(Some(format!(
-            "the run is the same each time, so the program or the scenario file has changed since the recording{versions}"
-        )))
+        let is_edited = recorded
+            .settings
+            .as_ref()
+            .is_some_and(|digest| *digest != self.scenario.settings_digest());
+        changed_inputs(replay)
+            .or_else(|| is_edited.then(|| "the file has been edited".to_owned()))
+            .or_else(|| {
+                (then != now).then(|| format!("it was recorded by elara {then}, and this is {now}"))
+            })
     }
 
     fn run_again(self, run: &RunReport, options: &RunOptions) -> Result<RunReport, RunError> {

@@ -55,6 +55,7 @@ use crate::programs::RunInputs;
 pub use crate::recording::RunRecording;
 pub use crate::stop::{Busy, Deed, EarlyStop, StopCause};
 pub use crate::usage::ProcessorUsage;
+use crate::variations::VariationReport;
 pub use crate::violation::{ViolationReport, ViolationStatus};
 
 /// The result of one run.
@@ -97,6 +98,11 @@ pub struct RunReport {
     /// How a repetition of this run has differed from it. Then the nodes are not deterministic.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub difference: Option<String>,
+    /// In the replay of a record that no longer fails: the results of its variations. They decide
+    /// the verdict. If some have failed, this run is one of those.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[doc(hidden)]
+    pub variations: Option<VariationReport>,
     /// The checkers that had something to check and found nothing wrong.
     pub held: Vec<String>,
     /// The checkers that had nothing to check, with the reason.

@@ -9,7 +9,9 @@ use elara_checkers::{Property, ServiceLevel, registry};
 use elara_simulation::world::fault::Target;
 use serde_json::json;
 
-use crate::codec::{Codec, FLAG, NUMBER, POSITIVE_DURATION, PROBABILITY, TEXT, TIME, number};
+use crate::codec::{
+    Codec, FLAG, NUMBER, POSITIVE_DURATION, PROBABILITY, TEXT, TIME, number, object,
+};
 use crate::entries::{Variant, variant};
 use crate::error::{Decoded, Problem};
 use crate::json::{Json, JsonContent};
@@ -119,6 +121,31 @@ pub struct RecordedFailure {
     pub command: String,
     /// Whether it was shrunk to the end, so that it needs each of its faults.
     pub shrunk: bool,
+    /// The [digest of its scenario](crate::Scenario::settings_digest), which shows later edits.
+    pub settings: Option<String>,
+    /// How many of its variations failed when it was shrunk.
+    pub variations: Option<FailureRate>,
+}
+
+/// The number of failures among some runs.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct FailureRate {
+    /// The runs that failed.
+    pub failed: u64,
+    /// All runs.
+    pub runs: u64,
+}
+
+impl Object for FailureRate {
+    fn blank() -> Self {
+        Self::default()
+    }
+
+    fn keys(&mut self, keys: &mut Keys<'_>) {
+        keys.object("the variations", "How many variations of the run failed.");
+        keys.key("failed", "those that failed").required(&mut self.failed, NUMBER);
+        keys.key("runs", "all of them").required(&mut self.runs, NUMBER);
+    }
 }
 
 pub(super) const CHECKS: Codec<Checks> = Codec::new(
@@ -313,5 +340,9 @@ impl Object for RecordedFailure {
         keys.key("elara", "the version of elara that found it").required(&mut self.elara, TEXT);
         keys.key("command", "the command that found it").required(&mut self.command, TEXT);
         keys.key("shrunk", "it needs each of its faults").omit_default(&mut self.shrunk, FLAG);
+        keys.key("settings", "the digest of the rest of this file")
+            .omit_none(&mut self.settings, TEXT);
+        keys.key("variations", "how many variations of the run failed")
+            .omit_none(&mut self.variations, object());
     }
 }

@@ -45,6 +45,8 @@ pub enum Purpose {
     Kernel = 10,
     /// The entropy that async nodes get from the C library.
     Entropy = 11,
+    /// The edits of one variation of a recorded failure; `a` is its number.
+    Variation = 12,
 }
 
 /// A probability, as a number of parts in 2^32.

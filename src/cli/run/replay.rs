@@ -1,60 +1,174 @@
-//! `elara replay`: a run like any other, which must also be the one that it repeats.
+//! `elara replay`: repeats a failure, and after a change of the code tells whether it is fixed.
+
+use std::path::Path;
 
 use elara_base::book::lesson::Lesson;
 use elara_base::command_line::quoted;
+use elara_explore::failure::{failure_scenario, variation_file_name};
+use elara_explore::testing::{FOLDER, record_files};
+use elara_explore::variations::{VARIATIONS, Variations, search, vanished_failure};
 use elara_report::Exit;
-use elara_run::inputs::changed_inputs;
-use elara_run::repeat::Repetition;
+use elara_run::inputs::{changed_inputs, fingerprint};
+use elara_run::repeat::{Mismatch, Repetition};
+use elara_run::report::{RunReport, RunVerdict};
 use elara_scenario::Scenario;
+use elara_scenario::expectations::RecordedFailure;
 
-use crate::arguments::ReplayArguments;
 use crate::arguments::program::LogArguments;
+use crate::arguments::{Format, OutputArguments, ReplayArguments};
 use crate::next::ScenarioSource;
 use crate::program::Program;
+use crate::progress::SweepBar;
 use crate::run::{
-    Job, check_writable, print_document, repeat_job, run_and_report, run_options, traced_options,
-    whole,
+    Explained, FirstRun, Job, check_writable, first_run, repeat_job, repeater, report_run,
+    run_each, run_options, traced_options, whole,
 };
-use crate::{Failure, debugging, interrupt, other_program};
+use crate::seed_file::SeedFile;
+use crate::terminal::Terminal;
+use crate::{Failure, debugging, files, interrupt, other_program};
 
-/// Replays a recorded failure or a seed, and checks that it is the same run.
+/// Replays recorded failures, or a seed. All files are read before the first one runs.
 pub fn replay(arguments: &ReplayArguments, program: &Program<'_>) -> Result<Exit, Failure> {
-    check_writable(&arguments.output, None)?;
-    let job = replay_job(arguments, program)?;
+    let (output, mut names) = (&arguments.output, Vec::new());
+    for name in &arguments.files {
+        let paths =
+            record_files(name.as_ref()).map_err(|error| files::cannot_read(name, &error))?;
+        names.extend(paths.iter().map(|path| path.display().to_string()));
+    }
+    check_writable(names.len() as u64, output, None)?;
+    let jobs = names.iter().map(|name| replay_job(name, arguments, program));
+    let jobs: Vec<Job<'_>> = jobs.collect::<Result<_, _>>()?;
     if let Some((node, time)) = &arguments.debug {
-        let run = (&job.scenario, job.system);
-        return debugging::stop_for_debugger(node, *time, run, &program.terminal);
-    }
-    interrupt::catch_interrupts();
-    let (explained, exit) =
-        run_and_report(&job, &arguments.output, LogArguments::default(), program)?;
-    print_document(std::slice::from_ref(&explained), &arguments.output)?;
-    let ((mut report, _), exit) = (explained, exit?);
-    if report.is_partial() {
-        return Ok(exit.more_severe(Exit::Unknown));
-    }
-    let is_recorded = job.scenario.failure.as_ref().is_some_and(|it| it.digest == report.digest);
-    if let Some(changes) = changed_inputs(&report).filter(|_| is_recorded) {
-        program.terminal.notice(&format!("this is the recorded run, although {changes}"));
-    }
-    if let Some(binary) = &arguments.on {
-        let (Repetition::Same(run) | Repetition::CutShort(run)) =
-            repeat_job(&job, &mut report, &traced_options(&job))?
-        else {
-            return Err(Failure::NotDeterministic(report.difference_notice().unwrap_or_default()));
+        let [job] = &jobs[..] else {
+            return Err(Failure::Other("`--debug` stops one run; name one file".into()));
         };
-        let difference = other_program::describe_difference(binary, &job.scenario, &whole(run)?)
-            .map_err(Failure::Other)?;
-        program.terminal.notice(&difference);
+        return debugging::stop_for_debugger(
+            node,
+            *time,
+            (&job.scenario, job.system),
+            &program.terminal,
+        );
     }
-    Ok(exit)
+    run_each(&jobs, output, |job| {
+        if jobs.len() > 1 && output.format == Format::Text {
+            Terminal::print(&format!("== {}\n", job.name))?;
+        }
+        let mut first = first_run(job, output, program)?;
+        let least_exit = compare_with_record(job, &mut first.0, program)?;
+        let other = arguments.on.as_ref().filter(|_| !first.0.is_partial());
+        let difference = other.map(|binary| difference_on(binary, job, &mut first.0)).transpose();
+        let (explained, exit) = match vanished_failure(&job.scenario, &first.0) {
+            Some(failure) => report_variations(job, failure, first, output, program)?,
+            None => report_run(job, first, output, LogArguments::default(), program)?,
+        };
+        let noticed = difference.map(|text| text.inspect(|text| program.terminal.notice(text)));
+        Ok((explained, noticed.and(exit).map(|exit| exit.more_severe(least_exit))))
+    })
+}
+
+/// Prints how a replay differs from the failure that it should repeat. Returns the least exit code.
+fn compare_with_record(
+    job: &Job<'_>,
+    run: &mut RunReport,
+    program: &Program<'_>,
+) -> Result<Exit, Failure> {
+    let (name, terminal) = (&job.name, &program.terminal);
+    if run.is_partial() {
+        return Ok(Exit::Unknown);
+    }
+    let Some(recorded) = &job.scenario.failure else {
+        if let Some(notice) =
+            SeedFile::beside(name).and_then(|file| file.mismatch(&fingerprint(run)))
+        {
+            terminal.notice(&notice);
+        }
+        if run.verdict == RunVerdict::Ok {
+            terminal.notice(
+                "after any change of the code or its packages, a seed is another run, so this shows no fix; \
+                 for that, replay a file that `shrink` or `sweep --keep` has recorded",
+            );
+        }
+        return Ok(Exit::AsExpected);
+    };
+    let mismatch = repeater(job)
+        .replay_mismatch(run, recorded)
+        .map_err(|error| Failure::cannot_run(name, &error))?;
+    if let Some(reason) = &mismatch {
+        terminal.notice(&format!("this is not the run that {name} records: {reason}"));
+    } else if let Some(changes) = changed_inputs(run) {
+        terminal.notice(&format!("this is the recorded run, although {changes}"));
+    }
+    Ok(match mismatch {
+        None | Some(Mismatch::Changed(_)) => Exit::AsExpected,
+        Some(Mismatch::NotDeterministic | Mismatch::Unexplained) => Exit::NotDeterministic,
+    })
+}
+
+/// Searches the variations of a record whose run has passed. If one fails, the report and all
+/// output files are about that one.
+fn report_variations(
+    job: &Job<'_>,
+    failure: &RecordedFailure,
+    (mut run, written): FirstRun,
+    output: &OutputArguments,
+    program: &Program<'_>,
+) -> Result<(Explained, Result<Exit, Failure>), Failure> {
+    let mut bar = SweepBar::new("variations", None);
+    let ended = &mut |has_failed| bar.record_run(VARIATIONS, has_failed);
+    let found = search(job.system, (&job.scenario, failure), &interrupt::is_interrupted, ended);
+    bar.clear();
+    let Variations { report, failing } =
+        found.map_err(|error| Failure::cannot_run(&job.name, &error))?;
+    let Some((variation, failing)) = failing else {
+        run.verdict = report.verdict();
+        run.as_expected = run.verdict == RunVerdict::Ok;
+        run.unknown_because.extend(report.doubt());
+        run.variations = Some(report);
+        return report_run(job, (run, written), output, LogArguments::default(), program);
+    };
+    let failing = RunReport { replay: job.command.clone(), ..failing };
+    let scenario = failure_scenario(&variation, &failing).expect("the variation has failed");
+    let file = format!("{FOLDER}/{}", variation_file_name(job.name.as_ref(), &failing));
+    let saved = files::create_folder(FOLDER.as_ref())
+        .and_then(|()| program.write_scenario(file.as_ref(), &scenario));
+    // Without the new file, the same command finds the variation again.
+    let name = if saved.is_ok() { &file } else { &job.name };
+    program.terminal.notice(&match saved {
+        Ok(()) => format!("the first failing variation is recorded in {file}"),
+        Err(failure) => format!("the failing variation was not recorded: {failure}"),
+    });
+    let (command, origin) = (program.replay_command(name), ScenarioSource::Record(name));
+    let job =
+        Job { name: name.clone(), scenario, command, origin, options: job.options.clone(), ..*job };
+    // After Ctrl-C, another run would end before the violation.
+    let (again, written) = first_run(&job, output, program)?;
+    let run = if again.fails() { again } else { failing };
+    report_run(
+        &job,
+        (RunReport { variations: Some(report), ..run }, written),
+        output,
+        LogArguments::default(),
+        program,
+    )
+}
+
+/// The first difference between a run and the same one in another program.
+fn difference_on(binary: &Path, job: &Job<'_>, run: &mut RunReport) -> Result<String, Failure> {
+    let (Repetition::Same(traced) | Repetition::CutShort(traced)) =
+        repeat_job(job, run, &traced_options(job))?
+    else {
+        return Err(Failure::NotDeterministic(run.difference_notice().unwrap_or_default()));
+    };
+    other_program::describe_difference(binary, &job.scenario, &whole(traced)?)
+        .map_err(Failure::Other)
 }
 
 fn replay_job<'a>(
+    name: &'a str,
     arguments: &'a ReplayArguments,
     program: &Program<'a>,
 ) -> Result<Job<'a>, Failure> {
-    let ReplayArguments { file: name, without, set, output, .. } = arguments;
+    let ReplayArguments { without, set, output, .. } = arguments;
     let (mut scenario, system) = program.load_scenario(name, set)?;
     let seed = arguments.seed.unwrap_or(scenario.seed);
     let off = scenario.without_also(without);
@@ -77,7 +191,7 @@ fn replay_job<'a>(
     let check_determinism = output.check_determinism;
     let options = run_options(output);
     Ok(Job {
-        name: name.clone(),
+        name: name.to_owned(),
         system,
         scenario,
         options,

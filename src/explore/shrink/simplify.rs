@@ -281,7 +281,7 @@ fn property_edits(index: usize) -> Vec<ScenarioEdit> {
     edits
 }
 
-pub(super) fn restart_of(fault: &mut Fault) -> Option<&mut Option<Distribution>> {
+pub(crate) fn restart_of(fault: &mut Fault) -> Option<&mut Option<Distribution>> {
     match fault {
         Fault::Crash { restart, .. }
         | Fault::Wipe { restart, .. }

@@ -148,7 +148,7 @@ pub(super) fn remove_idle_time(shrinker: &mut Shrinker<'_>) -> bool {
 }
 
 /// All times that a scenario refers to.
-fn event_times(scenario: &Scenario) -> SortedSet<Instant> {
+pub(crate) fn event_times(scenario: &Scenario) -> SortedSet<Instant> {
     let end = Instant::ZERO + scenario.duration;
     let mut event_times = SortedSet::from([Instant::ZERO, end, end + scenario.quiet]);
     event_times.extend(scenario.faults.iter().map(|fault| fault.at));
@@ -168,20 +168,25 @@ fn move_earlier(scenario: &Scenario, from: Instant, by: Duration) -> Option<Scen
         if at < from { at } else { Instant::from_nanos(at.as_nanos() - nanos(by)) }
     };
     let mut shorter = scenario.clone();
+    map_times(&mut shorter, shifted);
+    (!shorter.duration.is_zero()).then_some(shorter)
+}
+
+/// Replaces each of the [`event_times`].
+pub(crate) fn map_times(scenario: &mut Scenario, shifted: impl Fn(Instant) -> Instant) {
     let duration = shifted(Instant::ZERO + scenario.duration);
     let end = shifted(Instant::ZERO + scenario.length());
-    shorter.duration = duration.since(Instant::ZERO);
-    shorter.quiet = end.since(duration);
-    for fault in &mut shorter.faults {
+    scenario.duration = duration.since(Instant::ZERO);
+    scenario.quiet = end.since(duration);
+    for fault in &mut scenario.faults {
         fault.at = shifted(fault.at);
     }
-    for entry in shorter.workload.script.iter_mut().flatten() {
+    for entry in scenario.workload.script.iter_mut().flatten() {
         entry.at = shifted(entry.at);
     }
-    if let Some(watch) = &mut shorter.watch {
+    if let Some(watch) = &mut scenario.watch {
         (watch.from, watch.to) = (shifted(watch.from), shifted(watch.to));
     }
-    (!shorter.duration.is_zero()).then_some(shorter)
 }
 
 /// Rounds times to whole seconds, or as coarsely as possible.

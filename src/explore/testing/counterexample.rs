@@ -7,6 +7,7 @@ use std::path::Path;
 use std::time::{Duration, Instant as WallClock};
 use std::{env, fs, io, process, thread};
 
+use elara_base::command_line::quoted;
 use elara_base::words::count_of;
 use elara_crash::this_test::{command_of_this_test, test_name};
 use elara_run::report::{NodeSymptoms, RunReport};
@@ -19,7 +20,7 @@ use elara_story::Story;
 use crate::account::{Account, also_violated};
 use crate::failure::{failure_scenario, file_name};
 use crate::shrink::{RUNS_MAX_DEFAULT, ShrinkError, ShrinkOptions, Shrunk, Size, shrink};
-use crate::testing::{FOLDER, SEED_VARIABLE, chosen_seed};
+use crate::testing::{COMMAND_VARIABLE, FOLDER, SEED_VARIABLE, chosen_seed};
 
 /// The lines of the explanation of a shrunk run.
 const EXPLANATION_LINES_MAX: usize = 19;
@@ -165,18 +166,26 @@ fn example_option() -> Option<String> {
 }
 
 /// Saves a recorded failure, and returns the line that says where.
-fn save(record: &Scenario, name: &str) -> String {
+pub(super) fn save(record: &Scenario, name: &str) -> String {
     let path = Path::new(FOLDER).join(name);
-    let (file, system) = (path.display(), &record.system);
-    // The scenario of a program names it, so elara's own command line can run it.
-    let reader = if is_built_in(system.description) || !system.commands().is_empty() {
-        "`elara replay` and `elara shrink`"
-    } else {
-        "`elara::testing::replay_on`, or the `replay` of your own command line"
-    };
+    let file = path.to_string_lossy();
     match write_atomically(&path, &record.to_json()) {
-        Ok(()) => format!("saved: {file} (for {reader})"),
+        Ok(()) => format!("saved: {file} ({})", replay_hint(record, &file)),
         Err(error) => format!("not saved: cannot write {file}: {error}"),
+    }
+}
+
+/// A clause that says how to run a record.
+pub(super) fn replay_hint(record: &Scenario, file: &str) -> String {
+    // The scenario of a program names it, so elara's own command line can run it.
+    let is_for_elara =
+        is_built_in(record.system.description) || !record.system.commands().is_empty();
+    let own = || env::var_os(COMMAND_VARIABLE)?.into_string().ok();
+    match is_for_elara.then(|| "elara".to_owned()).or_else(own) {
+        Some(program) => format!("run it with `{program} replay {}`", quoted(file)),
+        None => {
+            "for `elara::testing::expect_fixed`, or the `replay` of your own command line".into()
+        }
     }
 }
 

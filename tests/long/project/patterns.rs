@@ -177,7 +177,9 @@ fn explained_again(record: &Scenario) -> Option<Scenario> {
     let explanation = explain(system, record, &failure.checker).ok()?;
     let story = explanation.story;
     assert!(story.lines().len() <= SENTENCES_MAX, "too long: {story:#?}");
-    let failure = RecordedFailure { digest: explanation.report.digest, ..failure.clone() };
+    let settings = Some(record.settings_digest());
+    let failure =
+        RecordedFailure { digest: explanation.report.digest, settings, ..failure.clone() };
     Some(Scenario { about: story.summary().join(" "), failure: Some(failure), ..record.clone() })
 }
 

@@ -17,7 +17,7 @@ use elara_base::system::OptionValue;
 use elara_checkers::ServiceLevel;
 use elara_scenario::Scenario;
 use elara_scenario::expectations::{
-    Checks, Expectation, PairedRun, RecordedFailure, WatchedMinority,
+    Checks, Expectation, FailureRate, PairedRun, RecordedFailure, WatchedMinority,
 };
 use elara_scenario::systems::SystemChoice;
 use elara_simulation::client::script::ScriptedOperation;
@@ -509,6 +509,8 @@ fn judged() -> BoxedStrategy<Scenario> {
         digest: text.clone(),
         elara: text.clone(),
         shrunk: text.is_empty(),
+        settings: text.is_ascii().then(|| text.clone()),
+        variations: text.is_ascii().then_some(FailureRate { failed: 3, runs: 10 }),
         command: text,
     });
     let words = ("[a-z \"\\\\é]{0,30}x", any::<u64>(), span());

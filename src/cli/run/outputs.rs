@@ -1,0 +1,103 @@
+//! The files and documents of `run` and `replay`.
+
+use std::path::{Path, PathBuf};
+
+use elara_check::remarks_of;
+use elara_report::page::RunPage;
+use elara_report::scene::Scene;
+use elara_report::{history, page};
+use elara_run::report::RunReport;
+use elara_story::Story;
+use serde::Serialize;
+
+use crate::arguments::{Format, OutputArguments, TraceFile, TraceFormat};
+use crate::run::Job;
+use crate::terminal::Terminal;
+use crate::{Failure, export, files};
+
+/// Checks the output files before the runs, so that no result is lost.
+pub(super) fn check_writable(
+    runs: u64,
+    output: &OutputArguments,
+    drawn: Option<&Path>,
+) -> Result<(), Failure> {
+    let trace = output.trace.as_ref().map(|trace| &trace.path);
+    let files = [trace, output.history.as_ref(), output.diagram.as_ref(), output.report.as_ref()];
+    let files: Vec<&Path> =
+        files.into_iter().flatten().map(PathBuf::as_path).chain(drawn).collect();
+    if runs > 1 && (!files.is_empty() || output.export.is_some() || output.logs.is_some()) {
+        let message = "a file holds one run; name one scenario, or write no files";
+        return Err(Failure::Other(message.into()));
+    }
+    output.export.as_deref().map_or(Ok(()), export::check)?;
+    output.logs.as_deref().map_or(Ok(()), files::check_folder)?;
+    files.into_iter().try_for_each(files::check_writable)
+}
+
+pub(super) fn write_files(
+    job: &Job<'_>,
+    report: &RunReport,
+    story: Option<&Story>,
+    output: &OutputArguments,
+) -> Result<(), Failure> {
+    write_pictures(job, report, story, output)?;
+    if let Some(TraceFile { path, format: TraceFormat::Events(render) }) = &output.trace {
+        files::write_atomically(path, &render(report))?;
+    }
+    if let Some(folder) = &output.logs {
+        files::create_folder(folder)?;
+        for (name, log) in elara_report::logs::render(report) {
+            files::write_atomically(&folder.join(name), &log)?;
+        }
+    }
+    if let Some(path) = &output.history {
+        let render = if has_extension(path, "edn") { history::edn } else { history::json_lines };
+        files::write_atomically(path, &render(&report.recording.history, &remarks_of(report)))?;
+    }
+    Ok(())
+}
+
+/// Writes the diagram and the page of a run.
+fn write_pictures(
+    job: &Job<'_>,
+    report: &RunReport,
+    story: Option<&Story>,
+    output: &OutputArguments,
+) -> Result<(), Failure> {
+    if output.diagram.is_none() && output.report.is_none() {
+        return Ok(());
+    }
+    let scene = Scene::around(report, story, output.at);
+    if let Some(path) = &output.diagram {
+        files::write_atomically(path, &elara_report::diagram::render(report, &scene))?;
+    }
+    if let Some(path) = &output.report {
+        let scenario = &job.scenario.to_json();
+        write_page(path, &RunPage { run: report, scene: &scene, scenario })?;
+    }
+    Ok(())
+}
+
+/// Writes a page, or only its data if the name of the file ends in `.json`.
+pub fn write_page(path: &Path, content: &impl Serialize) -> Result<(), Failure> {
+    let render = if has_extension(path, "json") { page::data } else { page::render };
+    files::write_atomically(path, &render(content))
+}
+
+pub fn has_extension(path: &Path, expected: &str) -> bool {
+    path.extension().is_some_and(|extension| extension.eq_ignore_ascii_case(expected))
+}
+
+/// Prints the JSON or XML document.
+pub(super) fn print_document(
+    runs: &[(RunReport, Option<Story>)],
+    output: &OutputArguments,
+) -> Result<(), Failure> {
+    match output.format {
+        Format::Text => Ok(()),
+        Format::Json => {
+            Terminal::print(&elara_report::json::render(runs.iter().map(|(run, _)| run)))
+        }
+        Format::Junit => Terminal::print(&elara_report::junit::render(runs)),
+    }
+}

@@ -1,0 +1,87 @@
+//! Recorded failures as regression tests.
+
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+use elara_run::options::RunOptions;
+use elara_run::report::RunVerdict;
+use elara_run::systems::System;
+use elara_run::{RunError, run_on};
+
+use crate::failure::{failure_scenario, variation_file_name};
+use crate::testing::counterexample::{explanation, replay_hint, save};
+use crate::testing::{expecting_ok, load_for};
+use crate::variations::search;
+
+/// The path itself; or if it is a folder, the JSON files in it, sorted.
+///
+/// # Errors
+/// If the folder cannot be read, or has no such file: a suite that runs nothing must not pass.
+pub fn record_files(path: &Path) -> io::Result<Vec<PathBuf>> {
+    if !path.is_dir() {
+        return Ok(vec![path.to_owned()]);
+    }
+    let mut files = Vec::new();
+    for entry in fs::read_dir(path)? {
+        let entry = entry?;
+        let is_hidden = entry.file_name().as_encoded_bytes().starts_with(b".");
+        if !is_hidden && entry.path().extension().is_some_and(|ending| ending == "json") {
+            files.push(entry.path());
+        }
+    }
+    if files.is_empty() {
+        return Err(io::Error::other("it has no .json file; put a recorded failure into it"));
+    }
+    files.sort();
+    Ok(files)
+}
+
+/// Expects that the bugs of some recorded failures are fixed. `path` is one record, or a folder of
+/// them. Any edit can hide a bug from its recorded run, so 100 variations of each must pass too.
+///
+/// # Panics
+/// If a run has a violation, with its explanation; a failing variation is saved in `target/elara`.
+/// Also if no variation of a record can be checked, if a file is no recorded failure of this
+/// system, or if the folder has none.
+#[track_caller]
+pub fn expect_fixed(system: &dyn System, path: &str) {
+    let files =
+        record_files(path.as_ref()).unwrap_or_else(|error| panic!("cannot read {path}: {error}"));
+    let mut problems = Vec::new();
+    for file in files {
+        let file = file.to_string_lossy();
+        let lines =
+            problem(system, &file).unwrap_or_else(|error| vec![format!("cannot be run: {error}")]);
+        problems.extend((!lines.is_empty()).then(|| format!("{file}: {}", lines.join("\n"))));
+    }
+    assert!(problems.is_empty(), "{}", problems.join("\n\n"));
+}
+
+/// The lines about a record whose bug may not be fixed.
+#[track_caller]
+fn problem(system: &dyn System, file: &str) -> Result<Vec<String>, RunError> {
+    let record = load_for(system, file);
+    let Some(failure) = &record.failure else {
+        return Ok(vec!["not a recorded failure; test a scenario with `expect_ok_on`".to_owned()]);
+    };
+    let scenario = &expecting_ok(&record);
+    let mut run = run_on(system, scenario, &RunOptions::default())?;
+    if run.fails() {
+        let mut lines = explanation(system, scenario, &mut run);
+        lines.push(format!("Not fixed: the recorded run fails ({})", replay_hint(scenario, file)));
+        return Ok(lines);
+    }
+    let found = search(system, (scenario, failure), &|| false, &mut |_| {})?;
+    let mut lines = found.report.lines();
+    match (found.report.verdict(), found.failing) {
+        (RunVerdict::Ok, _) => lines.clear(),
+        (_, None) => lines.extend(run.unknown_because),
+        (_, Some((variation, mut run))) => {
+            run.replay.clone_from(&failure.command);
+            let record = failure_scenario(&variation, &run).expect("the variation has failed");
+            lines.extend(explanation(system, &variation, &mut run));
+            lines.push(save(&record, &variation_file_name(file.as_ref(), &run)));
+        }
+    }
+    Ok(lines)
+}

@@ -1,0 +1,148 @@
+//! Tells a fix from luck.
+//!
+//! A recorded failure is one exact schedule. Any edit of the code shifts that schedule, so the run
+//! may pass although the bug is still there. But the bug is then near: a round trip later, or with
+//! other delays. So a record that passes is run again in many variations (see `neighbourhood.rs`).
+//!
+//! A variation is an ordinary scenario with an ordinary verdict. If it fails, that is a real
+//! counterexample. If none does, that is evidence and no proof. To weigh it, the shrinker records
+//! how many of the variations fail while the bug is known to be there.
+
+mod neighbourhood;
+
+use std::ops::ControlFlow::{Break, Continue};
+
+use elara_checkers::PANIC;
+use elara_run::options::RunOptions;
+use elara_run::pool::Pool;
+use elara_run::report::RunReport;
+use elara_run::systems::System;
+use elara_run::variations::VariationReport;
+use elara_run::{RunError, run_valid};
+use elara_scenario::Scenario;
+use elara_scenario::expectations::{Expectation, FailureRate, RecordedFailure};
+
+use crate::variations::neighbourhood::Neighbourhood;
+
+/// The number of variations that must pass.
+pub const VARIATIONS: u64 = 100;
+/// Runs of real programs may take seconds. So only this many measure how often they fail.
+const SAMPLE_OF_PROGRAMS: u64 = 10;
+
+/// The result of a search.
+#[derive(Debug, Default)]
+pub struct Variations {
+    /// The counts.
+    pub report: VariationReport,
+    /// The first variation with the recorded violation, or else with any, and its run.
+    pub failing: Option<(Scenario, RunReport)>,
+}
+
+/// The failure that a scenario records, if its replay has ended without any violation.
+#[must_use]
+pub fn vanished_failure<'a>(
+    record: &'a Scenario,
+    replay: &RunReport,
+) -> Option<&'a RecordedFailure> {
+    let has_passed = !replay.fails() && !replay.is_partial() && replay.difference.is_none();
+    record.failure.as_ref().filter(|_| has_passed && record.expect == Expectation::Ok)
+}
+
+/// Runs the variations of a record on all cores. `ended` learns of each whether it has failed.
+///
+/// # Errors
+/// If this machine cannot run the nodes.
+pub fn search(
+    system: &dyn System,
+    (record, failure): (&Scenario, &RecordedFailure),
+    stop: &(dyn Fn() -> bool + Sync),
+    ended: &mut dyn FnMut(bool),
+) -> Result<Variations, RunError> {
+    let around = Neighbourhood::new(system, record, &failure.checker, stop);
+    let mut found = run_variations(&around, VARIATIONS, &Pool::default(), ended)?;
+    found.report.recorded = failure.variations;
+    Ok(found)
+}
+
+/// How often the variations of a failing scenario fail; `None` if they cannot all be run.
+pub(crate) fn failure_rate(
+    system: &dyn System,
+    scenario: &Scenario,
+    checker: &str,
+    pool: &Pool,
+    stop: &(dyn Fn() -> bool + Sync),
+) -> Option<FailureRate> {
+    let around = Neighbourhood::new(system, scenario, checker, stop);
+    let report = run_variations(&around, sample_size(system), pool, &mut |_| {}).ok()?.report;
+    let failed = if report.not_violated.is_some() { 0 } else { report.failed };
+    (!report.interrupted).then_some(FailureRate { failed, runs: report.runs })
+}
+
+fn sample_size(system: &dyn System) -> u64 {
+    if system.runs_programs() { SAMPLE_OF_PROGRAMS } else { VARIATIONS }
+}
+
+/// The results of a variation, from the least telling one on.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Ending {
+    Unchecked,
+    Passed,
+    OtherViolation,
+    SameViolation,
+}
+
+impl Ending {
+    fn of(run: &RunReport, checker: &str) -> Self {
+        if run.fails() {
+            let is_same = run.conclusive_violations().any(|found| found.checker == checker);
+            return if is_same { Self::SameViolation } else { Self::OtherViolation };
+        }
+        // A shrunk record of a panic has no other checker, and so its runs are never ok.
+        let is_checked = if checker == PANIC.name && run.held.is_empty() {
+            run.stopped.is_none()
+        } else {
+            run.as_expected && !run.nothing_to_check.contains_key(checker)
+        };
+        if is_checked { Self::Passed } else { Self::Unchecked }
+    }
+}
+
+fn run_variations(
+    around: &Neighbourhood<'_>,
+    count: u64,
+    pool: &Pool,
+    ended: &mut dyn FnMut(bool),
+) -> Result<Variations, RunError> {
+    let Neighbourhood { system, checker, stop, .. } = *around;
+    let work = |number| {
+        let scenario = around.variation(number);
+        match run_valid(system, &scenario, &RunOptions::default(), stop) {
+            Ok(_) if stop() => Break(Ok(())),
+            Ok(run) => Continue((scenario, run)),
+            Err(error) => Break(Err(error)),
+        }
+    };
+    let (mut found, mut best, mut others) = (Variations::default(), Ending::Unchecked, 0);
+    let end = pool.in_order(count, work, |_, (scenario, run)| {
+        let (ending, report) = (Ending::of(&run, checker), &mut found.report);
+        ended(run.fails());
+        report.runs += 1;
+        report.unknown += u64::from(ending == Ending::Unchecked);
+        report.failed += u64::from(ending == Ending::SameViolation);
+        others += u64::from(ending == Ending::OtherViolation);
+        if ending > best.max(Ending::Passed) {
+            (best, found.failing) = (ending, Some((scenario, run)));
+        }
+        if report.failed > 0 && report.runs >= sample_size(system) {
+            Break(Ok(()))
+        } else {
+            Continue(())
+        }
+    });
+    end.break_value().transpose()?;
+    found.report.interrupted = found.report.runs < count && stop();
+    if best == Ending::OtherViolation {
+        (found.report.failed, found.report.not_violated) = (others, Some(checker.to_owned()));
+    }
+    Ok(found)
+}

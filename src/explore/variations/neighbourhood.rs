@@ -1,0 +1,254 @@
+//! The scenarios near a recorded failure.
+//!
+//! Some keep the seed, and move one fault across the events around it, one after the other. The
+//! run is then the same up to that fault, so they find even a window between two disk operations.
+//! The others combine random edits, which undo what the shrinker has pinned: the seed, constant
+//! delays, tight gaps between operations, and lists of lost data and lost messages.
+
+use std::sync::OnceLock;
+use std::time::Duration;
+
+use elara_base::primitives::distribution::Distribution;
+use elara_base::primitives::random::{Probability, Purpose, Stream};
+use elara_base::primitives::time::Instant;
+use elara_run::options::RunOptions;
+use elara_run::run_valid;
+use elara_run::systems::System;
+use elara_scenario::Scenario;
+use elara_scenario::expectations::Checks;
+use elara_simulation::world::fault::{Fault, Trigger};
+use elara_simulation::world::options::DiskOptions;
+
+use crate::shrink::explicit::fix_stream_ids;
+use crate::shrink::for_single_run;
+use crate::shrink::simplify::restart_of;
+use crate::shrink::times::{event_times, map_times};
+
+/// The checkers whose bounds hold only for the stated faults and delays.
+const TIMED_CHECKERS: [&str; 4] = ["availability", "quiet-minority", "service-level", "stability"];
+/// A shrunk run ends at its violation, which may now come this much later.
+const SLACK: Duration = Duration::from_secs(1);
+/// One in this many variations only moves a fault.
+const SCAN_EVERY: u64 = 3;
+/// A random move crosses at most 2 to this power of events.
+const DISTANCE_POWER_MAX: u64 = 6;
+/// The number of draws for a variation that is valid and new. After them, only its seed is new.
+const DRAWS_MAX: usize = 8;
+
+pub(super) struct Neighbourhood<'a> {
+    pub system: &'a dyn System,
+    pub checker: &'a str,
+    pub stop: &'a (dyn Fn() -> bool + Sync),
+    centre: Scenario,
+    /// Whether a correct system may fail with other delays, or if a stated fault moves.
+    is_rigid: bool,
+    /// For each fault: the times of all events, if it and all later faults did not happen. The last
+    /// entry is for the run with all faults.
+    moments: Vec<OnceLock<Vec<Instant>>>,
+}
+
+impl<'a> Neighbourhood<'a> {
+    pub fn new(
+        system: &'a dyn System,
+        record: &Scenario,
+        checker: &'a str,
+        stop: &'a (dyn Fn() -> bool + Sync),
+    ) -> Self {
+        let mut centre = for_single_run(record);
+        fix_stream_ids(&mut centre);
+        let has_script = system.description().other_hosts.iter().any(|host| host.is_script);
+        let is_rigid = has_script || TIMED_CHECKERS.contains(&checker);
+        if !is_rigid {
+            if centre.watch.is_some()
+                || centre.service_level.is_some()
+                || centre.availability.is_some()
+            {
+                (centre.watch, centre.service_level, centre.availability) = (None, None, None);
+                centre.checks = Checks::Only(vec![checker.to_owned()]);
+            }
+            centre.quiet += SLACK;
+        }
+        // The summary of a shrunk record is about that run alone.
+        centre.about.clear();
+        let moments = vec![OnceLock::new(); centre.faults.len() + 1];
+        Self { system, checker, stop, centre, is_rigid, moments }
+    }
+
+    /// A valid scenario, which depends only on the record, the code and `number`.
+    pub fn variation(&self, number: u64) -> Scenario {
+        let random = &mut Stream::new(self.centre.seed, Purpose::Variation, number, 0);
+        let scanned = number.is_multiple_of(SCAN_EVERY).then(|| self.scan(number / SCAN_EVERY));
+        let drawn = (0..DRAWS_MAX).map(|_| self.draw(random));
+        let mut all = scanned.flatten().into_iter().chain(drawn);
+        let found = all.find(|scenario| *scenario != self.centre && scenario.validate().is_ok());
+        found.unwrap_or_else(|| Scenario { seed: number, ..self.centre.clone() })
+    }
+
+    /// The faults take turns, the last one first. Most edits add work, so most moves go forward:
+    /// by 1, 2, -1, 3, 4, -2 ... events.
+    fn scan(&self, turn: u64) -> Option<Scenario> {
+        let faults = self.centre.faults.len() as u64;
+        let round = turn.checked_div(faults).filter(|_| !self.is_rigid)? as isize;
+        let fault = (faults - 1 - turn % faults) as usize;
+        let distance = if round % 3 == 2 { -(round / 3) - 1 } else { round - round / 3 + 1 };
+        let (mut scenario, from) = (self.centre.clone(), self.centre.faults[fault].at);
+        match trigger_count(&mut scenario.faults[fault].trigger) {
+            Some(count) => *count = count.checked_add_signed(distance as i64)?,
+            None => {
+                move_all_from(&mut scenario, from, across(self.moments(fault), from, distance)?)
+            }
+        }
+        Some(scenario)
+    }
+
+    fn draw(&self, random: &mut Stream) -> Scenario {
+        let mut scenario = self.centre.clone();
+        if self.is_rigid || one_in(2, random) {
+            scenario.seed = random.below(1 << 32);
+        }
+        if self.is_rigid {
+            return scenario;
+        }
+        for _ in 0..random.below(3) {
+            self.move_any(&mut scenario, random);
+        }
+        for edit in [stretch, heal_later, vary_delays, vary_faults, redraw_losses, renumber_fates] {
+            if one_in(3, random) {
+                edit(&mut scenario, random);
+            }
+        }
+        scenario
+    }
+
+    /// Moves a fault or an operation: alone, or with all that follows.
+    fn move_any(&self, scenario: &mut Scenario, random: &mut Stream) {
+        let mut times = Vec::from_iter(scenario.faults.iter_mut().map(|fault| &mut fault.at));
+        if times.is_empty() || one_in(2, random) {
+            times.extend(scenario.workload.script.iter_mut().flatten().map(|entry| &mut entry.at));
+        }
+        random.shuffle(&mut times);
+        let Some(at) = times.pop() else { return };
+        let (from, moments) = (*at, self.moments(self.centre.faults.len()));
+        match across(moments, from, distance(random)) {
+            Some(to) if one_in(2, random) => *at = to,
+            Some(to) => move_all_from(scenario, from, to),
+            None => {}
+        }
+    }
+
+    fn moments(&self, fault: usize) -> &[Instant] {
+        self.moments[fault].get_or_init(|| {
+            let mut scenario = self.centre.clone();
+            if let Some(first_removed) = self.centre.faults.get(fault) {
+                scenario.faults.retain(|other| other.at < first_removed.at);
+            }
+            let options = RunOptions { keep_events: true, ..RunOptions::default() };
+            // If the machine cannot run it, the variation itself will report that.
+            let run = run_valid(self.system, &scenario, &options, self.stop).unwrap_or_default();
+            let times =
+                run.recording.trace.iter().map(|event| run.overview.scenario_time(event.at));
+            let mut times = Vec::from_iter(times);
+            times.dedup();
+            times
+        })
+    }
+}
+
+fn one_in(count: u64, random: &mut Stream) -> bool {
+    random.below(count) == 0
+}
+
+/// A number of events: mostly few, and mostly forward.
+fn distance(random: &mut Stream) -> isize {
+    let limit = 2 << random.below(DISTANCE_POWER_MAX);
+    (1 + random.below(limit)) as isize * if one_in(3, random) { -1 } else { 1 }
+}
+
+/// A time just after the moment that is `distance` moments away from `from`.
+fn across(moments: &[Instant], from: Instant, distance: isize) -> Option<Instant> {
+    let passed = moments.partition_point(|moment| *moment < from).checked_add_signed(distance)?;
+    let (last, next) = (*moments.get(passed.checked_sub(1)?)?, *moments.get(passed)?);
+    Some(last + (next.since(last) / 2).min(Duration::from_millis(1)))
+}
+
+fn move_all_from(scenario: &mut Scenario, from: Instant, to: Instant) {
+    map_times(scenario, |at| if at < from { at } else { to + at.since(from) });
+}
+
+fn trigger_count(trigger: &mut Option<Trigger>) -> Option<&mut u64> {
+    match trigger.as_mut()? {
+        Trigger::DiskOperation(nth) | Trigger::Action { nth, .. } | Trigger::Sign { nth, .. } => {
+            Some(nth)
+        }
+        _ => None,
+    }
+}
+
+/// Gives each step more time, for code that has become slower.
+fn stretch(scenario: &mut Scenario, random: &mut Stream) {
+    let times = Vec::from_iter(event_times(scenario));
+    let more = Duration::from_micros(500) * (1 << random.below(10));
+    let more = random.duration(more / 2, more).min(scenario.length() / times.len() as u32);
+    map_times(scenario, |at| at + more * times.partition_point(|earlier| *earlier < at) as u32);
+}
+
+fn heal_later(scenario: &mut Scenario, random: &mut Stream) {
+    scenario.duration += random.duration(Duration::ZERO, SLACK);
+}
+
+/// Scales the delays of messages, and makes constant ones random again. Shorter delays make up for
+/// an added round trip.
+fn vary_delays(scenario: &mut Scenario, random: &mut Stream) {
+    let (percent, jitter) = (25 + random.below(100) as u32, random.below(3) as u32);
+    let network = &mut scenario.network;
+    let of_regions = network.regions.iter_mut().filter_map(|region| region.change.delay.as_mut());
+    for delay in of_regions.chain([&mut network.link.delay]).chain(&mut network.client_delay) {
+        let (low, high) = match *delay {
+            Distribution::Constant(delay) => (delay * (4 - jitter) / 4, delay * (4 + jitter) / 4),
+            Distribution::Uniform(low, high) => (low, high),
+            _ => continue,
+        };
+        *delay = Distribution::Uniform(low * percent / 100, high * percent / 100);
+    }
+}
+
+/// Changes the length of some faults, and the number of events that they wait for.
+fn vary_faults(scenario: &mut Scenario, random: &mut Stream) {
+    for fault in &mut scenario.faults {
+        if one_in(2, random) {
+            continue;
+        }
+        if let Some(count) = trigger_count(&mut fault.trigger) {
+            *count = count.saturating_add_signed(distance(random) as i64).max(1);
+        }
+        let downtime = match restart_of(&mut fault.fault) {
+            Some(Some(Distribution::Constant(delay))) => Some(delay),
+            _ => None,
+        };
+        for length in fault.lasts.iter_mut().chain(downtime) {
+            *length = random.duration(*length / 2, *length * 3 / 2);
+        }
+    }
+}
+
+/// A list of losses names files and offsets, which the new code may not have.
+fn redraw_losses(scenario: &mut Scenario, random: &mut Stream) {
+    let survival =
+        if one_in(2, random) { Probability::NEVER } else { DiskOptions::default().survival };
+    for scheduled in &mut scenario.faults {
+        if let Fault::PowerFailure(failure) = &mut scheduled.fault
+            && std::mem::take(&mut failure.loses).iter().any(|(_, losses)| !losses.is_empty())
+        {
+            scenario.disk.survival = survival;
+        }
+    }
+}
+
+/// A fate names its message by a number, which grows with each message that is added before it.
+fn renumber_fates(scenario: &mut Scenario, random: &mut Stream) {
+    for fate in &mut scenario.network.fates {
+        if one_in(2, random) {
+            fate.number = fate.number.saturating_add_signed(distance(random) as i64);
+        }
+    }
+}
