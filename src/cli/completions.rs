@@ -5,7 +5,7 @@ use clap_complete::Shell;
 use elara_report::Exit;
 
 use crate::Failure;
-use crate::program::{Program, command};
+use crate::program::{Program, command, program_name};
 use crate::terminal::Terminal;
 
 const EXAMPLES: &str = "\
@@ -27,7 +27,7 @@ pub fn completions(
     arguments: &CompletionsArguments,
     program: &Program<'_>,
 ) -> Result<Exit, Failure> {
-    Terminal::print(&script(arguments.shell, command(program.name, &program.shipped)))?;
+    Terminal::print(&script(arguments.shell, command(program_name(), &program.shipped)))?;
     Ok(Exit::AsExpected)
 }
 

@@ -122,6 +122,7 @@ pub fn main_with_scenarios(
         Ok(Arguments { command: None, .. }) => print_help(program::command(name, &shipped)),
         Ok(Arguments { command: Some(mut command), color, trust }) => {
             let (terminal, trust) = (Terminal::new(color), Trust::new(trust));
+            let name = program::invocation();
             let is_playground = matches!(command, Command::Playground(_));
             let program =
                 Program { name, systems, shipped, server_files, terminal, trust, is_playground };

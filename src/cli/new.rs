@@ -133,10 +133,12 @@ fn scenario_text(name: &str, systems: &[&'static Description]) -> String {
     let pair =
         |ablation: &Ablation| json!({ "off": [ablation.name], "violates": ablation.violates });
     scenario["ablations"] = system.ablations.iter().map(pair).collect();
-    if !system.survives.is_empty() {
+    if system.survives.is_empty() {
+        scenario["about"] = "Three nodes serve clients, and all of them lose power.".into();
+        scenario["nemesis"] = json!([]);
+    } else {
         scenario["about"] =
             "Three nodes serve clients, and each seed draws faults that they survive.".into();
-        scenario["nemesis"] = "swarm".into();
         scenario["faults"] = json!([]);
     }
     format!("{scenario:#}\n")

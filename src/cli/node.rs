@@ -3,12 +3,14 @@
 //! The files in `src/cli/node/` are a program that the tests build and run, so the new crate works.
 
 pub mod program;
+mod sources;
 
 use std::path::Path;
 
 use elara_base::command_line::quoted;
 use elara_report::Exit;
 
+use crate::node::sources::VENDOR;
 use crate::terminal::Terminal;
 use crate::{Failure, files};
 
@@ -18,6 +20,9 @@ pub struct StarterCrate {
     name: &'static str,
     /// The files, by their paths in the crate.
     files: &'static [(&'static str, &'static str)],
+    /// The command that starts its command line, and the scenario that its CI sweeps.
+    command: &'static str,
+    scenario: &'static str,
     about: &'static str,
     /// The commands to try, and what to do then.
     next: &'static str,
@@ -28,11 +33,13 @@ pub const NODE: StarterCrate = StarterCrate {
     name: "tickets",
     files: &[
         ("Cargo.toml", include_str!("node/manifest.toml")),
-        (".gitignore", "/target\n"),
+        (".cargo/config.toml", include_str!("node/config.toml")),
         ("src/lib.rs", include_str!("node/lib.rs")),
         ("src/main.rs", include_str!("node/main.rs")),
         ("scenarios/first.json", include_str!("node/first.json")),
     ],
+    command: "cargo run -F cli --",
+    scenario: "scenarios/first.json",
     about: "nodes that give out numbers, their invariants, a scenario and a property test",
     next: "\
          cargo test                                                            # 256 runs with random faults\n  \
@@ -48,12 +55,20 @@ pub const SERVICE: StarterCrate = StarterCrate {
     name: "counter",
     files: &[
         ("Cargo.toml", include_str!("node/service/manifest.toml")),
-        (".cargo/config.toml", include_str!("node/service/config.toml")),
-        (".gitignore", "/target\n"),
+        (
+            ".cargo/config.toml",
+            concat!(
+                include_str!("node/service/config.toml"),
+                "\n",
+                include_str!("node/config.toml")
+            ),
+        ),
         ("src/lib.rs", include_str!("node/service/src/lib.rs")),
         ("tests/simulation.rs", include_str!("node/service/tests/simulation.rs")),
         ("examples/cli.rs", include_str!("node/service/examples/cli.rs")),
     ],
+    command: "cargo run -F cli --example cli --",
+    scenario: "target/scenario.json",
     about: "a durable counter on tokio, a property test and a scripted test",
     next: "\
          cargo test                                                  # crashes and power failures\n  \
@@ -63,40 +78,54 @@ pub const SERVICE: StarterCrate = StarterCrate {
 
 /// The crates of elara that the manifests name, each with its folder in a clone.
 const DEPENDENCIES: [(&str, &str); 3] =
-    [("elara", ""), ("elara-proptest", "src/proptest"), ("elara-tokio", "src/tokio")];
+    [("elara", ""), ("elara-proptest", "/src/proptest"), ("elara-tokio", "/src/tokio")];
 
-/// The end of the manifest if the crate is inside elara's own folder. Without it, cargo would treat the crate as a member of
-/// elara's workspace.
+/// The end of the manifest of a crate that has a copy of elara.
 const WORKSPACE: &str =
-    "\n# This crate is in elara's folder, but not in its workspace.\n[workspace]\n";
+    "\n# The copy of elara is a workspace of its own.\n[workspace]\nexclude = [\"vendor\"]\n";
+
+/// The files that all crates have.
+const COMMON_FILES: [(&str, &str); 2] = [
+    (".github/workflows/simulation.yml", include_str!("node/workflow.yml")),
+    (".gitignore", "/target\n"),
+];
 
 /// Writes the crate, and prints what to do next.
 pub fn new_node(folder: &Path, starter: &StarterCrate) -> Result<Exit, Failure> {
-    let StarterCrate { name: template, files, about, next } = *starter;
+    let StarterCrate { name: template, files, command, scenario, about, next } = *starter;
     let (path_text, name) = (folder.display(), folder.file_name().unwrap_or_default());
     let name = name.to_str().filter(|name| is_valid_name(name)).ok_or_else(|| {
         let hint = "write lower-case letters, digits and dashes, as in `elara new --node my-node`";
         Failure::Other(format!("`{path_text}` cannot name a crate; {hint}"))
     })?;
     files::check_absent(folder)?;
-    for (path, text) in files {
+    for (path, text) in files.iter().chain(&COMMON_FILES) {
         let path = folder.join(path);
         let parent = path.parent().expect("it is in the crate");
         files::create_folder(parent)?;
         let mut text = text
+            .replace("{command}", command)
+            .replace("{scenario}", scenario)
             .replace(&format!("\"{template}\""), &format!("\"{name}\""))
             .replace(&format!("{template}::"), &format!("{}::", name.replace('-', "_")));
         for (package, folder) in DEPENDENCIES {
             let any_version = format!("{package} = {{ version = \"*\"");
-            text = text.replace(&any_version, &format!("{package} = {{ {}", source(folder)));
+            text = text
+                .replace(&any_version, &format!("{package} = {{ {}", sources::dependency(folder)));
         }
-        if path.ends_with("Cargo.toml") && is_in_workspace(folder) {
+        if path.ends_with("Cargo.toml") && sources::clone().is_some() {
             text += WORKSPACE;
         }
         files::write_atomically(&path, &text)?;
     }
+    let mut ci = "\nIts GitHub workflow runs the tests and a sweep.\n".to_owned();
+    if let Some(clone) = sources::clone() {
+        sources::vendor(clone, folder)
+            .map_err(|error| files::cannot_write(&folder.join(VENDOR), &error))?;
+        ci += &format!("Commit {VENDOR} too: with that copy, the crate builds on any machine.\n");
+    }
     let folder = quoted(&path_text.to_string());
-    Terminal::print(&format!("Wrote {path_text}: {about}. Try:\n\n  cd {folder}\n  {next}"))?;
+    Terminal::print(&format!("Wrote {path_text}: {about}. Try:\n\n  cd {folder}\n  {next}{ci}"))?;
     Ok(Exit::AsExpected)
 }
 
@@ -113,33 +142,6 @@ fn is_valid_name(name: &str) -> bool {
     name.starts_with(|first: char| first.is_ascii_lowercase())
         && name.bytes().all(is_allowed)
         && RESERVED_NAMES.split_whitespace().all(|reserved| reserved != name)
-}
-
-/// The clone of elara from which this program was built, if it is still there. Sources from a registry are no clone.
-fn clone() -> Option<&'static Path> {
-    let this_crate = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let has_file = |file| this_crate.join(file).is_file();
-    // Cargo keeps the manifest of a packaged crate under this second name.
-    let is_in_clone = has_file("Cargo.toml") && !has_file("Cargo.toml.orig");
-    this_crate.ancestors().nth(2).filter(|_| is_in_clone)
-}
-
-/// Whether a folder is inside the sources of elara.
-fn is_in_workspace(folder: &Path) -> bool {
-    let sources = clone().and_then(|clone| clone.canonicalize().ok());
-    sources.is_some_and(|sources| {
-        folder.canonicalize().is_ok_and(|folder| folder.starts_with(sources))
-    })
-}
-
-/// The source of a crate of the elara that built this program: this folder of its clone, or else
-/// its version.
-fn source(folder: &str) -> String {
-    match clone().map(|clone| clone.join(folder)).as_deref().and_then(Path::to_str) {
-        // JSON strings are valid in TOML.
-        Some(path) => format!("path = {}", serde_json::Value::from(path)),
-        None => format!("version = \"{}\"", env!("CARGO_PKG_VERSION")),
-    }
 }
 
 #[cfg(test)]

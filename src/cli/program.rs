@@ -13,6 +13,7 @@ use clap::{Command, CommandFactory};
 use elara_base::book::Pattern;
 use elara_base::command_line::quoted;
 use elara_base::system::Description;
+use elara_explore::testing::COMMAND_VARIABLE;
 use elara_run::systems::System;
 use elara_run::warnings::{Warning, warnings};
 use elara_scenario::book::PATTERNS;
@@ -35,6 +36,7 @@ const BOOK_NAMES: [&str; 4] =
 
 /// The context of every command.
 pub struct Program<'a> {
+    /// The beginning of the commands that it prints: its [`invocation`].
     pub name: &'static str,
     pub systems: &'a [&'a dyn System],
     pub shipped: Shipped<'a>,
@@ -220,6 +222,19 @@ pub fn program_name() -> &'static str {
     let name = name.strip_suffix(env::consts::EXE_SUFFIX).unwrap_or(&name);
     // clap needs the name until the process ends.
     String::leak(name.to_owned())
+}
+
+/// The words with which a shell starts this program again.
+pub fn invocation() -> &'static str {
+    let is_elara = program_name() == ELARA;
+    let path = env::args_os().next().unwrap_or_default();
+    // A path would run stale code after a fix, so a crate can name a command that builds first.
+    match env::var_os(COMMAND_VARIABLE).filter(|_| !is_elara) {
+        Some(command) => command.to_string_lossy().into_owned().leak(),
+        // The absolute path of an installed elara would be wrong on the reader's machine.
+        None if is_elara && Path::new(&path).has_root() => ELARA,
+        None => quoted(&path.to_string_lossy()).leak(),
+    }
 }
 
 /// Replaces `elara` by the name of this program in the commands of a text.
