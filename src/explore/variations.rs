@@ -24,8 +24,11 @@ use elara_scenario::expectations::{Expectation, FailureRate, RecordedFailure};
 
 use crate::variations::neighbourhood::Neighbourhood;
 
-/// The number of variations that must pass.
+/// The least number of variations that must pass.
 pub const VARIATIONS: u64 = 100;
+/// Short runs take a millisecond. So more of them follow, until either of these limits is reached.
+const VARIATIONS_MAX: u64 = 1_000;
+const EVENTS_MAX: u64 = 500_000;
 /// Runs of real programs may take seconds. So only this many measure how often they fail.
 const SAMPLE_OF_PROGRAMS: u64 = 10;
 
@@ -59,7 +62,8 @@ pub fn search(
     ended: &mut dyn FnMut(bool),
 ) -> Result<Variations, RunError> {
     let around = Neighbourhood::new(system, record, &failure.checker, stop);
-    let mut found = run_variations(&around, VARIATIONS, &Pool::default(), ended)?;
+    let count = if system.runs_programs() { VARIATIONS } else { VARIATIONS_MAX };
+    let mut found = run_variations(&around, count, &Pool::default(), ended)?;
     found.report.recorded = failure.variations;
     Ok(found)
 }
@@ -123,9 +127,11 @@ fn run_variations(
         }
     };
     let (mut found, mut best, mut others) = (Variations::default(), Ending::Unchecked, 0);
+    let mut events = 0;
     let end = pool.in_order(count, work, |_, (scenario, run)| {
         let (ending, report) = (Ending::of(&run, checker), &mut found.report);
         ended(run.fails());
+        events += run.events;
         report.runs += 1;
         report.unknown += u64::from(ending == Ending::Unchecked);
         report.failed += u64::from(ending == Ending::SameViolation);
@@ -133,7 +139,8 @@ fn run_variations(
         if ending > best.max(Ending::Passed) {
             (best, found.failing) = (ending, Some((scenario, run)));
         }
-        if report.failed > 0 && report.runs >= sample_size(system) {
+        let is_found = report.failed > 0 && report.runs >= sample_size(system);
+        if is_found || (events >= EVENTS_MAX && report.runs.is_multiple_of(VARIATIONS)) {
             Break(Ok(()))
         } else {
             Continue(())

@@ -47,7 +47,7 @@ pub enum Repetition {
 
 /// Why a replay is not the run that its scenario records.
 #[derive(Debug)]
-pub enum Mismatch {
+pub enum ReplayMismatch {
     /// The code or the scenario has changed, as this clause says.
     Changed(String),
     /// Repetitions of the replay differ too.
@@ -56,7 +56,7 @@ pub enum Mismatch {
     Unexplained,
 }
 
-impl fmt::Display for Mismatch {
+impl fmt::Display for ReplayMismatch {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Changed(change) => change,
@@ -127,7 +127,7 @@ impl<'a> Repeater<'a> {
         self,
         replay: &mut RunReport,
         recorded: &RecordedFailure,
-    ) -> Result<Option<Mismatch>, RunError> {
+    ) -> Result<Option<ReplayMismatch>, RunError> {
         if replay.digest == recorded.digest || replay.is_partial() {
             return Ok(None);
         }
@@ -135,17 +135,17 @@ impl<'a> Repeater<'a> {
         for _ in 0..if change.is_some() { 1 } else { RUNS } {
             self.repeat(replay, &RunOptions::default())?;
             if replay.difference.is_some() {
-                return Ok(Some(Mismatch::NotDeterministic));
+                return Ok(Some(ReplayMismatch::NotDeterministic));
             }
         }
         let knows_code = self.scenario.inputs.is_some()
             || (is_built_in(self.system.description()) && !self.system.runs_programs());
         Ok(Some(match change {
-            Some(change) => Mismatch::Changed(change),
-            None if knows_code => Mismatch::Unexplained,
-            None => {
-                Mismatch::Changed("the run is the same each time, so the code has changed".into())
-            }
+            Some(change) => ReplayMismatch::Changed(change),
+            None if knows_code => ReplayMismatch::Unexplained,
+            None => ReplayMismatch::Changed(
+                "the run is the same each time, so the code has changed".into(),
+            ),
         }))
     }
 

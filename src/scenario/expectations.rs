@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use elara_base::primitives::digest::Digest;
 use elara_base::primitives::random::Probability;
 use elara_base::primitives::time::Instant;
 use elara_base::system::Ablation;
@@ -125,6 +126,16 @@ pub struct RecordedFailure {
     pub settings: Option<String>,
     /// How many of its variations failed when it was shrunk.
     pub variations: Option<FailureRate>,
+}
+
+impl crate::Scenario {
+    /// A digest of all that decides its run, without what a record adds.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn settings_digest(&self) -> String {
+        let plain = Self { about: String::new(), failure: None, inputs: None, ..self.clone() };
+        format!("{:016x}", Digest::of(&plain.to_json()))
+    }
 }
 
 /// The number of failures among some runs.

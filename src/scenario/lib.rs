@@ -60,7 +60,6 @@ use std::path::Path;
 use std::time::Duration;
 
 use elara_base::book::lesson::Lesson;
-use elara_base::primitives::digest::Digest;
 use elara_base::primitives::random::Probability;
 use elara_base::primitives::time::Instant;
 use elara_base::system::Description;
@@ -279,14 +278,6 @@ impl Scenario {
     pub fn set(&self, change: &str) -> Result<Self, ScenarioError> {
         let systems = [self.system.description];
         Self::parse_with(&systems, "scenario", self.to_json().as_bytes(), &[change.to_owned()])
-    }
-
-    /// A digest of all that decides its run, without what a record adds.
-    #[must_use]
-    #[doc(hidden)]
-    pub fn settings_digest(&self) -> String {
-        let plain = Self { about: String::new(), failure: None, inputs: None, ..self.clone() };
-        format!("{:016x}", Digest::of(&plain.to_json()))
     }
 
     /// Finds the location for the warning `problem`: the first of `paths` that the file sets, or else the whole scenario.

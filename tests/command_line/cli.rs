@@ -106,10 +106,9 @@ fn a_replay_that_is_another_run_says_that_something_has_changed() {
         r#"{ "checker": "panic", "digest": "0123456789abcdef", "elara": "0.0.7", "command": "" }"#;
     let record = SMALL.replace("\"elara\": 1", &format!("\"elara\": 1, \"failure\": {failure}"));
     let changed = elara_reading(&["replay", "-"], &record);
-    assert_eq!(changed.status.code(), Some(4));
+    assert_ne!(changed.status.code(), Some(4), "that is only for unchanged inputs");
     let message = stderr(&changed);
-    assert!(message.contains("so the program or the scenario file has changed since"), "{message}");
-    assert!(message.contains("(elara 0.0.7 then, "), "{message}");
+    assert!(message.contains("it was recorded by elara 0.0.7, and this is "), "{message}");
 }
 
 #[test]

@@ -12,8 +12,8 @@ fn a_failure_that_was_kept_is_replayed_elsewhere() {
     assert_eq!(code, Some(1));
     let failure = &document["failures"][0];
     assert_eq!(failure["file"], "found/calm-seed-1-without-majority-quorum.json");
-    let replay = "elara replay found/calm-seed-1-without-majority-quorum.json";
-    assert_eq!(failure["replay"], replay);
+    let replay = "elara replay calm.json --without majority-quorum --seed 1";
+    assert_eq!(failure["replay"], replay, "it needs no artifact");
     assert_eq!(place.files("found").len(), 2, "one file for each failure, and no drafts");
     let elsewhere = Place::new();
     let record = place.read(failure["file"].as_str().expect("a name"));

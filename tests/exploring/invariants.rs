@@ -10,7 +10,7 @@ use proptest::test_runner::Config;
 use crate::common::failure_of;
 
 /// Counts the seconds since its start, from 1. It gives up if its disk fails.
-#[derive(Default)]
+#[derive(Debug, Default)]
 struct Ticker(u64);
 
 impl Node for Ticker {
@@ -195,6 +195,7 @@ fn a_broken_assumption_excuses_a_closure() {
 }
 
 /// Refuses to start on a disk that it has used before.
+#[derive(Debug)]
 struct Fussy;
 
 impl Node for Fussy {

@@ -80,7 +80,8 @@ fn the_export_has_the_disk_before_its_recovery() {
     assert!(log_bytes("kept", 1) > 1_000);
     place.refused("run power.json --export lost", "cannot export to lost");
     place.elara("run power.json --set faults=[] --export none");
-    assert!(!place.path("none").exists());
+    assert_eq!(place.files("none"), ["at-end"]);
+    assert!(!place.files("none/at-end/n1/lsm-log").is_empty());
 }
 
 #[test]

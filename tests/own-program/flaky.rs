@@ -7,6 +7,7 @@ use elara::prelude::*;
 /// The number of runs in this process so far.
 static RUNS: AtomicU64 = AtomicU64::new(0);
 
+#[derive(Debug)]
 struct Flaky;
 
 impl Node for Flaky {

@@ -20,6 +20,8 @@ const GUIDE: &str = include_str!("../../docs/guides/rust-nodes.md");
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_tickets");
 
+const COMMAND: &str = "cargo run -F cli --";
+
 /// The crate.
 struct Own {
     /// Has the crate's folder, and deletes it in the end.
@@ -37,11 +39,14 @@ impl Own {
             .output();
         let made = made.expect("the program starts");
         assert!(made.status.success(), "{}", text_of(&made));
-        let folder = place.path().join("tickets");
+        let folder = place.child("moved");
+        fs::rename(place.child("tickets"), &folder).expect("it is ours");
         // The versions that these tests were built with, which are there without a network.
         let lock = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../Cargo.lock");
         fs::copy(lock, folder.join("Cargo.lock")).expect("there is room");
         let crates = cargo(&folder, &["tree", "--offline", "--prefix=none"]);
+        let mut local = crates.lines().filter(|line| line.starts_with("elara"));
+        assert!(local.all(|line| line.contains("moved")), "it needs no clone: {crates}");
         let is_built = |name: &str| crates.contains(&format!("\n{name} v"));
         assert!(is_built("elara-proptest"), "{crates}");
         for name in ["elara-linux", "elara-process", "elara-cli", "elara-report", "elara-systems"] {
@@ -60,6 +65,8 @@ impl Own {
     fn run(&self, arguments: &str) -> Output {
         let mut command = Command::new(PROGRAM);
         command.args(arguments.split(' ')).current_dir(&self.folder);
+        assert!(self.read(".cargo/config.toml").contains(&format!("ELARA_COMMAND = {COMMAND:?}")));
+        command.env("ELARA_COMMAND", COMMAND);
         command.output().expect("the program starts")
     }
 
@@ -134,7 +141,7 @@ fn a_program_of_ones_own_has_the_whole_command_line() {
         1,
     );
     let replay = "replay lost/first-seed-1-without-sync-first.json";
-    assert!(found.contains(&format!("tickets {replay}\n")), "{found}");
+    assert!(found.contains(&format!("{COMMAND} replay scenarios/first.json --without")), "{found}");
     assert!(own.read("lost/first-seed-1-without-sync-first.json").contains(r#"{ "block": 3 }"#));
     own.expect(&format!("{replay} --report lost-page.json"), 1);
     assert!(own.read("lost-page.json").contains("never-twice"));
@@ -153,7 +160,9 @@ fn a_program_of_ones_own_has_the_whole_command_line() {
     let unknown = own.expect(r#"run second.json --set expect={"violation":"never-twic"}"#, 2);
     assert!(unknown.contains("did you mean `never-twice`?"), "{unknown}");
     assert!(own.expect("run west-coast-partition", 2).contains("there is no file"));
-    assert!(own.expect("explain everything", 2).contains("`tickets list` shows every name"));
+    assert!(
+        own.expect("explain everything", 2).contains("`cargo run -F cli -- list` shows every name")
+    );
     let list = own.expect("list", 0);
     for name in ["tickets", "sync-first", "never-twice"] {
         assert!(list.lines().any(|line| line.starts_with(&format!("  {name} "))), "{name}: {list}");
@@ -173,7 +182,7 @@ fn the_playground_has_only_its_systems_and_shows_the_panic_of_a_node() {
     command.arg("playground").env("FAILS_IN", "1").current_dir(place.path());
     let output = command.output().expect("the program starts");
     assert_eq!(output.status.code(), Some(2));
-    assert!(text_of(&output).contains("`flaky playground my.json`"), "{}", text_of(&output));
+    assert!(text_of(&output).contains("flaky playground my.json`"), "{}", text_of(&output));
     let playground = Playground::start(command.arg("s.json"));
     let run =
         |text: &str| playground.post(&format!(r#"{{"want":"run","name":"s","text":{text:?}}}"#));
@@ -191,6 +200,7 @@ fn no_command_loses_a_violation_that_does_not_repeat() {
         command.output().expect("the program starts")
     };
     assert_eq!(run("replay s.json --seed 1", "").status.code(), Some(0));
+    assert_eq!(run("replay s.json --seed 1", "1").status.code(), Some(1), "it runs only once");
     assert_eq!(run("run s.json", "1,2").status.code(), Some(1));
     for (arguments, fails_in) in [
         ("run s.json", "1"),
@@ -198,10 +208,10 @@ fn no_command_loses_a_violation_that_does_not_repeat() {
         ("run s.json --format json", "1"),
         ("run s.json --format junit", "1"),
         ("run s.json --check-determinism --report page.html", "2"),
-        ("replay s.json --seed 1", "2"),
+        ("replay s.json --seed 1 --check-determinism", "2"),
         ("sweep s.json --seeds 1 --no-remember -q --keep found", "1"),
         ("sweep s.json --seeds 1 --no-remember --report page.html", "1,2"),
-        ("replay found/s-seed-1.json", "1"),
+        ("replay found/s-seed-1.json --check-determinism", "1"),
         ("replay found/s-seed-1.json", "3"),
         ("shrink s.json", "1"),
         ("shrink s.json", "1,2"),

@@ -395,3 +395,28 @@ test("the page of a sweep opens an example of each cause", async (context) => {
     assert.equal(await buttons.nth(index).getAttribute("aria-current"), "true");
   }
 });
+
+test("the search finds the content of messages, and the state shows what an event has changed", async (context) => {
+  const page = await open(context, "reads");
+  const { events, states } = dataOf("reads").scene;
+  const search = page.getByRole("searchbox", { name: "Search events" });
+  const { detail } = events.findLast((event) => event.kind === "sent" && event.detail);
+  await search.fill(detail.toUpperCase());
+  await search.press("Enter");
+  assert.ok((await page.locator(".details").textContent()).includes(detail));
+  await search.fill("no such words");
+  await search.press("Enter");
+  assert.equal(await page.locator(".search output").textContent(), "not on this page");
+
+  const change = states.findLast(({ event }) => events.find((it) => it.event === event).kind === "delivered");
+  await search.fill(events.find(({ event }) => event === change.event).clause);
+  for (const _ of events) {
+    await search.press("Enter");
+    if ((await page.locator(".details .when").textContent()).endsWith(`event ${change.event}`)) break;
+  }
+  const values = change.fields.map(([, value]) => value ?? "");
+  assert.deepEqual((await page.locator(".fields ins").allTextContents()).sort(), values.sort());
+  await page.locator(".nodes [aria-pressed=false]").first().click();
+  assert.ok((await page.locator(".fields tr").count()) > 0);
+  assert.equal(await page.locator(".fields ins").count(), 0);
+});

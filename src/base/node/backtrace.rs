@@ -6,25 +6,16 @@
 /// The frames that are left out, by a part of their place.
 const RUNTIME_FILES: [&str; 4] = ["/rustc/", "tokio/traced", "/rustlib/", "/tokio-1."];
 
-/// The same by the start of their function. Those of the C library have no path.
-const RUNTIME_FUNCTIONS: [&str; 9] = [
-    "std::",
-    "core::",
-    "alloc::",
-    "test::",
-    "__rustc::",
-    "tokio::",
-    "elara_base::",
-    "elara_simulation::",
-    "elara_tokio::",
-];
+/// The same by the crate of their function. Those of the C library have none.
+const RUNTIME_CRATES: &str =
+    "std core alloc test __rustc tokio elara_base elara_simulation elara_tokio";
 
 /// The panic hook runs inside this function.
 const BEFORE_NODE: &str = "__rust_end_short_backtrace";
 
 /// The callers of node code, by a part of their function or their place.
 const AFTER_NODE: [&str; 5] = [
-    "elara_simulation::",
+    "::Simulation",
     "/node/host.rs:",
     "/tokio/host.rs:",
     "/runtime/task/core.rs:",
@@ -58,7 +49,7 @@ pub fn own_frames(backtrace: &str) -> Vec<String> {
 /// The line for a frame; `None` if it is left out.
 fn own_frame(function: &str, place: Option<&str>) -> Option<String> {
     let path = function.trim_start_matches('<');
-    if RUNTIME_FUNCTIONS.iter().any(|start| path.starts_with(start)) {
+    if RUNTIME_CRATES.split(' ').any(|name| path.split("::").next() == Some(name)) {
         return None;
     }
     let Some(place) = place else { return path.contains("::").then(|| function.to_owned()) };

@@ -6,7 +6,6 @@
 use serde::{Deserialize, Serialize};
 
 use crate::primitives::sorted::SortedMap;
-use crate::words::join_list;
 
 /// The real machine, as the programs of a recorded failure saw it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -49,9 +48,9 @@ impl Fingerprint {
         let mut names: Vec<String> = differing.map(|(name, _)| name.clone()).collect();
         if names.len() > NAMED_MAX {
             let rest = names.split_off(NAMED_MAX).len();
-            names.push(format!("{rest} more"));
+            names.push(format!("and {rest} more"));
         }
-        (!names.is_empty()).then(|| join_list(names))
+        (!names.is_empty()).then(|| names.join(", "))
     }
 }
 

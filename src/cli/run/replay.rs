@@ -9,7 +9,7 @@ use elara_explore::testing::{FOLDER, record_files};
 use elara_explore::variations::{VARIATIONS, Variations, search, vanished_failure};
 use elara_report::Exit;
 use elara_run::inputs::{changed_inputs, fingerprint};
-use elara_run::repeat::{Mismatch, Repetition};
+use elara_run::repeat::{Repetition, ReplayMismatch};
 use elara_run::report::{RunReport, RunVerdict};
 use elara_scenario::Scenario;
 use elara_scenario::expectations::RecordedFailure;
@@ -99,8 +99,10 @@ fn compare_with_record(
         terminal.notice(&format!("this is the recorded run, although {changes}"));
     }
     Ok(match mismatch {
-        None | Some(Mismatch::Changed(_)) => Exit::AsExpected,
-        Some(Mismatch::NotDeterministic | Mismatch::Unexplained) => Exit::NotDeterministic,
+        None | Some(ReplayMismatch::Changed(_)) => Exit::AsExpected,
+        Some(ReplayMismatch::NotDeterministic | ReplayMismatch::Unexplained) => {
+            Exit::NotDeterministic
+        }
     })
 }
 

@@ -37,7 +37,8 @@ pub fn record_files(path: &Path) -> io::Result<Vec<PathBuf>> {
 }
 
 /// Expects that the bugs of some recorded failures are fixed. `path` is one record, or a folder of
-/// them. Any edit can hide a bug from its recorded run, so 100 variations of each must pass too.
+/// them. Any edit can hide a bug from its recorded run, so at least 100 variations of each must
+/// pass too.
 ///
 /// # Panics
 /// If a run has a violation, with its explanation; a failing variation is saved in `target/elara`.

@@ -27,7 +27,7 @@ use crate::shrink::times::{event_times, map_times};
 /// The checkers whose bounds hold only for the stated faults and delays.
 const TIMED_CHECKERS: [&str; 4] = ["availability", "quiet-minority", "service-level", "stability"];
 /// A shrunk run ends at its violation, which may now come this much later.
-const SLACK: Duration = Duration::from_secs(1);
+const SLACK: Duration = Duration::from_secs(2);
 /// One in this many variations only moves a fault.
 const SCAN_EVERY: u64 = 3;
 /// A random move crosses at most 2 to this power of events.
@@ -58,15 +58,12 @@ impl<'a> Neighbourhood<'a> {
         fix_stream_ids(&mut centre);
         let has_script = system.description().other_hosts.iter().any(|host| host.is_script);
         let is_rigid = has_script || TIMED_CHECKERS.contains(&checker);
-        if !is_rigid {
-            if centre.watch.is_some()
-                || centre.service_level.is_some()
-                || centre.availability.is_some()
-            {
-                (centre.watch, centre.service_level, centre.availability) = (None, None, None);
-                centre.checks = Checks::Only(vec![checker.to_owned()]);
-            }
-            centre.quiet += SLACK;
+        let has_bounds = centre.watch.is_some()
+            || centre.service_level.is_some()
+            || centre.availability.is_some();
+        if has_bounds && !is_rigid {
+            (centre.watch, centre.service_level, centre.availability) = (None, None, None);
+            centre.checks = Checks::Only(vec![checker.to_owned()]);
         }
         // The summary of a shrunk record is about that run alone.
         centre.about.clear();
@@ -103,11 +100,18 @@ impl<'a> Neighbourhood<'a> {
 
     fn draw(&self, random: &mut Stream) -> Scenario {
         let mut scenario = self.centre.clone();
-        if self.is_rigid || one_in(2, random) {
+        // With another seed, the watched minority could have the leader.
+        if scenario.watch.is_some() {
+            vary_delays(&mut scenario, random);
+        } else if self.is_rigid || one_in(2, random) {
             scenario.seed = random.below(1 << 32);
         }
         if self.is_rigid {
             return scenario;
+        }
+        // Not always, because a stale final read must come early.
+        if one_in(2, random) {
+            scenario.quiet += slack(random);
         }
         for _ in 0..random.below(3) {
             self.move_any(&mut scenario, random);
@@ -139,6 +143,7 @@ impl<'a> Neighbourhood<'a> {
     fn moments(&self, fault: usize) -> &[Instant] {
         self.moments[fault].get_or_init(|| {
             let mut scenario = self.centre.clone();
+            scenario.duration += SLACK;
             if let Some(first_removed) = self.centre.faults.get(fault) {
                 scenario.faults.retain(|other| other.at < first_removed.at);
             }
@@ -192,8 +197,13 @@ fn stretch(scenario: &mut Scenario, random: &mut Stream) {
     map_times(scenario, |at| at + more * times.partition_point(|earlier| *earlier < at) as u32);
 }
 
+fn slack(random: &mut Stream) -> Duration {
+    let limit = SLACK / (1 << (2 * random.below(4)));
+    random.duration(limit / 4, limit)
+}
+
 fn heal_later(scenario: &mut Scenario, random: &mut Stream) {
-    scenario.duration += random.duration(Duration::ZERO, SLACK);
+    scenario.duration += slack(random);
 }
 
 /// Scales the delays of messages, and makes constant ones random again. Shorter delays make up for

@@ -22,7 +22,7 @@ pub(super) fn pinned(own: &str) -> String {
     let own: Vec<&str> = own.split(':').collect();
     let system_at = own.iter().position(|folder| SYSTEM.contains(folder)).unwrap_or(own.len());
     let (before, after) = own.split_at(system_at);
-    let mut visible = SYSTEM.to_vec();
+    let mut visible = if after.is_empty() { Vec::new() } else { SYSTEM.to_vec() };
     visible.extend(after.iter().filter(|folder| is_of_node(folder)));
     for folder in before.iter().rev() {
         if is_of_node(folder) || overrides(folder, &visible) {

@@ -15,7 +15,8 @@ export function eventSearch({ events, detail }, view, select) {
     const text = field.value.trim().toLowerCase();
     if (text === "") return;
     const found = [...events.keys()].filter((index) => `${said(events[index])} ${detail(index)}`.toLowerCase().includes(text));
-    const next = isBackwards ? (found.findLast((it) => it < view.at) ?? found.at(-1)) : (found.find((it) => it > view.at) ?? found[0]);
+    const beyond = isBackwards ? found.findLast((it) => it < view.at) : found.find((it) => it > view.at);
+    const next = beyond ?? found.at(isBackwards ? -1 : 0);
     count.textContent = next === undefined ? "not on this page" : `${found.indexOf(next) + 1} of ${found.length}`;
     if (next !== undefined) select(next);
   };

@@ -47,7 +47,8 @@ export function stateView({ scene, events, lanes, violation }, view, actions) {
   const { rows, earlier } = fieldsAfter(own, event.event);
   /** @param {[string, string | null]} field */
   const row = ([path, value]) => {
-    const content = earlier.has(path) ? [make("del", {}, earlier.get(path) ?? ""), " ", make("ins", {}, value ?? "")] : [value ?? ""];
+    const change = [make("del", {}, earlier.get(path) ?? ""), " ", make("ins", {}, value ?? "")];
+    const content = earlier.has(path) ? change : [value ?? ""];
     return make("tr", {}, make("th", {}, path), make("td", {}, ...content));
   };
   /** @param {string} name */

@@ -154,7 +154,10 @@ mod tests {
     proptest! {
         #[test]
         fn the_only_difference_is_found_whatever_the_strings_contain(
-            log in prop::collection::vec((prop::sample::select(&['(', '"', '\'', '\\', ',', '}'][..]), r#"[\]\[{}(),: "'\\é]{0,8}"#), 9..20),
+            log in prop::collection::vec(
+                (prop::sample::select(&['(', '"', '\'', '\\', ',', '}'][..]), r#"[\]\[{}(),: "'\\é]{0,8}"#),
+                9..20,
+            ),
             index in 0..9_usize,
         ) {
             let old = Replica { log };

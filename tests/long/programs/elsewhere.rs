@@ -1,4 +1,4 @@
-//! A recorded failure replays in a copy of its project, with another `PATH`.
+//! A seed and a recorded failure are the same run in a copy of their project, with another `PATH`.
 
 use std::fs::{self, File};
 use std::os::unix::fs::PermissionsExt;
@@ -120,7 +120,7 @@ fn replay_names_the_file_that_differs() {
     let (checkout, replay) = (recorded_elsewhere(&node()), format!("replay {RECORD} --trust"));
     checkout.write("../library/helper.py", "from added import VERSION");
     checkout.write("../library/added.py", "VERSION = 2");
-    let printed = checkout.expect(4, &replay);
+    let printed = checkout.expect(1, &replay);
     assert!(printed.contains("longer path/library/helper.py has changed"), "{printed}");
     assert!(printed.contains("saw "), "changed code can use new files: {printed}");
     fs::remove_file(checkout.tools().join("tool")).expect("it is ours");
@@ -141,15 +141,84 @@ fn a_recorded_path_needs_trust_even_if_the_command_has_it() {
     assert_eq!(own.expect("it starts").status.code(), Some(1));
 }
 
-#[test]
-fn useless_folders_on_the_path_do_not_change_a_run() {
-    let checkout = Checkout::new("ci");
-    checkout.write("it.json", &node().to_string());
-    let [plain, longer] = ["", ":/no/such/folder:/bin"].map(|more| {
-        let path = format!("{}:/bin{more}", checkout.tools().display());
-        let output = checkout.elara("run it.json --trust --format json").env("PATH", path).output();
-        let report = String::from_utf8(output.expect("it starts").stdout).expect("it is JSON");
-        report.split_once("\"digest\"").expect("it has run").1[..20].to_owned()
+/// A server that runs this command, and a client that waits for it.
+fn server(command: &str) -> String {
+    let scenario = json!({
+        "elara": 1, "name": "it", "servers": { "db": { "run": format!("{command} > seen 2>&1; sleep 99") } },
+        "clients": { "run": "echo > mine; sleep 1", "count": 1 }, "workload": "commands", "nemesis": [], "duration": "1s",
     });
-    assert_eq!(plain, longer);
+    scenario.to_string()
+}
+
+impl Checkout {
+    /// The output of a server's command.
+    fn seen_by(&self, command: &str) -> String {
+        self.write("it.json", &server(command));
+        self.expect(0, "run it.json --trust --export ../out");
+        assert_eq!(self.read("../out/at-end/c0/mine"), "\n");
+        let seen = self.read("../out/at-end/db1/seen");
+        fs::remove_dir_all(self.path("../out")).expect("it is ours");
+        seen
+    }
+
+    fn install(&self, name: &str, script: &str) {
+        let path = self.tools().join(name);
+        fs::write(&path, format!("#!/bin/sh\n{script}")).expect("there is room");
+        fs::set_permissions(path, fs::Permissions::from_mode(0o755)).expect("it is ours");
+    }
+}
+
+#[test]
+fn programs_see_the_same_directory_and_path_in_every_checkout() {
+    let (plain, other) = (Checkout::new("ci"), Checkout::new("a/much/deeper path"));
+    other.install("unused", "");
+    other.write("__pycache__/main.pyc", "");
+    other.write("../library/__pycache__/helper.pyc", "");
+    let look = "tool -c 'pwd -P; echo $PATH; ls . ../library; cat __pycache__/main.pyc ../library/helper.py'";
+    let seen = plain.seen_by(look);
+    assert!(seen.ends_with("VERSION = 1"), "{seen}");
+    assert_eq!(seen, other.seen_by(look));
+}
+
+#[test]
+fn the_fixed_path_finds_the_programs_that_the_users_own_finds() {
+    let checkout = Checkout::new("ci");
+    checkout.install("where", "dirname $0");
+    assert_eq!(checkout.seen_by("where"), format!("{}\n", checkout.tools().display()));
+    checkout.install("dirname", "echo overridden");
+    assert_eq!(checkout.seen_by("where"), "overridden\n");
+}
+
+#[test]
+fn no_folder_above_the_project_leads_to_the_real_proc() {
+    let paths = (1..9).map(|up| format!("{}proc/{}/cmdline", "../".repeat(up), std::process::id()));
+    let seen = Checkout::new("ci").seen_by(&format!("cat {}", paths.collect::<Vec<_>>().join(" ")));
+    assert_eq!(seen.matches("No such file").count(), 8, "{seen}");
+}
+
+#[test]
+fn shards_and_remembered_seeds_name_a_package_that_has_changed() {
+    let checkout = Checkout::new("ci");
+    checkout.write("it.json", &server("exec package"));
+    checkout.install("package", "sleep 0.5; kill -SEGV $$");
+    let sweep =
+        |shard| format!("sweep it.json --trust --seeds 2 --shard {shard}/2 --out {shard}.json");
+    for arguments in [sweep(1), sweep(2), "merge 1.json 2.json".into()] {
+        assert!(!checkout.expect(1, &arguments).contains("differ"));
+    }
+    checkout.install("package", "sleep 99");
+    for (code, arguments) in
+        [(0, &*sweep(2)), (1, "merge 1.json 2.json"), (0, "replay it.json --seed 1")]
+    {
+        let printed = checkout.expect(code, arguments);
+        assert!(printed.contains("ci-tools/bin/package, so "), "{printed}");
+    }
+}
+
+#[test]
+fn a_client_can_be_stopped_for_a_debugger() {
+    let checkout = Checkout::new("ci");
+    checkout.write("it.json", &server("true"));
+    let printed = checkout.expect(0, "replay it.json --trust --seed 1 --debug c0@900ms");
+    assert!(printed.contains("gdb -p ") && printed.contains("# sleep 1\n"), "{printed}");
 }

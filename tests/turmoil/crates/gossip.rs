@@ -39,7 +39,15 @@ impl Socket for Port {
     }
 }
 
-async fn start(host: HostContext) -> elara_tokio::Result<ChitchatHandle> {
+struct Member(ChitchatHandle);
+
+impl std::fmt::Debug for Member {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.0.chitchat_id().fmt(f)
+    }
+}
+
+async fn start(host: HostContext) -> elara_tokio::Result<Member> {
     let listen_addr = (host.address(), 7280).into();
     let generation = UNIX_EPOCH.elapsed()?.as_nanos() as u64;
     let config = ChitchatConfig {
@@ -53,13 +61,13 @@ async fn start(host: HostContext) -> elara_tokio::Result<ChitchatHandle> {
         catchup_callback: None,
         extra_liveness_predicate: None,
     };
-    Ok(chitchat::spawn_chitchat(config, Vec::new(), &Udp).await?)
+    Ok(Member(chitchat::spawn_chitchat(config, Vec::new(), &Udp).await?))
 }
 
 #[test]
 fn chitchat_converges_and_repeats() {
     let cluster = elara_tokio::service(start).nodes(5).eventually("all-are-seen-alive", |nodes| {
-        nodes.pairs().all(|(one, other)| {
+        nodes.pairs().all(|(Member(one), Member(other))| {
             let view = one.chitchat();
             let view = view.try_lock().expect("no waiting task holds the lock");
             view.live_nodes().any(|id| id == other.chitchat_id())

@@ -17,6 +17,7 @@ use memstore::{ClientRequest, ClientResponse, MemStore};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::sync::watch::Receiver;
 
 type Raft = async_raft::Raft<ClientRequest, ClientResponse, Tcp, MemStore>;
 
@@ -77,7 +78,7 @@ impl RaftNetwork<ClientRequest> for Tcp {
     }
 }
 
-async fn start(host: HostContext) -> elara_tokio::Result<Raft> {
+async fn start(host: HostContext) -> elara_tokio::Result<Receiver<async_raft::RaftMetrics>> {
     let (id, config) = (host.index().into(), Config::build("test".into()).validate()?);
     let raft = Raft::new(id, config.into(), Arc::new(Tcp), Arc::new(MemStore::new(id)));
     raft.initialize((0..host.nodes().len() as u64).collect()).await?;
@@ -95,7 +96,7 @@ async fn start(host: HostContext) -> elara_tokio::Result<Raft> {
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
     });
-    Ok(raft)
+    Ok(raft.metrics())
 }
 
 #[test]
@@ -103,7 +104,7 @@ fn async_raft_replicates_and_repeats() {
     let cluster = elara_tokio::service(start)
         .described(&Description { survives: &["partition", "pause", "link"], ..DEFAULTS })
         .eventually("entries-are-applied", |nodes| {
-            nodes.iter().any(|raft| raft.metrics().borrow().last_applied > 5)
+            nodes.iter().any(|metrics| metrics.borrow().last_applied > 5)
         });
     crate::repeated::expect_the_same_run_elsewhere(cluster);
 }

@@ -1,6 +1,7 @@
 //! A server: openraft with its store and its network, and the requests of clients.
 
 use std::collections::BTreeSet;
+use std::fmt;
 use std::io::{self, Cursor};
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -77,6 +78,12 @@ pub struct Server {
     pub store: Store,
     /// Held during a change of the members.
     change: Option<Arc<Mutex<()>>>,
+}
+
+impl fmt::Debug for Server {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.store.state().fmt(f)
+    }
 }
 
 impl Server {

@@ -31,7 +31,7 @@ enum Record {
     Snapshot(StoredSnapshot),
 }
 
-#[derive(Clone, Default, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 struct StoredSnapshot {
     meta: SnapshotMeta<u64, EmptyNode>,
     values: BTreeMap<i64, i64>,
@@ -44,7 +44,7 @@ impl StoredSnapshot {
     }
 }
 
-#[derive(Default)]
+#[derive(Debug, Default)]
 pub struct State {
     vote: Option<Vote<u64>>,
     log: BTreeMap<u64, Entry<Types>>,

@@ -1,0 +1,119 @@
+//! A record tells a fix from an edit that only hides its bug.
+
+use std::fs;
+
+use elara::prelude::*;
+use elara::run::{RunOptions, run_on};
+use elara::testing::{expect_fixed, expect_ok_on, load_for};
+use serde_json::{Value as Json, json};
+
+use crate::common::place::Place;
+use crate::common::{failure_of, saved_file};
+
+/// Writes two records that must be atomic, after some steps of other work.
+#[derive(Debug, Default)]
+struct Transfer {
+    other_steps: u64,
+    is_atomic: bool,
+    recovered: usize,
+    journal: Option<Journal>,
+}
+
+impl Node for Transfer {
+    type Message = ();
+    type Timer = u64;
+
+    fn on_start(&mut self, ctx: &mut Context<'_, Self>) {
+        let (journal, records) = Journal::open(&mut ctx.disk(), "halves").expect("no disk fails");
+        (self.journal, self.recovered) = (Some(journal), records.len());
+        ctx.set_timer(0, Duration::from_millis(100));
+    }
+
+    fn on_timer(&mut self, step: u64, ctx: &mut Context<'_, Self>) {
+        let halves = match (step.checked_sub(self.other_steps), self.is_atomic) {
+            (None, _) => 0,
+            (Some(0), true) => 2,
+            (Some(0 | 1), false) => 1,
+            _ => return,
+        };
+        let journal = self.journal.as_mut().expect("it has started");
+        (0..halves).for_each(|_| journal.append(&mut ctx.disk(), &[]).expect("no disk fails"));
+        ctx.set_timer(step + 1, Duration::from_micros(100));
+    }
+}
+
+fn transfers(other_steps: u64, is_atomic: bool) -> OwnSystem<Transfer> {
+    OwnSystem::new(move |_| Transfer { other_steps, is_atomic, ..Transfer::default() })
+        .always("atomic", |nodes| nodes.iter().all(|node| node.recovered != 1))
+}
+
+#[test]
+fn a_bug_that_an_edit_has_moved_is_found_again_and_a_fix_passes() {
+    let json = r#"{ "elara": 1, "name": "transfer", "system": { "kind": "own" }, "cluster": { "nodes": 1 },
+        "workload": { "clients": [] }, "faults": [{ "at": "100.35ms", "crash": "n1" }], "duration": "1s" }"#;
+    let buggy = transfers(3, false);
+    let scenario = elara::scenario::parse(&buggy, json).expect("it is valid");
+    let message = failure_of(|| expect_ok_on(&buggy, &scenario, 1..=1));
+    let record = saved_file(&message);
+    assert!(failure_of(|| expect_fixed(&buggy, record)).contains("the recorded run fails"));
+
+    for other_steps in [0, 2, 4, 5, 15] {
+        let edited = transfers(other_steps, false);
+        let fails = |file| {
+            run_on(&edited, &load_for(&edited, file), &RunOptions::default())
+                .expect("it runs")
+                .fails()
+        };
+        assert!(!fails(record), "the edit hides the bug");
+        let message = failure_of(|| expect_fixed(&edited, record));
+        assert!(message.contains("still fails in ") && fails(saved_file(&message)), "{message}");
+        expect_fixed(&transfers(other_steps, true), record);
+    }
+}
+
+#[test]
+fn replay_has_one_exit_code_for_each_answer() {
+    let place = Place::new();
+    fs::create_dir(place.path("suite")).expect("there is room");
+    place.refused("replay suite", "it has no .json file");
+    place.elara("shrink without/read-index -o record.json");
+    let record: Json = serde_json::from_str(&place.read("record.json")).expect("it is JSON");
+    let replay = |name: &str, pointer: &str, value: Json, code: i32, expected: &str| {
+        let mut edited = record.clone();
+        *edited.pointer_mut(pointer).expect("the record has it") = value;
+        place.write(name, &edited.to_string());
+        let output = place.elara(&format!("replay {name}"));
+        let printed =
+            String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+        assert!(
+            output.status.code() == Some(code) && printed.contains(expected),
+            "{name}: {printed}"
+        );
+    };
+    // By then, the follower has caught up for the final read.
+    let end = elara_scenario::parse_duration(record["duration"].as_str().expect("it is text"));
+    let later =
+        elara_scenario::duration_text(end.expect("it is valid") + Duration::from_millis(100));
+    replay("suite/fixed.json", "/without", json!([]), 0, "Ok: not reproduced in 1,000 variations");
+    replay("suite/fixed-too.json", "/without", json!([]), 0, "With the recorded code, ");
+    assert_eq!(place.elara("replay suite").status.code(), Some(0));
+    replay("slower.json", "/disk/access", json!("1ns"), 1, "the file has been edited");
+    replay("suite/hidden.json", "/duration", json!(later), 1, "Not fixed: it still fails in ");
+    assert_eq!(place.elara("replay target/elara").status.code(), Some(1), "there is a new record");
+    replay(
+        "idle.json",
+        "/workload/script",
+        json!([]),
+        3,
+        "none of 1,000 variations could be checked",
+    );
+    replay("other.json", "/failure/digest", json!("0"), 4, "no recorded input has changed");
+
+    let (runs, code) = place.document("replay suite --format json");
+    assert_eq!(
+        (code, &runs[0]["verdict"], &runs[2]["verdict"]),
+        (Some(1), &json!("ok"), &json!("violation"))
+    );
+    assert!(runs[2]["variations"]["failed"].as_u64() > Some(0));
+    place.refused("replay record.json --debug n1@5ms", "only for real programs");
+}
