@@ -8,7 +8,7 @@ RUN apt-get update \
     && apt-get install --yes --no-install-recommends gdb golang-go nodejs python3 \
     && rm -rf /var/lib/apt/lists/*
 
-# The sources stay too: a crate from `elara new --node` depends on them by path.
+# The sources stay too: `elara new --node` copies them into its crate.
 COPY . /opt/elara
 RUN cargo install --path /opt/elara --locked --target-dir /tmp/build \
     && rm -rf /tmp/build

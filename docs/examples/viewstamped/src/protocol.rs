@@ -35,7 +35,7 @@ pub fn viewstamped() -> OwnSystem<Replica> {
 
 type Command = Vec<u8>;
 
-#[derive(Default)]
+#[derive(Debug, Default)]
 pub struct Replica {
     pub view: u64,
     /// The last view in which its status was normal. If that is not `view`, it is changing views.
