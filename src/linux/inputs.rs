@@ -160,9 +160,20 @@ fn tells_version(path: &str, file: &RealFile) -> bool {
     (is_library || mode & 0o100 != 0) && !view::is_of_project(path.as_ref())
 }
 
-/// The path at which the user's shell would have found a program that is linked on the `PATH`.
-pub(crate) fn linked_program(path: &Path) -> Option<PathBuf> {
-    in_run(|run| run.view.link_target(path))?
+/// For a link on the `PATH`: the path at which the user's shell would have found the program. If that
+/// may be a shim, its `environment` gets the `PATH` that it needs.
+pub(crate) fn follow_program_link(link: &Path, environment: &mut [Vec<u8>]) -> Option<PathBuf> {
+    let view = in_run(|run| Arc::clone(&run.view))?;
+    let (program, pinned) = (view.link_target(link)?, view.search_path.as_ref()?);
+    let of_shim = search_path::of_shim(pinned);
+    if of_shim.iter().any(|folder| program.parent() == Some(folder.as_ref()))
+        && let Some(variable) =
+            environment.iter_mut().find(|variable| variable.starts_with(b"PATH="))
+    {
+        let (old, new) = (search_path::visible(pinned), of_shim.join(":"));
+        *variable = String::from_utf8_lossy(variable).replacen(&old, &new, 1).into_bytes();
+    }
+    Some(program)
 }
 
 /// The file at an absolute path that leads through no symbolic link.

@@ -15,7 +15,7 @@ use crate::arguments::{Fd, PathPointer};
 use crate::call::Call;
 use crate::errno::{E2BIG, EINVAL, ELOOP, ENAMETOOLONG, ENOEXEC, Result, ensure};
 use crate::files::{self, Executable};
-use crate::inputs::linked_program;
+use crate::inputs::follow_program_link;
 use crate::memory::{Pointer, Structure};
 use crate::processes::ProgramImage;
 use crate::timers::TimerId;
@@ -101,7 +101,7 @@ fn load(
     mut file: Executable,
     mut path: Vec<u8>,
     mut arguments: Strings,
-    environment: Strings,
+    mut environment: Strings,
 ) -> Result {
     let name = path.rsplit(|&byte| byte == b'/').next().unwrap_or_default();
     let name = name[..name.len().min(NAME_MAX)].to_vec();
@@ -109,7 +109,8 @@ fn load(
         arguments.push(Vec::new());
     }
     // A program may look for its files beside itself, so it must not learn of elara's link.
-    if let Some(program) = linked_program(OsStr::from_bytes(&path).as_ref()) {
+    if let Some(program) = follow_program_link(OsStr::from_bytes(&path).as_ref(), &mut environment)
+    {
         let link = std::mem::replace(&mut path, program.into_os_string().into_vec());
         if link.ends_with(&arguments[0]) {
             arguments[0].clone_from(&path);

@@ -1,13 +1,17 @@
 //! The `PATH` of programs: the same for all users, yet it finds what the user's own would find.
 //!
 //! Each folder on a `PATH` costs a shell one more system call for each command, and that changes
-//! the run of a seed. So programs get `/usr/bin:/bin:/_path`, and the last folder has a link to
-//! each other program of the user. Only a folder that overrides a program of the system, as a
-//! virtual environment of Python does, stays in front.
+//! the run of a seed. So programs get `/_path:/usr/bin:/bin`, and the first folder has a link to each
+//! program that the user's shell would find outside the other two.
+//!
+//! A program that overrides one of the system may be a shim, as those of pyenv are. It removes its
+//! own folder from the `PATH` and searches again, so it would find its link for ever. Such a program
+//! gets the overriding folders themselves, with the links at the end.
 
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
-use std::path::Path;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
 
 use crate::files::HOME;
 use crate::inputs::machine;
@@ -17,28 +21,57 @@ pub(super) const LINKS: &str = "/_path";
 
 const SYSTEM: [&str; 2] = ["/usr/bin", "/bin"];
 
-/// The `PATH` that programs see, followed by the folders that [`LINKS`] stands for.
+/// The user's `PATH` as a record has it: the folders that override the system, the system,
+/// [`LINKS`], and all others.
 pub(super) fn pinned(own: &str) -> String {
-    let own: Vec<&str> = own.split(':').collect();
+    // An empty entry, and a `~` that no shell has expanded, are accidents.
+    let own: Vec<&str> =
+        own.split(':').filter(|folder| !folder.is_empty() && !folder.starts_with('~')).collect();
     let system_at = own.iter().position(|folder| SYSTEM.contains(folder)).unwrap_or(own.len());
     let (before, after) = own.split_at(system_at);
-    let mut visible = if after.is_empty() { Vec::new() } else { SYSTEM.to_vec() };
-    visible.extend(after.iter().filter(|folder| is_of_node(folder)));
+    let mut front = if after.is_empty() { Vec::new() } else { SYSTEM.to_vec() };
+    front.extend(after.iter().filter(|folder| is_of_node(folder)));
     for folder in before.iter().rev() {
-        if is_of_node(folder) || overrides(folder, &visible) {
-            visible.insert(0, folder);
+        if is_of_node(folder) || overrides(folder, &front) {
+            front.insert(0, folder);
         }
     }
-    let linked = own.iter().copied().filter(|folder| !visible.contains(folder)).collect();
-    [visible, vec![LINKS], linked].concat().join(":")
+    let linked = own.iter().copied().filter(|folder| !front.contains(folder)).collect();
+    [front, vec![LINKS], linked].concat().join(":")
 }
 
-/// The two parts of a [`pinned`] path.
-pub(super) fn split(pinned: &str) -> (String, Vec<&str>) {
+/// The `PATH` of a shim: a [`pinned`] one, up to the links.
+pub(super) fn of_shim(pinned: &str) -> Vec<&str> {
     let mut folders: Vec<&str> = pinned.split(':').collect();
-    let links_at = folders.iter().position(|folder| *folder == LINKS);
-    let linked = links_at.map(|index| folders.split_off(index + 1)).unwrap_or_default();
-    (folders.join(":"), linked)
+    if let Some(links_at) = folders.iter().position(|folder| *folder == LINKS) {
+        folders.truncate(links_at + 1);
+    }
+    folders
+}
+
+/// The `PATH` with which commands start.
+pub(super) fn visible(pinned: &str) -> String {
+    let mut folders = of_shim(pinned);
+    if folders.contains(&LINKS) {
+        folders.retain(|folder| is_of_node(folder) || SYSTEM.contains(folder));
+        folders.insert(folders.iter().take_while(|folder| is_of_node(folder)).count(), LINKS);
+    }
+    folders.join(":")
+}
+
+/// The target of the link with this name. `real` maps a path to that of this machine.
+pub(super) fn link_target(
+    pinned: &str,
+    name: &OsStr,
+    real: impl Fn(&Path) -> PathBuf,
+) -> Option<PathBuf> {
+    let files = pinned.split(':').filter(|folder| !is_of_node(folder)).filter_map(|folder| {
+        let metadata = real(&Path::new(folder).join(name)).metadata().ok()?;
+        metadata.is_file().then(|| (folder, metadata.mode() & 0o111 != 0))
+    });
+    // A shell prefers an executable file, but `source` takes any.
+    let (folder, _) = files.min_by_key(|(_, is_executable)| !is_executable)?;
+    (!SYSTEM.contains(&folder)).then(|| Path::new(folder).join(name))
 }
 
 /// Whether its content depends on the node that looks.

@@ -98,7 +98,9 @@ impl View {
         let mut real = real.canonicalize().unwrap_or(real);
         for visible in Path::new(PROJECT).ancestors().filter(|path| is_of_project(path)) {
             self.moves.insert(visible.into(), real.clone());
-            real.pop();
+            if !real.pop() {
+                break;
+            }
         }
     }
 
@@ -238,7 +240,6 @@ impl View {
     pub fn list(&self, path: &Path, restoration: Restoration) -> Vec<ListedName> {
         match self.restored(path, restoration) {
             Some(RecordedFile::Directory { names: Some(names), .. }) => names.clone(),
-            _ if self.is_hidden(path) => Vec::new(),
             _ => {
                 let mut names = machine::list(&self.real_path(path));
                 names.retain(|(name, _)| !self.is_hidden(&path.join(OsStr::from_bytes(name))));
@@ -259,15 +260,13 @@ impl View {
     }
 
     pub fn visible_search_path(&self) -> Option<String> {
-        Some(search_path::split(self.search_path.as_ref()?).0)
+        self.search_path.as_deref().map(search_path::visible)
     }
 
     /// The target of a link in [`LINKS`].
     pub fn link_target(&self, link: &Path) -> Option<PathBuf> {
         let name = link.file_name().filter(|_| link.parent() == Some(LINKS.as_ref()))?;
-        let (_, folders) = search_path::split(self.search_path.as_ref()?);
-        let mut targets = folders.into_iter().map(|folder| Path::new(folder).join(name));
-        targets.find(|target| self.real_path(target).is_file())
+        search_path::link_target(self.search_path.as_ref()?, name, |path| self.real_path(path))
     }
 
     /// The file at a path, without any restoration.
@@ -276,8 +275,14 @@ impl View {
             Some(target) => RealFile::Link(target),
             None if path == Path::new(LINKS) => RealFile::Directory { mode: DIRECTORY_MODE },
             None if self.is_hidden(path) => RealFile::Absent,
+            None if self.is_alias_of_project(path) => RealFile::Link(PROJECT.into()),
             None => machine::look_up(&self.real_path(path)),
         }
+    }
+
+    /// A node must see its changes of the project by each path that leads there.
+    fn is_alias_of_project(&self, path: &Path) -> bool {
+        path != self.project && self.moves.get(&self.project) == Some(&self.real_path(path))
     }
 
     fn is_hidden(&self, path: &Path) -> bool {
@@ -287,9 +292,10 @@ impl View {
         // Installed packages, as in `.venv/lib/python3.12`, have their caches on every machine.
         let is_cache =
             path.ends_with(PYTHON_CACHE) && !path.to_string_lossy().contains("/lib/python3");
-        // A folder above the project may be the root. It must not lead to the real `/proc`.
+        // A folder above the project may be the root. It must not lead to the real `/proc` or `/etc`.
         let real = self.real_path(path);
         is_cache
+            || (real == Path::new("/etc") && path != self.project)
             || (GENERATED.iter().any(|top| real.starts_with(top)) && !real.starts_with("/dev/shm"))
     }
 }

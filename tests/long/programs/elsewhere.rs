@@ -172,6 +172,7 @@ impl Checkout {
 fn programs_see_the_same_directory_and_path_in_every_checkout() {
     let (plain, other) = (Checkout::new("ci"), Checkout::new("a/much/deeper path"));
     other.install("unused", "");
+    other.install("sort", "");
     other.write("__pycache__/main.pyc", "");
     other.write("../library/__pycache__/helper.pyc", "");
     let look = "tool -c 'pwd -P; echo $PATH; ls . ../library; cat __pycache__/main.pyc ../library/helper.py'";
@@ -187,6 +188,15 @@ fn the_fixed_path_finds_the_programs_that_the_users_own_finds() {
     assert_eq!(checkout.seen_by("where"), format!("{}\n", checkout.tools().display()));
     checkout.install("dirname", "echo overridden");
     assert_eq!(checkout.seen_by("where"), "overridden\n");
+    checkout.install("dirname", r#"PATH=${PATH#"${0%/*}:"} exec dirname /system/own"#);
+    assert_eq!(checkout.seen_by("where"), "/system\n", "a shim does not find itself again");
+}
+
+#[test]
+fn a_node_sees_its_files_by_each_path_into_the_project() {
+    let checkout = Checkout::new("ci");
+    let command = format!("echo a > new; cat ../app/new {}", checkout.path("new").display());
+    assert_eq!(checkout.seen_by(&command), "a\na\n");
 }
 
 #[test]
