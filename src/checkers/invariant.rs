@@ -49,6 +49,8 @@ pub struct StateDump {
     pub handled_by: Option<NodeId>,
     /// Its state before that handler, if that is known.
     pub before: Option<String>,
+    /// Whether it is unknown because the run had used up its budget for states.
+    pub is_late: bool,
     /// The notes and the log lines of that handler.
     pub notes: Vec<Text>,
     /// If it has panicked: the functions that were running, the innermost one first.

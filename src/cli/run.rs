@@ -319,7 +319,8 @@ fn traced_options(job: &Job<'_>) -> RunOptions {
 /// The story of the first violation, or of one that a broken assumption explains. It needs the trace, so the run is repeated if
 /// it has none.
 fn build_story(job: &Job<'_>, report: &mut RunReport, program: &Program<'_>) -> Option<Story> {
-    if report.violations.is_empty() {
+    // If variations have decided the verdict, a known or excused violation needs no story.
+    if report.violations.is_empty() || (report.variations.is_some() && !report.fails()) {
         return None;
     }
     let lacks_state =

@@ -48,7 +48,11 @@ pub fn vanished_failure<'a>(
     replay: &RunReport,
 ) -> Option<&'a RecordedFailure> {
     let has_passed = !replay.fails() && !replay.is_partial() && replay.difference.is_none();
-    record.failure.as_ref().filter(|_| has_passed && record.expect == Expectation::Ok)
+    let failure = record.failure.as_ref()?;
+    // It may have been added to `known` since.
+    let is_there = replay.digest == failure.digest
+        && replay.conclusive_violations().any(|found| found.checker == failure.checker);
+    (has_passed && !is_there && record.expect == Expectation::Ok).then_some(failure)
 }
 
 /// Runs the variations of a record on all cores. `ended` learns of each whether it has failed.
@@ -68,7 +72,7 @@ pub fn search(
     Ok(found)
 }
 
-/// How often the variations of a failing scenario fail; `None` if they cannot all be run.
+/// How often the variations of a failing scenario fail; `None` if none could be run.
 pub(crate) fn failure_rate(
     system: &dyn System,
     scenario: &Scenario,
@@ -79,7 +83,7 @@ pub(crate) fn failure_rate(
     let around = Neighbourhood::new(system, scenario, checker, stop);
     let report = run_variations(&around, sample_size(system), pool, &mut |_| {}).ok()?.report;
     let failed = if report.not_violated.is_some() { 0 } else { report.failed };
-    (!report.interrupted).then_some(FailureRate { failed, runs: report.runs })
+    (report.runs > 0).then_some(FailureRate { failed, runs: report.runs })
 }
 
 fn sample_size(system: &dyn System) -> u64 {
@@ -101,11 +105,11 @@ impl Ending {
             let is_same = run.conclusive_violations().any(|found| found.checker == checker);
             return if is_same { Self::SameViolation } else { Self::OtherViolation };
         }
-        // A shrunk record of a panic has no other checker, and so its runs are never ok.
-        let is_checked = if checker == PANIC.name && run.held.is_empty() {
-            run.stopped.is_none()
+        let is_checked = if checker == PANIC.name {
+            // A shrunk record of a panic has no checker, so its runs are never ok.
+            run.stopped.is_none() && run.violations.is_empty()
         } else {
-            run.as_expected && !run.nothing_to_check.contains_key(checker)
+            run.as_expected && run.held.iter().any(|held| held == checker)
         };
         if is_checked { Self::Passed } else { Self::Unchecked }
     }

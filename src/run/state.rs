@@ -25,7 +25,13 @@ pub(crate) fn lines(dump: &StateDump, words: &Words<'_>) -> Vec<String> {
         let notes = last_notes.iter().map(|note| words.resolve(note));
         sections.push((format!("In its last step, {name} noted"), notes.collect()));
         let after = dump.states.iter().find(|(other, _)| *other == node);
-        if let Some((before, (_, after))) = dump.before.as_ref().zip(after) {
+        if dump.is_late {
+            let hint = "the run was too long to keep the state before it; `run` in place of `replay` shows it";
+            sections.push((
+                format!("The changes of {name} in its last step are missing"),
+                vec![hint.into()],
+            ));
+        } else if let Some((before, (_, after))) = dump.before.as_ref().zip(after) {
             let rows = differences(&[before, after]).into_iter().map(|(path, values)| {
                 (path, format!("{} -> {}", shown(values[0]), shown(values[1])))
             });
@@ -43,7 +49,9 @@ pub(crate) fn lines(dump: &StateDump, words: &Words<'_>) -> Vec<String> {
 fn states(dump: &StateDump, words: &Words<'_>) -> (String, Vec<String>) {
     let names: Vec<String> = dump.states.iter().map(|(node, _)| words.node(*node)).collect();
     let states: Vec<&str> = dump.states.iter().map(|(_, state)| state.as_str()).collect();
-    let at = format_duration(dump.at.since(Instant::ZERO));
+    let is_cut = states.iter().any(|state| state.ends_with("..."));
+    let at = format_duration(dump.at.since(Instant::ZERO))
+        + if is_cut { " (only its first MiB)" } else { "" };
     if states.len() <= ROWS_MAX && states.iter().all(|state| state.len() <= WHOLE_MAX) {
         let rows =
             names.iter().zip(states).map(|(name, state)| format!("{name}: {}", shown(Some(state))));

@@ -6,6 +6,9 @@ use serde::Serialize;
 
 use crate::report::RunVerdict;
 
+/// With fewer checked variations than this, the verdict is *unknown*.
+const CHECKED_MIN: u64 = 10;
+
 /// If the old code would have failed less often than this in the same number of variations, a
 /// pass may be luck.
 const CONVINCING_FAILURES: u64 = 5;
@@ -36,7 +39,7 @@ impl VariationReport {
     pub const fn verdict(&self) -> RunVerdict {
         match self {
             Self { failed: 1.., .. } => RunVerdict::Violation,
-            _ if self.interrupted || self.unknown == self.runs => RunVerdict::Unknown,
+            _ if self.interrupted || self.runs - self.unknown < CHECKED_MIN => RunVerdict::Unknown,
             _ => RunVerdict::Ok,
         }
     }
@@ -48,7 +51,7 @@ impl VariationReport {
         let reason = if self.interrupted {
             format!("it was interrupted after {all}")
         } else {
-            format!("none of {all} could be checked")
+            format!("the recorded property was checked in {} of {all}", self.runs - self.unknown)
         };
         (self.verdict() == RunVerdict::Unknown).then_some(reason)
     }
@@ -79,10 +82,10 @@ impl VariationReport {
 
     fn worth(&self) -> String {
         let Some(FailureRate { failed, runs }) = self.recorded else {
-            return "Only `shrink` measures how often the variations of a record fail, so this may be luck.".into();
+            return "The record does not say how many failed with the bug, so this may be luck; `shrink` measures that.".into();
         };
         let is_convincing = failed.saturating_mul(self.runs - self.unknown)
-            >= runs.saturating_mul(CONVINCING_FAILURES);
+            >= runs.max(1).saturating_mul(CONVINCING_FAILURES);
         let doubt = if is_convincing {
             ""
         } else {

@@ -85,6 +85,7 @@ impl StateRecorder {
             StateDump { at, states: states.collect(), handled_by, ..StateDump::default() };
         if handled_by.is_some() {
             (dump.before, dump.notes) = (self.before.clone(), self.notes.clone());
+            dump.is_late = self.before.is_none() && !self.has_budget();
         }
         Some(Box::new(dump))
     }

@@ -101,11 +101,11 @@ fn replay_has_one_exit_code_for_each_answer() {
     replay("suite/hidden.json", "/duration", json!(later), 1, "Not fixed: it still fails in ");
     assert_eq!(place.elara("replay target/elara").status.code(), Some(1), "there is a new record");
     replay(
-        "idle.json",
-        "/workload/script",
-        json!([]),
+        "unchecked.json",
+        "/checks/only",
+        json!(["election-safety"]),
         3,
-        "none of 1,000 variations could be checked",
+        "checked in 0 of 1,000 variations",
     );
     replay("other.json", "/failure/digest", json!("0"), 4, "no recorded input has changed");
 

@@ -1,9 +1,11 @@
 //! Recorded failures as regression tests.
 
+use std::mem::take;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use elara_run::options::RunOptions;
+use elara_run::repeat::Repeater;
 use elara_run::report::RunVerdict;
 use elara_run::systems::System;
 use elara_run::{RunError, run_on};
@@ -37,13 +39,13 @@ pub fn record_files(path: &Path) -> io::Result<Vec<PathBuf>> {
 }
 
 /// Expects that the bugs of some recorded failures are fixed. `path` is one record, or a folder of
-/// them. Any edit can hide a bug from its recorded run, so at least 100 variations of each must
-/// pass too.
+/// them. Any edit can hide a bug from its recorded run, so at least 100 variations of each are
+/// run too.
 ///
 /// # Panics
 /// If a run has a violation, with its explanation; a failing variation is saved in `target/elara`.
-/// Also if no variation of a record can be checked, if a file is no recorded failure of this
-/// system, or if the folder has none.
+/// Also if too few variations can be checked, if the nodes are not deterministic, if a file is no
+/// recorded failure of this system, or if the folder has none.
 #[track_caller]
 pub fn expect_fixed(system: &dyn System, path: &str) {
     let files =
@@ -67,6 +69,10 @@ fn problem(system: &dyn System, file: &str) -> Result<Vec<String>, RunError> {
     };
     let scenario = &expecting_ok(&record);
     let mut run = run_on(system, scenario, &RunOptions::default())?;
+    Repeater::new(system, scenario).repeat(&mut run, &RunOptions::default())?;
+    if let Some(difference) = run.difference_notice() {
+        return Ok(vec![difference]);
+    }
     if run.fails() {
         let mut lines = explanation(system, scenario, &mut run);
         lines.push(format!("Not fixed: the recorded run fails ({})", replay_hint(scenario, file)));
@@ -75,7 +81,7 @@ fn problem(system: &dyn System, file: &str) -> Result<Vec<String>, RunError> {
     let found = search(system, (scenario, failure), &|| false, &mut |_| {})?;
     let mut lines = found.report.lines();
     match (found.report.verdict(), found.failing) {
-        (RunVerdict::Ok, _) => lines.clear(),
+        (RunVerdict::Ok, _) => println!("{file}: {}", take(&mut lines).join(" ")),
         (_, None) => lines.extend(run.unknown_because),
         (_, Some((variation, mut run))) => {
             run.replay.clone_from(&failure.command);

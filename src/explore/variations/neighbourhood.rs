@@ -78,7 +78,8 @@ impl<'a> Neighbourhood<'a> {
         let drawn = (0..DRAWS_MAX).map(|_| self.draw(random));
         let mut all = scanned.flatten().into_iter().chain(drawn);
         let found = all.find(|scenario| *scenario != self.centre && scenario.validate().is_ok());
-        found.unwrap_or_else(|| Scenario { seed: number, ..self.centre.clone() })
+        let seed = if self.centre.watch.is_some() { self.centre.seed } else { number };
+        found.unwrap_or_else(|| Scenario { seed, ..self.centre.clone() })
     }
 
     /// The faults take turns, the last one first. Most edits add work, so most moves go forward:
@@ -210,15 +211,18 @@ fn heal_later(scenario: &mut Scenario, random: &mut Stream) {
 /// an added round trip.
 fn vary_delays(scenario: &mut Scenario, random: &mut Stream) {
     let (percent, jitter) = (25 + random.below(100) as u32, random.below(3) as u32);
-    let network = &mut scenario.network;
+    let (may_grow, network) = (scenario.watch.is_none(), &mut scenario.network);
     let of_regions = network.regions.iter_mut().filter_map(|region| region.change.delay.as_mut());
     for delay in of_regions.chain([&mut network.link.delay]).chain(&mut network.client_delay) {
         let (low, high) = match *delay {
+            Distribution::Constant(Duration::ZERO) => (Duration::ZERO, Duration::from_micros(200)),
             Distribution::Constant(delay) => (delay * (4 - jitter) / 4, delay * (4 + jitter) / 4),
             Distribution::Uniform(low, high) => (low, high),
             _ => continue,
         };
-        *delay = Distribution::Uniform(low * percent / 100, high * percent / 100);
+        let limit = if may_grow { Duration::MAX } else { delay.upper_bound() };
+        let [low, high] = [low, high].map(|end| limit.min(end * percent / 100));
+        *delay = Distribution::Uniform(low, high);
     }
 }
 
