@@ -47,14 +47,14 @@ fn every_format_says_what_was_found_and_how_to_run_it_again() {
     let report = out(&output);
     assert_eq!(output.status.code(), Some(1));
     assert!(!report.contains("What happened"), "an example is enough: {report}");
-    assert_eq!(report.matches("elara run split.json --seed ").count(), 1, "{report}");
+    assert_eq!(report.matches("elara replay split.json --seed ").count(), 1, "{report}");
     assert!(report.contains("3 runs; the clearest: "), "they have one cause: {report}");
     let verbose = out(&place.elara("sweep split.json --seeds 3 --no-remember -v"));
     assert_eq!(verbose.matches("  seed ").count(), 2, "{verbose}");
     assert!(report.starts_with("3 of 3 runs failed; for example: "), "{report}");
     let junit = place.elara("sweep split.json --seeds 3 --no-remember --format junit");
     let log = String::from_utf8_lossy(&junit.stderr);
-    assert!(log.contains("elara run split.json --seed "), "the document goes to a file: {log}");
+    assert!(log.contains("elara replay split.json --seed "), "the document goes to a file: {log}");
     let junit = out(&junit);
     assert_eq!(
         junit.matches("<failure ").count(),

@@ -1,13 +1,15 @@
 //! The counter in elara's simulation.
 
 use counter::{add, serve};
-use elara_tokio::Cluster;
+use elara_tokio::{Cluster, Value};
 
 /// Three clients add numbers, while the node crashes, pauses and loses power.
 pub fn cluster() -> Cluster {
     elara_tokio::service(async |_| Ok(serve("0.0.0.0:7000").await?))
         .client(&["increment"], async |_, operation| {
-            add("n1:7000", operation.value.as_int().unwrap_or(0)).await
+            let sum = add("n1:7000", operation.value.as_int().unwrap_or(0)).await;
+            // The final read adds 0. In elara's model, a key that was never changed is nil.
+            sum.map(|sum| if sum == 0 { Value::Nil } else { sum.into() })
         })
         .nodes(1)
         .set("workload.keys=1")
