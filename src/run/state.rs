@@ -1,5 +1,6 @@
 //! The state of the nodes at a violation, in a few lines. Long states are cut to their differences.
 
+mod readable;
 mod tree;
 
 use elara_base::primitives::printable::printable_line;
@@ -7,6 +8,7 @@ use elara_base::primitives::time::Instant;
 use elara_base::words::{Words, format_duration};
 use elara_checkers::invariant::StateDump;
 
+pub use crate::state::readable::readable;
 pub use crate::state::tree::fields;
 use crate::state::tree::{Difference, SHORT, differences};
 
@@ -18,6 +20,10 @@ const ITEM_ROWS_MAX: usize = 3;
 
 /// Headings, each followed by indented rows.
 pub(crate) fn lines(dump: &StateDump, words: &Words<'_>) -> Vec<String> {
+    let mut dump = dump.clone();
+    for state in dump.states.iter_mut().map(|(_, state)| state).chain(&mut dump.before) {
+        *state = readable(state, words);
+    }
     let mut sections = vec![("Backtrace".to_owned(), dump.backtrace.clone())];
     if let Some(node) = dump.handled_by {
         let name = words.node(node);
@@ -38,7 +44,7 @@ pub(crate) fn lines(dump: &StateDump, words: &Words<'_>) -> Vec<String> {
             sections.push((format!("In its last step, {name} changed"), selected(rows.collect())));
         }
     }
-    sections.push(states(dump, words));
+    sections.push(states(&dump, words));
     let section = |(heading, rows): (String, Vec<String>)| {
         let heading = (!rows.is_empty()).then(|| heading + ":");
         heading.into_iter().chain(rows.into_iter().map(|row| format!("  {row}")))

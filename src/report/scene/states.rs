@@ -5,7 +5,7 @@ use elara_base::primitives::printable::printable_line;
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::words::Words;
 use elara_run::report::{Fact, NodeSnapshot, RunReport};
-use elara_run::state::fields;
+use elara_run::state::{fields, readable};
 use serde::Serialize;
 
 use crate::scene::SceneEvent;
@@ -63,7 +63,8 @@ pub(super) fn changes(
 }
 
 fn fields_of(snapshot: &NodeSnapshot, words: &Words<'_>) -> Vec<(String, String)> {
-    let mut all = snapshot.state.as_deref().map(fields).unwrap_or_default();
+    let mut all =
+        snapshot.state.as_deref().map(|state| fields(&readable(state, words))).unwrap_or_default();
     for (name, items) in &snapshot.variables {
         if all.iter().all(|(path, _)| path != name) {
             let items: Vec<String> = items.iter().map(|item| words.resolve(item)).collect();

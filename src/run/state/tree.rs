@@ -121,7 +121,10 @@ pub fn fields(state: &str) -> Vec<(String, String)> {
 }
 
 fn flatten(path: &str, value: &str, depth: usize, found: &mut Vec<(String, String)>) {
-    let is_leaf = depth == DEPTH_MAX || (depth > 0 && value.len() <= SHORT);
+    // The bytes of an entry of a log are not worth a row each.
+    let is_payload =
+        path.contains('[') && value.bytes().all(|byte| b"[], 0123456789".contains(&byte));
+    let is_leaf = depth == DEPTH_MAX || (depth > 0 && value.len() <= SHORT) || is_payload;
     let parsed = (!is_leaf).then(|| Composite::parse(value)).flatten();
     let Some(Composite { head, parts }) = parsed.filter(|parsed| !parsed.parts.is_empty()) else {
         return found.push((shown_path(path), value.to_owned()));

@@ -1,0 +1,56 @@
+//! Rewrites two things in the text of `{:?}` that nobody can read: lists of bytes, and node ids.
+
+use elara_base::primitives::ids::NodeId;
+use elara_base::words::Words;
+
+/// A shorter list of numbers may look like text by chance.
+const BYTES_MIN: usize = 16;
+
+/// The state with `n1` for `NodeId(0)`, and with `b"put ..."` for `[112, 117, 116, ...]`.
+#[must_use]
+pub fn readable(state: &str, words: &Words<'_>) -> String {
+    let named = replace_between(state, "NodeId(", ')', |number| {
+        Some(words.node(NodeId(number.parse().ok()?)))
+    });
+    replace_between(&named, "[", ']', |list| {
+        let letter = |number: &str| number.parse().ok().filter(|byte| (b' '..=b'~').contains(byte));
+        let bytes: Vec<u8> = list.split(", ").map(letter).collect::<Option<_>>()?;
+        // Indices and terms are sorted, and text is not.
+        let is_text = bytes.len() >= BYTES_MIN && !bytes.is_sorted();
+        is_text.then(|| format!("b\"{}\"", bytes.escape_ascii()))
+    })
+}
+
+fn replace_between(
+    text: &str,
+    open: &str,
+    close: char,
+    new: impl Fn(&str) -> Option<String>,
+) -> String {
+    let mut parts = text.split(open);
+    let mut replaced = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        let is_in_word = replaced.ends_with(char::is_alphanumeric);
+        let enclosed = part.split_once(close).filter(|_| !is_in_word);
+        match enclosed.and_then(|(inside, rest)| Some((new(inside)?, rest))) {
+            Some((value, rest)) => replaced.extend([&value, rest]),
+            None => replaced.extend([open, part]),
+        }
+    }
+    replaced
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn text_and_node_ids_are_rewritten_and_other_numbers_are_not() {
+        let names = ["n1".to_owned()];
+        let shown = |state: &str| readable(state, &Words::of_cluster(&names, 0));
+        let state = format!("{:?}", (NodeId(0), [b"put the key to 1234"]));
+        assert_eq!(shown(&state), r#"(n1, [b"put the key to 1234"])"#);
+        let plain = format!("RaftNodeId(0) {:?} [104, 101]", Vec::from_iter(40..70));
+        assert_eq!(shown(&plain), plain);
+    }
+}
