@@ -93,7 +93,7 @@ impl<'a> Neighbourhood<'a> {
         match trigger_count(&mut scenario.faults[fault].trigger) {
             Some(count) => *count = count.checked_add_signed(distance as i64)?,
             None => {
-                move_all_from(&mut scenario, from, across(self.moments(fault), from, distance)?)
+                move_faults_from(&mut scenario, from, across(self.moments(fault), from, distance)?)
             }
         }
         Some(scenario)
@@ -181,6 +181,17 @@ fn move_all_from(scenario: &mut Scenario, from: Instant, to: Instant) {
     map_times(scenario, |at| if at < from { at } else { to + at.since(from) });
 }
 
+/// Like [`move_all_from`], but the operations on the way stay, so that a fault can land inside one.
+fn move_faults_from(scenario: &mut Scenario, from: Instant, to: Instant) {
+    let original = scenario.workload.script.clone().unwrap_or_default();
+    move_all_from(scenario, from, to);
+    for (entry, original) in scenario.workload.script.iter_mut().flatten().zip(original) {
+        if original.at < to {
+            entry.at = original.at;
+        }
+    }
+}
+
 fn trigger_count(trigger: &mut Option<Trigger>) -> Option<&mut u64> {
     match trigger.as_mut()? {
         Trigger::DiskOperation(nth) | Trigger::Action { nth, .. } | Trigger::Sign { nth, .. } => {
@@ -264,5 +275,31 @@ fn renumber_fates(scenario: &mut Scenario, random: &mut Stream) {
         if one_in(2, random) {
             fate.number = fate.number.saturating_add_signed(distance(random) as i64);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use elara_run::systems::shipped;
+
+    use super::*;
+
+    #[test]
+    fn a_fault_before_an_operation_is_moved_into_it() {
+        let json = br#"{ "elara": 1, "name": "a", "system": { "kind": "lsm-store" }, "cluster": { "nodes": 1 },
+            "network": { "delay": "1ms" }, "faults": [{ "at": "10ms", "pause": "n1" }], "duration": "1s",
+            "workload": { "script": [{ "client": 0, "at": "20ms", "do": "read", "key": 0 }] } }"#;
+        let record = Scenario::parse("a", json, &[]).unwrap();
+        let around = Neighbourhood::new(
+            shipped(&record.system).unwrap(),
+            &record,
+            "linearizability",
+            &|| false,
+        );
+        let delays = (0..5).filter_map(|turn| around.scan(turn)).map(|moved| {
+            moved.faults[0].at.since(moved.workload.script.unwrap()[0].at).as_micros()
+        });
+        let delays = Vec::from_iter(delays);
+        assert!(delays.contains(&500) && delays.contains(&1_500), "{delays:?}");
     }
 }
