@@ -165,12 +165,13 @@ fn tells_version(path: &str, file: &RealFile) -> bool {
 pub(crate) fn follow_program_link(link: &Path, environment: &mut [Vec<u8>]) -> Option<PathBuf> {
     let view = in_run(|run| Arc::clone(&run.view))?;
     let (program, pinned) = (view.link_target(link)?, view.search_path.as_ref()?);
-    let of_shim = search_path::of_shim(pinned);
-    if of_shim.iter().any(|folder| program.parent() == Some(folder.as_ref()))
+    let name = link.file_name()?;
+    let has_program = |folder: &&str| view.real_path(&Path::new(folder).join(name)).is_file();
+    if let Some(new) = search_path::of_shim(pinned, has_program)
         && let Some(variable) =
             environment.iter_mut().find(|variable| variable.starts_with(b"PATH="))
     {
-        let (old, new) = (search_path::visible(pinned), of_shim.join(":"));
+        let old = search_path::visible(pinned);
         *variable = String::from_utf8_lossy(variable).replacen(&old, &new, 1).into_bytes();
     }
     Some(program)

@@ -4,7 +4,7 @@
 //! the run of a seed. So programs get `/_path:/usr/bin:/bin`, and the first folder has a link to each
 //! program that the user's shell would find outside the other two.
 //!
-//! A program that overrides one of the system may be a shim, as those of pyenv are. It removes its
+//! A program that overrides another one may be a shim, as those of pyenv are. It removes its
 //! own folder from the `PATH` and searches again, so it would find its link for ever. Such a program
 //! gets the overriding folders themselves, with the links at the end.
 
@@ -40,23 +40,23 @@ pub(super) fn pinned(own: &str) -> String {
     [front, vec![LINKS], linked].concat().join(":")
 }
 
-/// The `PATH` of a shim: a [`pinned`] one, up to the links.
-pub(super) fn of_shim(pinned: &str) -> Vec<&str> {
-    let mut folders: Vec<&str> = pinned.split(':').collect();
-    if let Some(links_at) = folders.iter().position(|folder| *folder == LINKS) {
-        folders.truncate(links_at + 1);
-    }
-    folders
-}
-
 /// The `PATH` with which commands start.
 pub(super) fn visible(pinned: &str) -> String {
-    let mut folders = of_shim(pinned);
+    let mut folders: Vec<&str> = pinned.split(':').collect();
     if folders.contains(&LINKS) {
         folders.retain(|folder| is_of_node(folder) || SYSTEM.contains(folder));
         folders.insert(folders.iter().take_while(|folder| is_of_node(folder)).count(), LINKS);
     }
     folders.join(":")
+}
+
+/// The `PATH` for a program that several folders have; `None` if only one has it.
+pub(super) fn of_shim(pinned: &str, has_program: impl Fn(&&str) -> bool) -> Option<String> {
+    pinned.split(':').filter(&has_program).nth(1)?;
+    let mut rest = pinned.split(':');
+    let mut folders: Vec<&str> = rest.by_ref().take_while(|folder| *folder != LINKS).collect();
+    folders.extend(rest.filter(has_program).chain([LINKS]));
+    Some(folders.join(":"))
 }
 
 /// The target of the link with this name. `real` maps a path to that of this machine.
