@@ -393,7 +393,7 @@ impl Shrinker<'_> {
         else {
             return Err(ShrinkError::NotDeterministic(Box::new(self.best.report)));
         };
-        let ShrinkOptions { pool, stop, .. } = self.options;
+        let ShrinkOptions { pool, stop, .. } = *self.options;
         scenario.failure = Some(RecordedFailure {
             checker: checker.clone(),
             digest: report.digest.clone(),

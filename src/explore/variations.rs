@@ -67,7 +67,7 @@ pub fn search(
 ) -> Result<Variations, RunError> {
     let around = Neighbourhood::new(system, record, &failure.checker, stop);
     let count = if system.runs_programs() { VARIATIONS } else { VARIATIONS_MAX };
-    let mut found = run_variations(&around, count, &Pool::default(), ended)?;
+    let mut found = run_variations(&around, count, Pool::default(), ended)?;
     found.report.recorded = failure.variations;
     Ok(found)
 }
@@ -77,7 +77,7 @@ pub(crate) fn failure_rate(
     system: &dyn System,
     scenario: &Scenario,
     checker: &str,
-    pool: &Pool,
+    pool: Pool,
     stop: &(dyn Fn() -> bool + Sync),
 ) -> Option<FailureRate> {
     let around = Neighbourhood::new(system, scenario, checker, stop);
@@ -118,7 +118,7 @@ impl Ending {
 fn run_variations(
     around: &Neighbourhood<'_>,
     count: u64,
-    pool: &Pool,
+    pool: Pool,
     ended: &mut dyn FnMut(bool),
 ) -> Result<Variations, RunError> {
     let Neighbourhood { system, checker, stop, .. } = *around;

@@ -90,7 +90,7 @@ pub fn check(history: &[HistoryEvent], strength: CausalStrength) -> HistoryVerdi
     };
     match CausalOrder::new(&calls, &writers, &failures).and_then(|order| order.check(strength)) {
         Ok(()) => HistoryVerdict::Ok,
-        Err(found) => HistoryVerdict::Violation(found),
+        Err(found) => HistoryVerdict::Violation(*found),
     }
 }
 
@@ -122,7 +122,7 @@ fn writer_of(
     call: &Call,
     writers: &Writers<'_>,
     failures: &Failures,
-) -> Result<Option<usize>, Counterexample> {
+) -> Result<Option<usize>, Box<Counterexample>> {
     let answer = match &call.answer {
         Some(answer) if call.effect == Effect::ReadOnly => &answer.value,
         _ => return Ok(None),
@@ -140,7 +140,7 @@ fn writer_of(
         let failed = failures.late.iter().filter(|(write, _)| {
             write.operation.key == call.operation.key && write.operation.value == *answer
         });
-        not_before(counterexample(message, &[call], Vec::new()), failed.map(|(_, at)| *at))
+        not_before(counterexample(message, &[call], Vec::new()), failed.map(|(_, at)| *at)).into()
     })
 }
 
@@ -165,7 +165,7 @@ impl<'a> CausalOrder<'a> {
         calls: &'a [Call],
         writers: &Writers<'a>,
         failures: &Failures,
-    ) -> Result<Self, Counterexample> {
+    ) -> Result<Self, Box<Counterexample>> {
         let mut processes: SortedMap<u64, (usize, Vec<usize>)> = SortedMap::new();
         let mut order = Self {
             calls,
@@ -193,7 +193,7 @@ impl<'a> CausalOrder<'a> {
     }
 
     /// Computes the vector clocks, in causal order.
-    fn set_clocks(&mut self, processes: usize) -> Result<(), Counterexample> {
+    fn set_clocks(&mut self, processes: usize) -> Result<(), Box<Counterexample>> {
         let order = topological_order(self.calls.len(), |index| self.direct_causes(index));
         let order = order.map_err(|cycle| {
             let operations: Vec<&Call> = cycle.iter().map(|index| &self.calls[*index]).collect();
@@ -235,7 +235,7 @@ impl<'a> CausalOrder<'a> {
         })
     }
 
-    fn check(&self, strength: CausalStrength) -> Result<(), Counterexample> {
+    fn check(&self, strength: CausalStrength) -> Result<(), Box<Counterexample>> {
         // For each write, the other writes that a reader of its value must have seen before it, each with that read.
         let mut conflicts: Vec<Vec<(usize, usize)>> = vec![Vec::new(); self.calls.len()];
         let reads =
@@ -243,9 +243,9 @@ impl<'a> CausalOrder<'a> {
         for read in reads {
             for other in self.last_writes(read) {
                 match self.reads_from[read] {
-                    None => return Err(self.stale_read(None, other, read)),
+                    None => return Err(self.stale_read(None, other, read).into()),
                     Some(write) if self.is_cause(write, other) => {
-                        return Err(self.stale_read(Some(write), other, read));
+                        return Err(self.stale_read(Some(write), other, read).into());
                     }
                     Some(write) if write != other => conflicts[write].push((other, read)),
                     Some(_) => {}
@@ -271,6 +271,7 @@ impl<'a> CausalOrder<'a> {
                 conflicts.map(|&(_, read)| self.calls[read].last_event_at()).min()
             });
             not_before(counterexample(message, &operations, self.explain_path(&cycle)), reads)
+                .into()
         })
     }
 

@@ -93,7 +93,7 @@ impl<'a> Neighbourhood<'a> {
         match trigger_count(&mut scenario.faults[fault].trigger) {
             Some(count) => *count = count.checked_add_signed(distance as i64)?,
             None => {
-                move_faults_from(&mut scenario, from, across(self.moments(fault), from, distance)?)
+                move_faults_from(&mut scenario, from, across(self.moments(fault), from, distance)?);
             }
         }
         Some(scenario)
@@ -127,7 +127,7 @@ impl<'a> Neighbourhood<'a> {
 
     /// Moves a fault or an operation: alone, or with all that follows.
     fn move_any(&self, scenario: &mut Scenario, random: &mut Stream) {
-        let mut times = Vec::from_iter(scenario.faults.iter_mut().map(|fault| &mut fault.at));
+        let mut times: Vec<_> = scenario.faults.iter_mut().map(|fault| &mut fault.at).collect();
         if times.is_empty() || one_in(2, random) {
             times.extend(scenario.workload.script.iter_mut().flatten().map(|entry| &mut entry.at));
         }
@@ -153,7 +153,7 @@ impl<'a> Neighbourhood<'a> {
             let run = run_valid(self.system, &scenario, &options, self.stop).unwrap_or_default();
             let times =
                 run.recording.trace.iter().map(|event| run.overview.scenario_time(event.at));
-            let mut times = Vec::from_iter(times);
+            let mut times: Vec<_> = times.collect();
             times.dedup();
             times
         })
@@ -299,7 +299,7 @@ mod tests {
         let delays = (0..5).filter_map(|turn| around.scan(turn)).map(|moved| {
             moved.faults[0].at.since(moved.workload.script.unwrap()[0].at).as_micros()
         });
-        let delays = Vec::from_iter(delays);
+        let delays: Vec<_> = delays.collect();
         assert!(delays.contains(&500) && delays.contains(&1_500), "{delays:?}");
     }
 }

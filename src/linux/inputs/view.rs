@@ -238,14 +238,14 @@ impl View {
     }
 
     pub fn list(&self, path: &Path, restoration: Restoration) -> Vec<ListedName> {
-        match self.restored(path, restoration) {
-            Some(RecordedFile::Directory { names: Some(names), .. }) => names.clone(),
-            _ => {
-                let mut names = machine::list(&self.real_path(path));
-                names.retain(|(name, _)| !self.is_hidden(&path.join(OsStr::from_bytes(name))));
-                names
-            }
+        if let Some(RecordedFile::Directory { names: Some(names), .. }) =
+            self.restored(path, restoration)
+        {
+            return names.clone();
         }
+        let mut names = machine::list(&self.real_path(path));
+        names.retain(|(name, _)| !self.is_hidden(&path.join(OsStr::from_bytes(name))));
+        names
     }
 
     pub fn real_path(&self, path: &Path) -> PathBuf {

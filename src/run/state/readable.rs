@@ -50,7 +50,7 @@ mod tests {
         let shown = |state: &str| readable(state, &Words::of_cluster(&names, 0));
         let state = format!("{:?}", (NodeId(0), [b"put the key to 1234"]));
         assert_eq!(shown(&state), r#"(n1, [b"put the key to 1234"])"#);
-        let plain = format!("RaftNodeId(0) {:?} [104, 101]", Vec::from_iter(40..70));
+        let plain = format!("RaftNodeId(0) {:?} [104, 101]", (40..70).collect::<Vec<_>>());
         assert_eq!(shown(&plain), plain);
     }
 }

@@ -193,3 +193,17 @@ fn a_fault_of_all_nodes_does_not_restart_the_script() {
     let cluster = cluster.set(r#"faults=[{"at": "1s", "power-failure": "all", "restart": "1s"}]"#);
     assert_eq!(run(&cluster, 1).coverage["script.began"], 1);
 }
+
+#[test]
+fn a_failure_shows_the_state_and_the_backtrace_of_its_task() {
+    #[inline(never)]
+    fn reject(value: Value) -> Value {
+        assert_eq!(value, Value::Nil);
+        value
+    }
+    expect_failure(&register(|| (), reject), &["::reject\n"]);
+    let is_empty = |held: &RefCell<Value>| *held.borrow() == Value::Nil;
+    let cluster =
+        register(|| (), |value| value).always("empty", move |nodes| nodes.iter().all(is_empty));
+    expect_failure(&cluster, &["n1 changed:\n  value: Nil -> Int("]);
+}

@@ -90,8 +90,7 @@ fn a_failing_run_of_ones_own_nodes_is_kept_and_replayed() {
     let other = OwnSystem::described(&counters::COUNTERS, |_, _| Register::default())
         .checker(counters::never_twice);
     let message = failure_of(|| drop(replay_on(&other, file)));
-    let changed =
-        "the run is the same each time, so the program or the scenario file has changed since";
+    let changed = "the run is the same each time, so the code has changed";
     assert!(message.contains(changed), "{message}");
     let leaky =
         OwnSystem::described(&counters::COUNTERS, |_, _| Leaky).checker(counters::never_twice);
