@@ -143,7 +143,11 @@ fn own_functions(backtrace: &[StackFrame]) -> Vec<String> {
             if is_starter || begins(&NODE_JS) || name.starts_with("elara_crash::") {
                 return functions;
             }
-            if begins(&LIBRARY_FUNCTIONS) || LIBRARY_SOURCES.iter().any(|it| source.contains(it)) {
+            // With Rust's v0 mangling, the shim that calls a function begins with its type.
+            if begins(&LIBRARY_FUNCTIONS)
+                || name.contains(" as core::ops::function::")
+                || LIBRARY_SOURCES.iter().any(|it| source.contains(it))
+            {
                 continue;
             }
             // Go always keeps frame pointers.
