@@ -285,14 +285,25 @@ impl View {
         path != self.project && self.moves.get(&self.project) == Some(&self.real_path(path))
     }
 
+    /// Whether a cache is that of Python itself, or of a package that pip has installed. Every
+    /// machine has those, and without them each start would compile the package again.
+    fn is_installed(&self, cache: &Path) -> bool {
+        let has_packages = |folder: &Path| {
+            machine::list(&self.real_path(folder))
+                .iter()
+                .any(|(name, _)| name.ends_with(b".dist-info"))
+        };
+        let mut folders =
+            cache.ancestors().skip(1).take_while(|folder| !self.project.starts_with(folder));
+        cache.to_string_lossy().contains("/lib/python3") || folders.any(has_packages)
+    }
+
     fn is_hidden(&self, path: &Path) -> bool {
         if !is_of_project(path) {
             return false;
         }
-        // Installed packages, as in `.venv/lib/python3.12`, have their caches on every machine.
-        let is_cache =
-            path.ends_with(PYTHON_CACHE) && !path.to_string_lossy().contains("/lib/python3");
-        // A folder above the project may be the root. It must not lead to the real `/proc` or `/etc`.
+        let is_cache = path.ends_with(PYTHON_CACHE) && !self.is_installed(path);
+        // A folder above the project may be the root, with the real `/proc` and `/etc`.
         let real = self.real_path(path);
         is_cache
             || (real == Path::new("/etc") && path != self.project)

@@ -179,6 +179,8 @@ fn programs_see_the_same_directory_and_path_in_every_checkout() {
     let seen = plain.seen_by(look);
     assert!(seen.ends_with("VERSION = 1"), "{seen}");
     assert_eq!(seen, other.seen_by(look));
+    other.write("../library/helper-1.0.dist-info/RECORD", "");
+    assert_eq!(other.seen_by("ls ../library/__pycache__"), "helper.pyc\n", "pip has installed it");
 }
 
 #[test]
