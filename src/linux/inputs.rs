@@ -160,8 +160,8 @@ fn tells_version(path: &str, file: &RealFile) -> bool {
     (is_library || mode & 0o100 != 0) && !view::is_of_project(path.as_ref())
 }
 
-/// For a link on the `PATH`: the path at which the user's shell would have found the program. If that
-/// may be a shim, its `environment` gets the `PATH` that it needs.
+/// For a link on the `PATH`: the path at which the user's shell would have found the program. If
+/// that may be a shim, its `environment` gets the `PATH` that it needs.
 pub(crate) fn follow_program_link(link: &Path, environment: &mut [Vec<u8>]) -> Option<PathBuf> {
     let view = in_run(|run| Arc::clone(&run.view))?;
     let (program, pinned) = (view.link_target(link)?, view.search_path.as_ref()?);

@@ -25,8 +25,9 @@ const AFTER_NODE: [&str; 5] = [
 /// The number of frames that are kept, from the innermost one on.
 const FRAMES_MAX: usize = 20;
 
-/// One line for each frame that is kept. `backtrace` is the text of a [`std::backtrace::Backtrace`],
-/// in which the line of a frame may be followed by one with its place.
+/// One line for each frame that is kept. `backtrace` is the text of a
+/// [`std::backtrace::Backtrace`], in which the line of a frame may be followed by one with its
+/// place.
 #[must_use]
 pub fn own_frames(backtrace: &str) -> Vec<String> {
     let mut frames: Vec<(&str, Option<&str>)> = Vec::new();

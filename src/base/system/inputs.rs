@@ -12,7 +12,8 @@ use crate::primitives::sorted::SortedMap;
 pub struct RecordedInputs {
     /// The absolute path of elara's working directory.
     pub directory: String,
-    /// The variable `PATH`. If it has `/_path`, programs see that folder of links in place of most others.
+    /// The variable `PATH`. If it has `/_path`, programs see that folder of links in place of most
+    /// others.
     pub search_path: Option<String>,
     /// All that the programs have looked up, by absolute path.
     pub files: SortedMap<String, RecordedFile>,

@@ -1,11 +1,11 @@
 //! The `PATH` of programs: the same for all users, yet it finds what the user's own would find.
 //!
 //! Each folder on a `PATH` costs a shell one more system call for each command, and that changes
-//! the run of a seed. So programs get `/_path:/usr/bin:/bin`, and the first folder has a link to each
-//! program that the user's shell would find outside the other two.
+//! the run of a seed. So programs get `/_path:/usr/bin:/bin`, and the first folder has a link to
+//! each program that the user's shell would find outside the other two.
 //!
-//! A program that overrides another one may be a shim, as those of pyenv are. It removes its
-//! own folder from the `PATH` and searches again, so it would find its link for ever. Such a program
+//! A program that overrides another one may be a shim, as those of pyenv are. It removes its own
+//! folder from the `PATH` and searches again, so it would find its link for ever. Such a program
 //! gets the overriding folders themselves, with the links at the end.
 
 use std::ffi::OsStr;
