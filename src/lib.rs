@@ -7,6 +7,7 @@
 //! use elara::prelude::*;
 //!
 //! /// Spreads the highest id that it knows.
+//! #[derive(Debug)]
 //! struct Gossip(NodeId);
 //!
 //! #[derive(Clone, Debug, Hash)]
