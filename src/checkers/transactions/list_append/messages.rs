@@ -165,11 +165,15 @@ impl ListAppend<'_> {
             let (first, second) = (table.name(from), table.name(to));
             let (earlier, witness) = (table.versions.value(previous), table.name(versions.witness));
             let (key, longest) = (table.key(key), format_list(versions.longest));
-            let missing =
-                if position == NONE { format!(", without {element}") } else { String::new() };
+            if position == NONE {
+                return format!(
+                    "{witness} read {key} = {longest}, with the {earlier} of {first} and without the {element} of \
+                     {second}: unless that append is lost, it came later"
+                );
+            }
             format!(
                 "{first} appended {earlier} to {key} before {second} appended {element}: \
-                 {witness} read {longest}{missing}"
+                 {witness} read {longest}"
             )
         })
     }
