@@ -128,9 +128,19 @@ impl Evidence<'_> {
         self.missing.as_ref().map_or(self.steps.last(), |sync| self.steps.get(sync.before))
     }
 
-    /// The last failed attempt at the first step that has failed.
+    /// The failed steps that may have done the harm. A full disk fails many, so those on the file
+    /// of the harmful step are preferred.
+    fn failed_steps(&self) -> Vec<&DiskStep> {
+        let failed = self.steps.iter().filter(|step| step.error.is_some());
+        let is_on_file =
+            |step: &&DiskStep| self.steps.last().is_some_and(|last| last.path == step.path);
+        let (own, others): (Vec<_>, Vec<_>) = failed.partition(is_on_file);
+        if own.is_empty() { others } else { own }
+    }
+
+    /// The last failed attempt at the first of those steps.
     fn failed_step(&self) -> Option<usize> {
-        let first = self.steps.iter().find(|step| step.error.is_some())?;
+        let first = *self.failed_steps().first()?;
         self.steps.iter().rposition(|step| step.error.is_some() && step.repeats(first))
     }
 
@@ -300,7 +310,11 @@ impl Evidence<'_> {
 
     fn ignored_error(&self) -> String {
         let failed = &self.steps[self.failed_step().expect("the mistake follows an error")];
+        let is_unrelated =
+            |other: &&DiskStep| other.path != failed.path && other.kind != failed.kind;
         let rule = match failed.kind {
+            // No experiment tells which of these errors matters.
+            _ if self.failed_steps().iter().any(is_unrelated) => AFTER_ERROR,
             DiskStepKind::Sync => FAILED_SYNC,
             DiskStepKind::SyncDirectory => FAILED_DIRECTORY_SYNC,
             DiskStepKind::Close => FAILED_CLOSE,
