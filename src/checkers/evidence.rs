@@ -17,6 +17,9 @@ pub struct Violation {
     pub at: Instant,
     /// The problem, in a sentence that names nodes, indices and values.
     pub message: Text,
+    /// The harm to clients in a few words, for a headline, if the message is too long for one.
+    #[doc(hidden)]
+    pub summary: Option<Box<Text>>,
     /// The facts that prove it, in order.
     pub evidence: Vec<Evidence>,
     /// The client requests that prove it, the one with the wrong answer first.
@@ -97,9 +100,8 @@ impl Violation {
         self.because(one).because(other)
     }
 
-    /// Names the event in which a node decided against the rule. If the violation that a story explains
-    /// depends on it, and on no other mistake, the story marks it as the root cause.
-    /// Do not use it if the node may only follow others.
+    /// Names the event in which a node decided against the rule. An explanation shows the message
+    /// in place of that event. Do not use it if the node may only follow others.
     #[must_use]
     pub const fn blaming(mut self, mistake: Moment) -> Self {
         self.mistake = Some(mistake.event);
@@ -111,6 +113,11 @@ impl Violation {
     #[must_use]
     pub fn with_signature(mut self, signature: impl Into<String>) -> Self {
         self.signature = Some(signature.into());
+        self
+    }
+
+    pub(crate) fn with_summary(mut self, summary: impl Into<Text>) -> Self {
+        self.summary = Some(Box::new(summary.into()));
         self
     }
 

@@ -1,6 +1,9 @@
 //! Checkers of replicated logs: leaders, entries and commits.
 
+pub mod binding_votes;
 pub mod consensus;
+pub mod fresh_reads;
+pub mod majority_election;
 pub mod durability;
 pub mod election_safety;
 pub mod leader_append_only;
@@ -17,12 +20,15 @@ mod window;
 use crate::registry::RegistryEntry;
 
 pub(crate) const CHECKERS: &[RegistryEntry] = &[
+    majority_election::ENTRY,
+    binding_votes::ENTRY,
     election_safety::ENTRY,
     leader_append_only::ENTRY,
     log_matching::ENTRY,
     leader_completeness::ENTRY,
     state_machine_safety::ENTRY,
     durability::ENTRY,
+    fresh_reads::ENTRY,
     no_dirty_read::ENTRY,
     consensus::ENTRY,
     recovery_equivalence::ENTRY,

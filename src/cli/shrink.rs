@@ -63,7 +63,7 @@ fn write_failure_page(
     page: &Path,
 ) -> Result<(), Failure> {
     let run = &RunReport { replay: replay.to_owned(), ..report.clone() };
-    let scene = &Scene { diagnosis: story.diagnosis.clone(), ..Scene::of(run, Some(story)) };
+    let scene = &Scene { diagnosis: story.experiments.clone(), ..Scene::of(run, Some(story)) };
     let scenario = &scenario.to_json();
     write_page(page, &RunPage { run, scene, scenario })
 }

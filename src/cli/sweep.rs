@@ -2,13 +2,13 @@
 
 #![allow(clippy::disallowed_types, reason = "the duration is measured with the wall clock")]
 
+use std::ops::Add;
 use std::path::Path;
 use std::time::{Duration, Instant as WallClock};
 
 use elara_base::command_line::quoted;
 use elara_base::primitives::sorted::SortedSet;
 use elara_base::primitives::time::nanos;
-use elara_explore::account::story_of_cause;
 use elara_explore::failure::{failure_scenario, file_name, sanitize_file_name};
 use elara_explore::seeds::Seeds;
 use elara_explore::summary::{Stopped, SweepReport};
@@ -23,6 +23,7 @@ use elara_run::report::{RunRecording, RunReport};
 use elara_run::run_on;
 use elara_run::systems::System;
 use elara_scenario::Scenario;
+use elara_story::Story;
 
 use crate::arguments::Format;
 use crate::arguments::sweep::{SweepArguments, SweepOutput};
@@ -94,22 +95,31 @@ fn trace_examples(
     report: &mut SweepReport,
     program: &Program<'_>,
 ) -> Vec<TracedFailure> {
-    let repeater = Repeater::new(job.system, &job.scenario);
     let mut traced = Vec::new();
     for cause in report.causes.clone() {
-        let mut run = report.examples[&cause.example.seed].clone();
+        let reduced = report.reduced.get(&cause.example.seed).cloned();
+        let (scenario, mut run) = match &reduced {
+            Some(reduced) => (&reduced.scenario, reduced.run.clone()),
+            None => (&job.scenario, report.examples[&cause.example.seed].clone()),
+        };
         run.replay = cause.example.replay;
-        let options = RunOptions::default().showing(&run, cause.example.at_ns);
-        match repeater.repeat(&mut run, &options) {
+        let focus = run.conclusive_violations().next().map_or(0, |first| first.at_ns);
+        let options = RunOptions::default().showing(&run, focus);
+        match Repeater::new(job.system, scenario).repeat(&mut run, &options) {
             Ok(Repetition::Same(again)) => run = again,
             Ok(Repetition::CutShort(_)) => {}
             Ok(Repetition::Different) => report.add_difference(&run),
             Err(error) => program.terminal.notice(&format!("the page lacks events: {error}")),
         }
-        let scene = Scene::of(&run, story_of_cause(&job.scenario, &run).as_ref());
+        let story = match &reduced {
+            _ if run.recording.trace.is_empty() => None,
+            Some(reduced) => reduced.story(&run),
+            None => Story::of_first(scenario, &run),
+        };
+        let scene = Scene::of(&run, story.as_ref());
         // The scene has what the page shows. The whole traces of many causes may not fit in memory.
         let run = RunReport { recording: RunRecording::default(), ..run };
-        traced.push(TracedFailure { scenario_json: job.scenario.to_json(), run, scene });
+        traced.push(TracedFailure { scenario_json: scenario.to_json(), run, scene });
     }
     traced
 }
@@ -138,6 +148,7 @@ fn new_job<'a>(
         remembered: seed_file.as_ref().map_or(Ok(SortedSet::new()), SeedFile::seeds)?,
         command: program.command_for("replay", &quoted(name), &arguments.without, &arguments.set),
         repeats_first: false,
+        reduces: true,
     };
     Ok(Job { name: name.to_owned(), system, scenario, options, seed_file })
 }
@@ -186,7 +197,9 @@ fn run_job(
     };
     let mut bar = SweepBar::new(&job.scenario.name, time);
     let mut write_errors = SortedSet::new();
+    let mut usage = None;
     let mut ended = |ended: EndedRun<'_>| {
+        usage = usage.into_iter().chain(ended.usage).reduce(Add::add);
         bar.record_run(ended.runs, ended.failure.is_some());
         if let (Some(failure), Some(folder)) = (ended.failure, keep) {
             match record_failure(&job.scenario, ended.run, folder, program) {
@@ -202,11 +215,18 @@ fn run_job(
         Ok(report) => (report, Ok(())),
         Err(aborted) => (*aborted.report, Err(Failure::cannot_run(&job.name, &aborted.error))),
     };
+    for reduced in report.reduced.values() {
+        let Some(folder) = keep.map(|folder| folder.join("reduced")) else { break };
+        let record = |()| record_failure(&reduced.scenario, &reduced.run, &folder, program);
+        write_errors.extend(
+            files::create_folder(&folder).and_then(record).err().map(|error| error.to_string()),
+        );
+    }
     // A write error is only a notice, because the failure can be reproduced from its seed.
     for error in write_errors {
         program.terminal.notice(&format!("a failure was not written to a file: {error}"));
     }
-    report.wall_ns = nanos(start.elapsed());
+    (report.wall_ns, report.usage) = (nanos(start.elapsed()), usage);
     (report, result)
 }
 

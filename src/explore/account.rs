@@ -12,6 +12,7 @@ use elara_story::Story;
 
 use crate::diagnosis::{DiagnosisEffort, add_diagnosis};
 use crate::failure::{first_broken, violations_by_harm};
+use crate::reduction::ReducedRun;
 
 /// The problem of a run that was expected to have a violation.
 const NOT_FOUND: &str = "the expected violation was not found";
@@ -25,28 +26,36 @@ pub struct Account {
     pub first_broken: Option<String>,
     /// The sentences of the story, then the other checkers that found violations, and why the run was stopped, if it was.
     pub story: Vec<String>,
-    /// Those among them that name the loss which the violation needs, and the missing sync.
+    /// Those among them that rest on further runs.
     pub diagnosis: Vec<String>,
 }
 
 impl Account {
-    /// The account of a run of this scenario. Repeats the run with its trace. If the repetition
-    /// differs, `run` records that, and the account has the checkers' own words.
+    /// The account of a run of this scenario, or of its `reduced` run. Repeats that with its trace.
+    /// If the repetition differs, `run` records that, and the account has the checkers' own words.
     #[must_use]
-    pub fn repeating(system: &dyn System, scenario: &Scenario, run: &mut RunReport) -> Self {
-        let Some(traced) = traced(system, scenario, run) else { return Self::of(run, None) };
-        let mut story = Story::of_first(scenario, &traced);
+    pub fn repeating(
+        system: &dyn System,
+        scenario: &Scenario,
+        run: &mut RunReport,
+        mut reduced: Option<&mut ReducedRun>,
+    ) -> Self {
+        let traced = if let Some(reduced) = &mut reduced {
+            let traced = traced(system, &reduced.scenario, &mut reduced.run);
+            run.difference = run.difference.take().or_else(|| reduced.run.difference.clone());
+            traced
+        } else {
+            traced(system, scenario, run)
+        };
+        let Some(traced) = traced else { return Self::of(run, None) };
+        let (scenario, mut story) = match reduced {
+            Some(reduced) => (&reduced.scenario, reduced.story(&traced)),
+            None => (scenario, Story::of_first(scenario, &traced)),
+        };
         if let Some(story) = &mut story {
             add_diagnosis(system, scenario, &traced, story, (DiagnosisEffort::Brief, &|| false));
         }
-        let mut account = Self::of(&traced, story.as_ref());
-        // The run stands for its first broken rule, which may be another bug than the one that harms.
-        let is_included =
-            |first: &ViolationReport| story.iter().any(|it| it.includes.contains(&first.checker));
-        if !first_broken(&traced).is_some_and(is_included) {
-            account.story.extend(story_of_cause(scenario, &traced).iter().flat_map(Story::lines));
-        }
-        account
+        Self::of(&traced, story.as_ref())
     }
 
     /// The account of a run with its trace and its story. Without a story, it has the checkers' own words.
@@ -70,17 +79,9 @@ impl Account {
         lines.extend(run.stopped.as_ref().map(|stop| format!("Note: {stop}.")));
         let first_broken =
             (first.checker != *checker).then(|| format!("{}: {}", first.checker, words(first)));
-        let diagnosis = story.map(|story| story.diagnosis.clone()).unwrap_or_default();
+        let diagnosis = story.map(|story| story.experiments.clone()).unwrap_or_default();
         Self { message, first_broken, story: lines, diagnosis }
     }
-}
-
-/// The story of the violation by which a sweep groups this run: its first broken rule. `None` if the
-/// run has no trace or no violation.
-#[must_use]
-pub fn story_of_cause(scenario: &Scenario, run: &RunReport) -> Option<Story> {
-    run.recording.trace.first()?;
-    Some(Story::including(scenario, run, first_broken(run)?))
 }
 
 /// A sentence that names the other checkers with a violation, in the order of time; `None` if there are none.

@@ -16,23 +16,30 @@
 //! that rule, and the wording of the message             93%                  77%
 //! ```
 //!
-//! The wording tells more bugs apart, but splits one bug (a missing majority) into three groups. Bugs that break the same rule
-//! first share a group: once one of them is fixed, the next sweep shows the other.
+//! The wording tells more bugs apart, but splits one bug (a missing majority) into three groups.
+//!
+//! Bugs that break the same rule are told apart by experiment. The first few failures of a cause,
+//! its *sample*, are [reduced](crate::reduction), and those that need other faults are other groups.
 
 use std::cmp::Reverse;
 
-use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::sorted::{SortedMap, SortedSet};
+use elara_base::words::join_list;
 use elara_checkers::Severity;
 use elara_run::report::ViolationReport;
 use serde::{Deserialize, Serialize};
 
 use crate::account::Account;
 use crate::failure::Failure;
+use crate::reduction::only_delays;
+
+/// The failures of each cause that are reduced.
+pub const SAMPLE_SIZE: usize = 5;
 
 /// The cause of a failure in which clients got a wrong answer, but no internal rule was broken.
 const WRONG_ANSWER: &str = "wrong answer";
 
-/// The failures with one cause.
+/// The failures with one cause that need the same faults.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 #[non_exhaustive]
@@ -41,16 +48,16 @@ pub struct CauseReport {
     pub cause: String,
     /// The number of failing runs with this cause.
     pub runs: u64,
-    /// The clearest of these failures: clients notice it, few other rules are broken, and it goes wrong early.
+    /// The first of these failures that clients notice, or else the first of all.
     pub example: Failure,
     /// The violation of the example, in one sentence.
     pub message: String,
     /// The first rule that the example broke, after the name of its checker, if that is another violation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub first_broken: Option<String>,
-    /// The story of the example, one sentence each.
+    /// The explanation of the example, one sentence each; that of its reduced run, if there is one.
     pub story: Vec<String>,
-    /// Those among them that name the loss which the violation needs, and the missing sync.
+    /// Those among them that rest on further runs: about the faults, and a missing fsync.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub diagnosis: Vec<String>,
 }
@@ -72,6 +79,24 @@ impl CauseReport {
         }
     }
 
+    /// The cause, and the faults that it needs: `wrong answer, with clock faults`.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn name(&self) -> String {
+        format!("{}{}", self.cause, self.needs())
+    }
+
+    /// The faults with which the example fails, as the end of a phrase; empty if it was not reduced.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn needs(&self) -> String {
+        match &self.example.needs {
+            Some(needs) if needs.is_empty() => ", without faults".into(),
+            Some(needs) => format!(", with {} faults", join_list(needs.iter().cloned().collect())),
+            None => String::new(),
+        }
+    }
+
     /// The violation of the example, and its checker.
     #[must_use]
     pub fn headline(&self) -> String {
@@ -79,38 +104,95 @@ impl CauseReport {
     }
 }
 
-/// Failures by cause. Of each cause it keeps the clearest, with a `T` that belongs to it. The order of the failures does not
-/// matter, so the clearest of a whole sweep is also the clearest of its shard.
-pub(super) struct Causes<T>(SortedMap<String, (u64, Failure, T)>);
+/// The order in which failures enter a sample: first those that clients notice. It does not depend
+/// on the other failures, so the sample of a whole sweep is among the samples of its shards.
+fn rank(failure: &Failure) -> (Severity, u64) {
+    (failure.severity.max(Severity::WrongAnswer), failure.seed)
+}
 
-impl<T> Causes<T> {
+/// The samples of all causes so far, each failure with a `T` that belongs to it.
+pub(super) struct Samples<T>(SortedMap<String, SortedMap<(Severity, u64), T>>);
+
+impl<T> Samples<T> {
     pub const fn new() -> Self {
         Self(SortedMap::new())
     }
 
-    /// Adds this many runs that have the cause of this failure.
-    pub fn add(&mut self, runs: u64, failure: &Failure, data: impl FnOnce() -> T) {
-        // Where many rules are broken, a lost write may be the result of another bug.
-        let clarity = |failure: &Failure| {
-            let severity = failure.severity.max(Severity::WrongAnswer);
-            (severity, failure.also.len(), failure.at_ns, failure.seed)
-        };
-        let group = match self.0.remove(&failure.cause) {
-            Some((known, example, kept)) if clarity(&example) <= clarity(failure) => {
-                (known + runs, example, kept)
-            }
-            other => (other.map_or(0, |(known, ..)| known) + runs, failure.clone(), data()),
-        };
-        self.0.insert(failure.cause.clone(), group);
+    /// Adds a failure, and makes its data, if it belongs to its sample.
+    pub fn offer(&mut self, failure: &mut Failure, data: impl FnOnce(&mut Failure) -> T) {
+        let sample = self.0.entry(failure.cause.clone()).or_default();
+        if sample.keys().nth(SAMPLE_SIZE - 1).is_none_or(|last| rank(failure) < *last) {
+            sample.insert(rank(failure), data(failure));
+        }
+        if let Some(&last) = sample.keys().nth(SAMPLE_SIZE) {
+            sample.remove(&last);
+        }
     }
 
-    /// The causes, the worst first.
-    pub fn into_reports(self, mut account: impl FnMut(T) -> Account) -> Vec<CauseReport> {
-        let report = |(_, (runs, example, data))| CauseReport::new(runs, example, account(data));
-        let mut reports: Vec<CauseReport> = self.0.into_iter().map(report).collect();
-        reports.sort_by_key(|report| (report.example.severity, Reverse(report.runs)));
-        reports
+    pub fn take(&mut self, failure: &Failure) -> Option<T> {
+        self.0.get_mut(&failure.cause)?.remove(&rank(failure))
     }
+}
+
+/// Whether a failure that needs these faults may be the bug of one that needs only `fewer`. A bug
+/// that needs no fault at all must not hide one that needs a crash.
+fn may_be_the_same(needs: &SortedSet<String>, fewer: &SortedSet<String>) -> bool {
+    if fewer.is_empty() {
+        return needs.iter().all(|class| only_delays(class));
+    }
+    fewer.iter().all(|class| needs.contains(class))
+}
+
+/// The position of the example to whose group a failure belongs; `None` if none has its cause. A
+/// failure that was not reduced joins the first one whose faults it has too.
+#[must_use]
+pub fn group_of<'a>(
+    failure: &Failure,
+    examples: impl Iterator<Item = &'a Failure>,
+) -> Option<usize> {
+    let own = failure.needs.as_ref().unwrap_or(&failure.faults);
+    let of_cause = examples.enumerate().filter(|(_, example)| example.cause == failure.cause);
+    let best = of_cause.min_by_key(|(_, example)| {
+        let needs = example.needs.as_ref();
+        let fits = needs.is_some_and(|needs| may_be_the_same(own, needs));
+        let has_all = needs.is_some_and(|needs| needs.iter().all(|class| own.contains(class)));
+        (example.seed != failure.seed, needs != Some(own), !fits, !has_all, rank(example))
+    });
+    best.map(|(position, _)| position)
+}
+
+/// Groups the failures of a sweep, the worst first, and forgets the needs of those outside the
+/// samples. A shard keeps all different needs apart, because the merge may need their examples.
+pub(super) fn group(
+    failures: &mut [Failure],
+    is_shard: bool,
+    mut account: impl FnMut(&Failure) -> Account,
+) -> Vec<CauseReport> {
+    let mut ranked: Vec<&mut Failure> = failures.iter_mut().collect();
+    ranked.sort_by(|one, other| (&one.cause, rank(one)).cmp(&(&other.cause, rank(other))));
+    let mut examples: Vec<Failure> = Vec::new();
+    for all in ranked.chunk_by_mut(|one, next| one.cause == next.cause) {
+        all.iter_mut().skip(SAMPLE_SIZE).for_each(|failure| failure.needs = None);
+        let sample = all.iter().filter_map(|failure| Some((&**failure, failure.needs.as_ref()?)));
+        let distinct = sample.clone().filter(|(failure, needs)| {
+            !sample.clone().any(|(other, theirs)| {
+                if theirs == *needs {
+                    rank(other) < rank(failure)
+                } else {
+                    !is_shard && may_be_the_same(needs, theirs)
+                }
+            })
+        });
+        let unreduced = sample.clone().next().is_none().then_some(&*all[0]);
+        examples.extend(distinct.map(|(failure, _)| failure).chain(unreduced).cloned());
+    }
+    let report = |example: &Failure| CauseReport::new(0, example.clone(), account(example));
+    let mut reports: Vec<CauseReport> = examples.iter().map(report).collect();
+    for failure in failures {
+        reports[group_of(failure, examples.iter()).expect("each cause has an example")].runs += 1;
+    }
+    reports.sort_by_key(|report| (report.example.severity, Reverse(report.runs)));
+    reports
 }
 
 /// The cause of a failure whose first broken rule is this one.
@@ -152,38 +234,36 @@ mod tests {
         assert_eq!(cause_of("panic", None), "panic", "its message is no location");
     }
 
-    #[test]
-    fn clients_notice_the_example_and_the_order_of_failures_does_not_matter() {
-        let failure = |seed, checker: &str, cause: &str, at_ns| Failure {
-            seed,
-            checker: checker.into(),
-            severity: registry::entry(checker).unwrap().property.severity,
-            cause: cause.into(),
-            at_ns,
-            ..Failure::default()
+    /// The example's seed and the size of each group, if the seeds from 1 on need these faults.
+    fn groups(needs: &[&str]) -> Vec<(u64, u64)> {
+        let failure = |(needs, seed): (&&str, u64)| {
+            let faults: SortedSet<String> = needs.split_whitespace().map(Into::into).collect();
+            Failure { seed, needs: Some(faults.clone()), faults, ..Failure::default() }
         };
-        let mut failures = vec![
-            failure(1, "at-most-once", "twice", 5),
-            failure(2, "durability", "no majority", 90),
-            failure(3, "linearizability", "twice", 70),
-            failure(4, "linearizability", "twice", 60),
-            failure(5, "leader-completeness", "no majority", 5),
-            failure(6, "linearizability", "twice", 60),
-            Failure { also: vec!["panic".into()], ..failure(7, "durability", "twice", 1) },
-        ];
-        let group = |failures: &[Failure]| {
-            let mut causes = Causes::new();
-            for failure in failures {
-                causes.add(1, failure, || failure.seed.to_string());
-            }
-            causes.into_reports(|message| Account { message, ..Account::default() })
-        };
-        let groups = group(&failures);
-        assert!(groups.iter().all(|it| it.message == it.example.seed.to_string()));
-        let summary: Vec<_> =
-            groups.iter().map(|it| (&*it.cause, it.runs, it.example.seed)).collect();
-        assert_eq!(summary, [("no majority", 2, 2), ("twice", 5, 4)]);
+        let mut failures: Vec<Failure> = needs.iter().zip(1..).map(failure).collect();
+        let reports = group(&mut failures, false, |_| Account::default());
         failures.reverse();
-        assert_eq!(group(&failures), groups);
+        assert_eq!(group(&mut failures, false, |_| Account::default()), reports);
+        reports.iter().map(|report| (report.example.seed, report.runs)).collect()
+    }
+
+    #[test]
+    fn failures_that_need_other_faults_are_other_groups() {
+        assert_eq!(groups(&["clock", "crash", "clock"]), [(1, 2), (2, 1)]);
+        assert_eq!(groups(&["crash network", "crash"]), [(2, 2)]);
+        assert_eq!(groups(&["network", "", "power-failure"]), [(2, 2), (3, 1)]);
+    }
+
+    #[test]
+    fn a_failure_outside_the_sample_joins_a_group_whose_faults_it_has() {
+        let needs = ["clock", "clock", "clock", "clock", "crash", "crash disk"];
+        assert_eq!(groups(&needs), [(1, 4), (5, 2)]);
+    }
+
+    #[test]
+    fn clients_notice_the_example() {
+        let failure = |seed, severity| Failure { seed, severity, ..Failure::default() };
+        let mut failures = [failure(1, Severity::InternalRule), failure(2, Severity::WrongAnswer)];
+        assert_eq!(group(&mut failures, false, |_| Account::default())[0].example.seed, 2);
     }
 }

@@ -26,7 +26,7 @@ use elara_crash::step::DiskStep;
 use elara_crash::subject::{CrashPoint, StateVerdict, Subject};
 use elara_run::expand;
 use elara_run::options::RunOptions;
-use elara_run::report::{Claim, Fact, RunReport};
+use elara_run::report::{Fact, RunReport};
 use elara_run::systems::System;
 use elara_scenario::Scenario;
 use elara_simulation::world::fault::Target;
@@ -68,7 +68,7 @@ pub(crate) fn event_cost(system: &dyn System) -> u64 {
     if system.runs_programs() { 20 } else { 1 }
 }
 
-/// Adds [`Story::diagnosis`] to the story of a run of this scenario, if its violation needs a loss. Returns the finding, if a
+/// Adds [`Story::experiments`] to the story of a run of this scenario, if its violation needs a loss. Returns the finding, if a
 /// mistake was found.
 pub fn add_diagnosis(
     system: &dyn System,
@@ -99,7 +99,7 @@ pub fn add_diagnosis(
     });
     let mut reruns = Reruns::new(system, Some(failure), runs_max, stop);
     if has_servers {
-        story.diagnosis.extend(unwritten::next_durable_file(&reruns, &scenario, run, story));
+        story.experiments.extend(unwritten::next_durable_file(&reruns, &scenario, run, story));
     }
     if !may_explain(story, run, &lost) || (has_servers && are_too_many_for_servers(&lost)) {
         return None;
@@ -128,27 +128,15 @@ pub fn add_diagnosis(
     let finding = diagnosis.map(|it| it.finding);
     let lines =
         finding.as_ref().map_or_else(|| Vec::from_iter(cause.needs(None)), |it| it.lines(false));
-    story.diagnosis.extend(preface.map(str::to_owned).into_iter().chain(lines));
+    story.experiments.extend(preface.map(str::to_owned).into_iter().chain(lines));
     finding
 }
 
-/// Whether any of these losses can be the cause. If the trace shows a root cause, the steps from
-/// there to the harm must have the loss.
+/// Whether any of these losses can be the cause: no rule was broken before it.
 fn may_explain(story: &Story, run: &RunReport, lost: &[ListedLoss]) -> bool {
-    // A protocol may lose an entry that is not committed, so a sync would only hide its early use.
-    let root = story.root_cause().and_then(|it| run.recording.event(*it.events.first()?));
-    if root.is_some_and(|it| matches!(it.fact, Fact::Claimed(Claim::Apply { .. }))) {
-        return false;
-    }
-    let events = story.steps.iter().flat_map(|step| &step.events);
-    let shown = events.filter_map(|it| run.recording.event(*it));
-    let shown = shown.filter(|it| matches!(it.fact, Fact::DiskLost { .. }));
     let all = &run.overview.power_losses;
     let mut outages = lost.iter().filter_map(|it| all.get(listed_outage(all, it.fault, it.node)?));
-    outages.any(|outage| {
-        story.root_cause().is_none()
-            || shown.clone().any(|it| (it.node, it.at) == (Some(outage.node), outage.at))
-    })
+    outages.any(|outage| story.first_mistake().is_none_or(|mistake| outage.at <= mistake.at))
 }
 
 /// A failure with only the losses that it needs.

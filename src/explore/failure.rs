@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use elara_base::primitives::sorted::SortedSet;
 use elara_run::expand;
 use elara_run::inputs::record_inputs;
 use elara_run::report::{EarlyStop, Expectation, RunReport, Severity, StopCause, ViolationReport};
@@ -10,6 +11,7 @@ use elara_scenario::expectations::RecordedFailure;
 use serde::{Deserialize, Serialize};
 
 use crate::causes::cause;
+use crate::reduction::fault_classes;
 
 /// A run whose verdict was not expected. An unknown verdict is not a failure.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -28,6 +30,12 @@ pub struct Failure {
     pub at_ns: u64,
     /// The cause, which this failure shares with others of the same bug.
     pub cause: String,
+    /// The classes of the faults before its violation, such as `network` or `clock`.
+    #[serde(default, skip_serializing_if = "SortedSet::is_empty")]
+    pub faults: SortedSet<String>,
+    /// Those with which it still fails when reruns remove the others; `None` if none were made.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub needs: Option<SortedSet<String>>,
     /// Whether the run has no violation, though its scenario expects one.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[doc(hidden)]
@@ -83,6 +91,7 @@ impl Failure {
             also: violations[1..].iter().map(|other| other.checker.clone()).collect(),
             at_ns: first_broken.at_ns,
             cause: cause(first_broken),
+            faults: fault_classes(run),
             ..base
         })
     }

@@ -6,7 +6,7 @@
 use elara_base::primitives::sorted::SortedMap;
 
 use crate::account::Account;
-use crate::causes::{CauseReport, Causes};
+use crate::causes::{CauseReport, group};
 use crate::seeds::Shard;
 use crate::summary::SweepReport;
 
@@ -37,14 +37,13 @@ pub fn merge(reports: &[ShardReport]) -> Result<SweepReport, String> {
     for other in others {
         add_shard(&mut merged, &other.report);
     }
-    let mut causes = Causes::new();
-    for cause in reports.iter().flat_map(|shard| &shard.report.causes) {
-        causes.add(cause.runs, &cause.example, || cause.clone());
-    }
-    merged.causes =
-        causes.into_reports(|CauseReport { message, first_broken, story, diagnosis, .. }| {
-            Account { message, first_broken, story, diagnosis }
-        });
+    merged.causes = group(&mut merged.failures, false, |example| {
+        let mut groups = reports.iter().flat_map(|shard| &shard.report.causes);
+        // Only a report that was edited lacks it.
+        let own = groups.find(|group| group.example.seed == example.seed).cloned();
+        let CauseReport { message, first_broken, story, diagnosis, .. } = own.unwrap_or_default();
+        Account { message, first_broken, story, diagnosis }
+    });
     Ok(merged)
 }
 

@@ -408,7 +408,7 @@ impl Shrinker<'_> {
         let ExplainedRun { report, mut story } = explain_run(&scenario, report, &checker)?;
         let effort = (DiagnosisEffort::Whole, self.options.stop);
         let finding = add_diagnosis(system, &scenario, &report, &mut story, effort);
-        scenario.about = [story.summary(), story.diagnosis.clone()].concat().join(" ");
+        scenario.about = [story.summary(), story.experiments.clone()].concat().join(" ");
         scenario.inputs = record_inputs(&report);
         let after = Size::of(&scenario, &report);
         let also = violated.iter().filter(|name| **name != checker).cloned().collect();

@@ -6,11 +6,13 @@
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_base::system::inputs::Fingerprint;
 use elara_base::words::count_of;
-use elara_run::report::{Exposure, RunReport, RunVerdict};
+use elara_base::words::log_lines::masked;
+use elara_run::report::{Exposure, ProcessorUsage, RunReport, RunVerdict};
 use serde::{Deserialize, Serialize};
 
 use crate::causes::CauseReport;
 use crate::failure::Failure;
+use crate::reduction::ReducedRun;
 use crate::seeds::{Seeds, Shard};
 
 /// The maximal number of reasons for unknown verdicts. The first in alphabetical order are kept, the same for all shards.
@@ -111,6 +113,14 @@ pub struct SweepReport {
     #[serde(skip)]
     #[doc(hidden)]
     pub examples: SortedMap<u64, RunReport>,
+    /// The reduced runs of those examples that have one.
+    #[serde(skip)]
+    #[doc(hidden)]
+    pub reduced: SortedMap<u64, ReducedRun>,
+    /// The real cost of the programs of all seeds, if the command line has measured it.
+    #[serde(skip)]
+    #[doc(hidden)]
+    pub usage: Option<ProcessorUsage>,
 }
 
 /// Why a sweep ended early. A merged sweep has the greatest reason of its shards.
@@ -265,8 +275,8 @@ impl SweepReport {
 
     pub(super) fn add_problems(&mut self, run: &RunReport) {
         if run.verdict == RunVerdict::Unknown && !run.as_expected {
-            let reasons: SortedSet<&String> = run.unknown_because.iter().collect();
-            for reason in reasons {
+            let mut forms = SortedSet::new();
+            for reason in run.unknown_because.iter().filter(|reason| forms.insert(form(reason))) {
                 let (first_seed, is_tolerated) = (run.seed, run.is_tolerated);
                 let runs = UnknownReason { runs: 1, first_seed, is_tolerated };
                 self.add_unknown_reason(reason, runs);
@@ -289,21 +299,31 @@ impl SweepReport {
         insert_sorted(&mut self.failures, failure, |failure| failure.seed);
     }
 
-    /// Adds runs with this reason. If there are too many reasons, the last one in alphabetical order is dropped, so the result
-    /// does not depend on the order of the runs.
-    pub(super) fn add_unknown_reason(&mut self, reason: &str, runs: UnknownReason) {
-        let total = self
-            .unknown_because
-            .entry(reason.to_owned())
-            .or_insert(UnknownReason { runs: 0, ..runs });
-        total.runs += runs.runs;
-        total.is_tolerated &= runs.is_tolerated;
-        total.first_seed = total.first_seed.min(runs.first_seed);
-        if self.unknown_because.len() > REASONS_MAX {
-            self.unknown_because.pop_last();
+    /// Adds runs with this reason. Reasons of one [`form`] are counted together, in the words of
+    /// the smallest seed. If there are too many, the last form in alphabetical order is dropped, so
+    /// the result does not depend on the order of the runs.
+    pub(super) fn add_unknown_reason(&mut self, reason: &str, mut runs: UnknownReason) {
+        let (all, own, mut words) = (&mut self.unknown_because, form(reason), reason.to_owned());
+        let alike = all.iter().find(|(known, _)| form(known) == own);
+        if let Some((known, earlier)) = alike.map(|(known, runs)| (known.clone(), *runs)) {
+            all.remove(&known);
+            runs.runs += earlier.runs;
+            runs.is_tolerated &= earlier.is_tolerated;
+            (runs.first_seed, words) = (runs.first_seed, words).min((earlier.first_seed, known));
+        }
+        all.insert(words, runs);
+        if all.len() > REASONS_MAX
+            && let Some(last) = all.keys().max_by_key(|known| form(known)).cloned()
+        {
+            all.remove(&last);
             self.unknown_because_cut = true;
         }
     }
+}
+
+/// A reason without the numbers and names in which runs differ.
+fn form(reason: &str) -> String {
+    masked(reason, &[])
 }
 
 /// Inserts an item into a sorted list, usually at its end.

@@ -16,16 +16,18 @@ use elara_base::primitives::sorted::SortedSet;
 use elara_run::inputs::fingerprint;
 use elara_run::options::RunOptions;
 use elara_run::pool::Pool;
+use elara_run::programs::measure_usage;
 use elara_run::repeat::{Repeater, Repetition};
-use elara_run::report::{RunReport, StopCause};
+use elara_run::report::{ProcessorUsage, RunReport, StopCause};
 use elara_run::systems::System;
 use elara_run::{RunError, run_until};
 use elara_scenario::Scenario;
 
 use crate::account::Account;
-use crate::causes::Causes;
+use crate::causes::{Samples, group};
 use crate::failure::Failure;
 use crate::queue::{QueuedRun, SeedQueue};
+use crate::reduction::{ReducedRun, fault_classes};
 use crate::seeds::{Seeds, Shard};
 use crate::summary::{CheckerRuns, Stopped, SweepReport};
 
@@ -52,6 +54,9 @@ pub struct SweepOptions {
     /// Whether the first seed of the range is run twice too, so that even a short sweep checks determinism.
     #[doc(hidden)]
     pub repeats_first: bool,
+    /// Whether the first failures of each cause are rerun with fewer faults, to explain them and to
+    /// tell bugs apart. That takes up to 200 further runs for each cause.
+    pub reduces: bool,
 }
 
 /// Callbacks during a sweep.
@@ -71,6 +76,8 @@ pub struct EndedRun<'a> {
     pub failure: Option<&'a mut Failure>,
     /// The total number of runs in the queue.
     pub runs: u64,
+    /// The real cost of its programs, if it has run any.
+    pub usage: Option<ProcessorUsage>,
 }
 
 /// A sweep that an error has ended.
@@ -132,17 +139,31 @@ pub fn sweep_with_observer(
         }
     };
     let mut new_failures = 0;
-    let mut causes = Causes::new();
+    let mut samples = Samples::new();
     let end = options.pool.in_order(queue.positions(), work, |_, finished| {
         let Some(finished) = finished else { return ControlFlow::Continue(()) };
         let mut failure = Failure::of(&finished.run);
-        let ended = EndedRun { run: &finished.run, failure: failure.as_mut(), runs: queue.runs() };
+        let ended = EndedRun {
+            run: &finished.run,
+            failure: failure.as_mut(),
+            runs: queue.runs(),
+            usage: finished.usage,
+        };
         (observer.ended)(ended);
         // Remembered failures do not count, so that the sweep goes on to find others.
         new_failures +=
             u64::from(failure.is_some() && !options.remembered.contains(&finished.queued.seed));
-        if let Some(failure) = &failure {
-            causes.add(1, failure, || finished.run.clone());
+        if let Some(failure) = &mut failure {
+            samples.offer(failure, |failure| {
+                let run = finished.run.clone();
+                if !options.reduces || failure.lacks_violation || run.difference.is_some() {
+                    return (run, None);
+                }
+                let reduced = ReducedRun::of(system, scenario, &run, &|| stop().is_some());
+                let needs = reduced.as_ref().map(|reduced| fault_classes(&reduced.run));
+                failure.needs = needs.or_else(|| failure.faults.is_empty().then(SortedSet::new));
+                (run, reduced)
+            });
         }
         record(&mut report, finished, failure);
         match options.failures_max {
@@ -151,12 +172,16 @@ pub fn sweep_with_observer(
         }
     });
     report.checkers.retain(|_, runs| runs.held + runs.failed + runs.nothing_to_check > 0);
-    report.causes = causes.into_reports(|mut run| {
-        let account = Account::repeating(system, scenario, &mut run);
+    let mut failures = std::mem::take(&mut report.failures);
+    report.causes = group(&mut failures, options.shard.is_some(), |example| {
+        let (mut run, mut reduced) = samples.take(example).expect("an example is in its sample");
+        let account = Account::repeating(system, scenario, &mut run, reduced.as_mut());
         report.add_difference(&run);
+        report.reduced.extend(reduced.map(|reduced| (run.seed, reduced)));
         report.examples.insert(run.seed, run);
         account
     });
+    report.failures = failures;
     // If the last run reaches the limit, the sweep is complete, not stopped.
     let is_complete = report.runs + report.remembered.runs == queue.runs();
     match end.break_value().transpose() {
@@ -195,6 +220,7 @@ struct FinishedRun {
     queued: QueuedRun,
     run: RunReport,
     was_compared: bool,
+    usage: Option<ProcessorUsage>,
 }
 
 fn run_queued(
@@ -209,14 +235,15 @@ fn run_queued(
     let run_options = RunOptions { seed: Some(seed), without, ..RunOptions::default() };
     let is_repeated = is_run_twice(seed) || options.repeats_first && seed == options.seeds.from;
     let run = || {
-        let mut run = run_until(system, scenario, &run_options, stop)?;
+        let (run, usage) = measure_usage(|| run_until(system, scenario, &run_options, stop));
+        let mut run = run?;
         if !options.command.is_empty() {
             run.replay = format!("{} --seed {seed}", options.command);
         }
         let repeater = Repeater { system, scenario, stop };
         let was_compared = is_repeated
             && !matches!(repeater.repeat(&mut run, &run_options)?, Repetition::CutShort(_));
-        Ok(FinishedRun { queued, run, was_compared })
+        Ok(FinishedRun { queued, run, was_compared, usage })
     };
     catch_unwind(AssertUnwindSafe(run))
         .unwrap_or_else(|panic| panic!("the run of seed {seed} panicked: {}", panic_text(&*panic)))

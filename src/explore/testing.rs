@@ -208,7 +208,7 @@ pub fn replay_on(system: &dyn System, file: &str) -> RunReport {
     let (mut run, mismatch) = replayed.unwrap_or_else(|error| panic!("cannot run {file}: {error}"));
     if let Some(reason) = mismatch {
         let mut now = match run.verdict {
-            RunVerdict::Violation => explanation(system, &scenario, &mut run),
+            RunVerdict::Violation => explanation(system, &scenario, &mut run, None),
             RunVerdict::Ok | RunVerdict::Unknown => vec![run.to_string()],
         };
         now.extend(run.difference_notice());

@@ -6,7 +6,7 @@ mod divergence;
 pub mod text;
 
 use elara_run::report::{RunReport, RunVerdict};
-use elara_story::{StepSeverity, Story, StoryStep};
+use elara_story::Story;
 use serde::Serialize;
 
 pub use crate::compare::divergence::Divergence;
@@ -60,8 +60,8 @@ pub struct ComparedStep {
     pub text: String,
     /// The run that has it.
     pub run: Side,
-    /// Whether it is the root cause of a violation.
-    pub is_root_cause: bool,
+    /// Whether a checker, or the node's own code, objects to it.
+    pub is_wrong: bool,
 }
 
 /// One of the runs, or both.
@@ -101,30 +101,21 @@ fn summary(ComparedRun { label, run, story }: ComparedRun<'_>) -> RunSummary<'_>
     RunSummary { label: label.to_owned(), result, off: story.off.clone(), report: run }
 }
 
-/// The steps of two stories, in order of time. A step that both runs have is there once, also if only one story selected it.
+/// The steps of two stories, in order of time. A step that both runs have is there once.
 fn steps(runs: [ComparedRun<'_>; 2]) -> Vec<ComparedStep> {
     let of = |side: usize| {
-        let (own, other) = (runs[side], runs[1 - side]);
-        let steps = own.story.steps.iter().map(move |step| {
-            let is_root_cause = step.severity == StepSeverity::RootCause;
-            // If the other story says something else about the same event, each has its own column.
-            let is_rival = |it: &StoryStep| (it.at, &it.subject) == (step.at, &step.subject);
-            let is_shared =
-                !other.story.steps.iter().any(is_rival) && step.happens_in(other.run, own.run);
-            ComparedStep {
-                at_ns: step.at.as_nanos(),
-                text: step.sentence(),
-                run: if is_shared { Side::Both } else { [Side::First, Side::Second][side] },
-                is_root_cause,
-            }
+        let steps = runs[side].story.steps.iter().map(|step| ComparedStep {
+            at_ns: step.at.as_nanos(),
+            text: step.sentence(),
+            run: [Side::First, Side::Second][side],
+            is_wrong: step.is_wrong(),
         });
         steps.collect::<Vec<_>>()
     };
     let (mut steps, mut second) = (of(0), of(1));
     for step in &mut steps {
         let same = |other: &ComparedStep| {
-            (other.at_ns, &other.text, other.is_root_cause)
-                == (step.at_ns, &step.text, step.is_root_cause)
+            (other.at_ns, &other.text, other.is_wrong) == (step.at_ns, &step.text, step.is_wrong)
         };
         if let Some(index) = second.iter().position(same) {
             step.run = Side::Both;
@@ -138,21 +129,12 @@ fn steps(runs: [ComparedRun<'_>; 2]) -> Vec<ComparedStep> {
 
 #[cfg(test)]
 mod tests {
-    use elara_base::primitives::time::Instant;
-
     use super::*;
 
     #[test]
     fn a_step_that_both_runs_have_is_there_once() {
         let story = |steps: &[(u64, &str)]| Story {
-            steps: steps
-                .iter()
-                .map(|(at, text)| StoryStep {
-                    at: Instant::from_nanos(*at),
-                    text: (*text).to_owned(),
-                    ..StoryStep::default()
-                })
-                .collect(),
+            steps: steps.iter().map(|(at, text)| crate::sample::step(*at, text)).collect(),
             ..Story::default()
         };
         let first = story(&[(1, "n1 leads"), (5, "n1 steps down")]);

@@ -66,8 +66,7 @@ fn steps(scene: &Scene, canvas: &mut Canvas, (width, top): (i32, i32)) -> i32 {
         let column = usize::from(number >= scene.story.len().div_ceil(2));
         let (x, y) = (EDGE + 9 + half * column as i32, ends[column]);
         badge(canvas, (x, y), number + 1, step.is_wrong);
-        let (class, prefix) =
-            if step.is_wrong { ("step bad", "ROOT CAUSE: ") } else { ("step", "") };
+        let (class, prefix) = if step.is_wrong { ("step bad", "MISTAKE: ") } else { ("step", "") };
         for (line, text) in (0..).zip(wrapped(&format!("{prefix}{}", step.text), 13, half - 36, 5))
         {
             let baseline = y + 5 + LINE_HEIGHT * line;

@@ -86,7 +86,7 @@ pub struct Caption {
     pub frame: usize,
     /// The sentence, without its full stop.
     pub text: String,
-    /// Whether it is the root cause or the violation.
+    /// Whether it is the first mistake or the violation.
     pub is_wrong: bool,
 }
 

@@ -175,7 +175,9 @@ fn sweep_cases(sweep: &SweepReport, xml: &mut String) {
             problem((tag, "sweep"), &message, &message, xml);
         }
     }
-    for CauseReport { cause, runs, example, message, first_broken, story, .. } in &sweep.causes {
+    for group @ CauseReport { runs, example, message, first_broken, story, .. } in &sweep.causes {
+        let is_split = sweep.causes.iter().filter(|other| other.cause == group.cause).count() > 1;
+        let cause = &if is_split { group.name() } else { group.cause.clone() };
         *xml += &format!("{}>\n", head(cause));
         let rule = first_broken.as_ref().map(|rule| format!("\nfirst broken rule: {rule}"));
         let (story, rule) = (story.join("\n"), rule.unwrap_or_default());

@@ -113,7 +113,7 @@ fn violation_record(scene: &Scene) -> Record {
     ])
 }
 
-/// The violation comes right after its root cause and its evidence, but not before its time.
+/// The violation comes right after its mistake and its evidence, but not before its time.
 fn violation_position(scene: &Scene) -> usize {
     let last = scene.causes.iter().copied().chain(scene.evidence_events()).max();
     match last.and_then(|last| scene.event(last)).filter(|it| it.at_ns() >= scene.focus_ns) {

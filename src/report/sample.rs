@@ -97,6 +97,7 @@ pub fn sweep() -> SweepReport {
         digest: "00c0ffee00c0ffee".into(),
         file: file.map(str::to_owned),
         replay: format!("elara run coast.json --seed {seed}"),
+        ..Failure::default()
     };
     let failures = vec![failure(7, Some("kept/coast-seed-7.json")), failure(80, None)];
     let account = Account {
@@ -304,4 +305,10 @@ pub fn with_trace(facts: impl IntoIterator<Item = (u64, u64, Fact)>) -> RunRepor
     let mut run = split_brain();
     run.recording.trace = (1..).zip(facts).map(event).collect();
     run
+}
+
+/// A step with a checker's remark at this nanosecond.
+pub fn step(at_ns: u64, remark: &str) -> elara_story::StoryStep {
+    let (words, at) = (elara_run::report::Words::default(), Instant::from_nanos(at_ns));
+    elara_story::StoryStep::of_evidence(&words, &remark.to_owned().into(), at)
 }

@@ -15,7 +15,7 @@ use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::time::Instant;
 use elara_base::words::Words;
 use elara_run::report::{Interest, Phase, RunReport, RunVerdict, StateView, ViolationReport};
-use elara_story::{StepSeverity, Story};
+use elara_story::Story;
 use serde::Serialize;
 
 pub use crate::scene::events::{Rank, SceneEvent};
@@ -39,15 +39,15 @@ pub struct Scene {
     pub length_ns: u64,
     /// The time of the violation that the story explains, or of the first fault.
     pub focus_ns: u64,
-    /// The time of the root cause, if the story has one.
-    pub root_cause_ns: Option<u64>,
+    /// The time of the first mistake, if the story has one.
+    pub mistake_ns: Option<u64>,
     /// The verdict.
     pub verdict: RunVerdict,
     /// Whether the verdict was expected, in a few words.
     pub expectation: String,
     /// The steps that led to the violation, if there was one.
     pub story: Vec<SceneStep>,
-    /// The two steps of the story that contradict each other, in a sentence; empty if there are none.
+    /// The steps that contradict each other, and the faults that are left out; may be empty.
     pub contradiction: String,
     /// The sentences about the loss of data that the violation needs, if it needs one.
     pub diagnosis: Vec<String>,
@@ -57,7 +57,7 @@ pub struct Scene {
     pub checker: String,
     /// Whether clients see the violation in their answers.
     pub is_seen: bool,
-    /// The numbers of the events of the root cause, the latest one first; empty if the story has none.
+    /// The numbers of the events of the first mistake, the latest one first; empty if the story has none.
     pub causes: Vec<u64>,
     /// The patterns that were off, each with its naive replacement.
     pub off: Vec<String>,
@@ -121,7 +121,7 @@ pub struct SceneStep {
     /// The lane of the node that acts, if a node does.
     #[serde(skip)]
     pub lane: Option<usize>,
-    /// Whether it is the root cause.
+    /// Whether a checker, or the node's own code, objects to it.
     pub is_wrong: bool,
 }
 
@@ -156,7 +156,7 @@ impl Scene {
             text: step.sentence(),
             events: step.events.clone(),
             lane: step.node.map(NodeId::index),
-            is_wrong: step.severity == StepSeverity::RootCause,
+            is_wrong: step.is_wrong(),
         });
         let violation = explained_violation(run, story);
         let others =
@@ -167,24 +167,23 @@ impl Scene {
             [] => String::new(),
             off => format!(" without {}", off.join(" and ")),
         };
-        let root_cause = story
-            .and_then(|story| story.steps.iter().find(|it| it.severity == StepSeverity::RootCause));
+        let mistake = story.and_then(Story::first_mistake);
         let select = |class| index.select(Interest::FAULTS.and(class), u64::MAX);
         let mut scene = Self {
             title: format!("{}{without}", run.scenario),
             lanes: nodes.chain(clients).collect(),
             length_ns: run.virtual_ns,
             focus_ns: focus,
-            root_cause_ns: root_cause.map(|step| step.at.as_nanos()),
+            mistake_ns: mistake.map(|step| step.at.as_nanos()),
             verdict: run.verdict,
             expectation: expectation(run),
             story: steps.collect(),
-            contradiction: story.and_then(Story::contradiction).unwrap_or_default(),
-            diagnosis: story.map(|story| story.diagnosis.clone()).unwrap_or_default(),
+            contradiction: story.and_then(Story::remarks).unwrap_or_default(),
+            diagnosis: story.map(|story| story.experiments.clone()).unwrap_or_default(),
             violation: story.map(|story| story.violation.clone()).unwrap_or_default(),
             checker: story.map(|story| story.checker.clone()).unwrap_or_default(),
             is_seen: story.is_some_and(|story| story.is_seen),
-            causes: root_cause.iter().flat_map(|step| step.events.iter().rev()).copied().collect(),
+            causes: mistake.iter().flat_map(|step| step.events.iter().rev()).copied().collect(),
             off: story.map(|story| story.off.clone()).unwrap_or_default(),
             faults: spans::faults(run),
             absences: spans::absences(run),

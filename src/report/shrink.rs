@@ -25,7 +25,7 @@ pub fn text(shrunk: &Shrunk, saved: &SavedRecord, style: Style) -> String {
         text += &table(shrunk, colors);
         text += &format!("\n{}\n", colors.paint(TextColor::Bold, "What happens"));
         let story = &shrunk.story;
-        let paragraphs = [&[story.summary(), story.step_lines()].concat(), &story.diagnosis];
+        let paragraphs = [&[story.summary(), story.step_lines()].concat(), &story.experiments];
         for paragraph in paragraphs.into_iter().filter(|it| !it.is_empty()) {
             for line in story_text(paragraph, style.width - 2).lines() {
                 text += &format!("  {line}\n");
@@ -156,11 +156,10 @@ fn size(size: &Size) -> Value {
 
 #[cfg(test)]
 mod tests {
-    use elara_base::primitives::time::Instant;
     use elara_scenario::Scenario;
     use elara_scenario::systems::SystemChoice;
     use elara_simulation::world::cluster::Cluster;
-    use elara_story::{Story, StoryStep};
+    use elara_story::Story;
 
     use super::*;
     use crate::sample;
@@ -181,11 +180,7 @@ mod tests {
             story: Story {
                 violation: "c0's write of 7 to key 0 was acknowledged, and is lost".into(),
                 checker: "durability".into(),
-                steps: vec![StoryStep {
-                    at: Instant::from_nanos(1_000_000_000),
-                    text: "n1 is paused for 2s".into(),
-                    ..StoryStep::default()
-                }],
+                steps: vec![sample::step(1_000_000_000, "n1 is paused for 2s")],
                 ..Story::default()
             },
             finding: None,

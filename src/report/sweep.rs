@@ -1,20 +1,22 @@
 //! The report of a sweep as text: a summary of all runs, and for each cause of failures an example with the command that replays
-//! it. The first line is the verdict. Of a story only the headline is here, because a report of hundreds of runs must fit on
-//! a page.
+//! it. The first line is the verdict. The worst few groups have the steps of their stories.
 
 use elara_base::primitives::sorted::SortedMap;
-use elara_explore::causes::CauseReport;
+use elara_explore::causes::{CauseReport, SAMPLE_SIZE, group_of};
 use elara_explore::failure::Failure;
 use elara_explore::summary::{Stopped, SweepReport};
 
 use crate::chaos;
+use crate::shrink::story_text;
 use crate::text::{
-    Detail, Page, Style, TextColor, comma_list, count_of, notices, one_line, span,
+    Detail, Page, Style, TextColor, comma_list, count_of, notices, numbers, one_line, span,
     with_thousands_separators, wrapped,
 };
 
 /// The maximal number of listed causes, of listed failures of one cause, and of listed reasons for unknown verdicts.
 const LISTED_MAX: usize = 20;
+/// The number of groups whose steps are shown without `-v`.
+const EXPLAINED_MAX: usize = 2;
 
 /// The report of one sweep.
 #[must_use]
@@ -51,6 +53,9 @@ pub fn render(sweep: &SweepReport, style: Style) -> String {
     notices::of_sweep(sweep, &mut page);
     unknown_reasons(sweep, &mut page);
     failures(sweep, style, &mut page);
+    if let Some(usage) = sweep.usage.as_ref().filter(|_| style.detail == Detail::Verbose) {
+        numbers::processor(usage, &mut page);
+    }
     let (virtual_time, events) = (span(sweep.virtual_ns), with_thousands_separators(sweep.events));
     let wall = span(sweep.wall_ns);
     page.field("Sweep", &format!("{virtual_time} of virtual time in {wall}, {events} events"));
@@ -158,15 +163,19 @@ fn failures(sweep: &SweepReport, style: Style, page: &mut Page) {
     for (index, group) in sweep.causes.iter().take(LISTED_MAX).enumerate() {
         let CauseReport { runs, example, first_broken, .. } = group;
         let name = if index == 0 { "Failures" } else { "" };
-        let clearest = if *runs == 1 { "" } else { "; the clearest" };
-        page.wrapped_field(
-            name,
-            &format!("{}{clearest}: {}", count_of(*runs, "run"), group.headline()),
-        );
-        if let Some(rule) = first_broken {
-            indented(&format!("first broken rule: {rule}"), page);
-        }
-        if !group.diagnosis.is_empty() {
+        let such_as = if *runs == 1 { "" } else { "; for example" };
+        let (count, needs) = (count_of(*runs, "run"), group.needs());
+        page.wrapped_field(name, &format!("{count}{such_as}{needs}: {}", group.headline()));
+        if example.needs.is_some() && (index < EXPLAINED_MAX || style.detail == Detail::Verbose) {
+            // The headline and the patterns that were off are on the page already.
+            let story = group.story.get(1 + sweep.without.len()..).unwrap_or_default();
+            for line in story_text(story, page.value_width() - 2).lines() {
+                page.line(&format!("  {line}"));
+            }
+        } else {
+            if let Some(rule) = first_broken {
+                indented(&format!("first broken rule: {rule}"), page);
+            }
             indented(&group.diagnosis.join(" "), page);
         }
         if let Some(stop) = &example.stopped {
@@ -180,6 +189,13 @@ fn failures(sweep: &SweepReport, style: Style, page: &mut Page) {
             other_failures(sweep, group, page);
         }
     }
+    let reduced = sweep.failures.iter().filter(|failure| failure.needs.is_some()).count();
+    let is_guessed = |failure: &Failure| failure.needs.is_none() && !failure.faults.is_empty();
+    if reduced > 0 && sweep.failures.iter().any(is_guessed) {
+        page.wrapped_line(&format!(
+            "Up to {SAMPLE_SIZE} runs of each violation were reduced. The others are grouped by the faults that they have."
+        ));
+    }
     if sweep.causes.len() > LISTED_MAX {
         let more = sweep.causes.len() - LISTED_MAX;
         page.line(&format!("and {more} more causes (--format json lists all)"));
@@ -188,8 +204,11 @@ fn failures(sweep: &SweepReport, style: Style, page: &mut Page) {
 
 /// The failures of a cause besides its example, each with the checkers that found violations.
 fn other_failures(sweep: &SweepReport, group: &CauseReport, page: &mut Page) {
-    let is_other = |it: &&Failure| it.cause == group.cause && it.seed != group.example.seed;
-    for failure in sweep.failures.iter().filter(is_other).take(LISTED_MAX) {
+    let position = |failure| group_of(failure, sweep.causes.iter().map(|other| &other.example));
+    let (own, seed) = (position(&group.example), group.example.seed);
+    let others =
+        sweep.failures.iter().filter(|failure| failure.seed != seed && position(failure) == own);
+    for failure in others.take(LISTED_MAX) {
         let checkers = comma_list([&failure.checker].into_iter().chain(&failure.also));
         indented(&format!("seed {}: {checkers}", failure.seed), page);
     }

@@ -3,7 +3,7 @@
 
 mod course;
 pub(crate) mod notices;
-mod numbers;
+pub(crate) mod numbers;
 mod phases;
 mod programs;
 mod steps;
@@ -116,8 +116,8 @@ fn of_run(run: &RunReport, story: Option<&Story>, next: Option<&str>, style: Sty
         return quiet(run, story, style.colors);
     }
     let head = head(run, story, style);
-    let diagnosis = story.filter(|it| !it.diagnosis.is_empty());
-    let diagnosis = diagnosis.map(|it| story_text(&it.diagnosis, style.width) + "\n");
+    let diagnosis = story.filter(|it| !it.experiments.is_empty());
+    let diagnosis = diagnosis.map(|it| story_text(&it.experiments, style.width) + "\n");
     let tail = diagnosis.unwrap_or_default() + &tail(run, next, style);
     let middle = match story {
         _ if style.detail == Detail::Verbose => everything(run, story, style),

@@ -6,10 +6,10 @@ use elara_base::primitives::ids::{ClientId, NodeId};
 use elara_base::primitives::random::Probability;
 use elara_base::primitives::sorted::SortedSet;
 use elara_base::system::{LatencyBounds, ServedBy, SessionSupport, SystemConfig, TimeBounds};
-use elara_checkers::registry::{self, AppliesTo, ELECTION_SAFETY, PROGRESS, RegistryEntry};
+use elara_checkers::registry::{self, AppliesTo, ELECTION_SAFETY, PANIC, PROGRESS, RegistryEntry};
 use elara_checkers::{
-    Bounds, CONVERGES_WITHIN, Check, CheckerOptions, Checkers, PartitionedMinority, Patience,
-    Property, When,
+    Bounds, CONVERGES_WITHIN, Check, CheckerOptions, Checkers, Novelty, PartitionedMinority,
+    Patience, Property, Severity, Violation, ViolationKind, When,
 };
 use elara_scenario::expectations::{Checks, Expectation};
 use elara_scenario::workload::assumes_a_model;
@@ -22,6 +22,7 @@ use elara_simulation::world::nemesis::HealScope;
 use elara_workloads::commands::COMMANDS;
 
 use crate::RunError;
+use crate::report::RunReport;
 use crate::systems::System;
 use crate::warnings::why_times_cannot_work;
 
@@ -54,6 +55,47 @@ pub(super) fn select(
     Ok(checks.into_iter().fold(Checkers::new(options), Checkers::with))
 }
 
+/// The violations of internal rules in the trace of a run, in order of time, for its explanation.
+///
+/// A run reports only the first violation of each checker, and a shrunk one has only one checker.
+/// So the system's built-in checkers go over the trace again, and continue as far as they can.
+#[must_use]
+pub fn broken_rules(scenario: &Scenario, run: &RunReport) -> Vec<(Property, Violation)> {
+    let own =
+        run.conclusive_violations().filter(|found| found.severity() == Severity::InternalRule);
+    let mut broken: Vec<_> = own.map(|own| (own.property, own.found.clone())).collect();
+    // After a broken assumption, a node may break a rule without being to blame.
+    let Some(options) =
+        run.overview.checker_options.as_ref().filter(|_| !run.overview.has_broken_assumption)
+    else {
+        return broken;
+    };
+    let is_open = |entry: &&RegistryEntry| {
+        let property @ Property { name, when, severity, .. } = entry.property;
+        let is_disclaimed = scenario.known.iter().any(|known| known.checker == name)
+            || matches!(scenario.checks, Checks::AllBut(_)) && scenario.checks.removes(&property);
+        let has_held =
+            run.held.iter().chain(run.nothing_to_check.keys()).any(|checker| checker == name);
+        (when, severity, entry.key()) == (When::Always, Severity::InternalRule, None)
+            && !is_disclaimed
+            && !has_held
+    };
+    let open = registry::checkers().filter(is_open);
+    let checks = open.filter_map(|entry| built_in(entry, scenario, options).ok().flatten());
+    let mut checkers = checks.fold(Checkers::new(options.clone()), Checkers::with);
+    checkers.triage = Box::new(|_, _| Novelty::Tolerated);
+    for event in &run.recording.trace {
+        checkers.observe(event, event.fact.class(), |property, found, _| {
+            let is_reported = run.violations.iter().any(|own| own.found == found);
+            if found.kind == ViolationKind::Safety && !is_reported {
+                broken.push((property, found));
+            }
+        });
+    }
+    broken.sort_by_key(|(_, found)| found.at);
+    broken
+}
+
 /// The check for an entry of the registry, if the scenario lists it or it fits the system.
 fn built_in(
     entry: &RegistryEntry,
@@ -73,6 +115,8 @@ fn built_in(
             }
             false
         }
+        // The logs of servers claim only roles.
+        AppliesTo::EverySystem if scenario.system.deployment.is_some() => property == PANIC,
         // It needs operations in the quiet phase.
         _ if property == PROGRESS
             && (workload.until == WorkloadEnd::Quiet || workload.kind == Some(COMMANDS)) =>

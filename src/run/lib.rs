@@ -52,6 +52,7 @@ use elara_simulation::inspection::RunDisks;
 use elara_simulation::options::{RecordingLevel, SimulationOptions};
 use elara_simulation::world::assumptions::{Assumptions, Budget};
 
+pub use crate::checker_selection::broken_rules;
 use crate::nemesis::Experiment;
 pub use crate::nemesis::expand;
 use crate::options::RunOptions;
@@ -307,9 +308,9 @@ fn simulate<T>(
     }
     let first_disks = scenario.system.deployment.as_ref().map(programs::first_disks);
     let first_disks = first_disks.transpose().map_err(RunError::new)?.unwrap_or_default();
-    let bounds = checker_selection::options(scenario, &config);
-    let (staleness, settle) = (bounds.staleness_bound, bounds.bounds.settle);
-    let mut checkers = checker_selection::select(scenario, &config, system, bounds)?;
+    let checker_options = checker_selection::options(scenario, &config);
+    let mut checkers =
+        checker_selection::select(scenario, &config, system, checker_options.clone())?;
     checkers.triage = Box::new(verdict::triage(scenario));
     let is_off = |name: &&String| checkers.names().chain([PANIC.name]).all(|on| on != **name);
     if let Some(name) = options.stop_at.as_ref().filter(is_off) {
@@ -344,8 +345,7 @@ fn simulate<T>(
         seed,
         without,
         stop_at: options.stop_at.clone(),
-        staleness,
-        settle,
+        checker_options,
         drawn: lines,
         possible_kinds,
         assumptions,

@@ -3,7 +3,6 @@
 mod partitions;
 
 use std::mem::take;
-use std::time::Duration;
 
 use elara_base::book::lesson::Lesson;
 use elara_base::primitives::ids::ClientId;
@@ -11,7 +10,7 @@ use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::text::Text;
 use elara_base::primitives::time::{Instant, nanos};
 use elara_checkers::registry::PROGRESS;
-use elara_checkers::{Evidence, Observation, Property, Verdict, Violation};
+use elara_checkers::{CheckerOptions, Evidence, Observation, Property, Verdict, Violation};
 use elara_scenario::Scenario;
 use elara_scenario::book::PATTERNS;
 use elara_simulation::outcome::{FaultSpan, Outcome};
@@ -33,10 +32,7 @@ pub(super) struct RunContext<'a> {
     pub seed: u64,
     pub without: Vec<String>,
     pub stop_at: Option<String>,
-    /// The maximal staleness of a bounded read.
-    pub staleness: Duration,
-    /// The time in which the system must settle after the faults.
-    pub settle: Duration,
+    pub checker_options: CheckerOptions,
     /// The choices of a swarm, in lines.
     pub drawn: Vec<String>,
     /// The kinds of faults that the nemesis has in any seed; none without a nemesis.
@@ -48,12 +44,14 @@ pub(super) struct RunContext<'a> {
 
 pub(super) fn report(context: RunContext<'_>, mut outcome: Outcome) -> RunReport {
     let scenario = context.scenario;
-    let overview = overview(&context, &mut outcome);
+    let mut overview = overview(&context, &mut outcome);
+    let broken = broken_assumption(&context.assumptions, &overview, &outcome);
+    overview.has_broken_assumption = broken.is_some();
     let circumstances = Circumstances {
         scenario,
         outcome: &outcome,
         overview: &overview,
-        broken: broken_assumption(&context.assumptions, &overview, &outcome),
+        broken,
         cannot_work: context.cannot_work,
         has_nemesis: !context.possible_kinds.is_empty(),
     };
@@ -257,8 +255,10 @@ fn overview(context: &RunContext<'_>, outcome: &mut Outcome) -> Overview {
         workload: scenario.workload.kind,
         levels,
         patience: patience(scenario),
-        staleness: context.staleness,
-        settle: context.settle,
+        has_broken_assumption: false,
+        checker_options: Some(context.checker_options.clone()),
+        staleness: context.checker_options.staleness_bound,
+        settle: context.checker_options.bounds.settle,
         undecided: undecided.map(|(property, _)| property.name).collect(),
         required_but_not_reached: unreached.cloned().collect(),
         faults: take(&mut outcome.faults),

@@ -33,6 +33,7 @@ pub use elara_base::trace::{
     first_difference,
 };
 pub use elara_base::words::Words;
+use elara_checkers::CheckerOptions;
 pub use elara_checkers::models::Bank;
 pub use elara_checkers::{
     Actor, Evidence, FigureValue, Observation, Property, Severity, Violation, ViolationKind,
@@ -287,6 +288,10 @@ pub struct Overview {
     pub levels: Vec<Level>,
     /// The time after the faults in which an eventual one must come true.
     pub patience: Duration,
+    /// Whether the faults have broken an assumption of the system.
+    pub has_broken_assumption: bool,
+    /// The options of the built-in checkers.
+    pub checker_options: Option<CheckerOptions>,
     /// The maximal staleness of a bounded read.
     pub staleness: Duration,
     /// The time in which the system must settle after the faults.

@@ -12,3 +12,16 @@ pub struct ProcessorUsage {
     /// The stops that were single steps, in the search for spin loops.
     pub single_steps: u64,
 }
+
+impl std::ops::Add for ProcessorUsage {
+    type Output = Self;
+
+    fn add(mut self, other: Self) -> Self {
+        for ((_, total), (_, time)) in self.times.iter_mut().zip(other.times) {
+            *total += time;
+        }
+        self.stops += other.stops;
+        self.single_steps += other.single_steps;
+        self
+    }
+}

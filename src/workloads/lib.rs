@@ -19,6 +19,7 @@ mod lock;
 pub mod log;
 pub mod messages;
 mod mutex;
+pub mod proof;
 mod queue;
 pub mod set;
 pub mod transactions;

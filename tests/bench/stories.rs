@@ -66,7 +66,7 @@ pub fn failing(times: u64) -> u64 {
     assert!(!elara_run::run(&scenario, &options).expect("a run").violations.is_empty(), "it fails");
     let run =
         elara_run::run(&scenario, &RunOptions { keep_events: true, ..options }).expect("a run");
-    assert!(Story::of_first(&scenario, &run).is_some_and(|it| it.root_cause().is_some()));
+    assert!(Story::of_first(&scenario, &run).is_some_and(|it| it.first_mistake().is_some()));
     run.events
 }
 

@@ -42,7 +42,7 @@ fn a_recorded_failure_is_compared_with_the_run_that_has_the_pattern() {
     let then = &comparison["divergence"]["then"];
     assert!(then[0].as_str().is_some_and(|text| text.contains("syncs a file")), "{then}");
     let steps = comparison["steps"].as_array().expect("it has steps");
-    let causes: Vec<_> = steps.iter().filter(|step| step["is-root-cause"] == true).collect();
+    let causes: Vec<_> = steps.iter().filter(|step| step["is-wrong"] == true).collect();
     assert!(causes.iter().all(|step| step["run"] == "second") && causes.len() == 1, "{causes:?}");
     // To name the pattern, here by a synonym, changes nothing.
     let named = compared(&["without/write-ahead-log", "--without", "wal"]);

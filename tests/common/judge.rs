@@ -12,8 +12,8 @@ use elara_base::claim::{Claim, Role};
 use elara_base::history::Phase;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::time::Instant;
-use elara_run::report::{Actor, Event, Fact, Observation, RunReport};
-use elara_story::{StepSeverity, Story, StoryStep};
+use elara_run::report::{Event, Fact, NoteKind, RunReport};
+use elara_story::{StepSource, Story, StoryStep};
 
 type Check = Result<(), String>;
 
@@ -24,30 +24,19 @@ fn require(holds: bool, problem: &str) -> Check {
 /// All that is false in a story, or has no proof.
 pub fn problems(story: &Story, run: &RunReport) -> Vec<String> {
     let steps = story.steps.iter().filter_map(|step| {
-        check_step(step, run).err().map(|problem| format!("{problem}: {}", step.sentence()))
+        check_step(step, &step.sentence(), run)
+            .err()
+            .map(|problem| format!("{problem}: {}", step.sentence()))
     });
     check_whole(story, run).err().into_iter().chain(steps).collect()
 }
 
 fn check_whole(story: &Story, run: &RunReport) -> Check {
     require(story.steps.is_sorted_by_key(|step| step.at), "the steps are not in order")?;
-    let causes: Vec<_> =
-        story.steps.iter().filter(|it| it.severity == StepSeverity::RootCause).collect();
     let Some(violation) = run.violations.iter().find(|it| it.checker == story.checker) else {
-        let blames =
-            |it: &StoryStep| it.severity != StepSeverity::None || !it.contradicted_by.is_empty();
-        return require(!story.steps.iter().any(blames), "a run that passed has a mistake");
+        return require(story.first_mistake().is_none(), "a run that passed has a mistake");
     };
-    require(causes.len() <= 1, "there are several root causes")?;
     let text = story.lines().join("\n");
-    let events =
-        story.steps.iter().flat_map(|it| &it.events).filter_map(|it| run.recording.event(*it));
-    let tells_loss = events.into_iter().any(|it| matches!(it.fact, Fact::DiskLost { .. }));
-    let blames_sync = story.steps.iter().any(|it| it.contradicted_by.contains(" synced "));
-    require(
-        tells_loss || !blames_sync && !story.violation.starts_with("Power failure"),
-        "no step tells of a loss",
-    )?;
     let is_raw = |word: &str| word.contains("node#") || word.starts_with("0x") && word.len() >= 18;
     require(
         !text.split([' ', '(']).any(is_raw) && !text.contains("request s"),
@@ -94,30 +83,24 @@ fn check_whole(story: &Story, run: &RunReport) -> Check {
     )
 }
 
-/// Checks one step. It must be one of this run.
-pub fn check_step(step: &StoryStep, run: &RunReport) -> Check {
-    let find = |numbers: &[u64]| {
-        numbers.iter().map(|it| run.recording.event(*it)).collect::<Option<Vec<_>>>()
-    };
-    let (events, grounds) =
-        find(&step.events).zip(find(&step.grounds)).ok_or("an event does not exist")?;
-    require(!events.is_empty() || !grounds.is_empty(), "it has no proof")?;
-    let is_state = |at: Instant| {
-        let mut evidence = run.violations.iter().flat_map(|it| &it.found.evidence);
-        at.as_nanos() == run.virtual_ns
-            || run.violations.iter().any(|it| it.found.at == at)
-            || evidence.any(|it| it.at == Some(at))
-    };
-    let is_timely = if events.is_empty() {
-        is_state(step.at)
-    } else {
-        events.iter().any(|it| it.at == step.at)
-    };
-    require(is_timely, "no event has its time")?;
-    let text = step.sentence();
-    let judge = Judge { run, step, text: &text, events, grounds };
-    judge.names_and_numbers()?;
-    let Some(&event) = judge.events.first() else { return Ok(()) };
+/// Checks that a sentence is true of the events of a step, which must be one of this run.
+pub fn check_step(step: &StoryStep, text: &str, run: &RunReport) -> Check {
+    let events: Option<Vec<_>> = step.events.iter().map(|it| run.recording.event(*it)).collect();
+    let events = events.ok_or("an event does not exist")?;
+    require(
+        events.is_empty() || events.iter().any(|it| it.at == step.at),
+        "no event has its time",
+    )?;
+    match step.source() {
+        // The words of a checker are held by its own tests.
+        StepSource::Checker(name) => {
+            return require(!run.held.iter().any(|held| held == name), "this rule has held");
+        }
+        StepSource::Evidence => return Ok(()),
+        StepSource::Event | StepSource::Node => {}
+    }
+    let event = *events.first().ok_or("it has no event")?;
+    let judge = Judge { run, text, events };
     match &event.fact {
         // The start and the end of a failed command are steps of their own.
         Fact::History(it) if text.ends_with("starts its command") => {
@@ -127,25 +110,16 @@ pub fn check_step(step: &StoryStep, run: &RunReport) -> Check {
             require(text.ends_with(it.reason), "another reason")
         }
         Fact::History(_) => judge.operation(event),
-        Fact::Claimed(Claim::Role { role: Role::Leader | Role::Candidate, .. }) => {
-            judge.election(event)
-        }
-        Fact::Claimed(Claim::Membership(_)) => judge.silence(event),
-        Fact::Claimed(Claim::Recovered { .. } | Claim::Truncate { .. }) => judge.log(event),
-        Fact::Claimed(Claim::Commit { .. }) if text.contains(" by then") => {
-            judge.early_answer(None, event)
-        }
+        Fact::Claimed(Claim::Role { role: Role::Leader, .. }) => judge.election(event),
         Fact::FaultBegan { .. } => judge.fault(event),
-        _ => Ok(()),
+        _ => judge.names_and_numbers(),
     }
 }
 
 struct Judge<'a> {
     run: &'a RunReport,
-    step: &'a StoryStep,
     text: &'a str,
     events: Vec<&'a Event>,
-    grounds: Vec<&'a Event>,
 }
 
 /// The words of a text, without punctuation.
@@ -190,21 +164,12 @@ impl Judge<'_> {
         cluster.nodes().filter(|node| words(text).contains(&cluster.name(*node))).collect()
     }
 
-    /// The events of the same node and group before this one.
-    fn own_past(&self, event: &Event) -> impl DoubleEndedIterator<Item = &Event> {
-        let of = (event.node, event.group);
-        self.run
-            .recording
-            .events_before(event.number)
-            .iter()
-            .filter(move |it| (it.node, it.group) == of)
-    }
-
     /// Each node, index and generation in the sentence is in an event that the step refers to.
     fn names_and_numbers(&self) -> Check {
         let (run, mut nodes, mut texts) = (self.run, BTreeSet::new(), Vec::new());
         let mut known: BTreeSet<(String, u64)> = BTreeSet::from([("index".into(), 0)]);
-        for event in self.events.iter().chain(&self.grounds) {
+        let inputs = self.events.iter().filter_map(|event| run.recording.event(event.cause));
+        for event in self.events.iter().copied().chain(inputs) {
             nodes.extend(event.node);
             match &event.fact {
                 Fact::Sent { to: other, .. }
@@ -212,8 +177,13 @@ impl Judge<'_> {
                 | Fact::Delivered { from: other, .. } => {
                     nodes.insert(NodeId(other.0));
                 }
-                Fact::Note(note) => texts.push(format!("{} {}", note.text, note.contradicted_by)),
-                Fact::FaultBegan { .. } => nodes.extend(run.overview.cluster.nodes()),
+                Fact::Note(note) => {
+                    texts.push(format!("{} {}", note.text, note.contradicted_by));
+                    if let NoteKind::Knows(source) = note.kind {
+                        nodes.insert(source);
+                    }
+                }
+
                 Fact::Claimed(claim) => {
                     nodes.extend(named_node(claim));
                     known.extend(numbers_of(claim).into_iter().map(|(name, it)| (name.into(), it)));
@@ -221,40 +191,10 @@ impl Judge<'_> {
                 _ => {}
             }
         }
-        // The checker's own words about this moment.
-        for found in run.violations.iter().map(|it| &it.found) {
-            texts.extend(
-                (found.at == self.step.at
-                    && found.mistake.is_none_or(|it| {
-                        self.step.events.is_empty() || self.step.events.contains(&it)
-                    })
-                    && (self.events.is_empty() || found.mistake.is_some()))
-                .then(|| found.message.to_string()),
-            );
-            for fact in &found.evidence {
-                let is_here =
-                    fact.event.map_or(self.events.is_empty(), |it| self.step.events.contains(&it));
-                if let (true, Observation::Remark(text) | Observation::Waits(text)) =
-                    (is_here, &fact.observation)
-                {
-                    texts.push(text.to_string());
-                    nodes.extend(
-                        fact.actor.and_then(|it| {
-                            if let Actor::Node(node) = it { Some(node) } else { None }
-                        }),
-                    );
-                }
-            }
-        }
         for text in texts {
             known.extend(numbers(&text));
             nodes.extend(self.nodes(&run.with_names(&text)));
         }
-        // Silence has no event.
-        nodes.extend(
-            self.after("has never heard from ")
-                .and_then(|rest| self.nodes(words(rest)[0]).pop_first()),
-        );
         require(
             self.nodes(self.text).is_subset(&nodes),
             "it names a node that is in none of its events",
@@ -312,21 +252,4 @@ fn numbers_of(claim: &Claim) -> Vec<(&'static str, u64)> {
         ) => vec![("instance", instance)],
         _ => Vec::new(),
     }
-}
-
-/// The same step with the events of another run, if that has them all at the same times.
-pub fn in_other_run(step: &StoryStep, origin: &RunReport, other: &RunReport) -> Option<StoryStep> {
-    let same = |number: &u64| {
-        let event = origin.recording.event(*number)?;
-        let is_same = |it: &&Event| {
-            (it.at, it.node, it.group, &it.fact) == (event.at, event.node, event.group, &event.fact)
-        };
-        other.recording.trace.iter().find(is_same).map(|it| it.number)
-    };
-    let events = step.events.iter().map(same).collect::<Option<_>>()?;
-    Some(StoryStep {
-        events,
-        grounds: step.grounds.iter().map(same).collect::<Option<_>>()?,
-        ..step.clone()
-    })
 }

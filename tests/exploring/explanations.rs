@@ -7,7 +7,7 @@ use elara_base::node::disk::OpenMode;
 use elara_base::primitives::ids::{Generation, NodeId};
 use elara_report::compare::{ComparedRun, Comparison, Side};
 use elara_run::options::RunOptions;
-use elara_run::report::{RunReport, ViolationReport};
+use elara_run::report::RunReport;
 use elara_run::run_on;
 use elara_run::systems::OwnSystem;
 use elara_scenario::Scenario;
@@ -49,12 +49,11 @@ fn a_snapshot_neither_ends_a_log_nor_syncs_it() {
     let story = Story::of_first(&scenario, &run).expect("the write is lost");
     assert_eq!(judge::problems(&story, &run), [""; 0]);
     let text = story.lines().join("\n");
+    let mistake = story.first_mistake().map(StoryStep::sentence).unwrap_or_default();
     assert!(
-        text.contains("n1 is back, and its log ends at index 2; it had ended at index 3"),
+        mistake.ends_with("through index 2, but had reported it as durable through index 3"),
         "{text}"
     );
-    let cause = story.root_cause().map(StoryStep::sentence).unwrap_or_default();
-    assert!(cause.contains("acknowledges it") && cause.contains("had synced it by then"), "{text}");
 }
 
 #[test]
@@ -76,33 +75,24 @@ fn different_elections_at_the_same_time_are_not_one_step() {
 /// The judge of stories can fail: it objects to each of these changes.
 #[test]
 fn a_false_word_in_a_story_is_noticed() {
-    let (scenario, [passed, run]) = runs();
+    let (scenario, [_, run]) = runs();
     let story = Story::of_first(&scenario, &run).expect("the write is lost");
     let lies = [
-        ("; it had ended at index 3", ", as before"),
-        ("ends at index 2", "ends at index 3"),
+        ("appends index 3", "appends index 4"),
         ("writes 10", "writes 20"),
         (" acknowledges it after ", " acknowledges it after 1"),
-        ("generation 2", "generation 4"),
-        ("(2 of 3)", "(2 of 5)"),
-        (" and n3 (", " ("),
+        ("leader of generation 2", "leader of generation 4"),
+        ("the votes of n1", "the votes of"),
+        ("n1, n2 and n3 lose", "n1 and n2 lose"),
     ];
     for (truth, lie) in lies {
-        let mut changed = story.clone();
-        let step = changed.steps.iter_mut().find(|step| step.text.contains(truth));
+        let step = story.steps.iter().find(|step| step.sentence().contains(truth));
         let step = step.unwrap_or_else(|| panic!("{truth:?} is not in {:#?}", story.lines()));
-        step.text = step.text.replace(truth, lie);
-        assert_eq!(judge::problems(&changed, &run).len(), 1, "{lie}");
+        assert!(
+            judge::check_step(step, &step.sentence().replace(truth, lie), &run).is_err(),
+            "{lie}"
+        );
     }
-    let [mut story, _] = side_by_side([(&scenario, &passed), (&scenario, &run)]);
-    assert_eq!(judge::problems(&story, &passed), [""; 0]);
-    let write = story
-        .steps
-        .iter_mut()
-        .find(|step| step.text.contains("writes 10"))
-        .expect("it has the write");
-    write.text += ", and it is lost later";
-    assert_eq!(judge::problems(&story, &passed).len(), 1);
 }
 
 /// Syncs its vote as it should, writes something else, and does not read the vote after a restart.
@@ -134,22 +124,17 @@ impl Node for Forgetful {
 #[test]
 fn a_vote_that_was_synced_is_not_blamed() {
     let text = r#"{ "elara": 1, "name": "forgetful", "system": { "kind": "own" }, "cluster": { "nodes": 3 },
-        "disk": { "survival": 0 }, "calm": "0s", "duration": "1s", "checks": { "only": ["election-safety"] },
+        "disk": { "survival": 0 }, "calm": "0s", "duration": "1s", "checks": { "only": ["binding-votes"] },
         "faults": [{ "at": "100ms", "power-failure": "n1", "restart": "10ms" }] }"#;
     let scenario = Scenario::parse("forgetful", text.as_bytes(), &[]).expect("it is right");
     let options = RunOptions { keep_events: true, ..RunOptions::default() };
     let run = run_on(&OwnSystem::new(|_| Forgetful), &scenario, &options).expect("it runs");
-    // The nodes never lead, so no checker objects: ask for the story of the second vote.
-    let at_ns = run.virtual_ns;
-    let mut found = ViolationReport { at_ns, checker: "own".into(), ..ViolationReport::default() };
-    let vote = run.recording.trace.iter().rfind(|it| it.claim().is_some()).expect("it votes");
-    found.found.evidence.push(vote.into());
-    let story = Story::of(&scenario, &run, &found);
+    let story = Story::of_first(&scenario, &run).expect("it votes twice");
     let text = story.lines().join("\n");
     assert!(text.contains("n1 loses 1 sector") && !text.contains("synced its vote"), "{text}");
-    let cause = story.root_cause().map(StoryStep::sentence).unwrap_or_default();
+    let cause = story.first_mistake().map(StoryStep::sentence).unwrap_or_default();
     assert_eq!(
-        cause, "n1 votes for n3 in generation 1, though it had voted for n2 in the same one",
+        cause, "n1 votes for n3 in generation 1, though it had voted for n2 in it",
         "{text}"
     );
 }

@@ -8,4 +8,5 @@ mod stores;
 mod invariants;
 mod fixes;
 mod losses;
+mod reductions;
 mod states;

@@ -126,7 +126,7 @@ test("it opens where the run went wrong, with what led to it in view", async (co
   const [box, frame] = await Promise.all([".row.current", ".picture .scroller"].map((it) => page.locator(it).boundingBox()));
   assert.ok(box.y >= frame.y && box.y + box.height <= frame.y + frame.height, "the wrong decision is in view");
   assert.match(await current(page), /n3 votes for n1/);
-  assert.match(await page.locator("header .wrong").innerText(), /^Root cause, at 0\.304 s: n3 votes for n1 /);
+  assert.match(await page.locator("header .wrong").innerText(), /^Mistake, at 0\.304 s: n3 votes for n1 /);
   const rows = await page.locator(".row.past").allInnerTexts();
   for (const voted of ["n1 sends RequestVote to n3", "n3 receives RequestVote from n1", "n3 votes for n1"]) {
     assert.ok(

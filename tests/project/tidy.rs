@@ -522,6 +522,28 @@ const EVENT_WORDS: &[&str] = &[
     "is back,",
 ];
 
+/// A heuristic may select the steps of an explanation, but never word them.
+#[test]
+fn the_selection_of_steps_has_no_words() {
+    let mut problems = Vec::new();
+    let selecting: Vec<_> =
+        product().into_iter().filter(|(path, _)| is_in(path, "story/selection")).collect();
+    assert!(selecting.len() > 1, "the module has moved");
+    for (path, text) in selecting {
+        for (number, line) in code_lines(&text) {
+            let has_phrase =
+                line.split('"').skip(1).step_by(2).any(|literal| literal.contains(' '));
+            if has_phrase || line.contains("format!") {
+                problems.push(format!(
+                    "{}:{number}: leave the words to the renderer or a checker",
+                    path.display()
+                ));
+            }
+        }
+    }
+    none(&problems);
+}
+
 #[test]
 fn only_one_module_has_the_wording_of_events_and_nothing_reads_it() {
     let readers =

@@ -197,8 +197,13 @@ impl Words<'_> {
     }
 
     fn ownership(&self, claim: Ownership) -> String {
+        // The numbers may be those of partitions or hashes, rather than the keys of clients.
         let keys = |KeyRange { first, last }| {
-            if first == last { format!("key {first}") } else { format!("keys {first} to {last}") }
+            if first == last {
+                format!("range {first}")
+            } else {
+                format!("range {first} to {last}")
+            }
         };
         match claim {
             Ownership::Owns { range, epoch } => format!("owns {} in {epoch}", keys(range)),

@@ -92,6 +92,10 @@ impl BuiltInChecker for AtMostOnce {
         self.execute(request, Execution { index, digest, group, node, at })
     }
 
+    fn can_continue(&self) -> bool {
+        true
+    }
+
     fn finish(&mut self, _: Instant, _: &RunState) -> Verdict {
         let reason = "no node claimed the requests that it applied";
         Verdict::ok_if(!self.executions.is_empty(), reason)

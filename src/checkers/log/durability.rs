@@ -10,19 +10,24 @@
 mod final_log;
 mod records;
 
+use std::ops::RangeInclusive;
+
 use elara_base::claim::Claim;
 use elara_base::history::{HistoryEvent, Phase};
-use elara_base::primitives::ids::RequestId;
+use elara_base::primitives::ids::{GroupId, LogIndex, NodeId, RequestId};
+use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::text::Text;
 use elara_base::primitives::time::Instant;
 use elara_base::trace::{Event, Fact, Interest};
+use elara_base::words::count_of;
+use elara_base::words::operations::noun;
 
 use crate::checker_set::BuiltInChecker;
 use crate::log::durability::final_log::{AppliedEntry, ContestedIndices, EntryFate, FinalLog};
 use crate::log::durability::records::{WriteRecord, WriteRecords};
 use crate::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use crate::run_state::RunState;
-use crate::{Evidence, Property, Severity, Verdict, Violation, When};
+use crate::{Evidence, Observation, Property, Severity, Verdict, Violation, When};
 
 pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     property: Property {
@@ -60,6 +65,8 @@ struct LostWrite<'a> {
 struct Durability {
     records: WriteRecords,
     contested: ContestedIndices,
+    /// The indices of the latest split brain in each group.
+    split_brain: SortedMap<GroupId, RangeInclusive<LogIndex>>,
     /// The number of records at which to look for settled writes again.
     settle_above: usize,
     /// The time at which an operation last ended *ok*.
@@ -82,6 +89,35 @@ impl Durability {
             }
             // A write that failed or has an unknown outcome need not be in the log.
             Phase::Fail | Phase::Info => self.records.remove(history.request),
+        }
+    }
+
+    /// A split brain begins when two simultaneous leaders apply different entries at one index. It
+    /// takes in the following indices for as long as two nodes lead.
+    fn note_split_brain(&mut self, entry: &AppliedEntry, rival: Option<NodeId>, run: &RunState) {
+        let leads = |node| run.log().node(node).led_generation().is_some();
+        let leads_too = |other| other != entry.node && leads(other) && leads(entry.node);
+        let known = self.split_brain.get(&entry.group);
+        let from = match known.filter(|indices| indices.end().next() == entry.index) {
+            Some(indices) if run.log().nodes().any(|(node, _)| leads_too(node)) => *indices.start(),
+            _ if known.is_some_and(|indices| indices.contains(&entry.index)) => return,
+            _ if rival.is_some_and(leads_too) => entry.index,
+            _ => return,
+        };
+        self.split_brain.insert(entry.group, from..=entry.index);
+    }
+
+    fn summary(&self, lost: &[LostWrite<'_>]) -> String {
+        let first = lost[0].record;
+        let is_split = |entry: &AppliedEntry| {
+            self.split_brain.get(&entry.group).is_some_and(|indices| indices.contains(&entry.index))
+        };
+        let cause = if first.entries.iter().any(is_split) { "Split brain: " } else { "" };
+        match lost.len() as u64 {
+            1 => {
+                format!("{cause}{}'s acknowledged {} is lost", first.client, noun(&first.operation))
+            }
+            count => format!("{cause}{} are lost", count_of(count, "acknowledged write")),
         }
     }
 
@@ -171,6 +207,10 @@ impl BuiltInChecker for Durability {
                 AppliedEntry { index, digest, group: event.group, node, at: event.moment() };
             let first = run.log().applied.get(index);
             self.contested.on_apply(entry, first);
+            let rival = first.filter(|first| first.digest != digest).map(|first| first.node);
+            if rival.is_some() || !self.split_brain.is_empty() {
+                self.note_split_brain(&entry, rival, run);
+            }
             // An entry that another node has applied before is recorded already.
             let is_recorded =
                 first.is_some_and(|first| (first.digest, first.request) == (digest, request));
@@ -217,7 +257,12 @@ impl BuiltInChecker for Durability {
             violation = violation.because(acknowledgement);
         }
         violation.requests = lost.iter().map(|write| write.request).collect();
-        Verdict::Violation(violation)
+        let missing = Text::from(format!("the final log lacks request {request}: "));
+        let missing = Observation::Remark(missing.then(reason.clone()));
+        let missing = Evidence { at: Some(end), ..missing.into() }.about(*request);
+        Verdict::Violation(
+            violation.because(missing).with_summary(Text::quotation(&self.summary(&lost))),
+        )
     }
 }
 

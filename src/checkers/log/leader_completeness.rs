@@ -92,7 +92,14 @@ impl LeaderCompleteness {
             let entry = *claimed.get(index).expect("the index is in the log");
             let committed =
                 CommittedEntry { entry, leader: node, leader_generation, at: event.moment() };
-            self.commit_entry(index, committed, log)?;
+            self.commit_entry(index, committed, log).map_err(|conflict| {
+                // A missing majority says more than the conflict that it leads to.
+                let majority = run
+                    .options
+                    .voters
+                    .map(|all| check_majority(event, index, &committed, log, all));
+                majority.and_then(Result::err).unwrap_or(conflict)
+            })?;
         }
         let committed_through = self.committed_through(node);
         *committed_through = index.max(*committed_through);
@@ -143,7 +150,9 @@ impl LeaderCompleteness {
 fn log_evidence(now: Moment, node: NodeId, index: LogIndex, log: &ReplicatedLog) -> Evidence {
     let claimed = &log.node(node).log;
     let text = match claimed.get(index) {
-        Some(entry) => format!("has {} ({:#018x}) at {index}", entry.generation, entry.digest),
+        Some(entry) => {
+            format!("has an entry of {} ({:#018x}) at {index}", entry.generation, entry.digest)
+        }
         None => format!("has a log that ends at {}", claimed.last()),
     };
     Evidence::new(now, node, text)

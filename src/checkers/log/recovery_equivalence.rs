@@ -160,7 +160,8 @@ impl BuiltInChecker for RecoveryEquivalence {
                     .or_else(|| (found.last() != last).then(|| wrong_end(node, found, last)))
                     .or_else(|| different_state(node, applied, state, log));
                 if let Some((message, evidence)) = problem {
-                    return Err(Violation::new(event.at, message).because_both(evidence, event));
+                    let violation = Violation::new(event.at, message).because_both(evidence, event);
+                    return Err(violation.blaming(event.moment()));
                 }
                 found
                     .entries()

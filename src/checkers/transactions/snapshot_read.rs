@@ -67,7 +67,11 @@ impl SnapshotRead {
         let message = format!("request {} is answered with {problem}", history.request);
         let text = format_args!("reads the balances {balances}");
         let read = Evidence::at(history.at, history.client, text).about(history.request);
-        Err(Violation::new(history.at, message).because(read).about(history.request))
+        let summary = format!("{} reads {problem}", history.client);
+        Err(Violation::new(history.at, message)
+            .with_summary(summary)
+            .because(read)
+            .about(history.request))
     }
 }
 

@@ -190,6 +190,7 @@ impl NoLostUpdate {
              version {dot} of object {object} nor one whose writer knew it"
         );
         Err(Violation::new(event.at, message)
+            .with_summary(format!("request {writer} was acknowledged, and is lost"))
             .because(client_evidence(
                 *at,
                 format!("request {writer} is acknowledged; it wrote {dot}"),

@@ -21,21 +21,25 @@ use crate::shrink::explicit::fix_stream_ids;
 /// The further run is longer by this time. Servers that sync in the background do so about once a second.
 const PATIENCE: Duration = Duration::from_secs(2);
 
-/// The sentence about the next file that the server makes durable. `None` unless the root cause is an acknowledged update, and
-/// the power failure that follows has lost nothing of the disk.
+/// The sentence about the next file that the server makes durable. `None` unless a single
+/// server has acknowledged the missed update, and has lost power before it wrote anything.
 pub(super) fn next_durable_file(
     reruns: &Reruns<'_>,
     scenario: &Scenario,
     run: &RunReport,
     story: &Story,
 ) -> Option<String> {
-    let (words, invocation) = (run.words(), *story.root_cause()?.events.first()?);
-    let update = words.index().operations().iter().find(|it| it.begin.number == invocation)?;
+    let (words, missed) = (run.words(), story.missed.filter(|_| scenario.cluster.size() == 1)?);
+    let update = words.index().operation(missed)?;
     let sent = sent_answer(&words, update)?;
     let server = sent.node?;
     let outage =
         run.overview.power_losses.iter().find(|it| it.node == server && it.at >= sent.at)?;
-    if !outage.loss.losses.is_empty() {
+    let mut since =
+        words.index().after(update.begin.number).iter().take_while(|event| event.at <= outage.at);
+    let has_written =
+        since.any(|event| event.node == sent.node && path_of(event, DiskAction::Write).is_some());
+    if has_written || !outage.loss.losses.is_empty() {
         return None;
     }
     let mut powered = Scenario { duration: scenario.duration + PATIENCE, ..scenario.clone() };

@@ -19,7 +19,7 @@ use elara_run::systems::System;
 use elara_run::{RunErrorKind, run_valid};
 use elara_scenario::Scenario;
 use elara_scenario::expectations::Checks;
-use elara_story::is_still_read;
+use elara_workloads::proof::is_still_read;
 
 use crate::shrink::{ShrinkError, ShrinkOptions};
 
@@ -53,7 +53,7 @@ impl FailingRun {
         let Some(loss) = found.filter(|found| found.severity() == Severity::DataLoss) else {
             return Visibility::Shown;
         };
-        if is_still_read(&self.report, loss) {
+        if is_still_read(&self.report.recording.history, self.report.audit(), &loss.found) {
             return Visibility::StillRead;
         }
         let lost: SortedSet<_> = loss.found.requests.iter().collect();

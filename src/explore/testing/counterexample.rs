@@ -19,6 +19,7 @@ use elara_story::Story;
 
 use crate::account::{Account, also_violated};
 use crate::failure::{failure_scenario, file_name};
+use crate::reduction::ReducedRun;
 use crate::shrink::{RUNS_MAX_DEFAULT, ShrinkError, ShrinkOptions, Shrunk, Size, shrink};
 use crate::testing::{COMMAND_VARIABLE, FOLDER, SEED_VARIABLE, chosen_seed};
 
@@ -58,7 +59,11 @@ pub(super) fn report(
         (lines, save(&shrunk.scenario, &shrunk.file_name))
     } else {
         let record = failure_scenario(scenario, &run).expect("the violation was not expected");
-        (explanation(system, scenario, &mut run), save(&record, &file_name(&run)))
+        let (start, may_rerun) = (WallClock::now(), may_rerun(&run, budget));
+        let reduced = ReducedRun::of(system, scenario, &run, &|| {
+            !may_rerun || start.elapsed() >= budget.time
+        });
+        (explanation(system, scenario, &mut run, reduced), save(&record, &file_name(&run)))
     };
     lines.extend(run.difference_notice());
     // proptest ends the message with a full stop, so the command must not come last.
@@ -66,7 +71,11 @@ pub(super) fn report(
     lines.join("\n")
 }
 
-/// `None` if the run is reported as it is. Real programs are left to `elara shrink`, because each
+fn may_rerun(run: &RunReport, budget: ShrinkBudget) -> bool {
+    budget.runs > 0 && chosen_seed().is_none() && run.difference.is_none()
+}
+
+/// `None` if the run is not shrunk. Real programs only have their faults reduced, because each
 /// of their runs may take seconds, and a test shows no progress.
 fn try_shrink(
     system: &dyn System,
@@ -74,11 +83,7 @@ fn try_shrink(
     run: &mut RunReport,
     budget: ShrinkBudget,
 ) -> Option<Shrunk> {
-    if budget.runs == 0
-        || chosen_seed().is_some()
-        || system.runs_programs()
-        || run.difference.is_some()
-    {
+    if !may_rerun(run, budget) || system.runs_programs() {
         return None;
     }
     let start = WallClock::now();
@@ -104,14 +109,16 @@ pub(super) fn explanation(
     system: &dyn System,
     scenario: &Scenario,
     run: &mut RunReport,
+    mut reduced: Option<ReducedRun>,
 ) -> Vec<String> {
     let mut lines = if run.recording.trace.is_empty() {
-        Account::repeating(system, scenario, run).story
+        Account::repeating(system, scenario, run, reduced.as_mut()).story
     } else {
         Account::of(run, Story::of_first(scenario, run).as_ref()).story
     };
     // The nodes run the same code, so one is enough. One that has ended has the most to show.
-    let broken = run.symptoms.iter().rev().max_by_key(|it| it.symptoms.standard_error.len());
+    let shown = reduced.as_ref().map_or(&*run, |reduced| &reduced.run);
+    let broken = shown.symptoms.iter().rev().max_by_key(|it| it.symptoms.standard_error.len());
     if let Some(NodeSymptoms { node, symptoms }) = broken {
         lines.push(format!("{node} {}.", symptoms.state));
         lines.extend(symptoms.standard_error.iter().map(|line| format!("  | {line}")));
@@ -136,7 +143,11 @@ fn counterexample(shrunk: &Shrunk) -> Vec<String> {
         let parts = [(size.nodes, "node"), (size.operations, "operation"), (size.faults, "fault")];
         parts.map(|(count, noun)| count_of(count as u64, noun)).join(", ")
     };
-    let shrunk = if *complete { "shrunk" } else { "partly shrunk" };
+    let shrunk = if *complete {
+        "shrunk".into()
+    } else {
+        format!("partly shrunk, in {},", count_of(shrunk.runs, "run"))
+    };
     let mut lines =
         vec![format!("counterexample: {} ({shrunk} from {})", size(after), size(before))];
     let faults = scenario.faults.iter().map(|fault| format_fault(fault, &scenario.cluster));

@@ -74,7 +74,7 @@ fn problem(system: &dyn System, file: &str) -> Result<Vec<String>, RunError> {
         return Ok(vec![difference]);
     }
     if run.fails() {
-        let mut lines = explanation(system, scenario, &mut run);
+        let mut lines = explanation(system, scenario, &mut run, None);
         lines.push(format!("Not fixed: the recorded run fails ({})", replay_hint(scenario, file)));
         return Ok(lines);
     }
@@ -86,7 +86,7 @@ fn problem(system: &dyn System, file: &str) -> Result<Vec<String>, RunError> {
         (_, Some((variation, mut run))) => {
             run.replay.clone_from(&failure.command);
             let record = failure_scenario(&variation, &run).expect("the variation has failed");
-            lines.extend(explanation(system, &variation, &mut run));
+            lines.extend(explanation(system, &variation, &mut run, None));
             lines.push(save(&record, &variation_file_name(file.as_ref(), &run)));
         }
     }

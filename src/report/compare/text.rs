@@ -160,7 +160,7 @@ impl Table {
                 if pair == [None; 2] {
                     break;
                 }
-                let is_wrong = pair.map(|step| step.is_some_and(|step| step.is_root_cause));
+                let is_wrong = pair.map(|step| step.is_some_and(|step| step.is_wrong));
                 let colours = is_wrong.map(|it| it.then_some(TextColor::Red));
                 let sentences = pair.map(|step| step.map(sentence).unwrap_or_default());
                 text += &self.row(&take(&mut time), &sentences, colours);
@@ -171,5 +171,5 @@ impl Table {
 }
 
 fn sentence(step: &ComparedStep) -> String {
-    format!("{}{}", if step.is_root_cause { "root cause: " } else { "" }, step.text)
+    format!("{}{}", if step.is_wrong { "mistake: " } else { "" }, step.text)
 }

@@ -279,11 +279,11 @@ impl Overview<'_> {
         if self.scene.violation.is_empty() {
             return;
         }
-        let x = self.x(self.scene.root_cause_ns.unwrap_or(self.scene.focus_ns));
+        let x = self.x(self.scene.mistake_ns.unwrap_or(self.scene.focus_ns));
         let (from, to) = (top - 34, self.y - 18);
         self.canvas.push(format_args!("<path d=\"M{x} {from}V{to}\" class=\"edge-bad\"/>"));
         let (text, anchor) = (
-            if self.scene.root_cause_ns.is_some() { "root cause" } else { "violation" },
+            if self.scene.mistake_ns.is_some() { "mistake" } else { "violation" },
             if x > WIDTH - 100 { Anchor::End } else { Anchor::Start },
         );
         let side = if anchor == Anchor::End { -6 } else { 6 };

@@ -9,7 +9,7 @@ use elara_run::report::{Endpoint, Fact, Phase, Role, RunReport, Value};
 use elara_run::run;
 use elara_run::systems::shipped;
 use elara_scenario::Scenario;
-use elara_story::{StepSeverity, Story};
+use elara_story::Story;
 
 use super::*;
 use crate::diagram::canvas::{overlap, width};
@@ -139,15 +139,15 @@ fn pictures_are_small_and_the_same_each_time_and_have_every_step() {
 }
 
 #[test]
-fn a_picture_marks_no_root_cause_if_the_story_has_none() {
+fn a_picture_marks_no_mistake_if_the_story_has_none() {
     let (run, mut story) = explained("durable-vote");
     let is_marked = |story: &Story| {
         let scene = Scene::of(&run, Some(story));
         let overview = overview::draw(&scene).0.into_body();
-        [render(&run, &scene).contains("the root cause is here"), overview.contains(">root cause<")]
+        [render(&run, &scene).contains("the first mistake is here"), overview.contains(">mistake<")]
     };
     assert_eq!(is_marked(&story), [true; 2]);
-    story.steps.iter_mut().for_each(|step| step.severity = StepSeverity::None);
+    story.steps.retain(|step| !step.is_wrong());
     assert_eq!(is_marked(&story), [false; 2]);
 }
 

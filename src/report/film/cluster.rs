@@ -140,7 +140,7 @@ impl<'a> Cluster<'a> {
     }
 
     /// A lesson has its own words for it.
-    fn root_cause(&self) -> Option<&SceneStep> {
+    fn mistake(&self) -> Option<&SceneStep> {
         self.script.scene.story.iter().find(|it| it.is_wrong && self.script.lesson().is_none())
     }
 
@@ -226,12 +226,12 @@ impl<'a> Cluster<'a> {
             _ => "",
         };
         canvas.centred((*x, y + NODE.1 + 12), "halo warm", below);
-        let cause = self.root_cause().filter(|step| step.at_ns <= now);
+        let cause = self.mistake().filter(|step| step.at_ns <= now);
         if cause.is_some_and(|step| step.lane == Some(*lane)) {
             canvas.rect(
                 [x + NODE.0 - 7, y - NODE.1 - 7, 14, 14],
                 "badge wrong",
-                "the root cause is here",
+                "the first mistake is here",
             );
             canvas.centred((x + NODE.0, y - NODE.1 + 4), "badge-text", "!");
         }
@@ -258,11 +258,11 @@ impl Painter for Cluster<'_> {
     fn format(&self) -> (&'static str, &'static str, i32) {
         let has_crowns =
             self.shows_roles && self.script.scene.roles.iter().any(|it| it.role == Role::Leader);
-        let has_cause = self.root_cause().is_some_and(|it| it.lane.is_some());
+        let has_cause = self.mistake().is_some_and(|it| it.lane.is_some());
         let title = match (has_crowns, has_cause) {
-            (true, true) => "Clients and nodes (crown: leader, !: root cause)",
+            (true, true) => "Clients and nodes (crown: leader, !: mistake)",
             (true, false) => "Clients and nodes (crown: leader)",
-            (false, true) => "Clients and nodes (!: root cause)",
+            (false, true) => "Clients and nodes (!: mistake)",
             (false, false) => "Clients and nodes",
         };
         ("cluster", title, HEIGHT)

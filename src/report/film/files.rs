@@ -52,7 +52,7 @@ pub(super) struct Files {
 }
 
 impl Files {
-    /// The files of the node of the root cause, or else of the first node that writes.
+    /// The files of the node of the first mistake, or else of the first node that writes.
     pub fn new(script: &Script<'_>) -> Option<Self> {
         let writes = script
             .trace()

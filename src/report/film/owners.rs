@@ -151,7 +151,7 @@ impl<'a> Owners<'a> {
             .max()
             .filter(|last| self.x(now) - self.x(*last) > 90);
         if let Some(last) = last {
-            let class = if self.script.scene.root_cause_ns.is_some_and(|at| at <= now) {
+            let class = if self.script.scene.mistake_ns.is_some_and(|at| at <= now) {
                 "small bad"
             } else {
                 "small dim"
@@ -270,7 +270,7 @@ impl Painter for Owners<'_> {
             }
         }
         canvas.centred((self.x(now), y + 10), "tiny", "now");
-        let cause = self.script.scene.root_cause_ns.filter(|_| self.script.lesson().is_none());
+        let cause = self.script.scene.mistake_ns.filter(|_| self.script.lesson().is_none());
         let is_late = cause.filter(|at| *at <= now);
         for (at, class) in [(now, "stop")].into_iter().chain(is_late.map(|at| (at, "edge-bad"))) {
             canvas.path(&format!("M{} {}V{y}", self.x(at), TITLE_HEIGHT - 3), class, "");

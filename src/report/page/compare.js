@@ -70,7 +70,7 @@ function line(step, number) {
     make("span", { class: isWrong ? "step bad" : "step" }, String(number + 1)),
     make("time", {}, `${moment(step["at-ns"])} s`),
     " ",
-    ...(isWrong ? [make("strong", {}, "Root cause: ")] : []),
+    ...(isWrong ? [make("strong", {}, "Mistake: ")] : []),
     `${step.text.replace(/(\d) (m?s)\b/g, "$1\u00a0$2")}.`,
   );
 }

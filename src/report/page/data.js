@@ -23,7 +23,7 @@ import { firstWhere } from "./dom.js";
  *   proves?: "named" | "involved" | "evidence", harm?: "lost" | "wrong" | "unanswered" }} Operation
  * @typedef {{ "at-ns": number, text: string, events: number[], "is-wrong"?: boolean }} Step
  * @typedef {{ lanes: { name: string, group?: string }[], "length-ns": number, "focus-ns": number,
- *   "root-cause-ns": number | null, expectation: string, story: Step[], contradiction?: string, violation: string,
+ *   "mistake-ns": number | null, expectation: string, story: Step[], contradiction?: string, violation: string,
  *   causes: number[], off: string[], faults: Fault[], absences: Absence[], roles: Role[],
  *   operations: Operation[], events: Event[], checker: string, "is-seen": boolean, "around-ns": number,
  *   missing: [number, number][], evidence: [string, number | null][], "also-violated": [number, string][],
@@ -118,9 +118,9 @@ export function knownOf({ run, scene }) {
     firstWhere(events.length, (index) => events[index]["at-ns"] >= scene["around-ns"]),
   );
   const focus = violation >= 0 ? violation : around;
-  /** The last event of the root cause, if the story has one. The page opens there. */
-  const rootCause = places.get(scene.causes[0]);
-  const opening = scene["around-ns"] !== scene["focus-ns"] ? around : (rootCause ?? focus);
+  /** The last event of the first mistake, if the story has one. The page opens there. */
+  const firstMistake = places.get(scene.causes[0]);
+  const opening = scene["around-ns"] !== scene["focus-ns"] ? around : (firstMistake ?? focus);
   const lanes = new Map(scene.lanes.map(({ name }, lane) => [name, lane]));
   /** The number of the step in the story, from 1, by the number of an event. @type {Map<number, number>} */
   const steps = new Map(story.flatMap((step, number) => step.events.map((event) => [event, number + 1])));
@@ -153,7 +153,7 @@ export function knownOf({ run, scene }) {
     violation,
     focus,
     opening,
-    rootCause,
+    firstMistake,
     lanes,
     steps,
     causes,

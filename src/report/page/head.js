@@ -64,9 +64,9 @@ export function runHeading({ run, scene }, known, select) {
   if (scene.violation) element.querySelector("h1")?.append(" ", make("span", { class: "checker" }, `(${scene.checker})`));
   // In the story, this step may be below the visible part of the page.
   const mistake = known.story.find((step) => step["is-wrong"]);
-  const click = () => select(known.rootCause ?? known.after(mistake?.["at-ns"] ?? 0));
+  const click = () => select(known.firstMistake ?? known.after(mistake?.["at-ns"] ?? 0));
   const where = mistake && [
-    make("strong", {}, `Root cause, at ${moment(mistake["at-ns"])} s: `),
+    make("strong", {}, `Mistake, at ${moment(mistake["at-ns"])} s: `),
     make("button", { class: "link", click }, ...marked(`${mistake.text}.`)),
   ];
   const off = scene.off.map((text) => make("p", { class: "off" }, text));
@@ -108,7 +108,7 @@ export function story(known, select) {
       make("span", { class: step["is-wrong"] ? "step bad" : "step" }, String(number + 1)),
       make("time", {}, `${moment(step["at-ns"])} s`),
       " ",
-      ...(step["is-wrong"] ? [make("strong", {}, "Root cause:"), " "] : []),
+      ...(step["is-wrong"] ? [make("strong", {}, "Mistake:"), " "] : []),
       ...marked(step.text),
     );
   });

@@ -34,7 +34,7 @@ pub(crate) struct Relevance<'a> {
 impl<'a> Relevance<'a> {
     /// `events` are the first events of the scene, and `operations` the indices of the operations that are drawn.
     pub fn of(scene: &Scene, events: &'a [SceneEvent], operations: &[usize]) -> Self {
-        // Without a root cause, the chains of causes end at the evidence.
+        // Without a mistake, the chains of causes end at the evidence.
         let causes: Vec<u64> = match &scene.causes[..] {
             [] => scene.evidence_events().rev().take(CAUSES_MAX).collect(),
             causes => causes.iter().copied().take(CAUSES_MAX).collect(),

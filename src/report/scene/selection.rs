@@ -49,7 +49,7 @@ pub(super) fn key_events(scene: &Scene) -> SortedSet<u64> {
         .collect()
 }
 
-/// The operations, the most important first: the one that the violation names, those of the root cause, those of the
+/// The operations, the most important first: the one that the violation names, those of the first mistake, those of the
 /// story, or else others of the violation and others on the same key. Without a story, the latest ones fill the space.
 fn operations(scene: &Scene) -> Vec<usize> {
     let steps: SortedSet<u64> = scene.story.iter().flat_map(|step| step.events.clone()).collect();

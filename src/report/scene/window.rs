@@ -101,7 +101,6 @@ mod tests {
     use elara_base::primitives::ids::{GroupId, LogIndex, NodeId};
     use elara_base::primitives::time::Instant;
     use elara_run::report::Stop;
-    use elara_story::StoryStep;
 
     use super::*;
 
@@ -117,8 +116,8 @@ mod tests {
             Event { at, number, cause: 0, node, group: GroupId(0), fact }
         };
         let trace: Vec<Event> = (1..=100_000).map(event).collect();
-        let at = Instant::from_nanos(10_000);
-        let step = StoryStep { at, events: vec![10_000], ..StoryStep::default() };
+        let mut step = crate::sample::step(10_000, "");
+        step.events.push(10_000);
         let story = Story { steps: vec![step], ..Story::default() };
         let index = TraceIndex::new(&trace);
         let (events, missing) = Window::around(&index, 90_000, Some(&story)).events(&index);

@@ -27,7 +27,7 @@ pub(super) fn render(run: &RunReport, page: &mut Page) {
     }
 }
 
-fn processor(usage: &ProcessorUsage, page: &mut Page) {
+pub(crate) fn processor(usage: &ProcessorUsage, page: &mut Page) {
     let total = span(nanos(usage.times.iter().map(|(_, time)| time).sum()));
     let parts = usage.times.iter().filter(|(_, time)| !time.is_zero());
     let parts = comma_list(parts.map(|&(name, time)| format!("{name} {}", span(nanos(time)))));

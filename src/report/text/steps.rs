@@ -1,6 +1,6 @@
 //! The steps of a story that fit in a report.
 
-use elara_story::{StepSeverity, Story, StoryStep};
+use elara_story::{Relevance, Story};
 
 use crate::shrink::story_text;
 use crate::text::{count_of, rows};
@@ -9,8 +9,8 @@ use crate::text::{count_of, rows};
 /// large cluster does.
 const ROWS_MIN: usize = 10;
 
-/// The steps that fit in `rows_max` rows, the number of the others, and an empty line. Those that are
-/// farthest from the proof go first. The proof, its faults and the root cause always stay.
+/// The steps that fit in `rows_max` rows, the number of the others, and an empty line. The least
+/// relevant go first.
 pub(super) fn render(story: &Story, rows_max: usize, width: usize) -> String {
     let mut shown = story.clone();
     loop {
@@ -20,10 +20,13 @@ pub(super) fn render(story: &Story, rows_max: usize, width: usize) -> String {
             0 => text += "\n",
             more => text += &format!("-v shows {}.\n\n", count_of(more, "more step")),
         }
-        let may_go =
-            |step: &StoryStep| step.distance > 0 && step.severity != StepSeverity::RootCause;
-        let steps = shown.steps.iter().enumerate().filter(|(_, step)| may_go(step));
-        match steps.max_by_key(|(_, step)| step.distance) {
+
+        let steps = shown
+            .steps
+            .iter()
+            .enumerate()
+            .filter(|(_, step)| step.relevance > Relevance::Essential);
+        match steps.max_by_key(|(_, step)| step.relevance) {
             Some((position, _)) if rows(&text, width) > rows_max.max(ROWS_MIN) => {
                 shown.steps.remove(position);
             }

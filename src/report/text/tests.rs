@@ -1,6 +1,7 @@
 //! Reports as people read them.
 
-use elara_story::{StepSeverity, StoryStep};
+use elara_run::report::{Violation, Words};
+use elara_story::{Relevance, StoryStep};
 
 use super::*;
 use crate::sample;
@@ -12,14 +13,17 @@ fn verbose() -> Style {
     Style { detail: Detail::Verbose, ..Style::default() }
 }
 
-/// A story with this many steps, of which the second is the root cause.
+/// A story with this many steps, of which the second is the first mistake.
 fn story(steps: u64) -> Story {
-    let step = |number| StoryStep {
-        at: Instant::from_nanos(number * 1_000_000_000),
-        text: format!("e1 does thing {number}"),
-        severity: if number == 2 { StepSeverity::RootCause } else { StepSeverity::None },
-        distance: (steps - number) as u32,
-        ..StoryStep::default()
+    let step = |number| {
+        let (at_ns, text) = (number * 1_000_000_000, format!("e1 does thing {number}"));
+        if number == 2 {
+            let found = Violation::new(Instant::from_nanos(at_ns), text);
+            return StoryStep::of_finding(&Words::default(), "a-rule", &found);
+        }
+        let mut step = sample::step(at_ns, &text);
+        step.relevance = if number == steps { Relevance::Essential } else { Relevance::Context };
+        step
     };
     Story {
         violation: "e1 and w1 applied different writes".into(),
@@ -94,11 +98,11 @@ fn colours_only_add_escape_sequences() {
 }
 
 #[test]
-fn a_long_story_keeps_its_root_cause_and_its_end_unless_the_report_is_verbose() {
+fn a_long_story_keeps_its_mistake_and_its_end_unless_the_report_is_verbose() {
     let (run, story) = (sample::split_brain(), story(40));
     let text = render(&run, Some(&story), NEXT, Style::default());
     assert_eq!(rows(&text, WIDTH), ROWS_MAX, "{text}");
-    assert!(text.contains("root cause: e1 does thing 2."), "{text}");
+    assert!(text.contains("mistake: e1 does thing 2."), "{text}");
     let shown = text.matches("e1 does thing").count();
     assert!(text.contains(&format!("\n{shown}. 40 s: ")), "the numbers have no gaps: {text}");
     let more = 40 - shown;

@@ -172,6 +172,13 @@ impl Fault {
         }
     }
 
+    /// Whether it only ends other faults.
+    #[must_use]
+    #[doc(hidden)]
+    pub const fn is_repair(&self) -> bool {
+        matches!(self, Self::Restart { .. } | Self::Heal { .. })
+    }
+
     /// Whether an administrator carries it out.
     #[must_use]
     pub const fn needs_administrator(&self) -> bool {

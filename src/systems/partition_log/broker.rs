@@ -6,6 +6,7 @@ use std::time::Duration;
 use elara_base::claim::{Claim, Role};
 use elara_base::history::{Value, functions};
 use elara_base::node::disk::{DiskError, DiskResult, DiskTicket};
+use elara_base::node::note::Note;
 use elara_base::node::{Reply, ReplyToken, Request};
 use elara_base::primitives::ids::{Generation, LogIndex, NodeId};
 use elara_base::primitives::time::LocalTime;
@@ -262,6 +263,17 @@ impl Broker {
         for (index, entry) in visible {
             let EntryContent::Command(event) = entry.command.content() else { continue };
             ctx.claim(Claim::Shown { index, digest: entry.command.digest(), mark });
+            if index > committed {
+                let note = || {
+                    Note::from(format!("shows a reader {index}"))
+                        .about(request.operation.key.clone())
+                };
+                ctx.note(|| {
+                    note().contradicted_by(format!(
+                        "it knows its log as committed only through {committed}"
+                    ))
+                });
+            }
             events.push(Value::list([Value::Int(index.0 as i64), event.value.clone()]));
         }
         ctx.reply(request.token, Reply::ok(Value::from(events)));

@@ -45,6 +45,9 @@ pub static DESCRIPTION: Description = Description {
     served_by: ServedBy::Leader,
     promises: Some(&["linearizability", "durability", "state-machine-safety", "progress"]),
     invariants: &[
+        "majority-election",
+        "binding-votes",
+        "fresh-reads",
         "leader-append-only",
         "log-matching",
         "leader-completeness",

@@ -52,7 +52,7 @@ fn a_loss_that_only_changes_the_timing_is_not_blamed() {
         let system = elara_run::systems::shipped(&scenario.system).expect("it is shipped");
         add_diagnosis(system, &scenario, &run, &mut story, (DiagnosisEffort::Brief, &|| false));
         let text = story.lines().join("\n");
-        assert_eq!(!story.diagnosis.is_empty(), is_blamed, "{text}");
+        assert_eq!(!story.experiments.is_empty(), is_blamed, "{text}");
         assert!(!text.contains("journal of ext4"), "{text}");
     }
 }

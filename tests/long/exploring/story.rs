@@ -17,7 +17,7 @@ use elara_scenario::Scenario;
 use elara_scenario::systems::SystemChoice;
 use elara_simulation::client::workload::WorkloadOptions;
 use elara_simulation::world::cluster::Cluster;
-use elara_story::{StepSeverity, Story};
+use elara_story::Story;
 
 use crate::common;
 
@@ -28,9 +28,9 @@ const SHORT_STEPS_MAX: usize = 7;
 /// How many lines a reader is given, at 80 columns.
 const LINES_MAX: usize = 36;
 
-/// Patterns that are off, and what the story of the shortest run without them must say: first the step at which it goes wrong.
+/// Patterns that are off, and what the story of the shortest run without them must say.
 const CAUSES: [(&str, &[&str]); 46] = [
-    ("adopt", &["n2 proposes the no-op of a new leader for instance 2, though it had accepted"]),
+    ("adopt", &["n2 proposes the no-op of a new leader for instance 2", "violation of consensus"]),
     (
         "bloom-filter",
         &["n1 looks for key 1878 in runs", "though 5 of the bloom filters had excluded it"],
@@ -38,82 +38,50 @@ const CAUSES: [(&str, &[&str]); 46] = [
     (
         "check-quorum",
         &[
-            "n1 answers nil after 2 ms, though n2 has won generation 2 by now",
-            "(the link from n1 was cut)",
-            "it answers without hearing from a majority",
+            "n1 becomes leader of generation 1",
+            "n2 becomes leader of generation 2",
+            "n1 answers nil",
         ],
     ),
     (
         "clock-bound-wait",
         &["n1 shows the change of key 0, which has the timestamp 0.638 s", "the state of 0.624 s"],
     ),
-    (
-        "consistent-core",
-        &["it counts only data-1 as alive, though data-2 took over its partition at 0 s"],
-    ),
-    ("current-term-commit", &["n1 counts index 2 as committed, though it leads generation 3"]),
+    ("consistent-core", &["it counts only data-1 as alive", "have both held the lease"]),
+    ("current-term-commit", &["n1 commits index 2 of generation 1", "as leader of generation 3"]),
     (
         "durable-vote",
-        &[
-            "n3 votes for n1 in generation 1, though its disk has not synced that yet",
-            "and had not synced its vote for n1",
-            "n3 votes for n2 in generation 1, though it had voted for n1",
-        ],
+        &["n3 loses power", "n3 votes for n2 in generation 1, though it had voted for n1"],
     ),
-    ("fencing-token", &["by worker-1 with token 2, though it has accepted token 6"]),
-    (
-        "election-restriction",
-        &["though its log ends at index 1 of generation 1, and lacks c0's write of 10"],
-    ),
-    ("emergent-leader", &["though its leader n2 is up", "n3 treats n1 as the leader"]),
-    ("fixed-partitions", &["to partition 0, though this key was in partition 1 before"]),
+    ("fencing-token", &["by worker-1 with token 2", "accepts token 2 after token 6"]),
+    ("election-restriction", &["n3 leads generation 2 without the committed entry"]),
+    ("emergent-leader", &["n3 treats n1 as the leader, because"]),
+    ("fixed-partitions", &["is mapped to partition 1 and to partition 0"]),
     (
         "follower-reads",
         &["n3 sends a reader of key 0 on to n1, though it has a copy of the data itself"],
     ),
-    ("read-index", &["n3 answers nil after 2 ms, though it has applied its log through index 2"]),
+    ("read-index", &["n3 answers nil", "applied through index 2 only"]),
     (
         "generation-clock",
         &[
-            "n2 truncates its log from index 2 on (3 entries)",
-            "though n3 is the deposed leader of generation 1",
-            "(n3 is paused)",
+            "n3 is paused",
+            "n2 truncates its log from index 2 on while handling AppendEntries from n3",
         ],
     ),
     (
         "gossip-dissemination",
-        &["message records from n1 to n4 is lost, and with it the announcement"],
+        &["n1 announces that key 0 is 10", "message records from n1 to n4 is lost"],
     ),
-    (
-        "heartbeat",
-        &[
-            "n1 waits for n2",
-            "n3 does the same",
-            "though n2 does not lead, and waits too",
-            "n2 crashes",
-        ],
-    ),
-    (
-        "high-water-mark",
-        &["shows a reader index 1 (c0's event 10 in log 0), though it is not committed yet"],
-    ),
+    ("heartbeat", &["n2 crashes", "n1 waits for n2", "n2 waits for a leader"]),
+    ("high-water-mark", &["shows a reader index 1", "as committed only through index 0"]),
     (
         "idempotent-receiver",
-        &[
-            "n1 applies index 4",
-            "it had executed the same request at index 3",
-            "whose answer was lost, and asks it again",
-        ],
+        &["message reply from n1 to c0 is lost", "was executed twice, at index 3 and at index 4"],
     ),
-    ("hybrid-clock", &["issues timestamp 1.015 s, though it has seen timestamp (1.041 s, 1)"]),
+    ("hybrid-clock", &["gives stamp 1.015 s to an event whose cause has stamp (1.041 s, 1)"]),
     ("incarnation", &["n2 announces that it is alive, though it uses the suspected incarnation"]),
-    (
-        "joint-consensus",
-        &[
-            "n1 changes the members in one step",
-            "with the votes of n2 and n3 (counts n1, n2, n3 as members)",
-        ],
-    ),
+    ("joint-consensus", &["n1 changes the members in one step", "n2 counts n1, n2, n3 as members"]),
     (
         "key-range-partitions",
         &["n1 asks 3 groups for the keys 6 to 8, though these keys are neighbours"],
@@ -124,7 +92,7 @@ const CAUSES: [(&str, &[&str]); 46] = [
     ),
     (
         "lamport-clock",
-        &["n1 issues timestamp -0.103690460 s, though it has seen timestamp 0.157517073 s"],
+        &["gives stamp -0.103690460 s to an event whose cause has stamp 0.157517073 s"],
     ),
     (
         "lease",
@@ -133,60 +101,39 @@ const CAUSES: [(&str, &[&str]); 46] = [
             "data-1 crashes",
         ],
     ),
-    ("lease-check", &["though data-1 took over its partition at 1.879 s"]),
+    ("lease-check", &["data-2 is paused", "1.879 s: data-1 owns"]),
     (
         "low-water-mark",
         &["n1 deletes its log through index 1, though its snapshot covers only index 0"],
     ),
     (
         "majority-quorum",
-        &[
-            "n2 acknowledges it after 101 ms, though only n1 and n2 had it in the log",
-            "becomes leader of generation 2 with the votes of n3, n4 and n5 (3 of 5)",
-        ],
+        &["Split brain: ", "which is durable on 2 of 5 nodes", "after the votes of n3, n4 and n5"],
     ),
     (
         "manifest",
         &[
-            "n1 starts with runs 28, 29, 31, 32, 42, though its manifest has removed run 29",
+            "though its manifest has removed run 29",
             "n1 merges runs 41, 29 into nothing",
-            "it finds the value of key 1 in run 29",
+            "finds the value of key 1 in run 29",
         ],
     ),
-    (
-        "paxos",
-        &[
-            "becomes leader of generation 6 with the promise of n1 (1 of 3: not a majority)",
-            "two values are chosen for instance 2: c0's write of 10 to key 0 and c0's write of 20",
-        ],
-    ),
-    (
-        "phi-accrual",
-        &["n5 counts n3 as failed after a fixed time", "messages from n3 are still in flight"],
-    ),
+    ("paxos", &["becomes leader of generation 6 with the vote of n1 (1 of 3: not a majority)"]),
+    ("phi-accrual", &["n5 counts n3 as failed after a fixed time"]),
     (
         "pre-vote",
         &[
-            "asks for votes in generation 2 and does not win",
-            "though nobody can hear it",
-            "n2, the leader of generation 1, steps down",
-            "though nobody but n3 has voted in it",
+            "n3 asks for votes in generation 2",
+            "AppendEntriesReply from n3: it saw a newer generation",
         ],
     ),
     (
         "promise-durable",
-        &[
-            "n2 promises n3 to accept nothing older than generation 5, though its disk has not",
-            "and had not synced its promise to n3 in generation 5",
-            "n2 accepts c1's write of 10 to key 0 of generation 3",
-        ],
+        &["n2 loses power", "though it had promised n3 to accept nothing older than generation 5"],
     ),
-    (
-        "replicated-log",
-        &["appends index 2 of generation 1", "though n2, which sent it, has it at index 1"],
-    ),
-    ("request-batch", &["meanwhile it synced its disk 50 times"]),
-    ("request-waiting-list", &["n1 acknowledges it after 2 ms, though only n1 had it in the log"]),
+    ("replicated-log", &["violation of log-matching"]),
+    ("request-batch", &["puts each update into a batch of its own"]),
+    ("request-waiting-list", &["n1 acknowledges index 4 without waiting for its commit"]),
     (
         "segmented-log",
         &["n1 has no room for its log, one file of 128 kB", "n1 stops itself: the disk is full"],
@@ -195,14 +142,8 @@ const CAUSES: [(&str, &[&str]); 46] = [
         "singular-update-queue",
         &["n2 tells n3 what it had accepted when n3 asked, though it has accepted more"],
     ),
-    (
-        "single-socket-channel",
-        &[
-            "n2 (group 0) appends index 1",
-            "though n1, which sent it, has c0's event 10 in log 0 there",
-        ],
-    ),
-    ("state-watch", &["data-2 owned its partition from 3.002 s to 3.502 s"]),
+    ("single-socket-channel", &["n2 (group 0) appends index 1", "where frame 9 was due"]),
+    ("state-watch", &["was never notified of revision", "3.002 s: data-2 owns"]),
     ("swim", &["n1 counts n3 as failed after one ping without an answer"]),
     (
         "tombstone-retention",
@@ -219,10 +160,7 @@ const CAUSES: [(&str, &[&str]); 46] = [
     ),
     (
         "write-ahead-log",
-        &[
-            "though no disk had synced it by then",
-            "n1 is back with an empty log; it had ended at index 1",
-        ],
+        &["they were not synced", "but had reported it as durable through index 1"],
     ),
 ];
 
@@ -252,13 +190,9 @@ fn explained_wrongly(pattern: &str, causes: &[&str]) -> Option<String> {
     let checker = &scenario.failure.as_ref().expect("it records a failure").checker;
     let story = explain(system, &scenario, checker).expect("it fails").story;
     let text = story.lines().join("\n");
-    let wrong: Vec<_> =
-        story.steps.iter().filter(|step| step.severity == StepSeverity::RootCause).collect();
     let is_short = SHORT.contains(&scenario.system.description.name);
     let problem = if let Some(cause) = causes.iter().find(|cause| !text.contains(**cause)) {
         format!("lacks {cause:?}")
-    } else if wrong.len() != 1 || !wrong[0].sentence().contains(causes[0]) {
-        "has another wrong step, or several".into()
     } else if story_text(&story.lines(), 80).lines().count() > LINES_MAX
         || is_short && story.steps.len() > SHORT_STEPS_MAX
     {
@@ -286,7 +220,7 @@ fn a_story_is_the_same_with_and_without_a_trace() {
 
 /// Before the power fails, several clients get the acknowledgement of their writes too early.
 #[test]
-fn the_wrong_step_is_about_the_write_that_was_lost() {
+fn the_first_step_is_the_write_that_was_lost() {
     let scenario = common::load(common::POWER_FAILURE);
     let without = vec!["write-ahead-log".to_owned()];
     let options = RunOptions { without, keep_trace: true, ..RunOptions::default() };
@@ -297,12 +231,7 @@ fn the_wrong_step_is_about_the_write_that_was_lost() {
     let is_first = |event: &&HistoryEvent| event.request == found.found.requests[0];
     let lost = run.recording.history.iter().find(is_first).expect("a write is lost");
     let lost = elara_base::words::operations::clause(&lost.operation);
-    let wrong = story
-        .steps
-        .iter()
-        .find(|step| step.severity == StepSeverity::RootCause)
-        .expect("one is wrong");
-    assert!(wrong.sentence().contains(&lost), "{lost}: {wrong:?}");
+    assert!(story.steps[0].sentence().contains(&lost), "{lost}: {story:?}");
 }
 
 #[test]
@@ -318,7 +247,7 @@ fn of_a_long_run_the_story_has_only_what_matters() {
     assert!(story.violation.ends_with(" acknowledged writes are lost"), "{text}");
     for cause in [
         "the links between east (e1, e2 and e3) and west (w1 and w2) are cut",
-        "root cause: w2, which has heard nothing from e1",
+        "violation of majority-election: w2 becomes leader",
         "with the votes of w1 and w2 (2 of 5: not a majority)",
         "truncates its log from index",
     ] {

@@ -111,6 +111,14 @@ fn a_full_disk_stays_full_and_the_call_that_matters_is_blamed() {
     }
 }
 
+#[test]
+fn a_harmless_failure_of_an_fsync_is_not_blamed_for_a_later_write() {
+    let folder = CrashFolder::new();
+    let line = "elara crash-test --run 'echo 1 > a; sync a; echo 1 > new; mv new b' \
+                --check '[ ! -e b ] || [ -s b ]' --faults kill --fail 3:ENOSPC --at 6";
+    assert_ignores(&folder, line, &["got ENOSPC from a write to new", "a write that fails"]);
+}
+
 fn commands(folder: &CrashFolder, run: &str, check: &str) -> Commands {
     Commands {
         run: run.into(),

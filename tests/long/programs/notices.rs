@@ -53,7 +53,7 @@ pub fn story(folder: &CrashFolder, set: &[String]) -> String {
         matches!(&event.fact, Fact::History(it) if it.phase == Phase::Ok)
     };
     for step in story.steps.iter().filter(|step| !step.events.iter().any(is_answer)) {
-        assert_eq!(judge::check_step(step, &run), Ok(()), "{}", step.sentence());
+        assert_eq!(judge::check_step(step, &step.sentence(), &run), Ok(()), "{}", step.sentence());
     }
     story.lines().join("\n")
 }

@@ -42,18 +42,15 @@ fn report_with<const N: usize>(
         .join(" ")
 }
 
-const ROOT_CAUSE: &str =
-    "though it has synced nothing since the request, not even its write to store.log.";
+const LOSS: &str = "store1 loses 1 sector that it had not synced; store.log is empty";
 
 #[test]
 fn a_story_names_the_lost_write_its_server_and_its_file() {
     let write = json!({ "client": 0, "do": "write", "key": 1, "value": 7 });
     let report = report("lin-kv", "", [write, json!({ "client": 0, "do": "read", "key": 1 })]);
-    for part in [
-        "root cause: c0 writes 7 to key 1; the leader store1 acknowledges it",
-        ROOT_CAUSE,
-        "store1 becomes leader.",
-    ] {
+    for part in
+        ["c0 writes 7 to key 1, contacting store1; it succeeds", LOSS, "store1 becomes leader."]
+    {
         assert!(report.contains(part), "{part}\n{report}");
     }
 }
@@ -67,7 +64,7 @@ fn a_story_about_transactions_names_the_lost_append() {
     {
         let options = format!(r#"--set 'checks={{"only":["{level}"]}}'"#);
         let report = report_with(&options, "txn-list-append", "", steps.clone().map(transaction));
-        for part in [headline, ROOT_CAUSE, "store1 answers [8] for key 1"] {
+        for part in [headline, LOSS, "and gets [8] for key 1"] {
             assert!(report.contains(part), "{part}\n{report}");
         }
         assert!(!report.contains("appends 8"), "{report}");

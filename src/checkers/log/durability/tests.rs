@@ -40,6 +40,19 @@ fn a_write_that_the_last_leader_lacks_is_lost() {
 }
 
 #[test]
+fn a_loss_is_a_split_brain_only_if_two_simultaneous_leaders_have_applied_different_entries() {
+    let is_split_brain = |script: Script| {
+        let Verdict::Violation(found) = script.check(NAME) else { panic!("the write is lost") };
+        found.summary.unwrap().starts_with("Split brain")
+    };
+    let replaced =
+        |script: Script| script.start(2).leader(2, 2).append(2, (1, 2), 22).apply(2, 1, 22);
+    assert!(is_split_brain(replaced(acknowledged())));
+    assert!(!is_split_brain(replaced(acknowledged().stop(0))));
+    assert!(!is_split_brain(acknowledged().start(2).leader(2, 2)));
+}
+
+#[test]
 fn the_write_that_was_acknowledged_first_is_reported_first() {
     let script = Script::new().leader(0, 1).invoke(7, write(5)).invoke(8, write(6));
     let script = script.append(0, (1, 1), 11).append(0, (2, 1), 12);

@@ -5,6 +5,7 @@
 
 use elara_base::claim::{Claim, RoleEvent};
 use elara_base::node::disk::DiskResult;
+use elara_base::node::note::Note;
 use elara_base::primitives::ids::{Generation, LogIndex, NodeId};
 use elara_patterns::follower_reads::Round;
 use elara_patterns::generation_clock::GenerationCheck;
@@ -44,6 +45,10 @@ impl<C: Command> Raft<C> {
         self.respond(from, request.round, AppendResult::Matched(verified), ctx);
         let commit = (self.rules.follower_commit)(request.commit, verified);
         if let Some(index) = self.commit.learn(commit, verified) {
+            if index > request.commit {
+                let fact = || format!("{from} has reported only {} as committed", request.commit);
+                ctx.note(|| Note::from(format!("commits {index}")).contradicted_by(fact()));
+            }
             ctx.claim(Claim::Commit { index });
             self.deliver_committed(ctx)?;
         }

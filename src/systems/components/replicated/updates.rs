@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use elara_base::history::{Value, functions};
 use elara_base::node::disk::DiskResult;
+use elara_base::node::note::{Note, NoteKind};
 use elara_base::node::{Reply, ReplyToken, Request};
 use elara_base::primitives::ids::{Generation, LogIndex, NodeId};
 use elara_base::primitives::text::Text;
@@ -82,6 +83,10 @@ where
             return Ok(());
         };
         let acknowledge = (self.rules.acknowledge)(&request.operation);
+        if self.options.batch_max == 1 {
+            let text = "puts each update into a batch of its own, instead of sharing one fsync";
+            ctx.note(|| Note::from(text).kind(NoteKind::Routine));
+        }
         let pipe = if self.engine.is_syncing() { Pipe::Busy } else { Pipe::Idle };
         match self.updates.batch.add((command, request.token, acknowledge), pipe) {
             SendTime::Now => self.flush_batch(ctx),
@@ -119,6 +124,10 @@ where
                     self.updates.waiting.add((index, first.generation), deadline, client);
                 }
                 Acknowledge::WhenAppended => {
+                    ctx.note(|| {
+                        Note::from(format!("acknowledges {index} without waiting for its commit"))
+                            .kind(NoteKind::Routine)
+                    });
                     ctx.reply(client, Reply::Ok { value: Value::Nil, version: index.0 });
                 }
             }

@@ -2,46 +2,45 @@
 
 use elara_base::history::{Operation, Value, functions};
 use elara_base::trace::index::TracedOperation;
-use elara_workloads::level::{Level, Method};
 
-use crate::headline::time_after;
-use crate::inquiry::Inquiry;
+use crate::level::{Level, Method};
 use crate::proof::reduction::Reduction;
-use crate::proof::{ProofSummary, Proved, distinct, is_update_before, transaction_number};
+use crate::proof::sentences::time_after;
+use crate::proof::{HistoryProof, TracedHistory, distinct, is_update_before, transaction_number};
 
 /// The proof of the earliest anomaly among these operations.
 pub(super) fn of<'a>(
-    inquiry: &Inquiry<'a>,
+    history: &TracedHistory<'a>,
     all: impl Iterator<Item = &'a TracedOperation<'a>>,
     level: &Level,
-) -> Option<Proved<'a>> {
+) -> Option<HistoryProof<'a>> {
     let reduction = Reduction::of(all, None, &|it| level.is_violated_by(it))?;
-    let (needed, history) = (reduction.operations(), reduction.history(0));
+    let (needed, lines) = (reduction.operations(), reduction.history(0));
     let at_line = |line: usize| {
-        inquiry.index.operation(history[line].request).expect("the history is from the trace")
+        history.words.index().operation(lines[line].request).expect("the history is from the trace")
     };
 
     // A transaction whose writes were read is part of the anomaly even without its answer.
-    let involved = level.anomaly(&history, &|line| line as u64)?.operations.into_iter();
+    let involved = level.anomaly(&lines, &|line| line as u64)?.operations.into_iter();
     let proof = distinct(needed.into_iter().chain(involved.map(|line| at_line(line as usize))));
     for &update in &proof[1..] {
-        if let headline @ Some(_) = missed_append(inquiry, proof[0], update, level) {
-            let summary = ProofSummary { missed: Some(update), headline, dependencies: None };
-            return Some((vec![proof[0], update], summary));
+        if let headline @ Some(_) = missed_append(history, proof[0], update, level) {
+            let (operations, missed) = (vec![proof[0], update], Some(update));
+            return Some(HistoryProof { operations, missed, headline, dependencies: None });
         }
     }
 
-    let anomaly = level.anomaly(&history, &|line| transaction_number(&proof, at_line(line)))?;
+    let anomaly = level.anomaly(&lines, &|line| transaction_number(&proof, at_line(line)))?;
     let reasons = &anomaly.evidence[anomaly.operations.len()..];
     let sentences = [std::slice::from_ref(&anomaly.message), reasons].concat().join("; ");
     let headline = Some(anomaly.summary());
     let dependencies = Some(format!("Among these transactions, {sentences}"));
-    Some((proof, ProofSummary { missed: None, headline, dependencies }))
+    Some(HistoryProof { operations: proof, missed: None, headline, dependencies })
 }
 
 /// The headline, if a transaction lacks an append that it had to see. No anomaly is simpler.
 fn missed_append(
-    inquiry: &Inquiry<'_>,
+    history: &TracedHistory<'_>,
     read: &TracedOperation<'_>,
     update: &TracedOperation<'_>,
     level: &Level,
@@ -59,11 +58,11 @@ fn missed_append(
     let (key, value) = steps(&update.invoked.operation, functions::APPEND)
         .find(|(key, value)| has(read, key, value) == Some(false))?;
 
-    let all = inquiry.index.operations();
+    let all = history.words.index().operations();
     let mut later = all.iter().filter(|it| it.begin.number > read.begin.number);
     let returns = later.any(|it| has(it, key, value) == Some(true));
     let harm = if returns { "a read is stale" } else { "a committed append is lost" };
-    let [reader, writer] = [read, update].map(|it| inquiry.words.client(it.invoked.client));
+    let [reader, writer] = [read, update].map(|it| history.words.client(it.invoked.client));
     let after = time_after(update.ended()?.at, read.invoked.at);
     Some(format!(
         "{harm} ({name}): {reader} reads key {key} without {value}, {after} {writer}'s append of it was acknowledged"

@@ -8,57 +8,7 @@ use std::time::Duration;
 use elara_base::history::{Phase, Value, functions};
 use elara_base::trace::index::TracedOperation;
 
-use crate::inquiry::{Inquiry, contains};
-
-/// The other reads at the node that has missed an update. They tell a lag from a loss, and its time.
-#[derive(Default)]
-pub(super) struct Sightings<'a> {
-    /// The update itself.
-    pub update: Option<&'a TracedOperation<'a>>,
-    /// The last read before the wrong answer that has the update.
-    pub last_seen: Option<&'a TracedOperation<'a>>,
-    /// The first read of a set that lacks it again, unless that is the wrong answer.
-    pub first_miss: Option<&'a TracedOperation<'a>>,
-    /// The first one after the wrong answer that has it.
-    pub comeback: Option<&'a TracedOperation<'a>>,
-}
-
-impl<'a> Sightings<'a> {
-    /// There are none unless the value identifies the update.
-    pub fn of(inquiry: &Inquiry<'a>) -> Self {
-        let missed = inquiry.missed_update().or_else(|| vanished_addition(inquiry));
-        let Some((wrong, update)) = missed else { return Self::default() };
-        let (key, value) = (&update.invoked.operation.key, &update.invoked.operation.value);
-        let mut reads = inquiry.index.operations_on(key, u64::MAX);
-        if reads.iter().filter(|it| contains(&it.invoked.operation.value, value)).count() != 1 {
-            return Self::default();
-        }
-        let node = |it: &TracedOperation<'_>| inquiry.answer(it).and_then(|it| it.node);
-        let reader = node(wrong);
-        reads.retain(|it| returned(it).is_some() && reader.is_some() && node(it) == reader);
-        let has = |it: &TracedOperation<'_>| returned(it).is_some_and(|it| contains(it, value));
-        let mut earlier = reads.iter().copied().filter(|it| ends_before(it, wrong));
-        let last_seen = earlier.clone().rfind(|it| has(it));
-        let known = last_seen.or((node(update) == reader).then_some(update));
-        let is_set = matches!(returned(wrong), Some(Value::List(_)));
-        let first_miss =
-            earlier.find(|it| is_set && known.is_some_and(|known| ends_before(known, it)));
-        let comeback = reads.iter().copied().find(|it| ends_before(wrong, it) && has(it));
-        Self { update: Some(update), last_seen, first_miss, comeback }
-    }
-}
-
-/// If the proof is two reads of a set: the later one, and the addition of the least element that
-/// has gone.
-fn vanished_addition<'a>(
-    inquiry: &Inquiry<'a>,
-) -> Option<(&'a TracedOperation<'a>, &'a TracedOperation<'a>)> {
-    let [later, earlier] = inquiry.named[..] else { return None };
-    let (had, has) = (returned(earlier)?.elements(), returned(later)?.elements());
-    let gone = had.iter().filter(|it| !has.contains(it)).min()?;
-    let updates = inquiry.index.operations_on(&later.invoked.operation.key, later.begin.number);
-    Some(later).zip(updates.into_iter().find(|it| it.invoked.operation.value == *gone))
-}
+use crate::proof::TracedHistory;
 
 /// A read that returned an old value.
 pub(super) struct StaleRead<'a> {
@@ -108,18 +58,13 @@ fn may_produce(update: &TracedOperation<'_>, value: &Value) -> bool {
 }
 
 impl<'a> StaleRead<'a> {
-    /// `None` unless the read is certainly stale.
-    pub fn of(inquiry: &Inquiry<'a>, read: &TracedOperation<'a>) -> Option<Self> {
-        // No claim of a server shows a lost write, so a compare-and-set that finds an old value counts as a read too.
-        let found = replaced(read).filter(|_| inquiry.run.overview.has_servers);
-        let (value, (end, _)) = (returned(read).or(found)?, read.end?);
+    /// `None` unless the read is certainly stale. A CAS that succeeds counts as a read.
+    pub fn of(history: &TracedHistory<'a>, read: &TracedOperation<'a>) -> Option<Self> {
+        let (value, (end, _)) = (returned(read).or_else(|| replaced(read))?, read.end?);
         let function = &*read.invoked.operation.function;
-        let allowed = if function == functions::READ_BOUNDED {
-            inquiry.run.overview.staleness
-        } else {
-            Duration::ZERO
-        };
-        let earlier = inquiry.index.operations_on(&read.invoked.operation.key, end.number);
+        let allowed =
+            if function == functions::READ_BOUNDED { history.staleness } else { Duration::ZERO };
+        let earlier = history.words.index().operations_on(&read.invoked.operation.key, end.number);
         let is_update = |it: &&&TracedOperation<'_>| {
             !functions::is_read(&it.invoked.operation.function)
                 && it.begin.number != read.begin.number

@@ -1,0 +1,225 @@
+//! Finds by experiment, in a few reruns, which faults a failure can do without.
+//!
+//! ```text
+//!   all faults -> none -> those of one class -> halves, quarters ... single ones
+//! ```
+//!
+//! If a rerun fails in the same way, the faults that it lacks were not needed. A rerun that passes
+//! proves little, because each fault shifts the timing of all that follows. So the faults that
+//! remain are enough, but need not be necessary. [`shrink`](crate::shrink) also removes operations
+//! and nodes, and takes a hundred times as many runs.
+
+use elara_base::primitives::sorted::SortedSet;
+use elara_base::words::count_of;
+use elara_run::minimize::minimize;
+use elara_run::options::RunOptions;
+use elara_run::report::{FaultSpan, RunReport, ViolationReport};
+use elara_run::systems::System;
+use elara_run::{expand, run_valid};
+use elara_scenario::Scenario;
+use elara_simulation::world::fault::{Fault, MachineFault};
+use elara_story::Story;
+use elara_story::faults::why_no_effect;
+
+use crate::diagnosis::event_cost;
+use crate::failure::{Failure, violations_by_harm};
+use crate::shrink::explicit::fix_stream_ids;
+use crate::shrink::for_single_run;
+
+/// The work for one failure, in events of nodes in Rust: about a second.
+const EVENTS: u64 = 2_000_000;
+/// The reruns for one failure, however long or short they are. Real servers get the fewest.
+const RERUNS_MIN: u64 = 10;
+const RERUNS_MAX: u64 = 40;
+
+const NETWORK: &str = "network";
+const PAUSE: &str = "pause";
+
+/// A failing run with fewer faults.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ReducedRun {
+    /// Its scenario, which lists the faults.
+    pub scenario: Scenario,
+    /// The run, without a trace.
+    pub run: RunReport,
+    /// The number of faults before the violation in the original run.
+    faults_before: usize,
+    reruns: u64,
+    reruns_max: u64,
+}
+
+/// The class of a fault. Faults of one class can often stand in for each other.
+const fn class(fault: &Fault) -> &'static str {
+    match fault {
+        Fault::Partition(_) | Fault::Link(_) | Fault::DropMessage(_) => NETWORK,
+        Fault::Crash { .. } | Fault::Stop { .. } => "crash",
+        Fault::Machine {
+            effect: MachineFault::Pause | MachineFault::Freeze | MachineFault::SlowCpu(_),
+            ..
+        } => PAUSE,
+        _ => fault.kind(),
+    }
+}
+
+/// Whether the faults of a class only lose or delay what chance may lose or delay too.
+pub(crate) fn only_delays(class: &str) -> bool {
+    [NETWORK, PAUSE].contains(&class)
+}
+
+/// The faults and the repairs that have begun by the worst violation of a run.
+fn spans(run: &RunReport) -> impl Iterator<Item = &FaultSpan> {
+    let end = violations_by_harm(run).first().map_or(0, |worst| worst.at_ns);
+    run.overview.faults.iter().filter(move |span| span.from.as_nanos() <= end)
+}
+
+/// The same without the repairs, and without faults that have had no effect.
+fn faults(run: &RunReport) -> impl Iterator<Item = &FaultSpan> {
+    spans(run)
+        .filter(|span| !span.fault.is_repair() && why_no_effect(&run.overview, span).is_none())
+}
+
+/// The classes of the faults before the worst violation of a run.
+pub(crate) fn fault_classes(run: &RunReport) -> SortedSet<String> {
+    faults(run).map(|span| class(&span.fault).to_owned()).collect()
+}
+
+impl ReducedRun {
+    /// Reduces a failing run of this scenario. The result depends on real time only if `stop` does.
+    /// `None` if there is nothing to remove, or no rerun could be made.
+    pub fn of(
+        system: &dyn System,
+        scenario: &Scenario,
+        run: &RunReport,
+        stop: &(dyn Fn() -> bool + Sync),
+    ) -> Option<Self> {
+        let (worst, failure) = (*violations_by_harm(run).first()?, Failure::of(run)?);
+        let expanded = for_single_run(&expand(scenario, run));
+        let mut listed = Scenario { seed: run.seed, without: run.without.clone(), ..expanded };
+        fix_stream_ids(&mut listed);
+        let reruns_max = match EVENTS / (run.events * event_cost(system)).max(1) {
+            // The start of a server takes long, however few events it has.
+            _ if run.overview.has_servers => RERUNS_MIN,
+            affordable => affordable.clamp(RERUNS_MIN, RERUNS_MAX),
+        };
+        let faults_before = faults(run).count();
+        let best =
+            Self { scenario: listed, run: run.clone(), faults_before, reruns: 0, reruns_max };
+        let has_script = system.description().other_hosts.iter().any(|host| host.is_script);
+        let keeps_stated = has_script || scenario.watch.is_some();
+        let mut reducer =
+            Reducer { system, stop, worst, failure, keeps_stated, tried: SortedSet::new(), best };
+        if faults_before > 0 {
+            reducer.remove_classes();
+            reducer.remove_single_faults();
+        }
+        (reducer.best.reruns > 0).then_some(reducer.best)
+    }
+
+    /// Its story, from a repetition with a trace.
+    #[must_use]
+    pub fn story(&self, traced: &RunReport) -> Option<Story> {
+        let story =
+            Story::of_reduced(&self.scenario, traced, traced.conclusive_violations().next()?);
+        Some(Story { experiments: vec![self.sentence()], ..story })
+    }
+
+    /// The experiment and its result.
+    fn sentence(&self) -> String {
+        let (seed, before) = (self.run.seed, count_of(self.faults_before as u64, "fault"));
+        let cost = format!("{} of at most {}", count_of(self.reruns, "rerun"), self.reruns_max);
+        match faults(&self.run).count() {
+            0 => format!("This is seed {seed} without its {before}: it still fails ({cost})."),
+            kept if kept < self.faults_before => {
+                format!(
+                    "This is seed {seed} with only {kept} of its {before}: it still fails ({cost})."
+                )
+            }
+            _ => format!(
+                "Seed {seed} has {before}. No rerun with fewer failed in the same way ({cost})."
+            ),
+        }
+    }
+}
+
+struct Reducer<'a> {
+    system: &'a dyn System,
+    stop: &'a (dyn Fn() -> bool + Sync),
+    /// The violation and the first broken rule that a rerun must have.
+    worst: &'a ViolationReport,
+    failure: Failure,
+    /// Whether the checks rely on the faults that the scenario states, so that these must stay.
+    keeps_stated: bool,
+    /// The lists of faults that were run, by the ids of their random streams.
+    tried: SortedSet<Vec<Option<u64>>>,
+    best: ReducedRun,
+}
+
+impl Reducer<'_> {
+    /// Tries no faults, and then each class alone, that of the latest fault first.
+    fn remove_classes(&mut self) {
+        let (scenario, run) = (self.best.scenario.clone(), self.best.run.clone());
+        let mut classes: Vec<&str> = Vec::new();
+        for span in faults(&run) {
+            classes.retain(|known| *known != class(&span.fault));
+            classes.insert(0, class(&span.fault));
+        }
+        let of_classes = |kept: &[&str]| -> Vec<u32> {
+            let is_kept = |fault: &Fault| {
+                kept.contains(&class(fault)) || fault.is_repair() && !kept.is_empty()
+            };
+            spans(&run).filter(|span| is_kept(&span.fault)).map(|span| span.index).collect()
+        };
+        // Half of the reruns are left for the single faults.
+        let alone =
+            classes.chunks(1).filter(|_| classes.len() > 1).take(self.best.reruns_max as usize / 2);
+        [&[][..]]
+            .into_iter()
+            .chain(alone)
+            .any(|kept| self.fails_with(&scenario, &of_classes(kept)));
+    }
+
+    fn remove_single_faults(&mut self) {
+        let scenario = self.best.scenario.clone();
+        let mut all: Vec<u32> = spans(&self.best.run).map(|span| span.index).collect();
+        // `minimize` removes from the end, and the earliest faults are the likeliest to be idle.
+        all.reverse();
+        minimize(all.len(), &mut |count, list| {
+            (0..count).position(|candidate| {
+                let kept: Vec<u32> =
+                    list(candidate).into_iter().map(|position| all[position]).collect();
+                self.fails_with(&scenario, &kept)
+            })
+        });
+    }
+
+    /// Reruns a scenario with the faults at these positions, and keeps it if it fails alike.
+    fn fails_with(&mut self, scenario: &Scenario, kept: &[u32]) -> bool {
+        if self.best.reruns == self.best.reruns_max || (self.stop)() {
+            return false;
+        }
+        let listed = (0..).zip(&scenario.faults).filter(|(position, fault)| {
+            kept.contains(position) || self.keeps_stated && !fault.can_be_held_back
+        });
+        let candidate = Scenario {
+            faults: listed.map(|(_, fault)| fault.clone()).collect(),
+            ..scenario.clone()
+        };
+        let is_new = candidate.faults != scenario.faults
+            && self.tried.insert(candidate.faults.iter().map(|fault| fault.stream_id).collect());
+        if !is_new || candidate.validate().is_err() {
+            return false;
+        }
+        let run = run_valid(self.system, &candidate, &RunOptions::default(), self.stop);
+        let Some(run) = run.ok().filter(|run| !run.is_partial()) else { return false };
+        self.best.reruns += 1;
+        let is_alike = Failure::of(&run).is_some_and(|failure| failure.cause == self.failure.cause)
+            && violations_by_harm(&run)
+                .first()
+                .is_some_and(|worst| worst.is_same_failure(self.worst));
+        // A rerun may fail later than the best one, and so after more faults.
+        if is_alike && faults(&run).count() <= faults(&self.best.run).count() {
+            (self.best.scenario, self.best.run) = (candidate, run);
+        }
+        is_alike
+    }
+}

@@ -1,0 +1,186 @@
+//! Picks faults, and what each has hit: operations in flight, disks, and the first error after it.
+//!
+//! Only experiments can tell which faults matter. So a reduced run shows all, as does one that has
+//! few. Any other shows those nearest to the proof, and counts the rest.
+
+use std::time::Duration;
+
+use elara_base::words::losses::shown_path;
+use elara_run::report::{Event, Fact, FaultSpan, Interest, Stop, TracedOperation, Value};
+use elara_simulation::world::fault::{Fault, MachineFault};
+
+use crate::Relevance::{Context, Essential, Linked, Nearby};
+use crate::faults::why_no_effect;
+use crate::selection::Selection;
+use crate::selection::notes::{LoggedComplaint, note_of};
+use crate::selection::operations::{end_of, keys};
+
+/// A run with no more faults than this shows them all.
+const FEW_FAULTS: usize = 5;
+/// Of more, this many are shown. Only these are shown with all their surroundings.
+const NEAREST_FAULTS: usize = 3;
+/// The operations in flight, and the disks with losses, that are shown for one fault.
+const OPERATIONS_MAX: usize = 3;
+const DISKS_MAX: usize = 2;
+/// The lines of logs that are searched for the names of lost files.
+const COMPLAINTS_MAX: usize = 20;
+
+/// Whether a fault can take away what a node knows.
+const fn destroys_state(span: &FaultSpan) -> bool {
+    match &span.fault {
+        Fault::Machine { effect, .. } => matches!(effect, MachineFault::Kernel(_)),
+        Fault::Partition(_) | Fault::Link(_) | Fault::DropMessage(_) => false,
+        _ => true,
+    }
+}
+
+const fn is_loss(event: &Event) -> bool {
+    matches!(event.fact, Fact::DiskLost { lost, torn, changes, .. } if lost + torn + changes > 0)
+}
+
+const fn is_disk_error(event: &Event) -> bool {
+    matches!(event.fact, Fact::Disk { error: Some(error), .. } if error.is_fault())
+}
+
+impl<'a> Selection<'a> {
+    pub(super) fn pick_faults(&mut self, is_reduced: bool, complaints: &[LoggedComplaint<'a>]) {
+        let overview = &self.run.overview;
+        let mut events = self.index.select(Interest::FAULTS.and(Interest::DISK), self.last);
+        events.retain(|event| {
+            event.fact.class() == Interest::FAULTS || is_loss(event) || is_disk_error(event)
+        });
+        let began =
+            events.iter().copied().filter(|event| matches!(event.fact, Fact::FaultBegan { .. }));
+        let (repairs, mut faults): (Vec<_>, Vec<_>) = began
+            .zip(&overview.faults)
+            .filter(|(_, span)| why_no_effect(overview, span).is_none())
+            .partition(|(_, span)| span.fault.is_repair());
+        faults.sort_by_cached_key(|(began, span)| self.remoteness(began, span));
+        if is_reduced || faults.len() <= FEW_FAULTS {
+            self.pick(repairs.into_iter().take(FEW_FAULTS).map(|(began, _)| began), Context);
+        } else {
+            self.other_faults = faults.split_off(NEAREST_FAULTS).len();
+        }
+        // A disk may also be full without any fault.
+        let is_exit = |event: &Event| matches!(event.fact, Fact::Stopped(Stop::Exit(_)));
+        let of_nodes = events.iter().copied().filter(|event| self.is_at_picked_node(event));
+        let firsts = [
+            of_nodes.clone().find(|event| is_disk_error(event)),
+            of_nodes.clone().find(|event| is_exit(event)),
+        ];
+        let is_unexplained = !self.has_lead();
+        if self.other_faults == 0 || is_unexplained {
+            self.pick(firsts.into_iter().flatten(), Context);
+        }
+        for (rank, (began, span)) in faults.into_iter().enumerate() {
+            self.pick([began], Essential);
+            let later = &events[events.partition_point(|event| event.number <= began.number)..];
+            self.pick_disk_effects(began, span, later);
+            if is_reduced || is_unexplained {
+                self.pick_interrupted(began, span, rank < NEAREST_FAULTS && is_unexplained);
+                let complaint = complaints
+                    .iter()
+                    .map(|line| line.event)
+                    .find(|line| line.number > began.number);
+                let errors =
+                    complaint.into_iter().chain(later.iter().copied().find(|event| is_exit(event)));
+                let relevance = if rank < NEAREST_FAULTS { Context } else { Nearby };
+                self.pick(errors.min_by_key(|error| error.number), relevance);
+            }
+        }
+    }
+
+    /// Sorts first the faults that destroy a picked node's state during the proof, and then those
+    /// that end shortly before a picked event.
+    fn remoteness(&self, began: &Event, span: &FaultSpan) -> (bool, Duration, bool, Duration) {
+        let hits = span.nodes.iter().any(|node| self.nodes.contains(node));
+        let is_during_proof = *self.period.start() > 0 && self.period.contains(&began.number);
+        let is_grave = hits && destroys_state(span) && is_during_proof;
+        let end = self.index.event(*self.period.end());
+        let next = self.picked().chain(end).find(|event| event.number > began.number);
+        let since = |at| next.map_or(Duration::MAX, |next| next.at.max(at).since(at));
+        (!is_grave, since(span.to), !hits, since(span.from))
+    }
+
+    /// Picks the data that a fault has lost, the first disk operation that has failed during it,
+    /// and the update of a disk that it has cut short.
+    fn pick_disk_effects(&mut self, began: &Event, span: &FaultSpan, later: &[&'a Event]) {
+        let is_own =
+            |event: &&Event| self.inputs(event).take(2).any(|input| input.number == began.number);
+        let own: Vec<&Event> = later.iter().copied().filter(is_own).collect();
+        let (near, far): (Vec<&Event>, Vec<_>) = own
+            .iter()
+            .copied()
+            .filter(|event| is_loss(event))
+            .partition(|loss| self.is_at_picked_node(loss));
+        let losses = if near.is_empty() { far } else { near };
+        if losses.is_empty() {
+            let stops = own.iter().filter(|event| matches!(event.fact, Fact::Stopped(_)));
+            let mut notes = stops.filter_map(|stop| {
+                self.index.event(stop.number + 1).filter(|next| next.cause == stop.number)
+            });
+            let interruption = notes.find(|next| note_of(next).is_some());
+            self.pick(interruption, Linked);
+        }
+        self.pick(losses.first().copied(), Linked);
+        self.pick(losses.into_iter().take(DISKS_MAX), Nearby);
+        if matches!(span.fault, Fault::Machine { effect: MachineFault::Disk(_), .. }) {
+            let hit = later
+                .iter()
+                .copied()
+                .filter(|event| event.node.is_some_and(|node| span.nodes.contains(&node)));
+            self.pick(
+                hit.take_while(|event| event.at <= span.to).find(|event| is_disk_error(event)),
+                Linked,
+            );
+        }
+    }
+
+    /// Picks the operations in flight when a fault struck, and the first that began during it and
+    /// suffered. Updates of the proof's keys come first.
+    fn pick_interrupted(&mut self, began: &Event, span: &FaultSpan, is_prominent: bool) {
+        let clients = self.run.overview.clients.len();
+        let all = self
+            .index
+            .operations()
+            .iter()
+            .filter(|operation| operation.invoked.client.index() < clients);
+        let (mut hit, during): (Vec<&TracedOperation<'_>>, Vec<_>) = all
+            .take_while(|operation| {
+                operation.begin.at <= span.to && operation.begin.number <= self.last
+            })
+            .filter(|operation| end_of(operation) > began.number)
+            .partition(|operation| operation.begin.number < began.number);
+        let is_related = |operation: &TracedOperation<'_>| {
+            let own = &operation.invoked.operation;
+            // A read of everything, such as all accounts, has no key.
+            let is_read_whole = self.keys.contains(&Value::Nil);
+            !own.is_read() && (is_read_whole || keys(own).iter().any(|key| self.keys.contains(key)))
+        };
+        let has_suffered = |operation: &TracedOperation<'_>| {
+            operation.succeeded().is_none_or(|end| end.at >= span.to)
+        };
+        hit.extend(
+            during.into_iter().find(|operation| is_related(operation) && has_suffered(operation)),
+        );
+        hit.sort_by_key(|operation| (!is_related(operation), !has_suffered(operation)));
+        let related = hit.iter().filter(|operation| is_prominent && is_related(operation)).count();
+        for (position, operation) in hit.into_iter().take(OPERATIONS_MAX).enumerate() {
+            self.pick([operation.begin], if position < related { Linked } else { Nearby });
+        }
+    }
+
+    /// Notes the files with losses that their servers complain about afterwards.
+    pub(super) fn note_files_in(&mut self, complaints: &[LoggedComplaint<'_>]) {
+        for outage in &self.run.overview.power_losses {
+            let own = complaints
+                .iter()
+                .filter(|line| line.event.node == Some(outage.node) && line.event.at >= outage.at);
+            let lines: Vec<&str> = own.take(COMPLAINTS_MAX).map(|line| line.text).collect();
+            let paths = outage.loss.losses.iter().map(|loss| loss.path.to_string());
+            self.files.extend(
+                paths.filter(|path| lines.iter().any(|line| line.contains(&shown_path(path)))),
+            );
+        }
+    }
+}

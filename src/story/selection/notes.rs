@@ -1,0 +1,218 @@
+//! Picks what nodes say themselves: the notes of Rust nodes, and the log lines of programs.
+
+use std::cmp::Reverse;
+
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::printable::excerpt;
+use elara_base::primitives::sorted::SortedSet;
+use elara_base::primitives::time::Instant;
+use elara_base::words::log_lines::{Gravity, gravity, masked, message};
+use elara_run::report::{
+    Claim, Event, Evidence, Fact, Interest, Membership, Note, NoteKind, Observation, Ownership,
+    Severity, ViolationKind, ViolationReport,
+};
+use elara_workloads::proof::HistoryProof;
+
+use crate::Relevance::{self, Context, Essential, Linked};
+use crate::selection::Selection;
+
+/// The servers whose last words are shown if work is left undone.
+const STALLED_MAX: usize = 2;
+
+/// A line of a log that has a sign of trouble, and of whose form a healthy start has none.
+pub(super) struct LoggedComplaint<'a> {
+    pub event: &'a Event,
+    pub text: &'a str,
+    gravity: Gravity,
+}
+
+/// The note of an event, if it has words.
+pub(super) fn note_of(event: &Event) -> Option<&Note> {
+    match &event.fact {
+        Fact::Note(note) if note.state.is_none() && !note.text.is_empty() => Some(note),
+        _ => None,
+    }
+}
+
+/// Whether an event is a note in which a node objects to its own decision.
+pub(super) fn is_flagged(event: &Event) -> bool {
+    note_of(event).is_some_and(|note| !note.contradicted_by.is_empty())
+}
+
+impl<'a> Selection<'a> {
+    fn notes(&self) -> impl DoubleEndedIterator<Item = (&'a Event, &'a Note)> + Clone + use<'a> {
+        self.index.notes().iter().filter_map(|&event| Some((event, note_of(event)?)))
+    }
+
+    /// Picks the note that the handler of an event has written nearest to it.
+    pub(super) fn follow_handler(&mut self, event: &Event) {
+        let mut notes = self.index.handler_of(event);
+        // A node may judge several others at once, and claim its opinions later.
+        if let Fact::Claimed(Claim::Membership(Membership::Thinks { of, .. })) = event.fact {
+            let mut own =
+                self.notes().filter(|(own, _)| own.node == event.node && own.at <= event.at);
+            let last =
+                own.rfind(|(_, note)| note.kind == NoteKind::Decision && note.text.mentions(of));
+            notes = last.map(|(last, _)| last).into_iter().collect();
+        }
+        let is_decision = |note: &Note| match note.kind {
+            NoteKind::Members => self.run.faults.contains_key("reconfigure"),
+            NoteKind::Routine | NoteKind::Log | NoteKind::Knows(_) => false,
+            _ => true,
+        };
+        notes.retain(|note| note_of(note).is_some_and(is_decision));
+        let distance = |note: &&Event| (!is_flagged(note), note.number.abs_diff(event.number));
+        if let Some(note) = notes.into_iter().min_by_key(distance) {
+            self.follow_note(note, Context);
+        }
+    }
+
+    /// Picks a note, the origin of its files, and the last other owner of its partition.
+    pub(super) fn follow_note(&mut self, event: &'a Event, relevance: Relevance) {
+        let Some(note) = note_of(event) else { return };
+        self.pick([event], if is_flagged(event) { Essential } else { relevance });
+        if !note.files.is_empty() && note.kind != NoteKind::Files {
+            let origin = self.notes().rfind(|(earlier, other)| {
+                (other.kind, earlier.node) == (NoteKind::Files, event.node)
+                    && earlier.number < event.number
+                    && note.files.iter().all(|file| other.files.contains(file))
+            });
+            self.pick(origin.map(|(origin, _)| origin), Context);
+        }
+        if let Some(partition) = note.partition {
+            let mut claims = self.index.select(Interest::PROTOCOL_CLAIMS, event.number).into_iter();
+            let owner = claims.rfind(|claim| match claim.fact {
+                Fact::Claimed(Claim::Ownership(Ownership::Owns { range, .. })) => {
+                    claim.node != event.node && range.contains(partition)
+                }
+                _ => false,
+            });
+            self.pick(owner, Linked);
+        }
+    }
+
+    /// Picks the flagged note that has most in common with the proof, unless one is picked.
+    pub(super) fn pick_flagged_note(&mut self, violation: &ViolationReport) {
+        if self.picked().any(is_flagged) {
+            return;
+        }
+        let end = *self.period.end();
+        let mut flagged =
+            self.notes().filter(|(event, _)| is_flagged(event) && event.number <= end);
+        let closest = flagged.clone().max_by_key(|(event, note)| {
+            let key =
+                note.key.as_ref().map_or(0, |key| if self.keys.contains(key) { 1 } else { -1 });
+
+            (key, self.touched.contains(&event.number), self.is_at_picked_node(event))
+        });
+        let Some((closest, note)) = closest else { return };
+        // A node that is stuck repeats its note, and a replica repeats that of its leader.
+        let first = flagged.find(|(event, _)| {
+            let is_replicated =
+                note.kind == NoteKind::Replicated && self.period.contains(&event.number);
+            let is_stuck =
+                violation.property.is_liveness() && !self.touched.contains(&closest.number);
+            event.fact == closest.fact && (is_replicated || is_stuck)
+        });
+        self.follow_note(first.map_or(closest, |(first, _)| first), Essential);
+    }
+
+    /// The complaints of all programs until the violation, in order.
+    pub(super) fn complaints(&self) -> Vec<LoggedComplaint<'a>> {
+        let overview = &self.run.overview;
+        // Without a sign of readiness, the set-up is over before the servers have started.
+        let success = self.index.operations().first().and_then(|first| first.succeeded());
+        let started = success.map(|answer| answer.at).or(overview.setup_end).unwrap_or_default();
+        let healthy_until =
+            overview.faults.iter().map(|span| span.from).fold(started, Instant::min);
+        let (mut healthy, mut complaints) = (SortedSet::new(), Vec::new());
+        for (event, note) in self.log_lines().take_while(|(event, _)| event.number <= self.last) {
+            let (text, gravity) = (&*note.text, gravity(&note.text));
+            let form = || masked(&message(text), &overview.cluster.names);
+            if gravity > Gravity::Plain && event.at < healthy_until {
+                healthy.insert(form());
+            } else if gravity > Gravity::Plain && !healthy.contains(&form()) {
+                complaints.push(LoggedComplaint { event, text, gravity });
+            }
+        }
+        complaints
+    }
+
+    fn log_lines(&self) -> impl DoubleEndedIterator<Item = (&'a Event, &'a Note)> + use<'a> {
+        self.notes().filter(|(_, note)| note.kind == NoteKind::Log)
+    }
+
+    /// Picks the gravest complaint. If work is left undone, also the last line about it, or else
+    /// the last words of the servers that should have done it.
+    pub(super) fn pick_log_lines(
+        &mut self,
+        violation: &ViolationReport,
+        proof: &HistoryProof<'a>,
+        complaints: &mut Vec<LoggedComplaint<'a>>,
+    ) {
+        // The end of a server, or its own report of a bug, is about that server alone.
+        let culprit = violation.found.failed_node();
+        complaints.retain(|line| culprit.is_none() || line.event.node == culprit);
+        self.note_files_in(complaints);
+        complaints.retain(|line| !violation.message.contains(&excerpt(&message(line.text))));
+        let is_unanswered = violation.severity() == Severity::NoAnswer;
+        let in_time = complaints
+            .iter()
+            .filter(|line| is_unanswered || self.period.contains(&line.event.number));
+        let gravest = in_time.min_by_key(|line| (line.event.node.is_none(), Reverse(line.gravity)));
+        self.pick(gravest.map(|line| line.event), Linked);
+
+        let is_undone = violation.severity() == Severity::WrongAnswer
+            && violation.found.kind != ViolationKind::Safety;
+        if !self.run.overview.has_servers || !is_unanswered && !is_undone {
+            return;
+        }
+        if let Some(job) = proof.missed.map(|job| job.invoked.operation.value.to_string()) {
+            // Libraries log a job like a call, with its argument in parentheses.
+            let names_job =
+                |note: &Note| note.text.split(['(', ')']).skip(1).any(|part| part == job);
+            let last = self
+                .log_lines()
+                .rfind(|(event, note)| self.period.contains(&event.number) && names_job(note));
+            if let Some((line, _)) = last {
+                return self.pick([line], Linked);
+            }
+        }
+        let stalled =
+            if is_unanswered { self.nodes.iter().copied().collect() } else { self.workers() };
+        for server in stalled.into_iter().take(STALLED_MAX) {
+            self.pick_last_words(server);
+        }
+    }
+
+    /// The servers of the kinds that no client talks to, such as the workers of a queue.
+    fn workers(&self) -> Vec<NodeId> {
+        let cluster = &self.run.overview.cluster;
+        let served = self.index.events().iter().filter_map(|event| match event.fact {
+            Fact::Delivered { from, .. } if from.0 as usize >= cluster.size() => event.node,
+            _ => None,
+        });
+        let served: SortedSet<NodeId> = served.collect();
+        let kinds = cluster
+            .kinds
+            .iter()
+            .filter(|kind| !kind.nodes.iter().any(|node| served.contains(node)));
+        kinds.flat_map(|kind| kind.nodes.iter().copied()).collect()
+    }
+
+    /// Picks the last line of a server, and what its kernel says that it waits for in the end.
+    fn pick_last_words(&mut self, server: NodeId) {
+        let mut own = self.log_lines().filter(|(event, _)| event.node == Some(server));
+        let last = own.rfind(|(_, note)| gravity(&note.text) > Gravity::Noise);
+        self.pick(last.map(|(event, _)| event), Linked);
+        let mut waiting = self.run.overview.waiting.iter();
+        if let Some((_, awaited)) = waiting.find(|(node, text)| *node == server && !text.is_empty())
+        {
+            let fact = Evidence {
+                actor: Some(server.into()),
+                ..Observation::Waits(awaited.into()).into()
+            };
+            self.evidence.push((fact, Linked));
+        }
+    }
+}

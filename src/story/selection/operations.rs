@@ -1,0 +1,260 @@
+//! Picks the operations of a proof, and what happened while nodes handled them.
+
+use std::time::Duration;
+
+use elara_base::history::{Operation, Value, functions};
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::sorted::SortedMap;
+use elara_run::report::{
+    DiskAction, Event, Fact, Interest, Phase, Severity, TracedOperation, ViolationReport,
+};
+use elara_workloads::proof::HistoryProof;
+
+use crate::Relevance::{Context, Essential, Linked, Nearby};
+use crate::selection::Selection;
+use crate::selection::notes::note_of;
+use crate::servers::{contacted, during, has_data, sent_answer};
+
+/// A reduced run with no more operations than this shows them all.
+const FEW_OPERATIONS: usize = 6;
+/// The sends and deliveries over which a request is followed: two round trips.
+const HOPS_MAX: usize = 8;
+/// Its effects are looked for until this long after its end, and among this many events.
+const AFTERMATH: Duration = Duration::from_millis(200);
+const EVENTS_MAX: usize = 50_000;
+
+/// The keys that an operation is about.
+pub(super) fn keys(operation: &Operation) -> Vec<Value> {
+    match (&*operation.function, &operation.value) {
+        (functions::BALANCES, Value::List(accounts)) => accounts.to_vec(),
+        (functions::TRANSACTION, steps) => {
+            steps.elements().iter().filter_map(|step| step.elements().get(1).cloned()).collect()
+        }
+        _ => vec![operation.key.clone()],
+    }
+}
+
+/// The number of the event that ends an operation; the greatest number if there is none.
+pub(super) fn end_of(operation: &TracedOperation<'_>) -> u64 {
+    operation.end.map_or(u64::MAX, |(end, _)| end.number)
+}
+
+impl<'a> Selection<'a> {
+    pub(super) fn pick_proof(&mut self, violation: &ViolationReport, proof: &HistoryProof<'a>) {
+        let Some(&wrong) = proof.operations.first() else { return };
+        let from = proof.operations.iter().map(|operation| operation.begin.number).min();
+        // A checker of whole histories reports long after the last answer that it needs.
+        let ends = proof.operations.iter().map(|operation| end_of(operation).min(self.last));
+        let to = ends.max().filter(|_| violation.severity() == Severity::WrongAnswer);
+        self.period = from.unwrap_or(0)..=to.unwrap_or(self.last);
+        for (position, operation) in proof.operations.iter().enumerate() {
+            self.follow_operation(operation, position == 0);
+            if violation.severity() != Severity::NoAnswer {
+                self.follow_entry_of(operation);
+            }
+        }
+        if violation.severity() == Severity::NoAnswer
+            && self.picked().all(|event| note_of(event).is_none())
+        {
+            self.pick_work_during(wrong);
+        }
+        if let Some(update) = proof.missed {
+            self.pick_sightings(update, wrong);
+            self.follow_packets(update);
+        }
+        if !self.run.overview.has_servers
+            && self.index.select(Interest::CLAIMS, self.last).is_empty()
+        {
+            for operation in [wrong].into_iter().chain(proof.missed) {
+                self.pick_messages(operation);
+            }
+        }
+    }
+
+    /// Picks an operation, a message that it has lost, and optionally a note about it.
+    pub(super) fn follow_operation(&mut self, operation: &'a TracedOperation<'a>, with_note: bool) {
+        self.pick([operation.begin], Essential);
+        self.touched.insert(end_of(operation));
+        self.keys.extend(keys(&operation.invoked.operation));
+        self.nodes.extend(self.answer(operation).and_then(|sent| sent.node));
+        if self.run.overview.has_servers {
+            self.nodes
+                .extend(contacted(self.words, operation).iter().map(|server| NodeId(server.0)));
+            let failure = operation.end.filter(|(_, ended)| {
+                ended.operation.function == functions::RUN && ended.phase == Phase::Fail
+            });
+            return self.pick(failure.map(|(end, _)| end), Essential);
+        }
+        let effects = self.effects(operation);
+        self.touched.extend(effects.iter().map(|event| event.number));
+        let is_explanation =
+            |event: &&Event| note_of(event).is_some() && event.number < end_of(operation);
+        let (request, client) =
+            (operation.invoked.request, self.words.endpoint_of(operation.begin));
+        let arrival = self.index.arrivals(request).pop();
+        let mut notes = effects.iter().copied().filter(is_explanation);
+        let own =
+            notes.clone().find(|note| arrival.is_some_and(|arrival| note.cause == arrival.cause));
+        if let Some(note) = own.or(notes.next_back()).filter(|_| with_note) {
+            self.follow_note(note, Context);
+        }
+        if operation.invoked.operation.is_read() {
+            return;
+        }
+        let losses = effects.into_iter().filter_map(|event| match event.fact {
+            Fact::Lost { to, .. } => Some((event, to)),
+            _ => None,
+        });
+        if let Some((reply, _)) = losses.clone().find(|(_, to)| Some(*to) == client) {
+            let retry = arrival.filter(|retry| retry.number > reply.number);
+            self.pick([reply].into_iter().chain(retry), Linked);
+        } else if self.index.applications(request).is_empty() {
+            // Once it is applied, the claims about it say more than any single message.
+            let nearest = losses.min_by_key(|(_, to)| !self.nodes.contains(&NodeId(to.0)));
+            self.pick(nearest.map(|(loss, _)| loss), Linked);
+        }
+    }
+
+    /// The event in which a node has sent the answer to an operation.
+    fn answer(&self, operation: &TracedOperation<'_>) -> Option<&'a Event> {
+        if self.run.overview.has_servers {
+            return sent_answer(self.words, operation);
+        }
+        self.inputs(operation.end?.0).nth(1).filter(|sent| sent.node.is_some())
+    }
+
+    /// The events on the chain of causes from an invocation to its end, the last one first.
+    fn path(&self, operation: &TracedOperation<'_>) -> Vec<&'a Event> {
+        let inputs = operation.end.into_iter().flat_map(|(end, _)| self.inputs(end));
+        inputs.take_while(|input| input.number > operation.begin.number).collect()
+    }
+
+    /// The events of the handlers that a request has led to, or that have led to its answer.
+    fn effects(&self, operation: &TracedOperation<'_>) -> Vec<&'a Event> {
+        let mut hops: SortedMap<u64, usize> =
+            self.path(operation).iter().map(|input| (input.number, HOPS_MAX)).collect();
+        let request = operation.invoked.request;
+        for event in self.index.applications(request) {
+            hops.insert(event.cause, HOPS_MAX - 2);
+        }
+        for event in self.index.arrivals(request) {
+            hops.insert(event.cause, 0);
+        }
+        let until = operation.ended().map(|ended| ended.at + AFTERMATH);
+        let later = self.index.after(operation.begin.number).iter().take(EVENTS_MAX);
+        let mut effects = Vec::new();
+        for event in later.take_while(|event| until.is_none_or(|until| event.at <= until)) {
+            let Some(&count) = hops.get(&event.cause).filter(|_| event.node.is_some()) else {
+                continue;
+            };
+            effects.push(event);
+            let travels = matches!(
+                event.fact,
+                Fact::Sent { .. } | Fact::Delivered { .. } | Fact::Replied { .. }
+            );
+            if travels && count < HOPS_MAX {
+                hops.insert(event.number, count + 1);
+            }
+        }
+        effects
+    }
+
+    /// Nodes without claims show their protocol only in messages. Picks the one that has completed
+    /// an operation, and the last one of the rarest type that its node got before, such as a vote.
+    fn pick_messages(&mut self, operation: &TracedOperation<'_>) -> Option<()> {
+        let size = self.run.overview.cluster.size();
+        let kind_of = |event: &Event| match event.fact {
+            Fact::Delivered { from, kind, .. } if (from.0 as usize) < size => {
+                event.node.and(Some(kind))
+            }
+            _ => None,
+        };
+        let path = self.path(operation).into_iter().filter(|event| kind_of(event).is_some());
+        let path: Vec<&Event> = path.take(2).collect();
+        self.pick(path.iter().copied(), Context);
+        let actor = path.last().copied().or_else(|| self.answer(operation))?;
+        let mut kinds: SortedMap<&str, (usize, Option<&Event>)> = SortedMap::new();
+        for event in self.index.before(actor.number) {
+            let Some(kind) = kind_of(event) else { continue };
+            let (count, last) = kinds.entry(kind).or_default();
+            *count += 1;
+            *last = (event.node == actor.node).then_some(event).or(*last);
+        }
+        let received = kinds.values().filter_map(|(count, last)| Some((count, (*last)?)));
+        self.pick(received.min_by_key(|(count, _)| **count).map(|(_, last)| last), Nearby);
+        Some(())
+    }
+
+    /// Notes the files that were written for an update. Of servers, picks the first lost packet.
+    fn follow_packets(&mut self, update: &TracedOperation<'_>) {
+        let meanwhile = during(self.words, update);
+        self.files.extend(meanwhile.iter().filter_map(|event| match &event.fact {
+            Fact::Disk { action: DiskAction::Write, file, .. } => {
+                Some(file.get()?.path.to_string())
+            }
+            _ => None,
+        }));
+        let later = self.index.after(update.begin.number).iter().take(EVENTS_MAX);
+        let mut losses =
+            later.filter(|event| matches!(event.fact, Fact::Lost { kind, .. } if has_data(kind)));
+        let sent_meanwhile = update.begin.number..end_of(update);
+        self.pick(
+            losses.find(|loss| loss.node.is_some() && sent_meanwhile.contains(&loss.cause)),
+            Context,
+        );
+    }
+
+    /// Picks the first note of the node that was slow to answer.
+    fn pick_work_during(&mut self, late: &TracedOperation<'_>) {
+        let node = self.answer(late).and_then(|sent| sent.node);
+        let mut own =
+            during(self.words, late).iter().filter(|event| node.is_some() && event.node == node);
+        self.pick(own.find(|event| note_of(event).is_some()), Context);
+    }
+
+    /// If a list lacks an element, other reads at the same node tell a lag from a loss, and its
+    /// time. Picks the last one that has it, the next one, and the first that has it again.
+    fn pick_sightings(&mut self, update: &TracedOperation<'_>, wrong: &TracedOperation<'_>) {
+        let Operation { key, value, .. } = &update.invoked.operation;
+        let has = |read: &TracedOperation<'_>| match &read.succeeded()?.operation.value {
+            Value::List(elements) if read.invoked.operation.is_read() => {
+                Some(elements.contains(value))
+            }
+            _ => None,
+        };
+        let node = |read: &TracedOperation<'_>| self.answer(read).and_then(|sent| sent.node);
+        let (mut reads, reader) = (self.index.operations_on(key, u64::MAX), node(wrong));
+        reads.retain(|read| has(read).is_some() && node(read) == reader);
+        let (earlier, later) =
+            reads.split_at(reads.partition_point(|read| read.begin.number < wrong.begin.number));
+        if let Some(seen) = earlier.iter().rposition(|read| has(read) == Some(true)) {
+            let miss = earlier.get(seen + 1);
+            self.period =
+                earlier[seen].begin.number..=miss.map_or(*self.period.end(), |miss| end_of(miss));
+            self.pick([&earlier[seen]].into_iter().chain(miss).map(|read| read.begin), Context);
+        }
+        self.pick(
+            later.iter().find(|read| has(read) == Some(true)).map(|read| read.begin),
+            Context,
+        );
+    }
+
+    /// A shrunk run needs each of its operations. Of the final reads, one shows a lost write.
+    pub fn pick_all_operations_if_few(&mut self, violation: &ViolationReport) {
+        let of_clients = self.index.operations().iter().filter(|operation| {
+            operation.begin.number <= self.last
+                && operation.invoked.client.index() < self.run.overview.clients.len()
+        });
+        let (inputs, final_reads): (Vec<&TracedOperation<'_>>, Vec<_>) =
+            of_clients.partition(|operation| operation.begin.at < self.run.audit());
+        if inputs.len() <= FEW_OPERATIONS {
+            let witness = final_reads.into_iter().rfind(|read| {
+                violation.severity() == Severity::DataLoss
+                    && read.succeeded().is_some()
+                    && self.keys.contains(&read.invoked.operation.key)
+            });
+            self.pick(inputs.into_iter().map(|operation| operation.begin), Linked);
+            self.pick(witness.map(|read| read.begin), Context);
+        }
+    }
+}

@@ -1,0 +1,137 @@
+//! A violation in the terms of a client: an old value, an impossible sum, or an unexplained answer.
+
+use elara_base::history::{HistoryEvent, Operation, Phase, Value, functions, logs};
+use elara_base::primitives::ids::RequestId;
+use elara_base::primitives::sorted::{SortedMap, SortedSet};
+use elara_base::primitives::time::Instant;
+use elara_base::trace::index::TracedOperation;
+use elara_base::words::format_duration;
+use elara_base::words::operations::{answer, noun};
+use elara_checkers::Violation;
+
+use crate::proof::TracedHistory;
+use crate::proof::staleness::{StaleRead, ends_before, replaced, returned};
+
+/// The headline for a read of a counter, if no choice among its additions comes to that much or
+/// that little.
+pub(super) fn impossible_sum(
+    history: &TracedHistory<'_>,
+    read: &TracedOperation<'_>,
+) -> Option<String> {
+    let found = i128::from(returned(read)?.as_int()?);
+    let mut updates =
+        history.words.index().operations_on(&read.invoked.operation.key, read.end?.0.number);
+    updates.retain(|update| {
+        !update.invoked.operation.is_read()
+            && update.ended().is_none_or(|end| end.phase != Phase::Fail)
+    });
+    updates.first()?;
+    let (mut least, mut greatest) = (0, 0);
+    for update in updates {
+        let Operation { function, value, .. } = &update.invoked.operation;
+        let is_addition = matches!(&**function, "add" | functions::INCREMENT);
+        let delta = i128::from(value.as_int().filter(|_| is_addition)?);
+        let otherwise = if ends_before(update, read) { delta } else { 0 };
+        least += delta.min(otherwise);
+        greatest += delta.max(otherwise);
+    }
+    let limit = match found {
+        _ if found < least => format!("at least {least}"),
+        _ if found > greatest => format!("at most {greatest}"),
+        _ => return None,
+    };
+    let request = history.words.request(read.invoked.request);
+    Some(format!("{request} returns {found}, but the additions until then come to {limit}"))
+}
+
+/// The headline for an answer that no `order` explains.
+pub(super) fn unexplained_answer(
+    history: &TracedHistory<'_>,
+    wrong: &TracedOperation<'_>,
+    order: &str,
+) -> Option<String> {
+    let answer = answer(&wrong.invoked.operation, &wrong.succeeded()?.operation);
+    let outcome = answer.map_or_else(|| "succeeds".to_owned(), |it| format!("returns {it}"));
+    let request = history.words.request(wrong.invoked.request);
+    Some(format!("{request} {outcome}, which no {order} explains"))
+}
+
+/// `3 ms after`, or `right after`.
+pub(super) fn time_after(earlier: Instant, later: Instant) -> String {
+    if earlier == later {
+        "right after".into()
+    } else {
+        format!("{} after", format_duration(later.since(earlier)))
+    }
+}
+
+pub(super) fn stale_read(
+    history: &TracedHistory<'_>,
+    read: &TracedOperation<'_>,
+    stale: &StaleRead<'_>,
+) -> Option<String> {
+    let (update, acknowledged) = (stale.missed.invoked, stale.missed.ended()?);
+    let after = time_after(acknowledged.at, read.invoked.at);
+    let update_noun = match (&*update.operation.function, &acknowledged.operation.value) {
+        (functions::WRITE, value) => format!("write of {value}"),
+        (functions::DELETE, _) => "deletion".into(),
+        (functions::INCREMENT, Value::Int(sum)) => format!("increment to {sum}"),
+        _ => noun(&update.operation),
+    };
+    let allowed = match stale.allowed {
+        bound if bound.is_zero() => String::new(),
+        bound => format!(", though the staleness bound is {}", format_duration(bound)),
+    };
+    let [reader, writer] =
+        [read.invoked.client, update.client].map(|client| history.words.client(client));
+    let key = &update.operation.key;
+    let finds = match returned(read) {
+        Some(value) => format!("{reader} reads {value} from key {key}"),
+        None => format!("{reader}'s CAS finds {} in key {key}", replaced(read)?),
+    };
+    Some(format!("{finds}, {after} {writer}'s {update_noun} was acknowledged{allowed}"))
+}
+
+/// Whether a final read, from the time `audit` on, still returns a write that the final log lacks.
+/// Its node then does not follow the last leader.
+#[must_use]
+pub fn is_still_read(history: &[HistoryEvent], audit: Instant, violation: &Violation) -> bool {
+    let lost: SortedSet<RequestId> = violation.requests.iter().copied().collect();
+    let (mut invoked, mut updates, mut last_updates) =
+        (SortedMap::new(), Vec::new(), SortedMap::new());
+    for event in history {
+        let Operation { key, value: result, .. } = &event.operation;
+        if event.phase == Phase::Invoke {
+            invoked.insert(event.process, event);
+        } else if let Some(call) =
+            invoked.remove(&event.process).filter(|_| event.phase == Phase::Ok)
+        {
+            if !call.operation.is_read() {
+                last_updates.insert(key, call.request);
+                updates.extend(lost.contains(&call.request).then_some((call, result)));
+            } else if call.at >= audit
+                && updates.iter().any(|(update, answer)| {
+                    let is_last = last_updates.get(key) == Some(&update.request);
+                    update.operation.key == *key
+                        && shows(result, &update.operation, answer, is_last)
+                })
+            {
+                return true;
+            }
+        }
+    }
+    false
+}
+
+/// Whether the result of a read shows an update that had this answer. Sums and deletions are not
+/// unique, so they show only the last update of a key.
+fn shows(read: &Value, update: &Operation, answer: &Value, is_last: bool) -> bool {
+    match &*update.function {
+        functions::CAS => update.value.elements().last() == Some(read),
+        functions::APPEND => read.elements().contains(&update.value),
+        functions::SEND => logs::events(read).any(|(_, event)| *event == update.value),
+        functions::INCREMENT => is_last && read == answer,
+        functions::DELETE => is_last && *read == Value::Nil,
+        _ => *read == update.value,
+    }
+}

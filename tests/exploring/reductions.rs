@@ -1,0 +1,80 @@
+//! A sweep finds by experiment which faults its failures need, and tells bugs apart by them.
+
+use elara::prelude::*;
+use elara_base::primitives::time::LocalTime;
+use elara_explore::merge::{ShardReport, merge};
+use elara_explore::seeds::{Seeds, Shard};
+use elara_explore::summary::SweepReport;
+use elara_explore::sweep::{SweepOptions, sweep};
+
+/// Has two bugs that break one invariant: it survives neither a restart nor a pause.
+#[derive(Debug, Default)]
+struct Fragile {
+    last_tick: Option<LocalTime>,
+    is_broken: bool,
+}
+
+const TICK: Duration = Duration::from_millis(10);
+
+impl Node for Fragile {
+    type Message = ();
+    type Timer = ();
+
+    fn on_start(&mut self, ctx: &mut Context<'_, Self>) {
+        let (mut journal, starts) =
+            Journal::open(&mut ctx.disk(), "starts").expect("no disk fails");
+        journal.append(&mut ctx.disk(), &[]).expect("no disk fails");
+        self.is_broken = !starts.is_empty();
+        ctx.set_timer((), TICK);
+    }
+
+    fn on_timer(&mut self, (): (), ctx: &mut Context<'_, Self>) {
+        let last = self.last_tick.replace(ctx.now());
+        self.is_broken |= last.is_some_and(|last| ctx.now().since(last) > 5 * TICK);
+        ctx.set_timer((), TICK);
+    }
+}
+
+fn swept(from: u64, shard: Option<Shard>) -> SweepReport {
+    let json = r#"{ "elara": 1, "name": "fragile", "system": { "kind": "own" }, "cluster": { "nodes": 3 },
+        "workload": { "clients": [] }, "duration": "3s", "quiet": "200ms", "nemesis": [
+        { "every": "100ms", "partition": { "isolate": "any" }, "for": "50ms" },
+        { "every": { "exponential": "2s" }, "pause": "any", "for": "100ms" },
+        { "every": { "exponential": "2s" }, "crash": "any", "restart": "10ms" }] }"#;
+    let system = OwnSystem::new(|_| Fragile::default())
+        .always("whole", |nodes| nodes.iter().all(|node| !node.is_broken));
+    let scenario = elara::scenario::parse(&system, json).expect("it is valid");
+    let options = SweepOptions {
+        seeds: Seeds { from, to: from + 11 },
+        shard,
+        reduces: true,
+        ..SweepOptions::default()
+    };
+    sweep(&system, &scenario, &options).expect("it runs")
+}
+
+#[test]
+fn two_bugs_of_one_property_are_two_groups_and_each_shows_only_its_fault() {
+    let mut groups = swept(1, None).causes;
+    groups.sort_by_key(elara_explore::causes::CauseReport::name);
+    let [crash, pause] = &groups[..] else { panic!("{groups:#?}") };
+    for (group, name, fault) in [(crash, "crash", " crashes"), (pause, "pause", " is paused")] {
+        let text = group.story.join("\n");
+        assert_eq!(group.name(), format!("whole, with {name} faults"));
+        assert!(text.matches(fault).count() == 1 && !text.contains(" are cut"), "{text}");
+        assert!(text.contains("with only 1 of its ") && text.contains(" of at most 40)"), "{text}");
+    }
+}
+
+#[test]
+fn merged_shards_have_the_groups_of_the_whole_sweep() {
+    for (from, of) in [(1, 2), (20, 3), (40, 5)] {
+        let shard = |index| ShardReport {
+            file: String::new(),
+            report: swept(from, Some(Shard { index, of })),
+        };
+        let merged = merge(&(1..=of).map(shard).collect::<Vec<_>>()).expect("all shards are there");
+        let whole = swept(from, None);
+        assert_eq!((merged.causes, merged.failures), (whole.causes, whole.failures));
+    }
+}
