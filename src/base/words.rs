@@ -161,7 +161,7 @@ impl<'a> Words<'a> {
                 let is_repeated = digests.next().is_some_and(|first| first != digest);
                 format!(
                     "{}{}",
-                    if is_repeated { "another entry for " } else { "" },
+                    if is_repeated { "a further entry for " } else { "" },
                     self.request(request)
                 )
             }

@@ -20,11 +20,11 @@ mod window;
 use crate::registry::RegistryEntry;
 
 pub(crate) const CHECKERS: &[RegistryEntry] = &[
-    majority_election::ENTRY,
-    binding_votes::ENTRY,
     election_safety::ENTRY,
     leader_append_only::ENTRY,
     log_matching::ENTRY,
+    majority_election::ENTRY,
+    binding_votes::ENTRY,
     leader_completeness::ENTRY,
     state_machine_safety::ENTRY,
     durability::ENTRY,

@@ -16,6 +16,14 @@ pub const PROGRESS: Property = histories::progress::ENTRY.property;
 /// No term has two leaders.
 pub const ELECTION_SAFETY: Property = log::election_safety::ENTRY.property;
 
+/// A node has applied the writes that a read must show.
+pub const FRESH_READS: Property = log::fresh_reads::ENTRY.property;
+
+/// The rules that one bug breaks in some runs and not in others, or that many bugs break. They
+/// explain a failure well, but do not tell bugs apart.
+pub const INCIDENTAL: [Property; 3] =
+    [log::majority_election::ENTRY.property, log::binding_votes::ENTRY.property, FRESH_READS];
+
 /// The systems that a checker applies to by default.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AppliesTo {

@@ -77,7 +77,7 @@ const GLOSSARY: &[(&str, &str, &[&str])] = &[
     ),
     (
         "root-cause",
-        "The first wrong decision that led to a violation, as far as the trace shows it.",
+        "The wrong decision behind a violation. elara shows the broken rules, and the faults that a failure needs.",
         &["cause"],
     ),
     (

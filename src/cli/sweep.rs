@@ -215,13 +215,6 @@ fn run_job(
         Ok(report) => (report, Ok(())),
         Err(aborted) => (*aborted.report, Err(Failure::cannot_run(&job.name, &aborted.error))),
     };
-    for reduced in report.reduced.values() {
-        let Some(folder) = keep.map(|folder| folder.join("reduced")) else { break };
-        let record = |()| record_failure(&reduced.scenario, &reduced.run, &folder, program);
-        write_errors.extend(
-            files::create_folder(&folder).and_then(record).err().map(|error| error.to_string()),
-        );
-    }
     // A write error is only a notice, because the failure can be reproduced from its seed.
     for error in write_errors {
         program.terminal.notice(&format!("a failure was not written to a file: {error}"));

@@ -1,4 +1,4 @@
-//! Groups the failures of a sweep by their causes, so that one bug is one group.
+//! Groups the failures of a sweep by their causes.
 //!
 //! A bug usually breaks a rule inside the system first. Clients notice later, differently in each run. So the cause of a
 //! failure is the first internal rule that was broken. If only clients noticed, their answers depend on chance, so all wrong
@@ -20,6 +20,7 @@
 //!
 //! Bugs that break the same rule are told apart by experiment. The first few failures of a cause,
 //! its *sample*, are [reduced](crate::reduction), and those that need other faults are other groups.
+//! So one bug has several groups if faults of several classes trigger it.
 
 use std::cmp::Reverse;
 
@@ -143,6 +144,14 @@ fn may_be_the_same(needs: &SortedSet<String>, fewer: &SortedSet<String>) -> bool
     fewer.iter().all(|class| needs.contains(class))
 }
 
+/// Whether a failure has the cause of an example, and all classes of faults that this needs.
+#[must_use]
+pub fn may_belong(failure: &Failure, example: &Failure) -> bool {
+    let own = failure.needs.as_ref().unwrap_or(&failure.faults);
+    failure.cause == example.cause
+        && example.needs.iter().flatten().all(|class| own.contains(class))
+}
+
 /// The position of the example to whose group a failure belongs; `None` if none has its cause. A
 /// failure that was not reduced joins the first one whose faults it has too.
 #[must_use]
@@ -155,8 +164,14 @@ pub fn group_of<'a>(
     let best = of_cause.min_by_key(|(_, example)| {
         let needs = example.needs.as_ref();
         let fits = needs.is_some_and(|needs| may_be_the_same(own, needs));
-        let has_all = needs.is_some_and(|needs| needs.iter().all(|class| own.contains(class)));
-        (example.seed != failure.seed, needs != Some(own), !fits, !has_all, rank(example))
+
+        (
+            example.seed != failure.seed,
+            needs != Some(own),
+            !fits,
+            !may_belong(failure, example),
+            rank(example),
+        )
     });
     best.map(|(position, _)| position)
 }
@@ -179,11 +194,13 @@ pub(super) fn group(
                 if theirs == *needs {
                     rank(other) < rank(failure)
                 } else {
-                    !is_shard && may_be_the_same(needs, theirs)
+                    !is_shard
+                        && other.severity <= failure.severity
+                        && may_be_the_same(needs, theirs)
                 }
             })
         });
-        let unreduced = sample.clone().next().is_none().then_some(&*all[0]);
+        let unreduced = all[0].needs.is_none().then_some(&*all[0]);
         examples.extend(distinct.map(|(failure, _)| failure).chain(unreduced).cloned());
     }
     let report = |example: &Failure| CauseReport::new(0, example.clone(), account(example));
@@ -258,6 +275,19 @@ mod tests {
     fn a_failure_outside_the_sample_joins_a_group_whose_faults_it_has() {
         let needs = ["clock", "clock", "clock", "clock", "crash", "crash disk"];
         assert_eq!(groups(&needs), [(1, 4), (5, 2)]);
+    }
+
+    #[test]
+    fn a_mild_failure_with_fewer_faults_does_not_hide_a_loss_of_data() {
+        let failure = |seed, severity, needs: &[&str]| {
+            let needs = Some(needs.iter().map(ToString::to_string).collect());
+            Failure { seed, severity, needs, ..Failure::default() }
+        };
+        let mut failures = [
+            failure(1, Severity::InternalRule, &["crash"]),
+            failure(2, Severity::DataLoss, &["crash", "pause"]),
+        ];
+        assert_eq!(group(&mut failures, false, |_| Account::default())[0].example.seed, 2);
     }
 
     #[test]

@@ -132,11 +132,19 @@ pub fn add_diagnosis(
     finding
 }
 
-/// Whether any of these losses can be the cause: no rule was broken before it.
+/// Whether any of these losses can be the cause. If a rule was broken, the loss must precede that,
+/// and hit its node or follow a claim of the story: a node can only forget what has happened.
 fn may_explain(story: &Story, run: &RunReport, lost: &[ListedLoss]) -> bool {
+    let shown = story.steps.iter().filter_map(|step| run.recording.event(*step.events.first()?));
+    let first_claim = shown.filter(|event| event.claim().is_some()).map(|event| event.at).min();
     let all = &run.overview.power_losses;
     let mut outages = lost.iter().filter_map(|it| all.get(listed_outage(all, it.fault, it.node)?));
-    outages.any(|outage| story.first_mistake().is_none_or(|mistake| outage.at <= mistake.at))
+    outages.any(|outage| {
+        story.first_mistake().is_none_or(|mistake| {
+            let may_forget = first_claim.is_none_or(|claimed| claimed <= outage.at);
+            outage.at <= mistake.at && (may_forget || mistake.node == Some(outage.node))
+        })
+    })
 }
 
 /// A failure with only the losses that it needs.

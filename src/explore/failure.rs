@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use elara_base::primitives::sorted::SortedSet;
+use elara_checkers::registry::INCIDENTAL;
 use elara_run::expand;
 use elara_run::inputs::record_inputs;
 use elara_run::report::{EarlyStop, Expectation, RunReport, Severity, StopCause, ViolationReport};
@@ -97,10 +98,12 @@ impl Failure {
     }
 }
 
-/// The first broken internal rule; if there is none, the first violation.
+/// The first broken internal rule, preferably not an incidental one; if there is none, the first violation.
 pub(super) fn first_broken(run: &RunReport) -> Option<&ViolationReport> {
     let violations = violations_by_harm(run).into_iter();
-    violations.min_by_key(|it| (it.severity() != Severity::InternalRule, it.at_ns))
+    violations.min_by_key(|it| {
+        (it.severity() != Severity::InternalRule, INCIDENTAL.contains(&it.property), it.at_ns)
+    })
 }
 
 /// The violations that no broken assumption explains: lost writes first, then wrong answers, then the others in the order of

@@ -42,6 +42,8 @@ pub struct ReducedRun {
     pub scenario: Scenario,
     /// The run, without a trace.
     pub run: RunReport,
+    /// Whether a time limit or Ctrl-C has ended the reruns.
+    pub was_stopped: bool,
     /// The number of faults before the violation in the original run.
     faults_before: usize,
     reruns: u64,
@@ -52,7 +54,7 @@ pub struct ReducedRun {
 const fn class(fault: &Fault) -> &'static str {
     match fault {
         Fault::Partition(_) | Fault::Link(_) | Fault::DropMessage(_) => NETWORK,
-        Fault::Crash { .. } | Fault::Stop { .. } => "crash",
+        Fault::Crash { .. } | Fault::Stop { .. } | Fault::Upgrade(_) => "restart",
         Fault::Machine {
             effect: MachineFault::Pause | MachineFault::Freeze | MachineFault::SlowCpu(_),
             ..
@@ -102,8 +104,14 @@ impl ReducedRun {
             affordable => affordable.clamp(RERUNS_MIN, RERUNS_MAX),
         };
         let faults_before = faults(run).count();
-        let best =
-            Self { scenario: listed, run: run.clone(), faults_before, reruns: 0, reruns_max };
+        let best = Self {
+            scenario: listed,
+            run: run.clone(),
+            was_stopped: false,
+            faults_before,
+            reruns: 0,
+            reruns_max,
+        };
         let has_script = system.description().other_hosts.iter().any(|host| host.is_script);
         let keeps_stated = has_script || scenario.watch.is_some();
         let mut reducer =
@@ -112,6 +120,7 @@ impl ReducedRun {
             reducer.remove_classes();
             reducer.remove_single_faults();
         }
+        reducer.best.was_stopped = stop();
         (reducer.best.reruns > 0).then_some(reducer.best)
     }
 
@@ -126,7 +135,9 @@ impl ReducedRun {
     /// The experiment and its result.
     fn sentence(&self) -> String {
         let (seed, before) = (self.run.seed, count_of(self.faults_before as u64, "fault"));
-        let cost = format!("{} of at most {}", count_of(self.reruns, "rerun"), self.reruns_max);
+        let stopped = if self.was_stopped { "stopped after " } else { "" };
+        let cost =
+            format!("{stopped}{} of at most {}", count_of(self.reruns, "rerun"), self.reruns_max);
         match faults(&self.run).count() {
             0 => format!("This is seed {seed} without its {before}: it still fails ({cost})."),
             kept if kept < self.faults_before => {

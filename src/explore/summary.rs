@@ -15,7 +15,7 @@ use crate::failure::Failure;
 use crate::reduction::ReducedRun;
 use crate::seeds::{Seeds, Shard};
 
-/// The maximal number of reasons for unknown verdicts. The first in alphabetical order are kept, the same for all shards.
+/// The maximal number of reasons for unknown verdicts. All shards keep the same ones.
 pub const REASONS_MAX: usize = 100;
 
 /// The result of a sweep over the seeds of one scenario, or of one shard of it.
@@ -304,7 +304,7 @@ impl SweepReport {
     /// the result does not depend on the order of the runs.
     pub(super) fn add_unknown_reason(&mut self, reason: &str, mut runs: UnknownReason) {
         let (all, own, mut words) = (&mut self.unknown_because, form(reason), reason.to_owned());
-        let alike = all.iter().find(|(known, _)| form(known) == own);
+        let alike = all.iter().find(|(known, _)| *known == reason || form(known) == own);
         if let Some((known, earlier)) = alike.map(|(known, runs)| (known.clone(), *runs)) {
             all.remove(&known);
             runs.runs += earlier.runs;
@@ -343,7 +343,11 @@ mod tests {
             let mut report = SweepReport::default();
             for &seed in seeds {
                 let runs = UnknownReason { runs: 1, first_seed: seed, is_tolerated: false };
-                report.add_unknown_reason(&format!("reason {}", seed * 7 % 150), runs);
+                let word: String = [seed % 10, seed % 150 / 10]
+                    .iter()
+                    .map(|letter| char::from(b'a' + *letter as u8))
+                    .collect();
+                report.add_unknown_reason(&format!("n{seed} says {word}"), runs);
             }
             report
         };

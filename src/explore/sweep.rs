@@ -55,7 +55,7 @@ pub struct SweepOptions {
     #[doc(hidden)]
     pub repeats_first: bool,
     /// Whether the first failures of each cause are rerun with fewer faults, to explain them and to
-    /// tell bugs apart. That takes up to 200 further runs for each cause.
+    /// tell bugs apart. That takes up to 40 further runs for each, so it is off by default.
     pub reduces: bool,
 }
 
@@ -160,7 +160,8 @@ pub fn sweep_with_observer(
                     return (run, None);
                 }
                 let reduced = ReducedRun::of(system, scenario, &run, &|| stop().is_some());
-                let needs = reduced.as_ref().map(|reduced| fault_classes(&reduced.run));
+                let finished = reduced.as_ref().filter(|reduced| !reduced.was_stopped);
+                let needs = finished.map(|reduced| fault_classes(&reduced.run));
                 failure.needs = needs.or_else(|| failure.faults.is_empty().then(SortedSet::new));
                 (run, reduced)
             });

@@ -179,7 +179,7 @@ fn sweep_cases(sweep: &SweepReport, xml: &mut String) {
         let is_split = sweep.causes.iter().filter(|other| other.cause == group.cause).count() > 1;
         let cause = &if is_split { group.name() } else { group.cause.clone() };
         *xml += &format!("{}>\n", head(cause));
-        let rule = first_broken.as_ref().map(|rule| format!("\nfirst broken rule: {rule}"));
+        let rule = first_broken.as_ref().map(|rule| format!("\nbroken rule: {rule}"));
         let (story, rule) = (story.join("\n"), rule.unwrap_or_default());
         let text = format!("{story}{rule}\nruns: {runs}\nreplay: {}", example.replay);
         problem(("failure", &example.checker), message, &text, xml);
@@ -278,7 +278,7 @@ mod tests {
         assert_eq!(xml.matches(totals).count(), 2, "{xml}");
         assert_eq!(xml.matches("<testcase ").count(), 4, "{xml}");
         let lost = escaped("c0's write of <7> is lost");
-        let rule = "first broken rule: election-safety: e1 and w1 both lead generation 2";
+        let rule = "broken rule: election-safety: e1 and w1 both lead generation 2";
         let text = format!(
             "Violation: {lost} (durability).\n{rule}\nruns: 2\nreplay: elara run coast.json --seed 7</failure>"
         );

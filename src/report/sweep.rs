@@ -2,7 +2,7 @@
 //! it. The first line is the verdict. The worst few groups have the steps of their stories.
 
 use elara_base::primitives::sorted::SortedMap;
-use elara_explore::causes::{CauseReport, SAMPLE_SIZE, group_of};
+use elara_explore::causes::{CauseReport, SAMPLE_SIZE, group_of, may_belong};
 use elara_explore::failure::Failure;
 use elara_explore::summary::{Stopped, SweepReport};
 
@@ -166,20 +166,24 @@ fn failures(sweep: &SweepReport, style: Style, page: &mut Page) {
         let such_as = if *runs == 1 { "" } else { "; for example" };
         let (count, needs) = (count_of(*runs, "run"), group.needs());
         page.wrapped_field(name, &format!("{count}{such_as}{needs}: {}", group.headline()));
-        if example.needs.is_some() && (index < EXPLAINED_MAX || style.detail == Detail::Verbose) {
-            // The headline and the patterns that were off are on the page already.
-            let story = group.story.get(1 + sweep.without.len()..).unwrap_or_default();
+        if let [_headline, story @ ..] = &group.story[..]
+            && !story.is_empty()
+            && (index < EXPLAINED_MAX || style.detail == Detail::Verbose)
+        {
             for line in story_text(story, page.value_width() - 2).lines() {
                 page.line(&format!("  {line}"));
             }
         } else {
             if let Some(rule) = first_broken {
-                indented(&format!("first broken rule: {rule}"), page);
+                indented(&format!("broken rule: {rule}"), page);
             }
             indented(&group.diagnosis.join(" "), page);
+            if let Some(stop) = &example.stopped {
+                indented(&stop.to_string(), page);
+            }
         }
-        if let Some(stop) = &example.stopped {
-            indented(&stop.to_string(), page);
+        if example.needs.is_some() && !example.faults.is_empty() {
+            indented("The run with all its faults:", page);
         }
         page.line(&format!("  {}", style.colors.paint(TextColor::Bold, &example.replay)));
         if let Some(file) = &example.file {
@@ -189,16 +193,33 @@ fn failures(sweep: &SweepReport, style: Style, page: &mut Page) {
             other_failures(sweep, group, page);
         }
     }
-    let reduced = sweep.failures.iter().filter(|failure| failure.needs.is_some()).count();
-    let is_guessed = |failure: &Failure| failure.needs.is_none() && !failure.faults.is_empty();
-    if reduced > 0 && sweep.failures.iter().any(is_guessed) {
-        page.wrapped_line(&format!(
-            "Up to {SAMPLE_SIZE} runs of each violation were reduced. The others are grouped by the faults that they have."
-        ));
-    }
+    unreduced(sweep, page);
     if sweep.causes.len() > LISTED_MAX {
         let more = sweep.causes.len() - LISTED_MAX;
         page.line(&format!("and {more} more causes (--format json lists all)"));
+    }
+}
+
+/// Says how many failures are in their groups without an experiment, and names one that fits none.
+fn unreduced(sweep: &SweepReport, page: &mut Page) {
+    let mut others = sweep
+        .failures
+        .iter()
+        .filter(|failure| failure.needs.is_none() && !failure.faults.is_empty());
+    let count = others.clone().count();
+    if count == 0 || sweep.failures.iter().all(|failure| failure.needs.is_none()) {
+        return;
+    }
+    let runs = count_of(count as u64, "run");
+    page.wrapped_line(&format!(
+        "Not reduced: {runs}; a sweep reduces {SAMPLE_SIZE} for each broken rule."
+    ));
+    let fits =
+        |failure: &Failure| sweep.causes.iter().any(|group| may_belong(failure, &group.example));
+    if let Some(Failure { seed, .. }) = others.find(|failure| !fits(failure)) {
+        page.wrapped_line(&format!(
+            "Seed {seed} lacks the faults of each example, so it may have another bug."
+        ));
     }
 }
 
@@ -241,7 +262,7 @@ fn outcome(sweep: &SweepReport, style: Style) -> String {
         let causes = match sweep.causes.len() {
             1 if sweep.failures.len() == 1 => String::new(),
             1 => "; for example".to_owned(),
-            causes => format!(", with {causes} causes; the worst"),
+            causes => format!(", in {causes} groups; the worst"),
         };
         (
             TextColor::Red,

@@ -6,7 +6,9 @@ use elara_base::primitives::ids::{ClientId, NodeId};
 use elara_base::primitives::random::Probability;
 use elara_base::primitives::sorted::SortedSet;
 use elara_base::system::{LatencyBounds, ServedBy, SessionSupport, SystemConfig, TimeBounds};
-use elara_checkers::registry::{self, AppliesTo, ELECTION_SAFETY, PANIC, PROGRESS, RegistryEntry};
+use elara_checkers::registry::{
+    self, AppliesTo, ELECTION_SAFETY, FRESH_READS, PANIC, PROGRESS, RegistryEntry,
+};
 use elara_checkers::{
     Bounds, CONVERGES_WITHIN, Check, CheckerOptions, Checkers, Novelty, PartitionedMinority,
     Patience, Property, Severity, Violation, ViolationKind, When,
@@ -20,6 +22,7 @@ use elara_simulation::world::cluster::Cluster;
 use elara_simulation::world::fault::{Fault, MachineFault, Target};
 use elara_simulation::world::nemesis::HealScope;
 use elara_workloads::commands::COMMANDS;
+use elara_workloads::level::{Level, Method};
 
 use crate::RunError;
 use crate::report::RunReport;
@@ -71,13 +74,11 @@ pub fn broken_rules(scenario: &Scenario, run: &RunReport) -> Vec<(Property, Viol
         return broken;
     };
     let is_open = |entry: &&RegistryEntry| {
-        let property @ Property { name, when, severity, .. } = entry.property;
-        let is_disclaimed = scenario.known.iter().any(|known| known.checker == name)
-            || matches!(scenario.checks, Checks::AllBut(_)) && scenario.checks.removes(&property);
+        let Property { name, when, severity, .. } = entry.property;
         let has_held =
             run.held.iter().chain(run.nothing_to_check.keys()).any(|checker| checker == name);
         (when, severity, entry.key()) == (When::Always, Severity::InternalRule, None)
-            && !is_disclaimed
+            && !is_disclaimed(scenario, name)
             && !has_held
     };
     let open = registry::checkers().filter(is_open);
@@ -94,6 +95,19 @@ pub fn broken_rules(scenario: &Scenario, run: &RunReport) -> Vec<(Property, Viol
     }
     broken.sort_by_key(|(_, found)| found.at);
     broken
+}
+
+/// Whether a scenario says that its system does not have a property.
+fn is_disclaimed(scenario: &Scenario, name: &str) -> bool {
+    scenario.known.iter().any(|known| known.checker == name)
+        || matches!(&scenario.checks, Checks::AllBut(off) if off.iter().any(|off| off == name))
+}
+
+/// Whether a scenario accepts reads that are not linearizable.
+fn allows_stale_reads(scenario: &Scenario) -> bool {
+    let is_strict = |level: &Level| matches!(level.method, Method::Linearizable);
+    is_disclaimed(scenario, "linearizability")
+        || scenario.workload.kind.is_some() && !scenario.levels().iter().any(is_strict)
 }
 
 /// The check for an entry of the registry, if the scenario lists it or it fits the system.
@@ -115,6 +129,7 @@ fn built_in(
             }
             false
         }
+        _ if property == FRESH_READS && allows_stale_reads(scenario) => false,
         // The logs of servers claim only roles.
         AppliesTo::EverySystem if scenario.system.deployment.is_some() => property == PANIC,
         // It needs operations in the quiet phase.

@@ -8,7 +8,7 @@ use elara_scenario::Scenario;
 
 use crate::render::Renderer;
 use crate::selection::Selection;
-use crate::{Relevance, StepSource, Story, describe_ablations, step};
+use crate::{Relevance, Story, describe_ablations, step};
 
 /// The nodes that are shown learning what the other run has announced in vain.
 const LEARNERS_MAX: usize = 6;
@@ -39,7 +39,7 @@ fn twin<'a>(event: &Event, other: &'a RunReport) -> Option<&'a Event> {
 
 /// The events that have been picked for the steps of a story.
 fn shown<'a>((run, story): (&'a RunReport, &Story)) -> Vec<&'a Event> {
-    let steps = story.steps.iter().filter(|step| step.source() == StepSource::Event);
+    let steps = story.steps.iter().filter(|step| !step.is_wrong());
     let events = steps.flat_map(|step| {
         let events = step.events.iter().filter_map(|number| run.recording.event(*number));
         // A step also lists the end of its operation, or the sending of its lost message.

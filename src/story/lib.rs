@@ -3,8 +3,10 @@
 //! | sentence | who words it |
 //! |---|---|
 //! | an *event* of the trace | `render`, from that event and those that it refers to |
-//! | a *finding*, or a piece of its evidence | the checker; only a finding calls a step wrong |
+//! | a *finding*, or a piece of its evidence | the checker, or the node that flags its own note |
 //! | an *experiment*: a rerun and its result | the code in `elara_explore` that ran it |
+//!
+//! Only a finding calls a step wrong.
 //!
 //! `selection` guesses which events and findings matter. It returns references and has no words,
 //! and nothing can edit the sentence of a [`StoryStep`]. So a bad guess makes an explanation

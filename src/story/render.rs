@@ -64,14 +64,13 @@ impl Renderer<'_> {
                 "fails".into()
             }
             Fact::DiskLost { .. } => self.losses(&event.fact),
-            Fact::Disk { file, .. } => match file
-                .get()
-                .map(|file| (shown_path(&file.path), &file.new_path))
-            {
-                Some((path, Some(new))) => format!("{clause} (`{path}` to `{}`)", shown_path(new)),
-                Some((path, None)) if !path.is_empty() => format!("{clause} (`{path}`)"),
-                _ => clause,
-            },
+            Fact::Disk { file, .. } => {
+                match file.get().map(|file| (shown_path(&file.path), &file.new_path)) {
+                    Some((path, Some(new))) => format!("{clause} ({path} to {})", shown_path(new)),
+                    Some((path, None)) if !path.is_empty() => format!("{clause} ({path})"),
+                    _ => clause,
+                }
+            }
             Fact::Note(note) => match note.kind {
                 NoteKind::Log => {
                     format!("logs: {}", printable_line(&log_lines::message(&note.text), LINE_MAX))

@@ -97,6 +97,9 @@ impl<'a> Selection<'a> {
         self.pick_evidence(violation, proof.operations.first().copied());
         self.pick_findings(violation, rules);
         self.pick_flagged_note(violation);
+        if !self.has_lead() {
+            self.pick_last_decisions();
+        }
         self.pick_leader();
         let mut complaints = self.complaints();
         self.pick_log_lines(violation, proof, &mut complaints);

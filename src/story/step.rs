@@ -24,7 +24,7 @@ pub enum StepSource {
 /// The order in which a report that lacks room leaves steps out, from the last to go.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Relevance {
-    /// The proof, the findings and the faults. They always stay.
+    /// The proof, the first finding and the faults. They always stay.
     Essential,
     /// Events that the trace links to those.
     Linked,
@@ -165,9 +165,16 @@ pub(crate) fn of_selection(selection: &Selection<'_>, renderer: &Renderer<'_>) -
         relevance: *relevance,
         ..StoryStep::of_evidence(words, fact, end)
     });
-    let findings = selection.findings.iter();
-    let findings =
-        findings.map(|(property, found)| StoryStep::of_finding(words, property.name, found));
+    // A later finding may be only a result of the first.
+    let findings = selection.findings.iter().enumerate();
+    let findings = findings.map(|(position, (property, found))| StoryStep {
+        relevance: if position == 0 || found.mistake.is_some() {
+            Relevance::Essential
+        } else {
+            Relevance::Linked
+        },
+        ..StoryStep::of_finding(words, property.name, found)
+    });
     let mut steps: Vec<StoryStep> = events.chain(evidence).chain(findings).collect();
     sort(&mut steps);
     steps.dedup_by(|next, step| step.absorb(next, words));

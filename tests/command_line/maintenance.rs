@@ -159,7 +159,10 @@ fn a_story_names_the_damage_and_shrinking_keeps_the_upgrade_that_matters() {
         { "at": "400ms", "stop": "db2", "restart": "10ms" },
         { "at": "400ms", "upon": upon, "upgrade": "db1", "version": "bad" },
     ]));
-    assert!(stdout(&place.elara("run s.json --trust")).contains("Not shown: 4 other faults."));
+    assert!(
+        !stdout(&place.elara("run s.json --trust")).contains("Not shown"),
+        "five faults are few"
+    );
     // The story of a shrunk record has all its faults.
     let digest = &place.document("run s.json --trust --format json").0["digest"];
     let failure = json!({ "checker": "exit", "digest": digest, "elara": "0", "command": "x", "shrunk": true });
@@ -170,7 +173,7 @@ fn a_story_names_the_damage_and_shrinking_keeps_the_upgrade_that_matters() {
     let story = stdout(&place.elara("replay r.json --trust -v"));
     for sentence in [
         "db2 has 3 bytes of `wal` zeroed, at offset 1",
-        "this is right after db2 writes 4 bytes to its disk (`wal`)",
+        "this is right after db2 writes 4 bytes to its disk (wal)",
         "an administrator runs `false` against db1; the administrator's command fails",
         "a restart of db1 in the version `bad` begins; this is right after db2 writes: bye",
     ] {
@@ -243,5 +246,5 @@ fn the_story_of_a_trigger_on_a_rename_has_both_names() {
     place.write("db.sh", "sleep 0.5; echo a > draft; mv draft state; exec sleep 100\n");
     let story = stdout(&place.elara("run s.json --trust -v"));
     let words = story.split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(words.contains("db1 renames a file (`draft` to `state`)"), "{story}");
+    assert!(words.contains("db1 renames a file (draft to state)"), "{story}");
 }

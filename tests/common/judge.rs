@@ -238,8 +238,8 @@ fn numbers_of(claim: &Claim) -> Vec<(&'static str, u64)> {
         Claim::Truncate { from: index }
         | Claim::Durable { index }
         | Claim::Commit { index }
-        | Claim::Apply { index, .. }
-        | Claim::Shown { index, .. } => vec![("index", index.0)],
+        | Claim::Apply { index, .. } => vec![("index", index.0)],
+        Claim::Shown { index, mark, .. } => vec![("index", index.0), ("index", mark.0)],
         Claim::Recovered { last, applied, .. } => vec![("index", last.0), ("index", applied.0)],
         Claim::LeaseHeld { token, .. }
         | Claim::LeaseEnded { token, .. }

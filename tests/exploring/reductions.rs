@@ -57,8 +57,8 @@ fn swept(from: u64, shard: Option<Shard>) -> SweepReport {
 fn two_bugs_of_one_property_are_two_groups_and_each_shows_only_its_fault() {
     let mut groups = swept(1, None).causes;
     groups.sort_by_key(elara_explore::causes::CauseReport::name);
-    let [crash, pause] = &groups[..] else { panic!("{groups:#?}") };
-    for (group, name, fault) in [(crash, "crash", " crashes"), (pause, "pause", " is paused")] {
+    let [pause, crash] = &groups[..] else { panic!("{groups:#?}") };
+    for (group, name, fault) in [(crash, "restart", " crashes"), (pause, "pause", " is paused")] {
         let text = group.story.join("\n");
         assert_eq!(group.name(), format!("whole, with {name} faults"));
         assert!(text.matches(fault).count() == 1 && !text.contains(" are cut"), "{text}");

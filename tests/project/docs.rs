@@ -244,7 +244,7 @@ fn claims() -> String {
          checkers read both. A node that claims nothing is checked by its answers only. Each claim is described where it is\n\
          declared, in and below [`src/base/claim.rs`](../../src/base/claim.rs).\n\
          [`docs/examples/replicated-log`](../examples/replicated-log/src/main.rs) makes the claims of a log.\n\
-         [Explanations](../explanation/root-causes.md) derive root causes from the same claims.\n\n\
+         [Explanations](../explanation/root-causes.md) show the same claims, and the rules that they break.\n\n\
          The third column says when a checker runs by default: *always*; *if promised* in the system's `Description`; or\n\
          *unless others are promised*: also if the `Description` has no promises. A scenario can name any checker\n\
          (`checks`). `elara explain` has the sources.\n\n\

@@ -252,22 +252,6 @@ impl Unsynced {
         lost
     }
 
-    /// Whether a loss takes bytes of a write to `path`, the name of that file, or a directory that it is in.
-    #[must_use]
-    pub fn undoes(&self, loss: &Loss, path: &str, write: &CallEffect) -> bool {
-        let CallEffect { inode, bytes, .. } = write;
-        if let Some(change) = self.change_of(loss) {
-            let rest = path.strip_prefix(change.new_path.as_ref().unwrap_or(&change.path));
-            let is_inside = change.is_directory && rest.is_some_and(|it| it.starts_with('/'));
-            return !matches!(change.kind, ChangeKind::Remove | ChangeKind::Attribute(_))
-                && (Some(change.inode) == *inode || is_inside);
-        }
-        self.file_of(loss).zip(loss.part.bytes()).is_some_and(|(file, lost)| {
-            let both = bytes.start.max(lost.start).max(file.first_written)..bytes.end.min(lost.end);
-            Some(file.inode) == *inode && file.loses(&LostPart::Bytes(both))
-        })
-    }
-
     /// The loss of all of it.
     #[must_use]
     pub fn all(&self) -> Vec<Loss> {

@@ -51,16 +51,6 @@ impl Text {
         self
     }
 
-    /// The node with which the text begins, if it begins with one.
-    #[must_use]
-    #[doc(hidden)]
-    pub fn leading_node(&self) -> Option<NodeId> {
-        match self.references.first()? {
-            (Range { start: 0, .. }, Reference::Node(node)) => Some(*node),
-            _ => None,
-        }
-    }
-
     /// Whether the text refers to this node.
     #[must_use]
     #[doc(hidden)]

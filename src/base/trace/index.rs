@@ -5,7 +5,7 @@ use crate::claim::{Claim, Role};
 use crate::history::{HistoryEvent, Phase, Value};
 use crate::primitives::ids::{GroupId, NodeId, RequestId};
 use crate::primitives::sorted::SortedMap;
-use crate::trace::{Event, Fact, Interest, LossReason};
+use crate::trace::{Event, Fact, Interest};
 
 /// An operation of a client, with its events.
 #[derive(Clone, Copy, Debug)]
@@ -170,15 +170,6 @@ impl<'a> TraceIndex<'a> {
         earlier.filter(|it| it.invoked.operation.key == *key).collect()
     }
 
-    /// The losses of messages for one of these reasons, up to and including the event with the number `last`.
-    #[must_use]
-    pub fn losses(&self, reasons: &[LossReason], last: u64) -> Vec<&'a Event> {
-        let mut losses = self.select(Interest::ARRIVALS, last);
-        losses
-            .retain(|it| matches!(&it.fact, Fact::Lost { reason, .. } if reasons.contains(reason)));
-        losses
-    }
-
     /// The nodes that claim entries of a log in this group.
     #[must_use]
     pub fn replicas(&self, group: GroupId) -> Vec<NodeId> {
@@ -194,26 +185,6 @@ impl<'a> TraceIndex<'a> {
         nodes
     }
 
-    /// The requests that one replica executed in two entries of its log, each with the first two such claims.
-    #[must_use]
-    pub fn repeated_executions(&self) -> Vec<(RequestId, &'a Event, &'a Event)> {
-        let position = |event: &Event| match event.fact {
-            Fact::Claimed(Claim::Apply { index, .. }) => index.0,
-            _ => 0,
-        };
-        let requests = self.applications.chunk_by(|one, other| one.0 == other.0);
-        let repeated = requests.filter_map(|claims| {
-            // The node that is first to execute it need not be the first to repeat that.
-            claims.iter().enumerate().find_map(|(count, &(request, second))| {
-                let mut earlier = claims[..count].iter().map(|(_, event)| *event);
-                let first =
-                    earlier.find(|it| (it.node, it.group) == (second.node, second.group))?;
-                (position(first) < position(second)).then_some((request, first, second))
-            })
-        });
-        repeated.collect()
-    }
-
     /// The events at which a request reached a node, in order.
     #[must_use]
     pub fn arrivals(&self, request: RequestId) -> Vec<&'a Event> {
@@ -224,12 +195,6 @@ impl<'a> TraceIndex<'a> {
     #[must_use]
     pub fn applications(&self, request: RequestId) -> Vec<&'a Event> {
         rows(&self.applications, &request).collect()
-    }
-
-    /// The claims about the log entry with this digest ([`Claim::entry`]), in order.
-    #[must_use]
-    pub fn claims_about(&self, digest: u64) -> Vec<&'a Event> {
-        rows(&self.entries, &digest).collect()
     }
 
     /// Whether any node has accepted a Paxos proposal. Votes are then promises.
@@ -294,35 +259,6 @@ impl<'a> TraceIndex<'a> {
             Fact::Claimed(Claim::Role { role: Role::Leader, .. }) => Some(EntryOrigin::NoOp),
             _ => None,
         })
-    }
-
-    /// The last event before `now` that brought `node` a message from `sender`, and the last message since that was lost
-    /// or is still in flight: the event of its loss, or of its sending.
-    #[must_use]
-    pub fn last_heard(
-        &self,
-        now: &Event,
-        node: NodeId,
-        sender: NodeId,
-    ) -> (Option<&'a Event>, Option<&'a Event>) {
-        let (mut lost, mut sent) = (None, None);
-        for event in self.before(now.number).iter().rev() {
-            match event.fact {
-                Fact::Delivered { from, .. }
-                    if (event.node, from) == (Some(node), sender.into()) =>
-                {
-                    return (Some(event), lost.or(sent));
-                }
-                Fact::Lost { to, .. } if (event.node, to) == (Some(sender), node.into()) => {
-                    lost.get_or_insert(event);
-                }
-                Fact::Sent { from, to, .. } if (from, to) == (sender.into(), node.into()) => {
-                    sent.get_or_insert(event);
-                }
-                _ => {}
-            }
-        }
-        (None, lost.or(sent))
     }
 }
 

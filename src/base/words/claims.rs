@@ -197,13 +197,9 @@ impl Words<'_> {
     }
 
     fn ownership(&self, claim: Ownership) -> String {
-        // The numbers may be those of partitions or hashes, rather than the keys of clients.
+        // A single number is usually that of a partition, and not a client's key.
         let keys = |KeyRange { first, last }| {
-            if first == last {
-                format!("range {first}")
-            } else {
-                format!("range {first} to {last}")
-            }
+            if first == last { format!("range {first}") } else { format!("keys {first} to {last}") }
         };
         match claim {
             Ownership::Owns { range, epoch } => format!("owns {} in {epoch}", keys(range)),

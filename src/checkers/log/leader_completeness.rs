@@ -92,13 +92,16 @@ impl LeaderCompleteness {
             let entry = *claimed.get(index).expect("the index is in the log");
             let committed =
                 CommittedEntry { entry, leader: node, leader_generation, at: event.moment() };
-            self.commit_entry(index, committed, log).map_err(|conflict| {
-                // A missing majority says more than the conflict that it leads to.
-                let majority = run
-                    .options
-                    .voters
-                    .map(|all| check_majority(event, index, &committed, log, all));
-                majority.and_then(Result::err).unwrap_or(conflict)
+            self.commit_entry(index, committed, log).map_err(|mut conflict| {
+                let holders =
+                    log.nodes().filter(|(_, node_log)| has_durable(node_log, index, entry)).count();
+                if let Some(voters) = run.options.voters.filter(|voters| 2 * holders <= *voters) {
+                    let copies = format!(
+                        "; this entry is durable on {holders} of {voters} nodes: not a majority"
+                    );
+                    conflict.message = conflict.message.then(copies);
+                }
+                conflict
             })?;
         }
         let committed_through = self.committed_through(node);
@@ -158,6 +161,11 @@ fn log_evidence(now: Moment, node: NodeId, index: LogIndex, log: &ReplicatedLog)
     Evidence::new(now, node, text)
 }
 
+fn has_durable(node_log: &NodeLog, index: LogIndex, entry: LogEntry) -> bool {
+    let log = node_log.on_disk();
+    node_log.lost_through >= index || (log.durable >= index && log.holds(index, entry))
+}
+
 /// At the commit, the entry must be durable on a majority.
 fn check_majority(
     event: &Event,
@@ -166,11 +174,7 @@ fn check_majority(
     log: &ReplicatedLog,
     voters: usize,
 ) -> Result<(), Violation> {
-    let holds = |(_, node_log): &(NodeId, &NodeLog)| {
-        let log = node_log.on_disk();
-        node_log.lost_through >= index
-            || (log.durable >= index && log.holds(index, committed.entry))
-    };
+    let holds = |(_, node_log): &(NodeId, &NodeLog)| has_durable(node_log, index, committed.entry);
     let (holders, needed) = (log.nodes().filter(holds).count(), voters / 2 + 1);
     if holders >= needed {
         return Ok(());
@@ -252,7 +256,7 @@ mod tests {
     #[test]
     fn a_later_leader_with_a_conflicting_entry_is_a_violation() {
         let verdict = committed().append(2, (1, 2), 99).leader(2, 3).check(NAME);
-        assert_violation(&verdict, "node#2 has generation 2");
+        assert_violation(&verdict, "node#2 has an entry of generation 2");
     }
 
     #[test]

@@ -221,7 +221,8 @@ fn reasons_mention_appends_that_were_never_read() {
         found[0].evidence[2..],
         [
             "T5 -> T6: T5 appended 1 to \"y\" before T6 appended 2: T8 read [1, 2]",
-            "T6 -> T5: T6 appended 2 to \"x\" before T5 appended 1: T7 read [2], without 1",
+            "T6 -> T5: T7 read \"x\" = [2], with the 2 of T6 and without the 1 of T5: \
+             unless that append is lost, it came later",
         ]
     );
     let history = concurrent("r x nil; a y 1\n r y nil; a x 1");

@@ -133,8 +133,11 @@ impl<'a> CandidateRunner<'a> {
         whole: &mut RunReport,
     ) -> Result<Option<FailingRun>, ShrinkError> {
         let stop = self.options.stop;
-        let only =
-            Scenario { checks: Checks::Only(vec![self.checker.clone()]), ..scenario.clone() };
+        let mut only = scenario.clone();
+        // The explanation of the record must still know which checkers do not fit the system.
+        if !matches!(&only.checks, Checks::AllBut(off) if !off.contains(&self.checker)) {
+            only.checks = Checks::Only(vec![self.checker.clone()]);
+        }
         let original = if violation_by(whole, &self.checker).is_some() {
             // Other checkers can end a run or prolong its audit, so the failure may need them.
             self.repeat(scenario, whole, &self.run_options()).map(|report| {

@@ -99,7 +99,13 @@ impl Traffic {
             let (is_lost, is_rare) = match end.fact {
                 Fact::Delivered { .. } => (false, false),
                 Fact::Lost { reason, .. } => {
-                    (true, reason == LossReason::Aimed || script.scene.causes.contains(&end.number))
+                    let is_step =
+                        script.scene.story.iter().any(|step| step.events.contains(&end.number));
+                    (
+                        true,
+                        reason == LossReason::Aimed
+                            || is_step && !script.scene.violation.is_empty(),
+                    )
                 }
                 _ => continue,
             };

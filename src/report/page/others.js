@@ -98,7 +98,7 @@ export function sweepPage(element, page, hooks, signal) {
           make("td", {}, make("code", {}, example.replay)),
         ),
       );
-    const titles = ["runs", "an example", "first broken rule", "run it again"].map((title) =>
+    const titles = ["runs", "an example", "broken rule", "run it again"].map((title) =>
       make("th", { scope: "col" }, title),
     );
     if (rows.length > 0) {

@@ -102,7 +102,7 @@ fn a_long_story_keeps_its_mistake_and_its_end_unless_the_report_is_verbose() {
     let (run, story) = (sample::split_brain(), story(40));
     let text = render(&run, Some(&story), NEXT, Style::default());
     assert_eq!(rows(&text, WIDTH), ROWS_MAX, "{text}");
-    assert!(text.contains("mistake: e1 does thing 2."), "{text}");
+    assert!(text.contains("violation of a-rule: e1 does thing 2."), "{text}");
     let shown = text.matches("e1 does thing").count();
     assert!(text.contains(&format!("\n{shown}. 40 s: ")), "the numbers have no gaps: {text}");
     let more = 40 - shown;

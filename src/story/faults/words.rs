@@ -55,8 +55,10 @@ pub(super) fn describe_fault(
             let kind = drop.kind.as_deref().unwrap_or("message");
             let (from, to) = (name(&drop.from), name(&drop.to));
             match drop.nth {
-                0 | 1 => format!("the next {kind} from {from} to {to} is lost"),
-                nth => format!("{kind} number {nth} from now on, from {from} to {to}, is lost"),
+                0 | 1 => format!("the next {kind} from {from} to {to} is to be dropped"),
+                nth => format!(
+                    "{kind} number {nth} from now on, from {from} to {to}, is to be dropped"
+                ),
             }
         }
         Fault::Crash { .. } if nodes.len() > 1 => format!("{names} crash{lasts}"),

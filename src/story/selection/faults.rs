@@ -85,7 +85,12 @@ impl<'a> Selection<'a> {
                 let errors =
                     complaint.into_iter().chain(later.iter().copied().find(|event| is_exit(event)));
                 let relevance = if rank < NEAREST_FAULTS { Context } else { Nearby };
-                self.pick(errors.min_by_key(|error| error.number), relevance);
+                let first = errors.min_by_key(|error| error.number);
+                let is_new = |error: &&Event| {
+                    self.picked()
+                        .all(|known| (known.node, &known.fact) != (error.node, &error.fact))
+                };
+                self.pick(first.filter(is_new), relevance);
             }
         }
     }

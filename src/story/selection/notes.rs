@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::printable::excerpt;
-use elara_base::primitives::sorted::SortedSet;
+use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_base::primitives::time::Instant;
 use elara_base::words::log_lines::{Gravity, gravity, masked, message};
 use elara_run::report::{
@@ -16,8 +16,10 @@ use elara_workloads::proof::HistoryProof;
 use crate::Relevance::{self, Context, Essential, Linked};
 use crate::selection::Selection;
 
-/// The servers whose last words are shown if work is left undone.
-const STALLED_MAX: usize = 2;
+/// The nodes whose last words are shown.
+const NODES_MAX: usize = 3;
+/// The last lines of a log among which the rarest is looked for.
+const LINES_MAX: usize = 2_000;
 
 /// A line of a log that has a sign of trouble, and of whose form a healthy start has none.
 pub(super) struct LoggedComplaint<'a> {
@@ -63,11 +65,16 @@ impl<'a> Selection<'a> {
         notes.retain(|note| note_of(note).is_some_and(is_decision));
         let distance = |note: &&Event| (!is_flagged(note), note.number.abs_diff(event.number));
         if let Some(note) = notes.into_iter().min_by_key(distance) {
-            self.follow_note(note, Context);
+            self.follow_note(note, Linked);
+            if note_of(note).is_some_and(|note| note.kind == NoteKind::Restates) {
+                self.events.retain(|number, (_, relevance)| {
+                    *number != event.number || *relevance == Essential
+                });
+            }
         }
     }
 
-    /// Picks a note, the origin of its files, and the last other owner of its partition.
+    /// Picks a note, the origin of its files, and a newer owner of its partition.
     pub(super) fn follow_note(&mut self, event: &'a Event, relevance: Relevance) {
         let Some(note) = note_of(event) else { return };
         self.pick([event], if is_flagged(event) { Essential } else { relevance });
@@ -83,11 +90,11 @@ impl<'a> Selection<'a> {
             let mut claims = self.index.select(Interest::PROTOCOL_CLAIMS, event.number).into_iter();
             let owner = claims.rfind(|claim| match claim.fact {
                 Fact::Claimed(Claim::Ownership(Ownership::Owns { range, .. })) => {
-                    claim.node != event.node && range.contains(partition)
+                    range.contains(partition)
                 }
                 _ => false,
             });
-            self.pick(owner, Linked);
+            self.pick(owner.filter(|owner| owner.node != event.node), Linked);
         }
     }
 
@@ -115,6 +122,30 @@ impl<'a> Selection<'a> {
             event.fact == closest.fact && (is_replicated || is_stuck)
         });
         self.follow_note(first.map_or(closest, |(first, _)| first), Essential);
+    }
+
+    /// Picks the last decision of each node of the proof. A program has only its log, in which the
+    /// rarest kind of line is the likeliest to be a decision.
+    pub(super) fn pick_last_decisions(&mut self) {
+        let (end, overview) = (*self.period.end(), &self.run.overview);
+        for node in self.nodes.clone().into_iter().take(NODES_MAX) {
+            let own = self
+                .notes()
+                .rev()
+                .filter(|(event, _)| event.node == Some(node) && event.number <= end);
+            let decision = own.clone().find(|(_, note)| {
+                note.kind == NoteKind::Decision
+                    && note.key.as_ref().is_none_or(|key| self.keys.contains(key))
+            });
+            let mut forms: SortedMap<String, (usize, &Event)> = SortedMap::new();
+            let lines = own.filter(|(_, note)| note.kind == NoteKind::Log && !overview.has_servers);
+            for (event, note) in lines.take(LINES_MAX) {
+                forms.entry(masked(&note.text, &overview.cluster.names)).or_insert((0, event)).0 +=
+                    1;
+            }
+            let rarest = forms.values().min_by_key(|(count, last)| (*count, Reverse(last.number)));
+            self.pick(decision.map(|(event, _)| event).or(rarest.map(|(_, last)| *last)), Context);
+        }
     }
 
     /// The complaints of all programs until the violation, in order.
@@ -164,7 +195,9 @@ impl<'a> Selection<'a> {
 
         let is_undone = violation.severity() == Severity::WrongAnswer
             && violation.found.kind != ViolationKind::Safety;
-        if !self.run.overview.has_servers || !is_unanswered && !is_undone {
+        // A failed test does not say whether it has waited for something.
+        let is_test = matches!(violation.property.name, "check" | "commands");
+        if !self.run.overview.has_servers || !(is_unanswered || is_undone || is_test) {
             return;
         }
         if let Some(job) = proof.missed.map(|job| job.invoked.operation.value.to_string()) {
@@ -178,9 +211,18 @@ impl<'a> Selection<'a> {
                 return self.pick([line], Linked);
             }
         }
-        let stalled =
-            if is_unanswered { self.nodes.iter().copied().collect() } else { self.workers() };
-        for server in stalled.into_iter().take(STALLED_MAX) {
+        let mut stalled: Vec<NodeId> = if is_unanswered && !is_test {
+            self.nodes.iter().copied().collect()
+        } else {
+            self.workers()
+        };
+        let has_worked = |server: &NodeId| {
+            self.log_lines().any(|(line, _)| {
+                line.node == Some(*server) && Some(line.at) > self.run.overview.setup_end
+            })
+        };
+        stalled.retain(|server| !is_test || has_worked(server));
+        for server in stalled.into_iter().take(NODES_MAX) {
             self.pick_last_words(server);
         }
     }

@@ -6,7 +6,7 @@ use elara_base::history::{Operation, Value, functions};
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::sorted::SortedMap;
 use elara_run::report::{
-    DiskAction, Event, Fact, Interest, Phase, Severity, TracedOperation, ViolationReport,
+    DiskAction, Event, Fact, Interest, NoteKind, Phase, Severity, TracedOperation, ViolationReport,
 };
 use elara_workloads::proof::HistoryProof;
 
@@ -87,8 +87,13 @@ impl<'a> Selection<'a> {
         }
         let effects = self.effects(operation);
         self.touched.extend(effects.iter().map(|event| event.number));
-        let is_explanation =
-            |event: &&Event| note_of(event).is_some() && event.number < end_of(operation);
+        // Routine work explains the value of a read, or a delay.
+        let shows_routine =
+            operation.invoked.operation.is_read() || self.run.overview.answer_within.is_some();
+        let is_explanation = |event: &&Event| {
+            note_of(event).is_some_and(|note| shows_routine || note.kind != NoteKind::Routine)
+                && event.number < end_of(operation)
+        };
         let (request, client) =
             (operation.invoked.request, self.words.endpoint_of(operation.begin));
         let arrival = self.index.arrivals(request).pop();
@@ -108,7 +113,7 @@ impl<'a> Selection<'a> {
         if let Some((reply, _)) = losses.clone().find(|(_, to)| Some(*to) == client) {
             let retry = arrival.filter(|retry| retry.number > reply.number);
             self.pick([reply].into_iter().chain(retry), Linked);
-        } else if self.index.applications(request).is_empty() {
+        } else if operation.succeeded().is_some() && self.index.applications(request).is_empty() {
             // Once it is applied, the claims about it say more than any single message.
             let nearest = losses.min_by_key(|(_, to)| !self.nodes.contains(&NodeId(to.0)));
             self.pick(nearest.map(|(loss, _)| loss), Linked);

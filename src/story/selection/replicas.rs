@@ -226,6 +226,7 @@ impl<'a> Selection<'a> {
                 && self.index.event(event.cause).is_some_and(|sent| sent.cause == news.cause)
         });
         self.pick([news].into_iter().chain(lost), Linked);
+        self.follow_handler(news);
         Some(())
     }
 }

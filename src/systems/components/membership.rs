@@ -317,6 +317,9 @@ impl Membership {
             let mut records = self.records.select(&[ctx.id()]);
             let sent = Rc::make_mut(&mut records[0].state);
             sent.values.retain(|key, value| previous.values.get(key) != Some(value));
+            ctx.note(|| {
+                Note::from("sends this change only once").contradicted_by("messages may be lost")
+            });
             ctx.broadcast(&MembershipMessage::Records { records, wanted: Vec::new() });
         }
     }

@@ -48,7 +48,7 @@ pub static DESCRIPTION: Description = Description {
         "consensus",
         "progress",
     ]),
-    invariants: &["majority-election", "binding-votes", "fresh-reads", "session-guarantees"],
+    invariants: &["binding-votes", "fresh-reads", "session-guarantees"],
     relies_on: &[Assumption::FixedMembers, Assumption::NoWipedDisks],
     // Each election, and the first chosen value, takes two exchanges.
     times: |config, latencies| TimeBounds {

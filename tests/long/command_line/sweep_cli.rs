@@ -48,7 +48,10 @@ fn every_format_says_what_was_found_and_how_to_run_it_again() {
     assert_eq!(output.status.code(), Some(1));
     assert!(!report.contains("What happened"), "an example is enough: {report}");
     assert_eq!(report.matches("elara replay split.json --seed ").count(), 1, "{report}");
-    assert!(report.contains("3 runs; the clearest: "), "they have one cause: {report}");
+    assert!(
+        report.contains("3 runs; for example, with network faults: "),
+        "they have one cause: {report}"
+    );
     let verbose = out(&place.elara("sweep split.json --seeds 3 --no-remember -v"));
     assert_eq!(verbose.matches("  seed ").count(), 2, "{verbose}");
     assert!(report.starts_with("3 of 3 runs failed; for example: "), "{report}");

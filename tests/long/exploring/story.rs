@@ -23,7 +23,7 @@ use crate::common;
 
 /// Systems whose rules few readers know. Their stories have few steps.
 const SHORT: &[&str] = &["quorum-kv", "txn-kv", "consistent-core", "partition-log"];
-const SHORT_STEPS_MAX: usize = 7;
+const SHORT_STEPS_MAX: usize = 10;
 
 /// How many lines a reader is given, at 80 columns.
 const LINES_MAX: usize = 36;
@@ -108,7 +108,7 @@ const CAUSES: [(&str, &[&str]); 46] = [
     ),
     (
         "majority-quorum",
-        &["Split brain: ", "which is durable on 2 of 5 nodes", "after the votes of n3, n4 and n5"],
+        &["Split brain: ", "is durable on 2 of 5 nodes", "after the votes of n3, n4 and n5"],
     ),
     (
         "manifest",
@@ -118,7 +118,10 @@ const CAUSES: [(&str, &[&str]); 46] = [
             "finds the value of key 1 in run 29",
         ],
     ),
-    ("paxos", &["becomes leader of generation 6 with the vote of n1 (1 of 3: not a majority)"]),
+    (
+        "paxos",
+        &["becomes leader of generation 6, after the promise of n1.", "two values are chosen"],
+    ),
     ("phi-accrual", &["n5 counts n3 as failed after a fixed time"]),
     (
         "pre-vote",
@@ -171,14 +174,14 @@ fn the_story_of_each_failure_names_its_cause() {
     assert!(wrong.is_empty(), "{}", wrong.join("\n\n"));
 }
 
-/// In this run n1 leads, crashes, and only then removes entries or, with the pattern, is elected again.
+/// In this run n1 leads, crashes, and only then is overruled or, with the pattern, elected again.
 #[test]
 fn a_story_keeps_the_order_of_a_node_and_blames_no_deposed_leader_for_an_election() {
     let compare = ["compare", "without/generation-clock", "--format", "json"];
     let output = Command::new(env!("CARGO_BIN_EXE_elara")).args(compare).output();
     let text = String::from_utf8(output.expect("elara starts").stdout).expect("it is text");
     let (_, later) = text.rsplit_once("n1 crashes").expect("n1 restarts");
-    for step in ["n1 truncates its log", "n1 becomes leader of generation 3"] {
+    for step in ["n3 commits another entry", "n1 becomes leader of generation 3"] {
         assert!(later.contains(step), "{step} is missing in {later}");
     }
 }

@@ -30,7 +30,7 @@ fn a_check_that_fails_or_hangs_is_a_violation_with_its_last_words() {
         expect(&folder, 1, RUN, &[&headline, "| 3 jobs left"]);
         let story = story(&folder, &[]);
         assert!(story.contains("7.02 s: administrator gives up the check"), "{story}");
-        assert!(story.contains("as its last line: the consumer stops"), "{story}");
+        assert!(story.contains("app1 logs: the consumer stops"), "{story}");
     }
 }
 

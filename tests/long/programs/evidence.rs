@@ -115,12 +115,12 @@ fn a_story_has_the_first_of_the_new_errors_and_no_line_of_a_healthy_start() {
     let faults = ["1s", "1.5s"].map(|at| json!({ "at": at, "crash": "app", "restart": "100ms" }));
     let keys = json!({ "servers": server(run), "faults": faults, "workload": "commands", "clients": commands("sleep 3; false") });
     let story = story(&folder(&keys), &[]);
-    assert_in_order(&story, &["app1 logs, 2 times in ", ": journal corrupt"]);
+    assert_in_order(&story, &["app1 crashes", "app1 logs: journal corrupt"]);
     assert_eq!(story.matches("app1 logs").count(), 1, "{story}");
 }
 
 #[test]
-fn a_stuck_worker_shows_its_last_line_and_its_silence_and_a_healthy_server_nothing() {
+fn a_stuck_worker_shows_its_last_line_and_its_wait_and_a_healthy_server_nothing() {
     let python = |code: &str| {
         runnable(&format!(
             "python3 -uc 'from socket import *\ns = socket(type=SOCK_DGRAM)\n{code}'"
@@ -133,16 +133,8 @@ fn a_stuck_worker_shows_its_last_line_and_its_silence_and_a_healthy_server_nothi
     let servers = json!({ "broker": { "run": broker }, "worker": { "run": worker } });
     let keys = json!({ "servers": servers, "workload": "commands", "clients": commands(&format!("sleep 6; {ask}; false")) });
     let story = story(&folder(&keys), &[]);
-    let last_line = "worker1 logs, as its last line: ERROR: no more jobs for me";
-    assert_in_order(
-        &story,
-        &[
-            last_line,
-            "worker1 has logged nothing for ",
-            "sent no data for ",
-            "it waits for a timer",
-        ],
-    );
+    let last_line = "worker1 logs: ERROR: no more jobs for me";
+    assert_in_order(&story, &[last_line, "worker1 waits for a timer"]);
     assert!(!story.contains("broker1"), "{story}");
 }
 

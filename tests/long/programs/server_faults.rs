@@ -39,10 +39,7 @@ fn the_kill_of_a_process_is_reported_shrunk_and_replayed() {
     ]);
     let folder = app("sleep 88 & sleep 77; kill -0 $! && kill -SEGV $$", &faults);
     let story = story(&folder, &[]);
-    assert!(
-        story.contains("`sleep 77` killed") && story.ends_with("Not shown: 3 other faults."),
-        "{story}"
-    );
+    assert!(story.contains("`sleep 77` killed") && story.contains("app1 is frozen"), "{story}");
     let parts = ["the command on app1 succeeds", "`sleep 88` paused", "is frozen"];
     expect(&folder, 0, "ELARA_TRUST=1 elara run s.json --logs logs; cat logs/merged.txt", &parts);
     folder.expect(0, "ELARA_TRUST=1 elara shrink s.json --output small.json; test -f small.json");

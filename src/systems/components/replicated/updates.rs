@@ -124,10 +124,7 @@ where
                     self.updates.waiting.add((index, first.generation), deadline, client);
                 }
                 Acknowledge::WhenAppended => {
-                    ctx.note(|| {
-                        Note::from(format!("acknowledges {index} without waiting for its commit"))
-                            .kind(NoteKind::Routine)
-                    });
+                    ctx.note(|| format!("acknowledges {index} without waiting for its commit"));
                     ctx.reply(client, Reply::Ok { value: Value::Nil, version: index.0 });
                 }
             }
