@@ -158,7 +158,7 @@ impl Anomaly {
             ("incompatible-order", _) => "two reads disagree about the appends to a list",
             ("duplicate-elements", _) => "a list has an element twice",
             ("cyclic-versions", _) => "no order of the writes to a key fits the transactions",
-            ("garbage-read", _) => "a transaction reads a value that nobody wrote",
+            ("garbage-read", _) => "a transaction reads a value that nobody had written",
             ("future-read", _) => "a transaction reads its own write before it makes it",
             ("internal", _) => "a read contradicts an earlier step of its own transaction",
             (other, _) => unreachable!("no level forbids {other}"),

@@ -19,8 +19,8 @@
 //! The wording tells more bugs apart, but splits one bug (a missing majority) into three groups.
 //!
 //! Bugs that break the same rule are told apart by experiment. The first few failures of a cause,
-//! its *sample*, are [reduced](crate::reduction), and those that need other faults are other groups.
-//! So one bug has several groups if faults of several classes trigger it.
+//! its *sample*, are [reduced](crate::reduction), and those that need other faults are other
+//! groups. So one bug has several groups if faults of several classes trigger it.
 
 use std::cmp::Reverse;
 
@@ -87,7 +87,8 @@ impl CauseReport {
         format!("{}{}", self.cause, self.needs())
     }
 
-    /// The faults with which the example fails, as the end of a phrase; empty if it was not reduced.
+    /// The faults with which the example fails, as the end of a phrase; empty if it was not
+    /// reduced.
     #[must_use]
     #[doc(hidden)]
     pub fn needs(&self) -> String {

@@ -18,6 +18,7 @@ use std::time::Duration;
 use elara_base::node::unsynced::Loss;
 use elara_base::primitives::distribution::Distribution;
 use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::time::Instant;
 use elara_base::words::losses::loss_clauses;
 use elara_crash::diagnosis::{CrashDiagnosis, diagnose};
 use elara_crash::finding::{CrashFinding, Mistake};
@@ -68,8 +69,8 @@ pub(crate) fn event_cost(system: &dyn System) -> u64 {
     if system.runs_programs() { 20 } else { 1 }
 }
 
-/// Adds [`Story::experiments`] to the story of a run of this scenario, if its violation needs a loss. Returns the finding, if a
-/// mistake was found.
+/// Adds [`Story::experiments`] to the story of a run of this scenario, if its violation needs a
+/// loss. Returns the finding, if a mistake was found.
 pub fn add_diagnosis(
     system: &dyn System,
     scenario: &Scenario,
@@ -101,14 +102,21 @@ pub fn add_diagnosis(
     if has_servers {
         story.experiments.extend(unwritten::next_durable_file(&reruns, &scenario, run, story));
     }
-    if !may_explain(story, run, &lost) || (has_servers && are_too_many_for_servers(&lost)) {
+    // A rule that is broken before any loss points to another bug.
+    let first_mistake = story.first_mistake().map_or(story.at, |step| step.at);
+    if !may_explain(story, run, &lost, first_mistake)
+        || (has_servers && are_too_many_for_servers(&lost))
+    {
         return None;
     }
     // A run without the failure may be far longer than the one that it has ended.
     reruns.events_max =
         (effort == DiagnosisEffort::Brief).then(|| 3 * BRIEF_EVENTS / event_cost(system));
     let cause = LossCause::reduced(&reruns, &scenario, lost.clone())?;
-    if !may_explain(story, run, &cause.losses) || cause.has_faulty_disk() || cause.is_chance() {
+    if !may_explain(story, run, &cause.losses, story.at)
+        || cause.has_faulty_disk()
+        || cause.is_chance()
+    {
         return None;
     }
     let is_cause_known = !reruns.is_exhausted();
@@ -132,9 +140,9 @@ pub fn add_diagnosis(
     finding
 }
 
-/// Whether any of these losses can be the cause. If a rule was broken, the loss must precede that,
-/// and hit its node or follow a claim of the story: a node can only forget what has happened.
-fn may_explain(story: &Story, run: &RunReport, lost: &[ListedLoss]) -> bool {
+/// Whether any of these losses can be the cause. If a rule was broken, the loss must come by
+/// `until`, and hit its node or follow a claim of the story: only the past can be forgotten.
+fn may_explain(story: &Story, run: &RunReport, lost: &[ListedLoss], until: Instant) -> bool {
     let shown = story.steps.iter().filter_map(|step| run.recording.event(*step.events.first()?));
     let first_claim = shown.filter(|event| event.claim().is_some()).map(|event| event.at).min();
     let all = &run.overview.power_losses;
@@ -142,7 +150,7 @@ fn may_explain(story: &Story, run: &RunReport, lost: &[ListedLoss]) -> bool {
     outages.any(|outage| {
         story.first_mistake().is_none_or(|mistake| {
             let may_forget = first_claim.is_none_or(|claimed| claimed <= outage.at);
-            outage.at <= mistake.at && (may_forget || mistake.node == Some(outage.node))
+            outage.at <= until && (may_forget || mistake.node == Some(outage.node))
         })
     })
 }

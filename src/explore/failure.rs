@@ -98,7 +98,8 @@ impl Failure {
     }
 }
 
-/// The first broken internal rule, preferably not an incidental one; if there is none, the first violation.
+/// The first broken internal rule, preferably not an incidental one; if there is none, the first
+/// violation.
 pub(super) fn first_broken(run: &RunReport) -> Option<&ViolationReport> {
     let violations = violations_by_harm(run).into_iter();
     violations.min_by_key(|it| {

@@ -134,7 +134,8 @@ impl ReducedRun {
 
     /// The experiment and its result.
     fn sentence(&self) -> String {
-        let (seed, before) = (self.run.seed, count_of(self.faults_before as u64, "fault"));
+        let (seed, before) =
+            (self.run.seed, count_of(self.faults_before as u64, "fault") + " before the violation");
         let stopped = if self.was_stopped { "stopped after " } else { "" };
         let cost =
             format!("{stopped}{} of at most {}", count_of(self.reruns, "rerun"), self.reruns_max);

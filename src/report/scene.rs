@@ -57,7 +57,8 @@ pub struct Scene {
     pub checker: String,
     /// Whether clients see the violation in their answers.
     pub is_seen: bool,
-    /// The numbers of the events of the first mistake, the latest one first; empty if the story has none.
+    /// The numbers of the events of the first mistake, the latest one first; empty if the story has
+    /// none.
     pub causes: Vec<u64>,
     /// The patterns that were off, each with its naive replacement.
     pub off: Vec<String>,

@@ -92,7 +92,8 @@ impl Renderer<'_> {
             {
                 detail.clear();
                 match last {
-                    // An acceptor claims only the values that it knows as chosen, but may have more.
+                    // An acceptor claims only the values that it knows as chosen, but may have
+                    // more.
                     _ if has_promises => "is back".into(),
                     LogIndex(0) => format!("{clause} with an empty log"),
                     _ => clause,
@@ -168,7 +169,21 @@ impl Renderer<'_> {
             named.clone_from(&all);
         }
         named.truncate(LOSSES_MAX);
-        named.extend((named.len() < all.len()).then(|| "more is lost".to_owned()));
+        if let Fact::DiskLost { details, .. } = loss
+            && named.len() < all.len()
+        {
+            let losses = details.get().into_iter().flat_map(|details| &details.losses);
+            let paths: SortedSet<String> = losses.map(|lost| shown_path(&lost.path)).collect();
+            let is_unnamed = |path: &String| named.iter().all(|clause| !clause.contains(path));
+            let others: Vec<String> =
+                paths.into_iter().filter(is_unnamed).take(LOSSES_MAX).collect();
+            let also = if others.is_empty() {
+                String::new()
+            } else {
+                format!(", also of {}", join_list(others))
+            };
+            named.push(format!("more is lost{also}"));
+        }
         lost_amount(loss).into_iter().chain(named).collect::<Vec<_>>().join("; ")
     }
 

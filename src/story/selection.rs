@@ -226,6 +226,8 @@ impl<'a> Selection<'a> {
                 contradicted.filter(|fact| matches!(fact.actor, Some(Actor::Node(_))))
             {
                 self.follow_evidence(fact, Linked);
+                let from = fact.event.into_iter().fold(*self.period.start(), u64::min);
+                self.period = from..=*self.period.end();
             }
             if let Some(last) = last.filter(|last| last.node.is_some()) {
                 self.nodes.extend(last.node);

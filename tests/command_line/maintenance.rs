@@ -175,7 +175,7 @@ fn a_story_names_the_damage_and_shrinking_keeps_the_upgrade_that_matters() {
         "db2 has 3 bytes of `wal` zeroed, at offset 1",
         "this is right after db2 writes 4 bytes to its disk (wal)",
         "an administrator runs `false` against db1; the administrator's command fails",
-        "a restart of db1 in the version `bad` begins; this is right after db2 writes: bye",
+        "a restart of db1 in the version `bad` begins; this is right after db2 logs: bye",
     ] {
         let words = story.split_whitespace().collect::<Vec<_>>().join(" ");
         assert!(words.contains(sentence), "{sentence}\n{story}");

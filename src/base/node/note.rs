@@ -10,8 +10,8 @@ use crate::primitives::text::Text;
 pub struct Note {
     /// The node's action, as a clause without the subject: `follows n1`.
     pub text: Text,
-    /// A fact that contradicts the decision, as a clause: `n2 is up and leads`. Empty if there is none. An explanation
-    /// shows such a note as flagged by the node.
+    /// A fact that contradicts the decision, as a clause: `n2 is up and leads`. Empty if there is
+    /// none. An explanation shows such a note as flagged by the node.
     pub contradicted_by: Text,
     /// The kind of note.
     #[doc(hidden)]

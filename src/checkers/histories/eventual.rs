@@ -222,7 +222,7 @@ impl Union {
         };
         for &value in &returned {
             let (why, failed) = match self.elements.get(value) {
-                None => ("which nobody added", None),
+                None => ("which nobody had added", None),
                 Some(Element { additions, failed, .. }) if additions.is_empty() => {
                     ("though adding it had failed", *failed)
                 }
@@ -406,7 +406,8 @@ impl Sum {
                 format!("{certain}, and the additions that may also count cannot make up the rest")
             }
             _ if lowest == highest => lowest.to_string(),
-            _ => format!("{lowest} to {highest}"),
+            Some(sum) if sum > highest => format!("at most {highest}"),
+            _ => format!("at least {lowest}"),
         };
         let message = format!("{} returns {returned}, but the sum is {expected}", read.subject());
         Err(Violation::new(event.at, message).because(event).about(read.answer.request))

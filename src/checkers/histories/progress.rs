@@ -125,8 +125,7 @@ impl Progress {
         let but = if self.has_clock_fault && !has_servers { " but those of clocks" } else { "" };
         let though = format!("though all faults{but} are over");
         let fate = match missed.first_end {
-            None if has_servers => format!("never gets a result, {though}"),
-            None => format!("is never answered, {though}"),
+            None => format!("never gets a result, {though}"),
             Some((at, Phase::Ok, _)) => format!(
                 "is answered only after {}, {though}",
                 format_duration(at.since(missed.since))

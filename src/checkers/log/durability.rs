@@ -261,7 +261,7 @@ impl BuiltInChecker for Durability {
         let missing = Observation::Remark(missing.then(reason.clone()));
         let missing = Evidence { at: Some(end), ..missing.into() }.about(*request);
         Verdict::Violation(
-            violation.because(missing).with_summary(Text::quotation(&self.summary(&lost))),
+            violation.because(missing).with_summary(Text::quotation(self.summary(&lost))),
         )
     }
 }

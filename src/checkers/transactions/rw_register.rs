@@ -241,7 +241,7 @@ fn check_writer(
     match table.writer(version) {
         None if *value == Value::Nil => {}
         None => findings.add("garbage-read", table, &[transaction], || {
-            format!("{}, which nobody wrote", reader())
+            format!("{}, which nobody had written", reader())
         }),
         Some(writer) if table.status(writer) == Status::Aborted => {
             findings.add("G1a", table, &[writer, transaction], || {

@@ -87,7 +87,9 @@ pub(super) fn plan(
         .filter_map(|number| script.words.index().event(*number));
     let steps =
         steps.map(|event| event.at.as_nanos()).chain(sentences.last().map(|it| it.moment.1));
-    let end = steps.chain(harm.or(changes.last().copied())).fold(begin, u64::max);
+    // Replicas that differ become a violation only at a deadline, after all steps.
+    let deadline = (scene.checker == "convergence").then_some(scene.focus_ns);
+    let end = steps.chain(deadline).chain(harm.or(changes.last().copied())).fold(begin, u64::max);
     let last = end_of_lesson.unwrap_or_else(|| moment(trace, end));
     let end = last.1;
     changes.retain(|at| *at < end);

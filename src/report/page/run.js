@@ -27,7 +27,8 @@ const VISIBLE = 0.04;
 export function runPage(element, page, hooks, signal) {
   const known = knownOf(page);
   const { events, focus, opening } = known;
-  // At first, two chains of causes are marked: the one to the first mistake, and the one to the violation.
+  // At first, two chains of causes are marked: the one to the first mistake, and the one to the
+  // violation.
   const past = new Set([...known.past(opening), ...known.past(focus)]);
   /** @type {import("./layout.js").View} */
   const view = { at: opening, past, zoom: 1, node: "", off: offAtFirst(known, past), opened: [0, 0], isNarrow: false };

@@ -49,8 +49,9 @@ pub(super) fn key_events(scene: &Scene) -> SortedSet<u64> {
         .collect()
 }
 
-/// The operations, the most important first: the one that the violation names, those of the first mistake, those of the
-/// story, or else others of the violation and others on the same key. Without a story, the latest ones fill the space.
+/// The operations, the most important first: the one that the violation names, those of the first
+/// mistake, those of the story, or else others of the violation and others on the same key. Without
+/// a story, the latest ones fill the space.
 fn operations(scene: &Scene) -> Vec<usize> {
     let steps: SortedSet<u64> = scene.story.iter().flat_map(|step| step.events.clone()).collect();
     let is_step = |it: &SceneOperation| it.events.iter().any(|event| steps.contains(event));

@@ -21,7 +21,7 @@ const FEW_FAULTS: usize = 5;
 const NEAREST_FAULTS: usize = 3;
 /// The operations in flight, and the disks with losses, that are shown for one fault.
 const OPERATIONS_MAX: usize = 3;
-const DISKS_MAX: usize = 2;
+const DISKS_MAX: usize = 3;
 /// The lines of logs that are searched for the names of lost files.
 const COMPLAINTS_MAX: usize = 20;
 
@@ -142,7 +142,7 @@ impl<'a> Selection<'a> {
     }
 
     /// Picks the operations in flight when a fault struck, and the first that began during it and
-    /// suffered. Updates of the proof's keys come first.
+    /// suffered. Of those that update no key of the proof, one is enough.
     fn pick_interrupted(&mut self, began: &Event, span: &FaultSpan, is_prominent: bool) {
         let clients = self.run.overview.clients.len();
         let all = self
@@ -170,7 +170,9 @@ impl<'a> Selection<'a> {
         );
         hit.sort_by_key(|operation| (!is_related(operation), !has_suffered(operation)));
         let related = hit.iter().filter(|operation| is_prominent && is_related(operation)).count();
-        for (position, operation) in hit.into_iter().take(OPERATIONS_MAX).enumerate() {
+        for (position, operation) in
+            hit.into_iter().take(related.clamp(1, OPERATIONS_MAX)).enumerate()
+        {
             self.pick([operation.begin], if position < related { Linked } else { Nearby });
         }
     }
@@ -182,7 +184,7 @@ impl<'a> Selection<'a> {
                 .iter()
                 .filter(|line| line.event.node == Some(outage.node) && line.event.at >= outage.at);
             let lines: Vec<&str> = own.take(COMPLAINTS_MAX).map(|line| line.text).collect();
-            let paths = outage.loss.losses.iter().map(|loss| loss.path.to_string());
+            let paths = outage.loss.losses.iter().map(|loss| loss.path.clone());
             self.files.extend(
                 paths.filter(|path| lines.iter().any(|line| line.contains(&shown_path(path)))),
             );

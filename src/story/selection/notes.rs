@@ -9,7 +9,7 @@ use elara_base::primitives::time::Instant;
 use elara_base::words::log_lines::{Gravity, gravity, masked, message};
 use elara_run::report::{
     Claim, Event, Evidence, Fact, Interest, Membership, Note, NoteKind, Observation, Ownership,
-    Severity, ViolationKind, ViolationReport,
+    Severity, TracedOperation, ViolationKind, ViolationReport,
 };
 use elara_workloads::proof::HistoryProof;
 
@@ -90,7 +90,7 @@ impl<'a> Selection<'a> {
             let mut claims = self.index.select(Interest::PROTOCOL_CLAIMS, event.number).into_iter();
             let owner = claims.rfind(|claim| match claim.fact {
                 Fact::Claimed(Claim::Ownership(Ownership::Owns { range, .. })) => {
-                    range.contains(partition)
+                    range.contains(partition) && self.is_at_picked_node(claim)
                 }
                 _ => false,
             });
@@ -117,8 +117,9 @@ impl<'a> Selection<'a> {
         let first = flagged.find(|(event, _)| {
             let is_replicated =
                 note.kind == NoteKind::Replicated && self.period.contains(&event.number);
-            let is_stuck =
-                violation.property.is_liveness() && !self.touched.contains(&closest.number);
+            let is_stuck = (violation.property.is_liveness()
+                || violation.found.kind == ViolationKind::Liveness)
+                && !self.touched.contains(&closest.number);
             event.fact == closest.fact && (is_replicated || is_stuck)
         });
         self.follow_note(first.map_or(closest, |(first, _)| first), Essential);
@@ -152,7 +153,7 @@ impl<'a> Selection<'a> {
     pub(super) fn complaints(&self) -> Vec<LoggedComplaint<'a>> {
         let overview = &self.run.overview;
         // Without a sign of readiness, the set-up is over before the servers have started.
-        let success = self.index.operations().first().and_then(|first| first.succeeded());
+        let success = self.index.operations().first().and_then(TracedOperation::succeeded);
         let started = success.map(|answer| answer.at).or(overview.setup_end).unwrap_or_default();
         let healthy_until =
             overview.faults.iter().map(|span| span.from).fold(started, Instant::min);
@@ -216,14 +217,12 @@ impl<'a> Selection<'a> {
         } else {
             self.workers()
         };
-        let has_worked = |server: &NodeId| {
-            self.log_lines().any(|(line, _)| {
-                line.node == Some(*server) && Some(line.at) > self.run.overview.setup_end
-            })
-        };
-        stalled.retain(|server| !is_test || has_worked(server));
+        stalled.retain(|server| !is_test || self.last_line(*server).is_some());
         for server in stalled.into_iter().take(NODES_MAX) {
-            self.pick_last_words(server);
+            // A server that ignores its clients may go on logging as if nothing had happened.
+            let complaint =
+                complaints.iter().map(|line| line.event).rfind(|line| line.node == Some(server));
+            self.pick_last_words(server, complaint.filter(|_| is_unanswered));
         }
     }
 
@@ -242,11 +241,17 @@ impl<'a> Selection<'a> {
         kinds.flat_map(|kind| kind.nodes.iter().copied()).collect()
     }
 
-    /// Picks the last line of a server, and what its kernel says that it waits for in the end.
-    fn pick_last_words(&mut self, server: NodeId) {
-        let mut own = self.log_lines().filter(|(event, _)| event.node == Some(server));
-        let last = own.rfind(|(_, note)| gravity(&note.text) > Gravity::Noise);
-        self.pick(last.map(|(event, _)| event), Linked);
+    /// The last line of a server, unless it has logged the same during the set-up.
+    fn last_line(&self, server: NodeId) -> Option<&'a Event> {
+        let own = || self.log_lines().filter(|(line, _)| line.node == Some(server));
+        let (last, note) = own().rfind(|(_, note)| gravity(&note.text) > Gravity::Noise)?;
+        let mut early = own().take_while(|(line, _)| Some(line.at) <= self.run.overview.setup_end);
+        early.all(|(_, other)| message(&other.text) != message(&note.text)).then_some(last)
+    }
+
+    /// Picks a server's complaint or else its last line, and what it waits for in the end.
+    fn pick_last_words(&mut self, server: NodeId, complaint: Option<&'a Event>) {
+        self.pick(complaint.or_else(|| self.last_line(server)), Linked);
         let mut waiting = self.run.overview.waiting.iter();
         if let Some((_, awaited)) = waiting.find(|(node, text)| *node == server && !text.is_empty())
         {

@@ -47,6 +47,9 @@ impl<'a> Selection<'a> {
         let ends = proof.operations.iter().map(|operation| end_of(operation).min(self.last));
         let to = ends.max().filter(|_| violation.severity() == Severity::WrongAnswer);
         self.period = from.unwrap_or(0)..=to.unwrap_or(self.last);
+        for operation in &proof.operations {
+            self.nodes.extend(self.answer(operation).and_then(|sent| sent.node));
+        }
         for (position, operation) in proof.operations.iter().enumerate() {
             self.follow_operation(operation, position == 0);
             if violation.severity() != Severity::NoAnswer {
@@ -76,7 +79,6 @@ impl<'a> Selection<'a> {
         self.pick([operation.begin], Essential);
         self.touched.insert(end_of(operation));
         self.keys.extend(keys(&operation.invoked.operation));
-        self.nodes.extend(self.answer(operation).and_then(|sent| sent.node));
         if self.run.overview.has_servers {
             self.nodes
                 .extend(contacted(self.words, operation).iter().map(|server| NodeId(server.0)));
@@ -164,49 +166,34 @@ impl<'a> Selection<'a> {
         effects
     }
 
-    /// Nodes without claims show their protocol only in messages. Picks the one that has completed
-    /// an operation, and the last one of the rarest type that its node got before, such as a vote.
-    fn pick_messages(&mut self, operation: &TracedOperation<'_>) -> Option<()> {
+    /// Nodes without claims show their protocol only in messages. Picks the last two on the way to
+    /// the answer of an operation.
+    fn pick_messages(&mut self, operation: &TracedOperation<'_>) {
         let size = self.run.overview.cluster.size();
-        let kind_of = |event: &Event| match event.fact {
-            Fact::Delivered { from, kind, .. } if (from.0 as usize) < size => {
-                event.node.and(Some(kind))
-            }
-            _ => None,
-        };
-        let path = self.path(operation).into_iter().filter(|event| kind_of(event).is_some());
-        let path: Vec<&Event> = path.take(2).collect();
-        self.pick(path.iter().copied(), Context);
-        let actor = path.last().copied().or_else(|| self.answer(operation))?;
-        let mut kinds: SortedMap<&str, (usize, Option<&Event>)> = SortedMap::new();
-        for event in self.index.before(actor.number) {
-            let Some(kind) = kind_of(event) else { continue };
-            let (count, last) = kinds.entry(kind).or_default();
-            *count += 1;
-            *last = (event.node == actor.node).then_some(event).or(*last);
-        }
-        let received = kinds.values().filter_map(|(count, last)| Some((count, (*last)?)));
-        self.pick(received.min_by_key(|(count, _)| **count).map(|(_, last)| last), Nearby);
-        Some(())
+        let between_nodes = self.path(operation).into_iter().filter(|event| {
+            event.node.is_some()
+                && matches!(event.fact, Fact::Delivered { from, .. } if (from.0 as usize) < size)
+        });
+        self.pick(between_nodes.take(2), Nearby);
     }
 
     /// Notes the files that were written for an update. Of servers, picks the first lost packet.
     fn follow_packets(&mut self, update: &TracedOperation<'_>) {
         let meanwhile = during(self.words, update);
         self.files.extend(meanwhile.iter().filter_map(|event| match &event.fact {
-            Fact::Disk { action: DiskAction::Write, file, .. } => {
-                Some(file.get()?.path.to_string())
-            }
+            Fact::Disk { action: DiskAction::Write, file, .. } => Some(file.get()?.path.clone()),
             _ => None,
         }));
-        let later = self.index.after(update.begin.number).iter().take(EVENTS_MAX);
-        let mut losses =
-            later.filter(|event| matches!(event.fact, Fact::Lost { kind, .. } if has_data(kind)));
-        let sent_meanwhile = update.begin.number..end_of(update);
-        self.pick(
-            losses.find(|loss| loss.node.is_some() && sent_meanwhile.contains(&loss.cause)),
-            Context,
-        );
+        // A server may pass an update on only after it has acknowledged it.
+        let until = update.ended().unwrap_or(update.invoked).at + AFTERMATH;
+        let mut later =
+            self.index.after(update.begin.number).iter().take_while(|event| event.at <= until);
+        let loss = later.find(|event| {
+            matches!(event.fact, Fact::Lost { kind, .. } if has_data(kind))
+                && event.node.is_some()
+                && event.cause > update.begin.number
+        });
+        self.pick(loss, Context);
     }
 
     /// Picks the first note of the node that was slow to answer.

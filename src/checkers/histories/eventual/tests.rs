@@ -76,7 +76,7 @@ fn an_element_that_was_read_must_stay() {
 
 #[test]
 fn a_read_returns_only_elements_that_may_have_been_added() {
-    assert_violation(&union(&added().reads_at(0, list(&[2]))), "returns 2, which nobody added");
+    assert_violation(&union(&added().reads_at(0, list(&[2]))), "returns 2, which nobody had added");
     assert_violation(&union(&added().reads_at(0, list(&[7]))), "though adding it had failed");
 }
 
@@ -99,7 +99,7 @@ fn an_addition_in_doubt_counts_wholly_or_not_at_all() {
         &reads(3),
         "returns 3, but the sum is 1, and the additions that may also count",
     );
-    assert_violation(&reads(8), "returns 8, but the sum is 1 to 5");
+    assert_violation(&reads(8), "returns 8, but the sum is at most 5");
 }
 
 #[test]

@@ -199,6 +199,7 @@ fn an_entry_that_two_nodes_applied_is_listed_once() {
             "0.006000s node#0 applies index 1 (request s1.1)",
             "0.007000s c7 gets the acknowledgement of request s1.1, but the log of \
              node#2 ends at index 0",
+            "0.011000s the final log lacks request s1.1: the log of node#2 ends at index 0",
         ]
     );
 }

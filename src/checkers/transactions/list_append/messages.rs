@@ -53,7 +53,7 @@ pub(super) fn bad_elements(
             });
         } else {
             findings.add("garbage-read", table, &[read.transaction], || {
-                format!("{reader} read {key} = {list}, but nobody appended {element}")
+                format!("{reader} read {key} = {list}, but nobody had appended {element}")
             });
         }
     }

@@ -69,7 +69,7 @@ fn lost_and_invented_values_are_found() {
         assert_ok("flood.py", &options);
         assert_found("flood.py", &format!("{options} --nemesis partition"), checker, "lacks");
         assert_found("flood.py no-zero", &options, checker, "lacks 0,");
-        assert_found("flood.py invents", &options, checker, "returns -1, which nobody added");
+        assert_found("flood.py invents", &options, checker, "returns -1, which nobody had added");
     }
 }
 
