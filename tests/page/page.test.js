@@ -125,10 +125,10 @@ test("it opens where the run went wrong, with what led to it in view", async (co
   await page.waitForSelector(".row.current");
   const [box, frame] = await Promise.all([".row.current", ".picture .scroller"].map((it) => page.locator(it).boundingBox()));
   assert.ok(box.y >= frame.y && box.y + box.height <= frame.y + frame.height, "the wrong decision is in view");
-  assert.match(await current(page), /n3 votes for n1/);
-  assert.match(await page.locator("header .wrong").innerText(), /^Mistake, at 0\.304 s: n3 votes for n1 /);
+  assert.match(await current(page), /n3 votes for n2/);
+  assert.match(await page.locator("header .wrong").innerText(), /^Mistake, at .* s: n3 votes for n2 .* had voted for n1 /);
   const rows = await page.locator(".row.past").allInnerTexts();
-  for (const voted of ["n1 sends RequestVote to n3", "n3 receives RequestVote from n1", "n3 votes for n1"]) {
+  for (const voted of ["n2 sends RequestVote to n3", "n3 receives RequestVote from n2", "n3 votes for n2"]) {
     assert.ok(
       rows.some((row) => row.includes(voted)),
       `${voted}: ${rows.join("\n")}`,
@@ -259,6 +259,7 @@ test("an event shows its fields, its cause and its effects, and leads to them", 
 test("a node shows what it had claimed by then, and nothing once it stopped", async (context) => {
   const page = await open(context, "vote");
   const claims = page.locator(".claims");
+  await page.locator(".row", { hasText: "n3 votes for n1" }).first().click();
   await page.locator(".heads").getByRole("button", { name: "n3" }).click();
   assert.match(await claims.innerText(), /votes for n1 in generation 1/);
   assert.equal(await page.locator(".picture .chosen").count(), 1, "its lane is marked");
