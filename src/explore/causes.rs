@@ -18,7 +18,7 @@
 //!
 //! The wording tells more bugs apart, but splits one bug (a missing majority) into three groups.
 //!
-//! Bugs that break the same rule are told apart by experiment. The first few failures of a cause,
+//! Experiments distinguish bugs that break the same rule. The first few failures of a cause,
 //! its *sample*, are [reduced](crate::reduction), and those that need other faults are other
 //! groups. So one bug has several groups if faults of several classes trigger it.
 

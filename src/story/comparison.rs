@@ -10,7 +10,7 @@ use crate::render::Renderer;
 use crate::selection::Selection;
 use crate::{Relevance, Story, describe_ablations, step};
 
-/// The nodes that are shown learning what the other run has announced in vain.
+/// The number of nodes that are shown receiving an announcement which the failed run has lost.
 const LEARNERS_MAX: usize = 6;
 
 /// The stories of two runs, each of which must have its trace. If only one of them has a
