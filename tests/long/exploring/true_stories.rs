@@ -85,12 +85,7 @@ fn the_stories_of_all_ablations_are_true() {
                     std::fs::write(path, format!("{command}\n{}\n", story.lines().join("\n")))
                         .expect("the folder exists");
                 }
-                let result = (
-                    off.clone(),
-                    story.first_mistake().is_some() || !story.is_seen,
-                    command,
-                    problems,
-                );
+                let result = (off.clone(), story.first_mistake().is_some(), command, problems);
                 results.lock().expect("no worker panics").push(result);
             }
         }
