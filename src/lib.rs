@@ -185,8 +185,8 @@ pub mod scenario {
 pub mod run {
     pub use elara_run::options::RunOptions;
     pub use elara_run::report::{
-        Latency, MessageCounts, OperationCounts, RunRecording, RunReport, RunVerdict,
-        ViolationReport, ViolationStatus,
+        Latency, LatencyScope, MessageCounts, Metrics, OperationCounts, Ratio, RunRecording,
+        RunReport, RunVerdict, ServiceMetrics, TimeSpan, ViolationReport, ViolationStatus,
     };
     pub use elara_run::{RunError, RunErrorKind, run_on};
 }
@@ -198,6 +198,7 @@ pub mod sorted {
 
 /// Many runs: a sweep finds a failing seed, and shrinking reduces it to a counterexample.
 pub mod explore {
+    pub use elara_checkers::metrics::named::MetricDistribution;
     pub use elara_explore::causes::CauseReport;
     pub use elara_explore::failure::{Failure, failure_scenario};
     pub use elara_explore::seeds::Seeds;

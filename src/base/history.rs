@@ -9,14 +9,16 @@ pub mod logs;
 mod phrases;
 
 use std::fmt;
+use std::hash::{Hash, Hasher};
 use std::sync::Arc;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
 pub use crate::history::function::{Fails, Function, FunctionName, ValueShape};
 pub use crate::history::phrases::Phrases;
 use crate::primitives::ids::{ClientId, RequestId};
-use crate::primitives::time::Instant;
+use crate::primitives::time::{Instant, nanos};
 
 /// A value in an operation: uniform, ordered, hashable and cheap to clone. `serde` writes it as plain JSON: null, a number, a
 /// string, a list.
@@ -305,9 +307,28 @@ pub struct HistoryEvent {
     /// The event that ended the operation; `Nothing` only in `Invoke`.
     #[doc(hidden)]
     pub ended_by: EndedBy,
+    /// In `Invoke`: how long ago a fixed rate made the operation due.
+    #[doc(hidden)]
+    pub lateness: Lateness,
+}
+
+/// The delay of an invocation. It is no part of the digest, so a script of the same invocations
+/// makes the same run.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Lateness(pub Duration);
+
+impl Hash for Lateness {
+    fn hash<H: Hasher>(&self, _: &mut H) {}
 }
 
 impl HistoryEvent {
+    /// The intended start of an invocation. Only a client that lags behind its fixed rate is later.
+    #[must_use]
+    #[inline]
+    pub fn due(&self) -> Instant {
+        Instant::from_nanos(self.at.as_nanos() - nanos(self.lateness.0))
+    }
+
     /// The name of the client, such as `c1`; or of the process, such as `p6`, if the client is not known.
     #[must_use]
     pub fn actor(&self) -> String {

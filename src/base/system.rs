@@ -48,6 +48,9 @@ pub const RECOVERY_INTERRUPTED: &str = "recovery.interrupted";
 /// The coverage mark with which a node reports that the cluster is set up: see [`Description::has_setup`].
 pub const SETUP_DONE: &str = "setup.done";
 
+/// The coverage mark of a call to one of Maelstrom's services. It counts as two messages.
+pub const SERVICE_CALLED: &str = "service.called";
+
 /// The coverage mark of a program that needs its threads to be preempted between system calls.
 /// elara cannot do that, so the run ends without a verdict.
 pub const THREAD_STARVED: &str = "kernel.thread-starved";

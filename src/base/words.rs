@@ -276,7 +276,7 @@ pub fn format_duration(span: Duration) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::history::{EndedBy, Function, HistoryEvent, Operation, Phase, Phrases};
+    use crate::history::{EndedBy, Function, HistoryEvent, Lateness, Operation, Phase, Phrases};
     use crate::primitives::ids::LogIndex;
     use crate::primitives::time::Instant;
 
@@ -310,6 +310,7 @@ mod tests {
             version: 0,
             reason: "",
             ended_by: EndedBy::Nothing,
+            lateness: Lateness::default(),
         }))
     }
 

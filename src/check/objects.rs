@@ -1,7 +1,7 @@
 //! Converts recorded entries to operations of sequential objects: checks the function, the key and the types of the values.
 
 use elara_base::history::{
-    EndedBy, Function, FunctionName, HistoryEvent, Operation, Phase, Value, ValueShape,
+    EndedBy, Function, FunctionName, HistoryEvent, Lateness, Operation, Phase, Value, ValueShape,
 };
 use elara_base::primitives::ids::{ClientId, RequestId};
 use elara_base::primitives::sorted::SortedMap;
@@ -61,6 +61,7 @@ impl<'a> Operations<'a> {
             version: 0,
             reason: "",
             ended_by,
+            lateness: Lateness::default(),
         });
         Ok(())
     }

@@ -4,6 +4,7 @@ use elara_base::primitives::time::Instant;
 use elara_base::trace::{Event, Fact, Interest};
 
 use crate::invariant::{Inspection, Invariant};
+use crate::metrics::Meter;
 use crate::recorded::{HistoryChecker, Losses};
 use crate::registry::{Build, RegistryEntry};
 use crate::run_state::RunState;
@@ -290,6 +291,14 @@ impl Checkers {
         if changes_state {
             run.observe(event);
         }
+        if class.intersects(Meter::INTEREST) {
+            run.meter.observe(event);
+        }
+    }
+
+    /// The meter of the run. It gets the events that pass through [`observe`](Self::observe).
+    pub const fn meter(&mut self) -> &mut Meter {
+        &mut self.run.meter
     }
 
     /// Moves the watched period, whose times count from the end of a set-up that took this long.

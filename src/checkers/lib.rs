@@ -20,6 +20,7 @@ pub mod incidents;
 pub mod invariant;
 pub mod log;
 pub mod membership;
+pub mod metrics;
 pub mod models;
 pub mod options;
 pub mod ownership;

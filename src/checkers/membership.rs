@@ -3,7 +3,7 @@
 pub mod failure_detector_accuracy;
 pub mod failure_detector_completeness;
 pub mod leader_agreement;
-mod opinions;
+pub(crate) mod opinions;
 
 use crate::registry::RegistryEntry;
 

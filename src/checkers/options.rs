@@ -153,6 +153,6 @@ pub struct ServiceLevel {
     pub share: Probability,
     /// The number of operations that must be answered per second, on average.
     pub per_second: u64,
-    /// The longest time for which clients may wait without any of them getting an answer; `None` means no limit.
+    /// The limit for the longest outage of the whole run; `None` means no limit.
     pub outage: Option<Duration>,
 }

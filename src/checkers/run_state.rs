@@ -8,12 +8,14 @@ use elara_base::trace::{Event, Fact};
 
 use crate::CheckerOptions;
 use crate::log::logs::ReplicatedLog;
+use crate::metrics::Meter;
 use crate::quiet_period::QuietPeriod;
 
 /// The state of a run that all checkers share. Checkers observe an event before this state includes it.
 pub(super) struct RunState {
     pub options: CheckerOptions,
     pub quiet: QuietPeriod,
+    pub meter: Meter,
     /// Whether the network is lossless, and no fault, stop or pause has happened.
     pub is_fault_free: bool,
     /// Each replication group has its own log. A node may belong to several groups.
@@ -27,6 +29,7 @@ impl RunState {
         let logs = vec![(GroupId(0), ReplicatedLog::default())];
         Self {
             quiet: QuietPeriod::default(),
+            meter: Meter::default(),
             is_fault_free: options.lossless,
             options,
             logs,

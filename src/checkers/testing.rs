@@ -7,13 +7,14 @@ use std::time::Duration;
 use elara_base::claim::membership::{Membership, Opinion};
 use elara_base::claim::versioning::{VersionId, Versioning};
 use elara_base::claim::{Claim, Role};
-use elara_base::history::{EndedBy, HistoryEvent, Operation, Phase, Value, functions};
+use elara_base::history::{EndedBy, HistoryEvent, Lateness, Operation, Phase, Value, functions};
 use elara_base::primitives::ids::{ClientId, Generation, GroupId, LogIndex, NodeId, RequestId};
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::Instant;
 use elara_base::trace::{Endpoint, Event, Fact, Stop};
 
 use crate::checker_set::BuiltInChecker;
+use crate::metrics::{MeasuredClients, Meter};
 use crate::run_state::RunState;
 use crate::{Bounds, CheckerOptions, Checkers, Verdict};
 
@@ -290,6 +291,7 @@ impl Script {
             version: 0,
             reason: "",
             ended_by: EndedBy::Nothing,
+            lateness: Lateness::default(),
         }
     }
 
@@ -328,6 +330,9 @@ impl Script {
     pub fn check_with(&self, name: &str, options: &CheckerOptions) -> Verdict {
         let mut checkers = Checkers::new(options.clone())
             .with(crate::registry::entry(name).expect("the checker is registered"));
+        let groups = vec![(String::new(), 100)];
+        *checkers.meter() =
+            Meter::new(MeasuredClients { groups, timeout: Duration::MAX, has_rate: false });
         let mut found = None;
         for event in &self.events {
             checkers.observe(event, event.fact.class(), |_, violation, _| found = Some(violation));

@@ -259,6 +259,10 @@ pub struct OutputArguments {
     #[arg(long, value_name = "FILE", value_parser = parse_svg_path)]
     #[arg(help_heading = EXPORTS)]
     pub diagram: Option<PathBuf>,
+    /// Plot latency and throughput over time as SVG, with the faults shaded
+    #[arg(long, value_name = "FILE", value_parser = parse_svg_path)]
+    #[arg(help_heading = EXPORTS)]
+    pub plot: Option<PathBuf>,
     /// Write a page that shows the run, as one self-contained HTML file, or only its data if the name ends in .json
     #[arg(long, value_name = "FILE", help_heading = OUTPUT)]
     pub report: Option<PathBuf>,

@@ -88,17 +88,27 @@ fn not_found_message(name: &str, shipped: &Shipped<'_>) -> String {
 
 /// Writes a file atomically: a reader sees either the old content or the new one, even if writing fails.
 pub fn write_atomically(path: &Path, content: &str) -> Result<(), Failure> {
+    stream_atomically(path, &|out| out.write_all(content.as_bytes()))
+}
+
+/// Writes a document that may be too large for the memory.
+pub type StreamedContent<'a> = &'a dyn Fn(&mut dyn Write) -> io::Result<()>;
+
+/// Like [`write_atomically`], for a document that is written in pieces.
+pub fn stream_atomically(path: &Path, content: StreamedContent<'_>) -> Result<(), Failure> {
+    let write = |path: &Path| {
+        let mut out = io::BufWriter::new(File::create(path)?);
+        content(&mut out).and_then(|()| out.flush())
+    };
     let to_failure = |error| cannot_write(path, &error);
     // If the path is a link, its target is replaced.
     let path = &fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
     // A device such as /dev/stdout cannot be replaced, and need not be.
     if path.exists() && !path.is_file() {
-        return fs::write(path, content).map_err(to_failure);
+        return write(path).map_err(to_failure);
     }
     let temporary = temporary_path(path);
-    let written = File::create(&temporary)
-        .and_then(|mut file| file.write_all(content.as_bytes()))
-        .and_then(|()| fs::rename(&temporary, path));
+    let written = write(&temporary).and_then(|()| fs::rename(&temporary, path));
     written.map_err(|error| {
         // The first error is the important one.
         let _ = fs::remove_file(&temporary);

@@ -19,18 +19,20 @@ const CRASH_TEST: (&str, &str) = ("crash test", "crash-test");
 
 /// Merges files. A sweep over several scenarios has a list of documents, so the n-th documents of all files belong together.
 pub fn merge(arguments: &MergeArguments, program: &Program<'_>) -> Result<Exit, Failure> {
-    let files: Vec<ShardFile> =
+    let mut files: Vec<ShardFile> =
         arguments.files.iter().map(|path| ShardFile::read(path)).collect::<Result<_, _>>()?;
     if files[0].documents[0].get("points").is_some() {
         return merge_crash_tests(files, arguments, program);
     }
+    let mut rows = sweep::open_outputs(&arguments.output, &arguments.metrics)?;
+    let shard_rows: Vec<Vec<Vec<Value>>> = files.iter_mut().map(ShardFile::take_rows).collect();
     let files: Vec<Vec<ShardReport>> =
         files.into_iter().map(ShardFile::into_sweeps).collect::<Result<_, _>>()?;
     let scenario_count = files[0].len();
     if let Some(other) = files.iter().position(|shards| shards.len() != scenario_count) {
         let [one, other] = [0, other].map(|index| arguments.files[index].display());
         let message = format!(
-            "{one} and {other} have different numbers of scenarios; merge the shards of one sweep"
+            "{one} and {other} have different numbers of scenarios or settings; merge the shards of one sweep"
         );
         return Err(Failure::Other(message));
     }
@@ -38,13 +40,31 @@ pub fn merge(arguments: &MergeArguments, program: &Program<'_>) -> Result<Exit, 
     for index in 0..scenario_count {
         let shards: Vec<ShardReport> = files.iter().map(|shards| shards[index].clone()).collect();
         let report = merge::merge(&shards).map_err(Failure::Other)?;
+        for (ShardReport { file, report }, sweeps) in shards.iter().zip(&shard_rows) {
+            let rows = &sweeps[index];
+            if rows.len() as u64 != report.runs || !rows.iter().all(|row| row["seed"].is_u64()) {
+                return Err(invalid(file, SWEEP, &"`rows` does not have a row for each run"));
+            }
+        }
         if let Some(notice) = merge::fingerprint_notice(&shards) {
             program.terminal.notice(&notice);
         }
-        printed = printed.and(sweep::print_text(&report, &arguments.output, program));
+        if let Some(rows) = &mut rows {
+            let mut all: Vec<&Value> =
+                shard_rows.iter().flat_map(|sweeps| &sweeps[index]).collect();
+            all.sort_by_key(|row| row["seed"].as_u64());
+            for row in all {
+                rows.push(row);
+            }
+            rows.end_sweep();
+        }
         merged.push(report);
     }
-    printed.and(sweep::finish(&merged, &[], &arguments.output))
+    // Each scenario begins with the same setting.
+    for settings in merged.chunk_by(|_, next| next.setting != merged[0].setting) {
+        printed = printed.and(sweep::print_text(settings, &arguments.output, program));
+    }
+    printed.and(sweep::finish(&merged, &[], rows.as_ref(), (&arguments.output, &arguments.metrics)))
 }
 
 fn merge_crash_tests(
@@ -52,6 +72,11 @@ fn merge_crash_tests(
     arguments: &MergeArguments,
     program: &Program<'_>,
 ) -> Result<Exit, Failure> {
+    if arguments.metrics.csv.is_some() || arguments.metrics.plot.is_some() {
+        return Err(Failure::Other(
+            "a crash test has no metrics; leave out --csv and --plot".into(),
+        ));
+    }
     let mut reports = Vec::new();
     for ShardFile { name, documents } in files {
         for mut document in documents {
@@ -93,6 +118,16 @@ impl ShardFile {
             )));
         }
         Ok(Self { name, documents })
+    }
+
+    /// Removes the rows of each sweep from its document.
+    fn take_rows(&mut self) -> Vec<Vec<Value>> {
+        let take =
+            |document: &mut Value| match document.as_object_mut()?.shift_remove(sweep::ROWS_KEY)? {
+                Value::Array(rows) => Some(rows),
+                _ => None,
+            };
+        self.documents.iter_mut().map(|document| take(document).unwrap_or_default()).collect()
     }
 
     fn into_sweeps(self) -> Result<Vec<ShardReport>, Failure> {

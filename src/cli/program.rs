@@ -12,6 +12,7 @@ use std::path::Path;
 use clap::{Command, CommandFactory};
 use elara_base::book::Pattern;
 use elara_base::command_line::quoted;
+use elara_base::primitives::sorted::SortedSet;
 use elara_base::system::Description;
 use elara_explore::testing::COMMAND_VARIABLE;
 use elara_run::systems::System;
@@ -75,17 +76,18 @@ impl<'a> Program<'a> {
         set: &[String],
     ) -> Result<(Scenario, &'a dyn System), Failure> {
         let text = files::read_scenario(name, &self.shipped)?;
-        self.parse_scenario(name, &text, set)
+        self.parse_scenario((name, &text), set, &mut SortedSet::new())
     }
 
-    /// Like [`load_scenario`](Self::load_scenario), for a text that was read already.
+    /// Like [`load_scenario`](Self::load_scenario), for a text that was read already. It does not
+    /// repeat the warnings in `printed`.
     pub fn parse_scenario(
         &self,
-        name: &str,
-        text: &[u8],
+        (name, text): (&str, &[u8]),
         set: &[String],
+        printed: &mut SortedSet<String>,
     ) -> Result<(Scenario, &'a dyn System), Failure> {
-        let scenario = self.parse_and_warn(name, text, set)?;
+        let scenario = self.parse_and_warn_once((name, text), set, printed)?;
         let system = self.admit(name, &scenario, CommandSource::File { text, set })?;
         Ok((scenario, system))
     }
@@ -109,9 +111,21 @@ impl<'a> Program<'a> {
         text: &[u8],
         set: &[String],
     ) -> Result<Scenario, Failure> {
+        self.parse_and_warn_once((name, text), set, &mut SortedSet::new())
+    }
+
+    fn parse_and_warn_once(
+        &self,
+        (name, text): (&str, &[u8]),
+        set: &[String],
+        printed: &mut SortedSet<String>,
+    ) -> Result<Scenario, Failure> {
         let scenario = Scenario::parse_with(&self.descriptions(), name, text, set)?;
         for Warning { paths, message } in warnings(&scenario) {
-            self.terminal.warn(&Scenario::locate(name, text, set, (&paths, &message))?);
+            let warning = Scenario::locate(name, text, set, (&paths, &message))?;
+            if printed.insert(warning.to_string()) {
+                self.terminal.warn(&warning);
+            }
         }
         Ok(scenario)
     }

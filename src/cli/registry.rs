@@ -81,6 +81,22 @@ const GLOSSARY: &[(&str, &str, &[&str])] = &[
         &["cause"],
     ),
     (
+        "outage",
+        "The time between two successful operations, if clients waited for most of it. Without faults, the longest one is \
+         about one slow operation.",
+        &["downtime", "longest-outage"],
+    ),
+    (
+        "failover",
+        "The time from the moment when a leader stops, is paused or loses its majority, until the next is elected.",
+        &[],
+    ),
+    (
+        "latency",
+        "The time that an operation takes. It covers only successes, which hides outages, unless `workload.rate` is set.",
+        &["p50", "p99", "coordinated-omission"],
+    ),
+    (
         "virtual-time",
         "The time inside a run. It does not depend on how fast your machine is.",
         &["simulated-time"],

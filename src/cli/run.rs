@@ -207,7 +207,7 @@ fn run_options(output: &OutputArguments) -> RunOptions {
         keep_trace: has_events || output.diagram.is_some() || output.report.is_some(),
         keep_events: output.logs.is_some(),
         states_from: output.report.as_ref().map(|_| Instant::ZERO),
-        keep_history: output.history.is_some(),
+        keep_history: output.history.is_some() || output.plot.is_some(),
         ..RunOptions::default()
     }
 }

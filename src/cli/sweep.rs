@@ -2,8 +2,11 @@
 
 #![allow(clippy::disallowed_types, reason = "the duration is measured with the wall clock")]
 
+mod rows;
+mod settings;
+
 use std::ops::Add;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant as WallClock};
 
 use elara_base::command_line::quoted;
@@ -13,9 +16,9 @@ use elara_explore::failure::{failure_scenario, file_name, sanitize_file_name};
 use elara_explore::seeds::Seeds;
 use elara_explore::summary::{Stopped, SweepReport};
 use elara_explore::sweep::{EndedRun, SweepObserver, SweepOptions, sweep_with_observer};
-use elara_report::Exit;
 use elara_report::page::{RunPage, SweepPage};
 use elara_report::scene::Scene;
+use elara_report::{Exit, plot};
 use elara_run::options::RunOptions;
 use elara_run::pool::Pool;
 use elara_run::repeat::{Repeater, Repetition};
@@ -26,12 +29,17 @@ use elara_scenario::Scenario;
 use elara_story::Story;
 
 use crate::arguments::Format;
-use crate::arguments::sweep::{SweepArguments, SweepOutput};
+use crate::arguments::sweep::{MetricsOutput, SweepArguments, SweepOutput};
+use crate::files::StreamedContent;
 use crate::program::Program;
 use crate::progress::SweepBar;
 use crate::run::write_page;
 use crate::seed_file::SeedFile;
 use crate::shard::ShardChoice;
+pub use crate::sweep::rows::ROWS_KEY;
+use crate::sweep::rows::RowFile;
+pub use crate::sweep::settings::Variable;
+use crate::sweep::settings::settings;
 use crate::terminal::Terminal;
 use crate::{Failure, files, interrupt};
 
@@ -45,19 +53,38 @@ const NOTICES_MAX: usize = 3;
 struct Job<'a> {
     /// The name that the user gave.
     name: String,
+    /// Its name on the progress bar.
+    label: String,
     system: &'a dyn System,
     scenario: Scenario,
     options: SweepOptions,
     /// The file with its failing seeds, if they are saved.
     seed_file: Option<SeedFile>,
+    /// The values of `--vary`, each as `PATH=VALUE`.
+    setting: Vec<String>,
+    /// The folder for its failures, if they are kept.
+    keep: Option<PathBuf>,
 }
 
 /// Sweeps over scenarios, one after the other. All of them are read before the first one runs.
 pub fn sweep(arguments: &SweepArguments, program: &Program<'_>) -> Result<Exit, Failure> {
-    let jobs = arguments.scenarios.iter().map(|name| new_job(name, arguments, program));
-    let jobs: Vec<Job<'_>> = jobs.collect::<Result<_, _>>()?;
+    let settings = settings(&arguments.vary)?;
+    let (mut jobs, mut warnings) = (Vec::new(), SortedSet::new());
+    for name in &arguments.scenarios {
+        let text = files::read_scenario(name, &program.shipped)?;
+        for (number, setting) in (1..).zip(&settings) {
+            jobs.push(new_job(
+                (name, &text),
+                (number, setting),
+                &mut warnings,
+                arguments,
+                program,
+            )?);
+        }
+    }
     jobs.iter().try_for_each(check_setup)?;
-    prepare_outputs(&jobs, arguments)?;
+    let mut rows = open_outputs(&arguments.output, &arguments.metrics)?;
+    create_keep_folders(&jobs)?;
     interrupt::catch_interrupts();
     let start = WallClock::now();
     let (mut reports, mut examples) = (Vec::new(), Vec::new());
@@ -67,7 +94,7 @@ pub fn sweep(arguments: &SweepArguments, program: &Program<'_>) -> Result<Exit, 
         // The remaining scenarios share the remaining time.
         let remaining = arguments.time.map(|time| time.saturating_sub(start.elapsed()));
         let time = remaining.map(|remaining| remaining / (jobs.len() - index) as u32);
-        let (mut report, ran) = run_job(job, time, arguments.keep.as_deref(), program);
+        let (mut report, ran) = run_job(job, time, rows.as_mut(), program);
         if let Some(notice) =
             job.seed_file.as_ref().and_then(|file| file.mismatch(&report.fingerprint))
         {
@@ -79,13 +106,20 @@ pub fn sweep(arguments: &SweepArguments, program: &Program<'_>) -> Result<Exit, 
         if arguments.output.report.is_some() {
             examples.push(trace_examples(job, &mut report, program));
         }
-        result = result.and(ran).and(print_text(&report, &arguments.output, program));
+        result = result.and(ran);
         if arguments.output.format != Format::Text {
             print_cause_notices(&report, program);
         }
         reports.push(report);
+        if reports.len() % settings.len() == 0 {
+            result = result.and(print_text(
+                &reports[reports.len() - settings.len()..],
+                &arguments.output,
+                program,
+            ));
+        }
     }
-    result.and(finish(&reports, &examples, &arguments.output))
+    result.and(finish(&reports, &examples, rows.as_ref(), (&arguments.output, &arguments.metrics)))
 }
 
 /// Repeats the example of each cause with its trace. If that fails, the page shows the first run,
@@ -125,13 +159,18 @@ fn trace_examples(
 }
 
 fn new_job<'a>(
-    name: &str,
+    (name, text): (&str, &[u8]),
+    (number, setting): (usize, &[String]),
+    printed_warnings: &mut SortedSet<String>,
     arguments: &SweepArguments,
     program: &Program<'a>,
 ) -> Result<Job<'a>, Failure> {
-    let (scenario, system) = program.load_scenario(name, &arguments.set)?;
+    let set = [&arguments.set, setting].concat();
+    let (scenario, system) = program
+        .parse_scenario((name, text), &set, printed_warnings)
+        .map_err(|failure| in_setting(failure, setting))?;
     // With other options, other seeds may fail.
-    let is_unchanged = arguments.without.is_empty() && arguments.set.is_empty();
+    let is_unchanged = arguments.without.is_empty() && set.is_empty();
     let seed_file =
         if is_unchanged && !arguments.no_remember { SeedFile::beside(name) } else { None };
     let seeds = match (arguments.seeds, arguments.time) {
@@ -146,11 +185,43 @@ fn new_job<'a>(
         without: arguments.without.clone(),
         failures_max: arguments.max_failures,
         remembered: seed_file.as_ref().map_or(Ok(SortedSet::new()), SeedFile::seeds)?,
-        command: program.command_for("replay", &quoted(name), &arguments.without, &arguments.set),
+        command: program.command_for("replay", &quoted(name), &arguments.without, &set),
         repeats_first: false,
         reduces: true,
     };
-    Ok(Job { name: name.to_owned(), system, scenario, options, seed_file })
+    let keep = arguments.keep.clone().map(|folder| {
+        if setting.is_empty() { folder } else { folder.join(format!("setting-{number}")) }
+    });
+    let label = if setting.is_empty() {
+        scenario.name.clone()
+    } else {
+        format!("{}, setting {number}", scenario.name)
+    };
+    Ok(Job {
+        name: name.to_owned(),
+        label,
+        system,
+        scenario,
+        options,
+        seed_file,
+        setting: setting.to_vec(),
+        keep,
+    })
+}
+
+/// Names the setting in which a scenario is invalid.
+fn in_setting(failure: Failure, setting: &[String]) -> Failure {
+    if setting.is_empty() {
+        return failure;
+    }
+    let text = failure.to_string();
+    let own = text
+        .strip_prefix("--set ")
+        .filter(|rest| setting.iter().any(|part| rest.starts_with(&format!("{part}: "))));
+    Failure::Other(match own {
+        Some(rest) => format!("--vary {rest}"),
+        None => format!("with {}: {text}", setting.join(" ")),
+    })
 }
 
 /// Processes a single event, to report an invalid setup before any scenario is swept.
@@ -162,31 +233,42 @@ fn check_setup(job: &Job<'_>) -> Result<(), Failure> {
         events_max: Some(1),
         ..RunOptions::default()
     };
-    run_on(*system, scenario, &one_event).map_err(|error| Failure::cannot_run(name, &error))?;
+    run_on(*system, scenario, &one_event)
+        .map_err(|error| in_setting(Failure::cannot_run(name, &error), &job.setting))?;
     Ok(())
 }
 
-/// Checks the output files before the sweep, so that hours of work are not lost.
-fn prepare_outputs(jobs: &[Job<'_>], arguments: &SweepArguments) -> Result<(), Failure> {
-    for path in [&arguments.output.out, &arguments.output.report].into_iter().flatten() {
+/// Checks the output files first, so that hours of work are not lost. Returns a file for the rows,
+/// if an output has them.
+pub fn open_outputs(
+    output: &SweepOutput,
+    metrics: &MetricsOutput,
+) -> Result<Option<RowFile>, Failure> {
+    for path in [&output.out, &output.report, &metrics.csv, &metrics.plot].into_iter().flatten() {
         files::check_writable(path)?;
     }
-    let Some(folder) = &arguments.keep else { return Ok(()) };
-    let names: SortedSet<String> =
-        jobs.iter().map(|job| sanitize_file_name(&job.scenario.name)).collect();
-    if names.len() < jobs.len() {
+    let has_rows = output.format == Format::Json || output.out.is_some() || metrics.csv.is_some();
+    has_rows.then(RowFile::create).transpose()
+}
+
+fn create_keep_folders(jobs: &[Job<'_>]) -> Result<(), Failure> {
+    let places = jobs
+        .iter()
+        .filter_map(|job| Some((job.keep.as_deref()?, sanitize_file_name(&job.scenario.name))));
+    let places: SortedSet<(&Path, String)> = places.collect();
+    if (1..jobs.len()).contains(&places.len()) {
         let message =
             "--keep names files after scenarios, and two have the same name; sweep them one by one";
         return Err(Failure::Other(message.into()));
     }
-    files::create_folder(folder)
+    places.iter().try_for_each(|(folder, _)| files::create_folder(folder))
 }
 
 /// Returns the results, and the error that has ended the sweep, if any.
 fn run_job(
     job: &Job<'_>,
     time: Option<Duration>,
-    keep: Option<&Path>,
+    mut rows: Option<&mut RowFile>,
     program: &Program<'_>,
 ) -> (SweepReport, Result<(), Failure>) {
     let start = WallClock::now();
@@ -195,13 +277,16 @@ fn run_job(
         Some(time) if start.elapsed() >= time => Some(Stopped::Time),
         _ => None,
     };
-    let mut bar = SweepBar::new(&job.scenario.name, time);
+    let mut bar = SweepBar::new(&job.label, time);
     let mut write_errors = SortedSet::new();
     let mut usage = None;
     let mut ended = |ended: EndedRun<'_>| {
         usage = usage.into_iter().chain(ended.usage).reduce(Add::add);
+        if let Some(rows) = &mut rows {
+            rows.add_run(ended.run, &job.options);
+        }
         bar.record_run(ended.runs, ended.failure.is_some());
-        if let (Some(failure), Some(folder)) = (ended.failure, keep) {
+        if let (Some(failure), Some(folder)) = (ended.failure, &job.keep) {
             match record_failure(&job.scenario, ended.run, folder, program) {
                 Ok(file) => failure.file = Some(file),
                 Err(error) => drop(write_errors.insert(error.to_string())),
@@ -211,6 +296,9 @@ fn run_job(
     let mut observer = SweepObserver { stop: &stop, ended: &mut ended };
     let result = sweep_with_observer(job.system, &job.scenario, &job.options, &mut observer);
     bar.clear();
+    if let Some(rows) = rows {
+        rows.end_sweep();
+    }
     let (mut report, result) = match result {
         Ok(report) => (report, Ok(())),
         Err(aborted) => (*aborted.report, Err(Failure::cannot_run(&job.name, &aborted.error))),
@@ -219,6 +307,7 @@ fn run_job(
     for error in write_errors {
         program.terminal.notice(&format!("a failure was not written to a file: {error}"));
     }
+    report.setting.clone_from(&job.setting);
     (report.wall_ns, report.usage) = (nanos(start.elapsed()), usage);
     (report, result)
 }
@@ -236,22 +325,25 @@ fn record_failure(
     Ok(path.display().to_string())
 }
 
-/// Prints the report of one sweep, if it is text.
+/// Prints the report of one scenario, with all its settings, if it is text.
 pub fn print_text(
-    report: &SweepReport,
+    settings: &[SweepReport],
     output: &SweepOutput,
     program: &Program<'_>,
 ) -> Result<(), Failure> {
-    if output.format != Format::Text {
-        return Ok(());
-    }
     let style = program.terminal.style(output.verbosity.detail());
-    Terminal::print(&elara_report::sweep::render(report, style))
+    match settings {
+        _ if output.format != Format::Text => Ok(()),
+        [report] if report.setting.is_empty() => {
+            Terminal::print(&elara_report::sweep::render(report, style))
+        }
+        _ => Terminal::print(&elara_report::sweep::render_settings(settings, style)),
+    }
 }
 
 /// Prints the worst causes as notices, because JSON and XML output usually goes to a file.
 fn print_cause_notices(report: &SweepReport, program: &Program<'_>) {
-    let scenario = &report.scenario;
+    let scenario = report.title();
     for cause in report.causes.iter().take(NOTICES_MAX) {
         let (seed, headline, replay) =
             (cause.example.seed, cause.headline(), &cause.example.replay);
@@ -281,20 +373,27 @@ impl TracedFailure {
 pub fn finish(
     reports: &[SweepReport],
     examples: &[Vec<TracedFailure>],
-    output: &SweepOutput,
+    rows: Option<&RowFile>,
+    (output, metrics): (&SweepOutput, &MetricsOutput),
 ) -> Result<Exit, Failure> {
     let page = output.report.as_ref().map_or(Ok(()), |path| {
         let pages = examples.iter().map(|runs| runs.iter().map(TracedFailure::page).collect());
-        write_page(path, &SweepPage { sweep: reports, examples: pages.collect() })
+        write_page(path, &SweepPage::of(reports, pages.collect()))
     });
-    let json = || elara_report::json::render_sweeps(reports);
-    let file = output.out.as_ref().map_or(Ok(()), |path| files::write_atomically(path, &json()));
+    let rows = || rows.expect("`open_outputs` has created it for this output");
+    let json: StreamedContent<'_> = &|out| rows().write_json(reports, out);
+    let write = |path: &Option<PathBuf>, content: StreamedContent<'_>| {
+        path.as_ref().map_or(Ok(()), |path| files::stream_atomically(path, content))
+    };
+    let file = write(&output.out, json);
+    let csv = write(&metrics.csv, &|out| rows().write_csv(reports, out));
+    let plot = write(&metrics.plot, &|out| out.write_all(plot::of_sweeps(reports).as_bytes()));
     let printed = match output.format {
         Format::Text => Ok(()),
-        Format::Json => Terminal::print(&json()),
+        Format::Json => Terminal::stream(json),
         Format::Junit => Terminal::print(&elara_report::junit::render_sweeps(reports)),
     };
-    page.and(file).and(printed)?;
+    page.and(file).and(csv).and(plot).and(printed)?;
     let exits = reports.iter().map(Exit::of_sweep);
     Ok(exits.fold(Exit::AsExpected, Exit::more_severe))
 }

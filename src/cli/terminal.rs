@@ -10,6 +10,7 @@ use elara_scenario::{ScenarioError, SourceExcerpt};
 
 use crate::Failure;
 use crate::arguments::ColorChoice;
+use crate::files::StreamedContent;
 use crate::program::with_program_name;
 
 const WIDTH_MIN: usize = 60;
@@ -49,7 +50,13 @@ impl Terminal {
 
     /// Prints a result. A closed pipe (`| head`) is not an error.
     pub fn print(text: &str) -> Result<(), Failure> {
-        match print_unchanged(&printable(text)) {
+        Self::stream(&|out| out.write_all(text.as_bytes()))
+    }
+
+    /// Prints a result in pieces, each of which has whole characters.
+    pub fn stream(content: StreamedContent<'_>) -> Result<(), Failure> {
+        let mut out = PrintableWriter(io::BufWriter::new(stdout().lock()));
+        match content(&mut out).and_then(|()| out.flush()) {
             Err(error) if error.kind() != ErrorKind::BrokenPipe => {
                 Err(Failure::Other(format!("cannot write to standard output: {error}")))
             }
@@ -115,6 +122,21 @@ impl Terminal {
 fn print_unchanged(text: &str) -> io::Result<()> {
     let mut out = stdout().lock();
     out.write_all(text.as_bytes()).and_then(|()| out.flush())
+}
+
+/// Makes all that is written [`printable`].
+struct PrintableWriter<W>(W);
+
+impl<W: Write> Write for PrintableWriter<W> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.0
+            .write_all(printable(&String::from_utf8_lossy(bytes)).as_bytes())
+            .map(|()| bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.0.flush()
+    }
 }
 
 /// Ignores errors, because standard error may be gone.

@@ -72,8 +72,8 @@ fn check_same_sweep(one: &ShardReport, other: &ShardReport) -> Result<(), String
     if a.elara != b.elara {
         return differs("elara", &a.elara, &b.elara);
     }
-    if a.scenario != b.scenario {
-        return differs("the scenarios", &a.scenario, &b.scenario);
+    if a.title() != b.title() {
+        return differs("the scenarios", &a.title(), &b.title());
     }
     if a.scenario_digest != b.scenario_digest {
         let (left, right) = (&a.scenario_digest, &b.scenario_digest);
@@ -158,6 +158,12 @@ fn add_shard(merged: &mut SweepReport, part: &SweepReport) {
     }
     for (checker, runs) in &part.checkers {
         merged.checkers.entry(checker.clone()).or_default().add(runs);
+    }
+    for (key, runs) in &part.metrics {
+        match merged.metrics.get_mut(key) {
+            Some(earlier) => earlier.merge(runs),
+            None => drop(merged.metrics.insert(key.clone(), runs.clone())),
+        }
     }
     // A program may have declared a mark in only some of the shards.
     merged.never_reached.extend(part.never_reached.iter().cloned());

@@ -7,7 +7,8 @@ use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_base::system::inputs::Fingerprint;
 use elara_base::words::count_of;
 use elara_base::words::log_lines::masked;
-use elara_run::report::{Exposure, ProcessorUsage, RunReport, RunVerdict};
+use elara_run::report::metrics::named::MetricDistribution;
+use elara_run::report::{Exposure, LatencyScope, ProcessorUsage, RunReport, RunVerdict};
 use serde::{Deserialize, Serialize};
 
 use crate::causes::CauseReport;
@@ -32,6 +33,10 @@ pub struct SweepReport {
     pub system: String,
     /// The patterns that were off.
     pub without: Vec<String>,
+    /// The values of `--vary` with which it ran, each as `PATH=VALUE`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[doc(hidden)]
+    pub setting: Vec<String>,
     /// The range of seeds.
     pub seeds: Seeds,
     /// The shard; `None` for the whole range.
@@ -102,6 +107,11 @@ pub struct SweepReport {
     pub coverage: SortedMap<String, u64>,
     /// Coverage marks of the system and of the scenario that no run reached.
     pub never_reached: SortedSet<String>,
+    /// The distribution of each metric over the runs of the range, by a key such as
+    /// `longest-outage-ns`, or `west.p99-ns` for a group of clients.
+    pub metrics: SortedMap<String, MetricDistribution>,
+    /// The operations that the latencies in `metrics` cover.
+    pub latency_of: LatencyScope,
     /// The installed programs and libraries that the runs have used.
     #[serde(default, skip_serializing_if = "Fingerprint::is_empty")]
     #[doc(hidden)]
@@ -197,6 +207,22 @@ pub struct UnknownReason {
 }
 
 impl SweepReport {
+    /// The path and the value of each part of its setting.
+    #[doc(hidden)]
+    pub fn assignments(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.setting.iter().filter_map(|assignment| assignment.split_once('='))
+    }
+
+    /// The scenario's name, with the setting if it has one.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn title(&self) -> String {
+        if self.setting.is_empty() {
+            return self.scenario.clone();
+        }
+        format!("{} with {}", self.scenario, self.setting.join(" "))
+    }
+
     /// Why it has not done what was asked, as a clause. To reach its time limit is to finish.
     #[must_use]
     pub fn unfinished(&self) -> Option<String> {
@@ -240,6 +266,12 @@ impl SweepReport {
         }
         for caveat in run.caveats.iter().filter(|_| run.verdict == RunVerdict::Ok) {
             *self.caveats.entry(caveat.clone()).or_default() += 1;
+        }
+        for (key, measured) in run.metrics.by_key() {
+            self.metrics
+                .entry(key)
+                .or_insert_with(|| MetricDistribution::new(measured.unit))
+                .add(measured);
         }
         self.exposure.add(&run.exposure);
         self.events += run.events;

@@ -18,7 +18,7 @@ use elara_run::options::RunOptions;
 use elara_run::pool::Pool;
 use elara_run::programs::measure_usage;
 use elara_run::repeat::{Repeater, Repetition};
-use elara_run::report::{ProcessorUsage, RunReport, StopCause};
+use elara_run::report::{LatencyScope, ProcessorUsage, RunReport, StopCause};
 use elara_run::systems::System;
 use elara_run::{RunError, run_until};
 use elara_scenario::Scenario;
@@ -212,6 +212,10 @@ fn empty_report(system: &dyn System, scenario: &Scenario, options: &SweepOptions
         seeds: options.seeds,
         shard: options.shard,
         checkers: declared.collect(),
+        latency_of: scenario
+            .workload
+            .interval()
+            .map_or(LatencyScope::Successes, |_| LatencyScope::All),
         never_reached: marks.chain(scenario.coverage.iter().cloned()).collect(),
         ..SweepReport::default()
     }

@@ -118,7 +118,7 @@ pub const PATTERNS: &[Pattern] = patterns! {
     Chapter(14), "request-waiting-list" in "request_waiting_list":
         "Answers a client only after enough other nodes have answered.",
         draws Logs: "The leader that is cut off waits for a majority before it answers, so the client asks the new leader.",
-        also "pending-requests" "purgatory";
+        also "pending-requests" "purgatory" "acks";
     Chapter(15), "idempotent-receiver" in "idempotent_receiver":
         "Recognises a repeated request, so that it is executed once.",
         draws Logs: "The node recognises the repeated request, and sends the saved answer instead of adding again.",

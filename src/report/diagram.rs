@@ -86,11 +86,21 @@ fn badge(canvas: &mut Canvas, (x, y): (i32, i32), number: usize, is_wrong: bool)
 }
 
 /// A picture as SVG, with a frame.
-fn framed(scene: &Scene, (canvas, width, height): (Canvas, i32, i32)) -> String {
-    let (title, about) = (escaped(&scene.title), escaped(&scene.violation));
+fn framed(scene: &Scene, picture: (Canvas, i32, i32)) -> String {
+    svg(&scene.title, &scene.violation, "", picture)
+}
+
+/// A canvas of this width and height as an SVG file, with a description and further styles.
+pub(crate) fn svg(
+    title: &str,
+    about: &str,
+    style: &str,
+    (canvas, width, height): (Canvas, i32, i32),
+) -> String {
+    let (title, about) = (escaped(title), escaped(about));
     format!(
         "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {width} {height}\" width=\"{width}\" height=\"{height}\" \
-         role=\"img\">\n<title>{title}</title>\n<desc>{about}</desc>\n<style>\n{STYLE}</style>\n{DEFINITIONS}\
+         role=\"img\">\n<title>{title}</title>\n<desc>{about}</desc>\n<style>\n{STYLE}{style}</style>\n{DEFINITIONS}\
          <rect x=\".5\" y=\".5\" width=\"{}\" height=\"{}\" rx=\"8\" class=\"ground\"/>\n{}</svg>\n",
         width - 1,
         height - 1,

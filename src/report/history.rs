@@ -12,6 +12,8 @@ struct Line<'a> {
     function: &'a str,
     value: Value,
     time: u64,
+    /// The intended start of an invocation that is late.
+    due: Option<u64>,
     error: &'a str,
 }
 
@@ -23,6 +25,7 @@ fn lines<'a>(history: &'a [HistoryEvent], remarks: &'a [Remark]) -> Vec<Line<'a>
         function: subject,
         value: value.clone(),
         time: *time,
+        due: None,
         error: "",
     });
     let events = history.iter().map(|event| Line {
@@ -31,6 +34,7 @@ fn lines<'a>(history: &'a [HistoryEvent], remarks: &'a [Remark]) -> Vec<Line<'a>
         function: &event.operation.function,
         value: keyed_value(event),
         time: event.at.as_nanos(),
+        due: (event.due() < event.at).then(|| event.due().as_nanos()),
         error: event.reason,
     });
     let mut lines: Vec<Line<'a>> = remarks.chain(events).collect();
@@ -50,6 +54,7 @@ pub fn json_lines(history: &[HistoryEvent], remarks: &[Remark]) -> String {
         object.insert("f".into(), json!(line.function));
         object.insert("value".into(), json!(&line.value));
         object.insert("time".into(), json!(line.time));
+        object.extend(line.due.map(|due| ("due".into(), json!(due))));
         if !line.error.is_empty() {
             object.insert("error".into(), json!(line.error));
         }
@@ -64,7 +69,7 @@ pub fn json_lines(history: &[HistoryEvent], remarks: &[Remark]) -> String {
 pub fn edn(history: &[HistoryEvent], remarks: &[Remark]) -> String {
     let mut text = String::new();
     for (index, line) in lines(history, remarks).into_iter().enumerate() {
-        let Line { process, phase, function, value, time, error } = line;
+        let Line { process, phase, function, value, time, due, error } = line;
         let process = process.map_or(format!(":{}", Remark::PROCESS), |it| it.to_string());
         let value = to_edn(&value);
         // A system may give its functions names that are no keywords.
@@ -75,6 +80,7 @@ pub fn edn(history: &[HistoryEvent], remarks: &[Remark]) -> String {
         text += &format!(
             "{{:index {index}, :process {process}, :type :{phase}, :f {function}, :value {value}, :time {time}"
         );
+        text.extend(due.map(|due| format!(", :due {due}")));
         if !error.is_empty() {
             text += &format!(", :error {}", json!(error));
         }
@@ -106,7 +112,7 @@ fn to_edn(value: &Value) -> String {
 
 #[cfg(test)]
 mod tests {
-    use elara_base::history::{EndedBy, Operation, functions};
+    use elara_base::history::{EndedBy, Lateness, Operation, functions};
     use elara_base::primitives::ids::{ClientId, RequestId};
     use elara_base::primitives::time::Instant;
 
@@ -123,6 +129,7 @@ mod tests {
             version: 0,
             reason,
             ended_by: EndedBy::default(),
+            lateness: Lateness::default(),
         }
     }
 

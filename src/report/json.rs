@@ -3,7 +3,6 @@
 use elara_check::CheckReport;
 use elara_crash::report::CrashReport;
 use elara_explore::ablate::AblationReport;
-use elara_explore::summary::SweepReport;
 use elara_run::report::{RunReport, RunVerdict};
 use serde::Serialize;
 
@@ -13,12 +12,6 @@ use crate::compare::Comparison;
 #[must_use]
 pub fn render<'a>(reports: impl IntoIterator<Item = &'a RunReport>) -> String {
     document(&Vec::from_iter(reports))
-}
-
-/// One sweep as a JSON object; several as a list of them.
-#[must_use]
-pub fn render_sweeps(sweeps: &[SweepReport]) -> String {
-    document(sweeps)
 }
 
 /// Paired runs as a JSON object.
@@ -62,6 +55,7 @@ fn document<T: Serialize>(reports: &[T]) -> String {
 
 #[cfg(test)]
 mod tests {
+    use elara_explore::summary::SweepReport;
     use serde_json::json;
 
     use super::*;
@@ -75,7 +69,10 @@ mod tests {
             value.as_object().expect("it is an object").keys().map(String::as_str).collect();
         let documented = "elara scenario system seed without verdict as-expected violations unknown-because held \
                         nothing-to-check digest virtual-ns wall-ns events messages disk faults held-back exposure operations \
-                        latency-ns coverage never-reached replay";
+                        measured measured-operations availability throughput longest-outage longest-write-outage \
+                        latency-of latency-ns latency-before-faults-ns latency-during-faults-ns latency-after-faults-ns \
+                        groups leaderless-ns failover first-detection full-detection false-suspicions \
+                        messages-per-operation fsyncs-per-operation coverage never-reached replay";
         assert_eq!(keys, documented.split(' ').collect::<Vec<_>>());
         assert_eq!(value["disk"]["lost-sectors"], 4);
         assert_eq!(value["verdict"], "violation");
@@ -85,7 +82,7 @@ mod tests {
     #[test]
     fn a_sweep_has_the_documented_keys_and_can_be_parsed() {
         let sweep = sample::sweep();
-        let text = render_sweeps(std::slice::from_ref(&sweep));
+        let text = document(std::slice::from_ref(&sweep));
         let value: serde_json::Value = serde_json::from_str(&text).expect("it is JSON");
         let documented = "elara scenario seeds runs ok violations unknown causes failures checkers events virtual-ns wall-ns \
                         coverage never-reached";

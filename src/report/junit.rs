@@ -56,7 +56,7 @@ pub fn render_sweeps(sweeps: &[SweepReport]) -> String {
     };
     let mut xml = format!("{HEAD}<testsuites {}>\n", totals(sweeps));
     for sweep in sweeps {
-        let name = escaped(&title(&sweep.scenario, &sweep.without));
+        let name = escaped(&title(&sweep.title(), &sweep.without));
         let totals = totals(std::slice::from_ref(sweep));
         xml += &format!("  <testsuite name=\"{name}\" {totals}>\n");
         sweep_cases(sweep, &mut xml);
@@ -163,7 +163,7 @@ fn sweep_problem(sweep: &SweepReport) -> Option<(&'static str, String)> {
 
 fn sweep_cases(sweep: &SweepReport, xml: &mut String) {
     let head = |name: &str| {
-        let name = escaped(&format!("{} {name}", title(&sweep.scenario, &sweep.without)));
+        let name = escaped(&format!("{} {name}", title(&sweep.title(), &sweep.without)));
         format!("    <testcase classname=\"{}\" name=\"{name}\"", class(&sweep.system))
     };
     let (all, time) = (format!("seeds {}", sweep.seeds), in_seconds(sweep.wall_ns));

@@ -19,11 +19,14 @@ pub mod json;
 pub mod junit;
 pub mod logs;
 pub mod markdown;
+mod metrics;
 mod operations;
 pub mod page;
 pub mod pcap;
 pub mod perfetto;
 pub mod playground;
+pub mod plot;
+pub mod rows;
 #[cfg(test)]
 mod sample;
 pub mod scene;

@@ -13,10 +13,11 @@ use miniz_oxide::deflate::compress_to_vec_zlib;
 use serde::{Serialize, Serializer};
 
 use crate::compare::Comparison;
-use crate::diagram;
 use crate::film::Film;
 use crate::scene::{Rank, Scene, SceneEvent};
+use crate::sweep::distributions::{all_metrics, cells};
 use crate::trace::{EXACT_INTEGER_MAX, Record};
+use crate::{diagram, metrics, plot};
 
 const TEMPLATE: &str = include_str!("page/page.html");
 pub(crate) const STYLE: &str = include_str!("page/style.css");
@@ -75,6 +76,7 @@ impl Serialize for RunPage<'_> {
             run: &'a RunReport,
             scene: SceneData<'a>,
             film: Film,
+            metrics: Vec<Vec<String>>,
             scenario: &'a str,
         }
         let Self { run, scene, scenario } = *self;
@@ -84,7 +86,8 @@ impl Serialize for RunPage<'_> {
             events.insert(violation_position(scene), violation_record(scene));
         }
         let (film, scene) = (Film::of(run, scene), SceneData { scene, events });
-        Data { run, scene, film, scenario }.serialize(serializer)
+        Data { run, scene, film, metrics: metrics::cells(&run.metrics), scenario }
+            .serialize(serializer)
     }
 }
 
@@ -135,9 +138,22 @@ pub struct ComparePage<'a> {
 #[derive(Serialize)]
 pub struct SweepPage<'a> {
     /// The result for each scenario.
-    pub sweep: &'a [SweepReport],
+    sweep: &'a [SweepReport],
     /// For each scenario, the run of each cause's example, in the order of the causes. Empty if the runs are not at hand.
-    pub examples: Vec<Vec<RunPage<'a>>>,
+    examples: Vec<Vec<RunPage<'a>>>,
+    /// For each sweep, the table of its metrics.
+    metrics: Vec<Vec<Vec<String>>>,
+    /// The plot of all sweeps, as SVG.
+    plot: String,
+}
+
+impl<'a> SweepPage<'a> {
+    /// The page of some sweeps, each with the runs of its causes' examples, if they are at hand.
+    #[must_use]
+    pub fn of(sweeps: &'a [SweepReport], examples: Vec<Vec<RunPage<'a>>>) -> Self {
+        let metrics = sweeps.chunks(1).map(|one| cells(&one[0], &all_metrics(one))).collect();
+        Self { sweep: sweeps, examples, metrics, plot: plot::of_sweeps(sweeps) }
+    }
 }
 
 /// The data of the page of a recorded history.
@@ -256,7 +272,7 @@ mod tests {
             failures: [7, u64::MAX].map(|seed| Failure { seed, ..Failure::default() }).to_vec(),
             ..SweepReport::default()
         };
-        let data = data(&SweepPage { sweep: &[sweep], examples: Vec::new() });
+        let data = data(&SweepPage::of(&[sweep], Vec::new()));
         let data: serde_json::Value = serde_json::from_str(&data).expect("it is JSON");
         let sweep = &data["sweep"][0];
         assert_eq!(sweep["scenario"], r#""seed":18446744073709551615"#);

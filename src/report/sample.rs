@@ -14,8 +14,8 @@ use elara_explore::summary::{CheckerRuns, Stopped, SweepReport, UnknownReason};
 use elara_run::options::RunOptions;
 use elara_run::report::{
     DiskStatistics, Downtime, Event, Exposure, Fact, FaultSpan, Latency, LeaderSpan, MessageCounts,
-    OperationCounts, Overview, RunPhase, RunReport, RunVerdict, Severity, TimelineStep,
-    ViolationReport,
+    Metrics, OperationCounts, Overview, Ratio, RunPhase, RunReport, RunVerdict, ServiceMetrics,
+    Severity, TimeSpan, TimelineStep, ViolationReport,
 };
 use elara_run::run;
 use elara_scenario::Scenario;
@@ -75,7 +75,7 @@ pub fn split_brain() -> RunReport {
         },
         faults: SortedMap::from([("partition".into(), 1), ("power-failure".into(), 1)]),
         operations: OperationCounts { ok: 8_500, fail: 120, info: 6 },
-        latency_ns: Latency { p50: 4_200_000, p99: 75_000_000, max: 1_000_000_000 },
+        metrics: metrics(),
         coverage: SortedMap::from([("raft.elected".into(), 3), ("wal.torn-tail-cut".into(), 1)]),
         replay: "elara run west-coast-partition --seed 7 --without majority-quorum".into(),
         overview: overview(),
@@ -157,6 +157,36 @@ pub fn sweep() -> SweepReport {
     }
 }
 
+fn metrics() -> Metrics {
+    let service = |outage_ns, answered| {
+        let outage =
+            Some(TimeSpan { from_ns: 10_000_000_000, length_ns: outage_ns, is_unfinished: false });
+        ServiceMetrics {
+            measured_operations: 1_000,
+            availability: Ratio::of(answered, 1_000),
+            longest_outage: outage,
+            longest_write_outage: outage,
+            latency_ns: Latency {
+                count: 8_500,
+                p50: 4_200_000,
+                p99: 75_000_000,
+                max: 1_000_000_000,
+            },
+            ..ServiceMetrics::default()
+        }
+    };
+    let groups = SortedMap::from([
+        ("east".into(), service(80_000_000, 1_000)),
+        ("west".into(), service(60_000_000_000, 798)),
+    ]);
+    Metrics {
+        service: service(80_000_000, 985),
+        groups,
+        leaderless_ns: Some(0),
+        ..Metrics::default()
+    }
+}
+
 fn overview() -> Overview {
     let leader = |node, generation, from, to| LeaderSpan {
         group: GroupId::default(),
@@ -184,6 +214,7 @@ fn overview() -> Overview {
         index: 0,
         fault,
         nodes: nodes.iter().map(|&node| NodeId(node)).collect(),
+        severed: None,
         cut_off: cut_off.iter().map(|&node| NodeId(node)).collect(),
         from: at(from),
         to: at(to),

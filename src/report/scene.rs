@@ -88,6 +88,9 @@ pub struct Scene {
     /// The time from which the states are unknown, if they were too large to keep them all.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub states_end_ns: Option<u64>,
+    /// Latency and throughput over time as SVG, if the run has operations.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub plot: Option<String>,
     /// The gaps: the number of the next event, and how many events are missing before it.
     pub missing: Vec<(u64, u64)>,
     /// The evidence of the violation: each fact, with its event if it has one.
@@ -203,6 +206,7 @@ impl Scene {
             events: Vec::new(),
             states: Vec::new(),
             states_end_ns: run.recording.snapshots_end.map(Instant::as_nanos),
+            plot: (!run.recording.history.is_empty()).then(|| crate::plot::of_run(run)),
             activity: operations::activity(run, index),
         };
         scene.events = events::in_words((run, &words), &events, &scene);

@@ -1,17 +1,21 @@
 //! The report of a sweep as text: a summary of all runs, and for each cause of failures an example with the command that replays
 //! it. The first line is the verdict. The worst few groups have the steps of their stories.
 
+pub(crate) mod distributions;
+
+use std::slice;
+
 use elara_base::primitives::sorted::SortedMap;
 use elara_explore::causes::{CauseReport, SAMPLE_SIZE, group_of, may_belong};
 use elara_explore::failure::Failure;
 use elara_explore::summary::{Stopped, SweepReport};
 
-use crate::chaos;
 use crate::shrink::story_text;
 use crate::text::{
     Detail, Page, Style, TextColor, comma_list, count_of, notices, numbers, one_line, span,
     with_thousands_separators, wrapped,
 };
+use crate::{chaos, metrics};
 
 /// The maximal number of listed causes, of listed failures of one cause, and of listed reasons for unknown verdicts.
 const LISTED_MAX: usize = 20;
@@ -23,15 +27,14 @@ const EXPLAINED_MAX: usize = 2;
 pub fn render(sweep: &SweepReport, style: Style) -> String {
     let mut page = Page { text: String::new(), colors: style.colors, width: style.width };
     if style.detail == Detail::Quiet {
-        page.text =
-            format!("{} seeds {}: {}\n", sweep.scenario, sweep.seeds, outcome(sweep, style));
+        page.text = format!("{} seeds {}: {}\n", sweep.title(), sweep.seeds, outcome(sweep, style));
         if let Some(worst) = sweep.causes.first() {
             page.text += &format!("  replay: {}\n", worst.example.replay);
         }
         return page.text;
     }
     page.text = format!("{}\n", outcome(sweep, style));
-    title(sweep, &mut page);
+    title(&sweep.title(), sweep, &mut page);
     runs(sweep, &mut page);
     if style.detail == Detail::Verbose {
         chaos::exposure("In all", &sweep.exposure, &mut page);
@@ -50,6 +53,12 @@ pub fn render(sweep: &SweepReport, style: Style) -> String {
         }
     }
     checkers(sweep, style, &mut page);
+    let shown = match style.detail {
+        Detail::Verbose => distributions::all_metrics(slice::from_ref(sweep)),
+        _ if sweep.failures.is_empty() => distributions::main_metrics(slice::from_ref(sweep)),
+        _ => Vec::new(),
+    };
+    page.field_lines("Metrics", &metrics::aligned(&distributions::cells(sweep, &shown)));
     notices::of_sweep(sweep, &mut page);
     unknown_reasons(sweep, &mut page);
     failures(sweep, style, &mut page);
@@ -62,7 +71,46 @@ pub fn render(sweep: &SweepReport, style: Style) -> String {
     page.text
 }
 
-fn title(sweep: &SweepReport, page: &mut Page) {
+/// The report of the settings of one scenario: the verdict, a row for each, and their problems.
+#[must_use]
+pub fn render_settings(sweeps: &[SweepReport], style: Style) -> String {
+    let each = |detail| -> String {
+        sweeps.iter().map(|sweep| render(sweep, Style { detail, ..style })).collect()
+    };
+    let Some(first) = sweeps.first().filter(|_| style.detail != Detail::Quiet) else {
+        return each(Detail::Quiet);
+    };
+    let settings = count_of(sweeps.len() as u64, "setting");
+    let has_failed =
+        |sweep: &&SweepReport| !sweep.failures.is_empty() || !sweep.not_deterministic.is_empty();
+    let unexpected = sweeps.iter().filter(|sweep| !sweep.as_expected()).count();
+    let (color, verdict) = match (sweeps.iter().filter(has_failed).count(), unexpected) {
+        (0, 0) => (TextColor::Green, format!("as expected, in {settings}")),
+        (0, unknown) => (TextColor::Yellow, format!("unknown, in {unknown} of {settings}")),
+        (failed, _) => (TextColor::Red, format!("runs failed in {failed} of {settings}")),
+    };
+    let text = style.colors.paint(color, &verdict) + "\n";
+    let mut page = Page { text, colors: style.colors, width: style.width };
+    title(&first.scenario, first, &mut page);
+    page.wrapped_field("Varied", &distributions::varied_paths(first));
+    page.text += &format!("\n{}", distributions::settings_table(sweeps, style.width));
+    if style.detail == Detail::Verbose {
+        return page.text + &each(Detail::Verbose);
+    }
+    let is_clean = |sweep: &SweepReport| {
+        sweep.as_expected()
+            && sweep.unknown == 0
+            && sweep.known.is_empty()
+            && sweep.caveats.is_empty()
+    };
+    for sweep in sweeps.iter().filter(|sweep| !is_clean(sweep)) {
+        page.text += &render(sweep, Style { detail: Detail::Quiet, ..style });
+        unknown_reasons(sweep, &mut page);
+    }
+    page.text
+}
+
+fn title(name: &str, sweep: &SweepReport, page: &mut Page) {
     let mut parts = vec![sweep.system.clone(), format!("seeds {}", sweep.seeds)];
     if let Some(shard) = sweep.shard {
         parts.push(format!("shard {shard}"));
@@ -70,7 +118,7 @@ fn title(sweep: &SweepReport, page: &mut Page) {
     if !sweep.without.is_empty() {
         parts.push(format!("without {}", sweep.without.join(", ")));
     }
-    let name = page.colors.paint(TextColor::Bold, &sweep.scenario);
+    let name = page.colors.paint(TextColor::Bold, name);
     page.text += &format!("{name}  {}\n", parts.join(" · "));
 }
 

@@ -16,7 +16,7 @@ use elara_run::report::{Expectation, RunReport, RunVerdict, ViolationReport, Vio
 use elara_story::Story;
 
 use crate::shrink::story_text;
-use crate::{chaos, timeline};
+use crate::{chaos, metrics, timeline};
 
 /// The level of detail.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -264,13 +264,16 @@ fn head(run: &RunReport, story: Option<&Story>, style: Style) -> String {
     )
 }
 
-/// The timeline, what was checked, and the commands.
+/// The timeline, the metrics, and the commands.
 fn tail(run: &RunReport, next: Option<&str>, style: Style) -> String {
     let text = timeline::render(&run.overview, run.virtual_ns, style);
     let mut page = Page { text, colors: style.colors, width: style.width };
     let is_verbose = style.detail == Detail::Verbose;
     programs::symptoms(run, is_verbose, &mut page);
     notices::of_run(run, is_verbose, &mut page);
+    if run.verdict != RunVerdict::Violation && !is_verbose {
+        metrics::summary(&run.metrics, &mut page);
+    }
     programs::figures(run, &mut page);
     if is_verbose {
         numbers::render(run, &mut page);
@@ -281,7 +284,7 @@ fn tail(run: &RunReport, next: Option<&str>, style: Style) -> String {
         chaos::exposure("Survived", &run.exposure, &mut page);
     }
     if run.verdict != RunVerdict::Violation || is_verbose {
-        passed_checks(run, style, &mut page);
+        page.wrapped_field("Not checked", run.overview.left_open().unwrap_or_default());
     }
     // After a violation, the next command has all options of the run.
     if run.verdict != RunVerdict::Violation || is_verbose || next.is_none() {
@@ -351,19 +354,6 @@ impl Page {
     }
 }
 
-/// The checks that passed; in a verbose report also those that had nothing to check.
-fn passed_checks(run: &RunReport, style: Style, page: &mut Page) {
-    page.wrapped_field("Held", &comma_list(&run.held));
-    if let Some(open) = run.overview.left_open() {
-        page.wrapped_line(&format!("not checked: {open}"));
-    }
-    if style.detail == Detail::Verbose {
-        for (checker, reason) in &run.nothing_to_check {
-            page.wrapped_line(&format!("nothing to check for {checker}: {reason}"));
-        }
-    }
-}
-
 /// The colour of the verdict.
 const fn color(run: &RunReport) -> TextColor {
     match (run.as_expected, run.verdict) {
@@ -383,7 +373,8 @@ pub(super) fn expectation(run: &RunReport) -> String {
     match (&run.overview.expect, run.as_expected) {
         (_, true) if run.verdict == RunVerdict::Ok && !run.without.is_empty() => {
             let off = run.without.join(" and ");
-            format!("though {off} is off: this run did not need it. Try other seeds and faults")
+            let (is, it) = if run.without.len() == 1 { ("is", "it") } else { ("are", "them") };
+            format!("though {off} {is} off: this run did not need {it}. Try other seeds and faults")
         }
         (_, true) if !run.known.is_empty() => format!("known as {}", comma_list(&run.known)),
         (_, true) => "as expected".into(),

@@ -3,15 +3,17 @@
 //! If several groups (replicated logs) have leaders, a leader's row shows the number of its group, so that the leaders of
 //! different groups do not look like a split brain.
 //!
-//! It is as wide as the page, and has at most 24 rows for nodes. Further nodes are counted.
+//! It is as wide as the page, and has at most 24 rows for nodes. A larger cluster has rows only for
+//! the nodes to which something happened.
 
 use std::ops::Range;
 
 use elara_base::primitives::ids::{GroupId, NodeId};
+use elara_base::primitives::sorted::SortedSet;
 use elara_base::primitives::time::Instant;
 use elara_run::report::{LeaderSpan, Overview, TimelineStep};
 
-use crate::text::{ColorMode, Style, TextColor, span};
+use crate::text::{ColorMode, Style, TextColor, count_of, span};
 
 /// The number of labels on the axis.
 const TICKS: u64 = 5;
@@ -31,7 +33,8 @@ pub fn render(overview: &Overview, length_ns: u64, style: Style) -> String {
     }
     let colors = style.colors;
     let groups: Vec<String> = overview.groups.iter().map(|name| format!("ok {name}")).collect();
-    let labels = overview.cluster.names.iter().take(NODES_MAX).chain(&groups);
+    let nodes = shown_nodes(overview);
+    let labels = nodes.iter().map(|node| &overview.cluster.names[node.index()]).chain(&groups);
     let longest = labels.map(|name| name.chars().count()).max().unwrap_or(0);
     let name_width = longest.clamp(NAME_WIDTHS.0, NAME_WIDTHS.1);
     // Each label has the same, even number of columns.
@@ -42,12 +45,16 @@ pub fn render(overview: &Overview, length_ns: u64, style: Style) -> String {
     text.push('\n');
     text += &chart.axis();
     text += &chart.row("faults", |cell| chart.faults(cell));
-    for index in 0..overview.cluster.size().min(NODES_MAX) {
-        let node = NodeId(index as u32);
-        text += &chart.row(&overview.cluster.names[index], |cell| chart.node(node, cell));
+    for &node in &nodes {
+        text += &chart.row(&overview.name(node), |cell| chart.node(node, cell));
     }
-    if overview.cluster.size() > NODES_MAX {
-        text += &format!("  and {} more nodes\n", overview.cluster.size() - NODES_MAX);
+    let others = (overview.cluster.size() - nodes.len()) as u64;
+    if others > 0 {
+        text += &match nodes.len() {
+            0 => format!("  {others} nodes, always up\n"),
+            NODES_MAX => format!("  and {}\n", count_of(others, "more node")),
+            _ => format!("  and {others} more nodes, always up\n"),
+        };
     }
     let count_max = chart.count_max();
     for (group, name) in groups.iter().enumerate() {
@@ -62,6 +69,22 @@ pub fn render(overview: &Overview, length_ns: u64, style: Style) -> String {
         text += &format!("{}\n", colors.paint(TextColor::Dim, &line));
     }
     text + "\n"
+}
+
+fn shown_nodes(overview: &Overview) -> Vec<NodeId> {
+    if overview.cluster.size() <= NODES_MAX {
+        return overview.cluster.nodes().collect();
+    }
+    let down = overview.downtimes.iter().map(|downtime| downtime.node);
+    let leading = overview.leaders.iter().map(|leader| leader.node);
+    let cut_off = overview.faults.iter().flat_map(|fault| fault.cut_off.iter().copied());
+    let mut seen = SortedSet::new();
+    let eventful =
+        leading.chain(down).chain(cut_off).filter(|node| node.index() < overview.cluster.size());
+    let mut nodes: Vec<NodeId> =
+        eventful.filter(|node| seen.insert(*node)).take(NODES_MAX).collect();
+    nodes.sort_unstable();
+    nodes
 }
 
 /// The legend, in lines of at most `width` columns.
@@ -222,6 +245,8 @@ fn overlaps(from: Instant, to: Instant, cell: &Range<u64>) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use elara_run::report::Downtime;
+
     use elara_run::report::RunReport;
 
     use super::*;
@@ -263,6 +288,9 @@ mod tests {
         let mut run = sample::split_brain();
         run.overview.cluster.names =
             (0..1_000).map(|n| format!("a-node-with-a-long-name-{n}")).collect();
+        let downtime = run.overview.downtimes[0];
+        let more = [3, 13, 900].into_iter().chain(100..200);
+        run.overview.downtimes.extend(more.map(|node| Downtime { node: NodeId(node), ..downtime }));
         for width in 60..=160 {
             let style = Style { width, ..Style::default() };
             let text = render(&run.overview, run.virtual_ns, style);
@@ -270,6 +298,7 @@ mod tests {
             assert!((width - 10..=width).contains(&longest.unwrap_or(0)), "{width}: {text}");
             assert!(text.lines().count() < 40);
             assert!(text.contains("and 976 more nodes"));
+            assert!(text.contains("name-900 ") && !text.contains("name-4 "), "{text}");
             // Long names that differ stay different.
             assert!(text.contains("ong-name-3 ") && text.contains("ng-name-13 "), "{text}");
         }

@@ -5,11 +5,10 @@ mod partitions;
 use std::mem::take;
 
 use elara_base::book::lesson::Lesson;
-use elara_base::primitives::ids::ClientId;
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::text::Text;
-use elara_base::primitives::time::{Instant, nanos};
-use elara_checkers::registry::PROGRESS;
+use elara_base::primitives::time::Instant;
+use elara_checkers::registry::{self, PROGRESS};
 use elara_checkers::{CheckerOptions, Evidence, Observation, Property, Verdict, Violation};
 use elara_scenario::Scenario;
 use elara_scenario::book::PATTERNS;
@@ -19,8 +18,8 @@ use elara_simulation::world::assumptions::{Assumptions, BrokenAssumption, PastFa
 use crate::checker_selection::patience;
 use crate::overview::partitions::sides;
 use crate::report::{
-    Exposure, Latency, MessageCounts, NodeSymptoms, Overview, RunRecording, RunReport,
-    ViolationReport, ViolationStatus,
+    Exposure, MessageCounts, NodeSymptoms, Overview, RunRecording, RunReport, ViolationReport,
+    ViolationStatus,
 };
 use crate::verdict::{Circumstances, judge};
 use crate::warnings::Warning;
@@ -79,7 +78,7 @@ pub(super) fn report(context: RunContext<'_>, mut outcome: Outcome) -> RunReport
         faults: count_by_name(overview.faults.iter().map(|fault| fault.fault.kind())),
         held_back: count_by_name(overview.held_back.iter().map(|fault| fault.kind)),
         operations: outcome.operations,
-        latency_ns: latency(&outcome),
+        metrics: take(&mut outcome.metrics),
         figures: outcome.figures.iter().map(|it| (it.name.to_owned(), it.value)).collect(),
         symptoms: symptoms(&outcome, &overview),
         notices: crate::notices::reports(&outcome, &overview),
@@ -112,14 +111,6 @@ fn broken_assumption(
     let by_fault = assumptions.broken_by(&faults.collect::<Vec<_>>());
     let by_loss = outcome.silent_losses.first().map(BrokenAssumption::from);
     by_loss.into_iter().chain(by_fault).min_by_key(|broken| broken.at)
-}
-
-fn latency(outcome: &Outcome) -> Latency {
-    Latency {
-        p50: nanos(outcome.latencies.percentile(50)),
-        p99: nanos(outcome.latencies.percentile(99)),
-        max: nanos(outcome.latencies.max()),
-    }
 }
 
 const fn message_counts(outcome: &Outcome) -> MessageCounts {
@@ -226,6 +217,10 @@ fn overview(context: &RunContext<'_>, outcome: &mut Outcome) -> Overview {
         PATTERNS.iter().filter(|pattern| context.without.iter().any(|name| name == pattern.name));
     let undecided =
         outcome.verdicts.iter().filter(|(_, verdict)| matches!(verdict, Verdict::Unknown(_)));
+    let undeclared = outcome.verdicts.iter().filter(|(property, _)| !property.is_required);
+    let undeclared = undeclared.map(|(property, _)| property.name).filter(|name| {
+        registry::entry(name).is_some() && !scenario.system.description.invariants.contains(name)
+    });
     let mut levels = scenario.levels();
     levels.retain(|level| !scenario.checks.removes(&level.property));
     Overview {
@@ -249,7 +244,7 @@ fn overview(context: &RunContext<'_>, outcome: &mut Outcome) -> Overview {
         drawn: context.drawn.clone(),
         played: take(&mut outcome.played),
         core: outcome.core.take(),
-        groups: group_names(scenario),
+        groups: scenario.workload.group_names(&scenario.cluster),
         clients: scenario.workload.groups().collect(),
         step: outcome.step,
         workload: scenario.workload.kind,
@@ -260,6 +255,7 @@ fn overview(context: &RunContext<'_>, outcome: &mut Outcome) -> Overview {
         staleness: context.checker_options.staleness_bound,
         settle: context.checker_options.bounds.settle,
         undecided: undecided.map(|(property, _)| property.name).collect(),
+        undeclared: undeclared.collect(),
         required_but_not_reached: unreached.cloned().collect(),
         faults: take(&mut outcome.faults),
         held_back: take(&mut outcome.held_back),
@@ -270,25 +266,4 @@ fn overview(context: &RunContext<'_>, outcome: &mut Outcome) -> Overview {
         leaders: take(&mut outcome.leaders),
         timeline: take(&mut outcome.timeline),
     }
-}
-
-/// The name of each group of clients: its region or `clients`, with the range of ids if several groups share that name.
-fn group_names(scenario: &Scenario) -> Vec<String> {
-    let groups = &scenario.workload.clients;
-    let regions = &scenario.cluster.regions;
-    let name = |near: Option<usize>| near.map_or("clients", |region| regions[region].name.as_str());
-    let mut next_id = 0;
-    let names = groups.iter().map(|group| {
-        let (first_id, last_id) =
-            (ClientId(next_id), ClientId(next_id + group.count.saturating_sub(1)));
-        next_id += group.count;
-        let is_unique =
-            groups.iter().filter(|other| name(other.near) == name(group.near)).count() == 1;
-        match name(group.near) {
-            name if is_unique => name.to_owned(),
-            name if first_id == last_id => format!("{name} {first_id}"),
-            name => format!("{name} {first_id}-{last_id}"),
-        }
-    });
-    names.collect()
 }

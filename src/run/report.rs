@@ -34,6 +34,9 @@ pub use elara_base::trace::{
 };
 pub use elara_base::words::Words;
 use elara_checkers::CheckerOptions;
+pub use elara_checkers::metrics::{
+    self, Latency, LatencyScope, Metrics, Ratio, ServiceMetrics, TimeSpan,
+};
 pub use elara_checkers::models::Bank;
 pub use elara_checkers::{
     Actor, Evidence, FigureValue, Observation, Property, Severity, Violation, ViolationKind,
@@ -140,8 +143,9 @@ pub struct RunReport {
     pub exposure: Exposure,
     /// Operations of the clients, by outcome.
     pub operations: OperationCounts,
-    /// The latency of successful operations.
-    pub latency_ns: Latency,
+    /// Outages, availability, latency and more. In JSON, its fields are those of the report.
+    #[serde(flatten)]
+    pub metrics: Metrics,
     /// The measurements of the checkers, by name.
     #[serde(skip_serializing_if = "SortedMap::is_empty")]
     #[doc(hidden)]
@@ -214,17 +218,6 @@ pub struct MessageCounts {
     pub duplicated: u64,
     /// Lost because a link was cut.
     pub cut: u64,
-}
-
-/// Latency percentiles, in nanoseconds.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
-pub struct Latency {
-    /// The median.
-    pub p50: u64,
-    /// The 99th percentile.
-    pub p99: u64,
-    /// The maximum.
-    pub max: u64,
 }
 
 /// Data of the text report that is not in the JSON document.
@@ -306,6 +299,8 @@ pub struct Overview {
     pub lesson: Option<Lesson>,
     /// The checkers that could not decide.
     pub undecided: Vec<&'static str>,
+    /// The built-in checkers that the system does not declare. Most are about other kinds of systems.
+    pub undeclared: Vec<&'static str>,
     /// The number of failed operations, by reason.
     pub failed: SortedMap<&'static str, u64>,
     /// The coverage points that the scenario requires and the run did not reach.

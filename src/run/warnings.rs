@@ -38,6 +38,7 @@ pub fn warnings(scenario: &Scenario) -> Vec<Warning> {
     let mut warnings = Warnings::about_times(scenario, &config);
     if !scenario.workload.clients.is_empty() {
         warnings.check_pauses(scenario);
+        warnings.check_rate(scenario);
         warnings.check_quiet_phase(scenario, &config);
     }
     warnings.check_promises(scenario, &config);
@@ -186,16 +187,30 @@ impl Warnings {
         self.add(&["workload.timeout", path, "network.delay"], message);
     }
 
+    fn check_rate(&mut self, scenario: &Scenario) {
+        let update = (scenario.system.description.update_time)(fast_latencies(scenario));
+        let update = update.max(client_round_trip(scenario).0);
+        if let Some(interval) = scenario.workload.interval().filter(|interval| *interval <= update)
+        {
+            let [interval, update] = [interval, update].map(rounded_text);
+            let message = format!(
+                "each client is due every {interval}, but an update takes {update}: latency will \
+                 measure their own backlog; add clients"
+            );
+            self.add(&["workload.rate"], message);
+        }
+    }
+
     fn check_pauses(&mut self, scenario: &Scenario) {
         let Scenario { workload, duration, .. } = scenario;
-        let think = workload.think.tenth_percentile();
+        let think = workload.pause().tenth_percentile();
         if workload.script.is_none() && think >= *duration {
             let message = format!(
                 "clients pause for {} after each operation, and the run lasts {}: each client invokes at most one operation",
                 rounded_text(think),
                 duration_text(*duration)
             );
-            self.add(&["workload.think", "duration"], message);
+            self.add(&["workload.rate", "workload.think", "duration"], message);
         }
     }
 

@@ -93,6 +93,7 @@ pub fn disk_keys(target: &mut Target, effect: &mut DiskFault, keys: &mut Keys<'_
         .optional(&mut effect.write_error, PROBABILITY);
     keys.key("full", "a write that needs space returns an error").optional(&mut effect.full, FLAG);
     keys.key("slower", "operations take this many times as long")
+        .synonyms(&["sync", "access", "latency", "delay"])
         .optional(&mut effect.slower, UP_TO_A_MILLION);
     keys.key("stalled", "no operation completes until the fault ends")
         .optional(&mut effect.stalled, FLAG);

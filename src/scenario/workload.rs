@@ -44,6 +44,19 @@ impl Named for WorkloadEnd {
 
 pub(super) const WEIGHT_MAX: u32 = 1_000_000;
 
+fn pace_keys(workload: &mut WorkloadOptions, keys: &mut Keys<'_>) {
+    keys.key("think", "the wait from an answer to the next operation; default exponential 20ms")
+        .defaulted(&mut workload.think, DISTRIBUTION);
+    keys.key(
+        "rate",
+        "operations per second of all clients together, at fixed times; replaces `think`",
+    )
+    .synonyms(&["per-second", "throughput", "qps", "rps"])
+    .omit_none(&mut workload.rate, number32::<1, 1_000_000>());
+    keys.key("eager", "whether clients stop thinking at each fault, its end, and a new leader")
+        .omit_default(&mut workload.eager, FLAG);
+}
+
 impl Object for WorkloadOptions {
     fn blank() -> Self {
         Self::default()
@@ -87,13 +100,7 @@ impl Object for WorkloadOptions {
         )
         .synonyms(&["max-txn-length"])
         .optional(&mut self.transaction_length, number::<1, 10_000>());
-        keys.key(
-            "think",
-            "the wait from an answer to the next operation; default exponential 20ms",
-        )
-        .defaulted(&mut self.think, DISTRIBUTION);
-        keys.key("eager", "whether clients stop thinking at each fault, its end, and a new leader")
-            .omit_default(&mut self.eager, FLAG);
+        pace_keys(self, keys);
         keys.key(
             "timeout",
             "when the outcome of an operation without an answer is unknown; default 1s",

@@ -13,6 +13,7 @@
 
 mod operation;
 pub(crate) mod pace;
+mod schedule;
 pub mod script;
 pub mod workload;
 
@@ -29,6 +30,7 @@ use elara_base::system::SessionSupport;
 use elara_workloads::generator::Mix;
 
 use crate::client::pace::ClientPace;
+use crate::client::schedule::Schedule;
 use crate::client::script::ScriptedOperation;
 use crate::client::workload::{Routing, WorkloadEnd, WorkloadOptions};
 use crate::world::cluster::Cluster;
@@ -119,6 +121,7 @@ pub(crate) struct Client {
     /// When the last operation ended.
     last_completion: Instant,
     pace: ClientPace,
+    schedule: Option<Schedule>,
     /// The process number in the history. As in Jepsen, it grows by `process_stride` after each `info`.
     process: u64,
     process_stride: u64,
@@ -174,6 +177,7 @@ pub(crate) fn create_clients(
             let mut client = Client::new(seed, id, cluster, workload, generator);
             client.routing = group.routing.unwrap_or(workload.routing);
             client.sessions = sessions;
+            client.schedule = workload.interval().map(Schedule::new);
             client.process_stride = total + administrators as u64;
             client.order_nodes(cluster, group.near);
             if let Some(script) = &workload.script {
@@ -230,6 +234,7 @@ impl Client {
             pinned_node: None,
             last_completion: Instant::ZERO,
             pace: ClientPace::new(cluster),
+            schedule: None,
             process: u64::from(id.0),
             process_stride: 1,
             session: u64::from(id.0) << 32,
@@ -287,10 +292,7 @@ impl Client {
             _ if self.follow_up.is_some() => {
                 now + self.follow_up.as_ref().map_or(Duration::ZERO, |it| it.0)
             }
-            OperationSource::Random => self
-                .pace
-                .backs_off_until
-                .max(now + self.options.think.draw(&mut self.workload_stream)),
+            OperationSource::Random => self.next_random_start(now),
             OperationSource::List(_) => now + self.final_pause(),
             OperationSource::Script(script) => {
                 let Some(&ScriptedOperation { at, .. }) = script.front() else {

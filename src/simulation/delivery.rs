@@ -70,6 +70,8 @@ impl Simulation {
         }
         let envelope = Envelope { from: from.into(), to: to.into(), kind, size: size as usize };
         let sent = self.observer.trace.last_number() + 1;
+        self.observer.outcome.node_messages +=
+            u64::from(from.max(to).index() < self.options.cluster.size());
         self.transmit(envelope, digest, PacketContent::Message(message), cause);
         self.check_send_triggers(from, sent, kind);
         // elara does not know the protocols of servers, so all their data for a client is a reply.

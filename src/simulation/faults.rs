@@ -174,9 +174,11 @@ impl Simulation {
             fault: fault.clone(),
             nodes: nodes.clone(),
             cut_off: Vec::new(),
+            severed: None,
             from: self.now,
             to: Instant::MAX,
         });
+        self.observer.checkers.meter().service.on_fault_start(self.now);
         self.faults.injected.push(InjectedFault {
             index,
             start_event,
@@ -325,7 +327,19 @@ impl Simulation {
 
     fn end_span(&mut self, fault_id: FaultId) {
         let span = &mut self.faults.spans[fault_id as usize];
-        span.to = span.to.min(self.now);
+        if span.to == Instant::MAX {
+            span.to = self.now;
+            self.observer.checkers.meter().service.on_fault_end(self.now);
+        }
+    }
+
+    /// Lets the span of a fault go on, because it has stopped another node.
+    fn reopen_span(&mut self, fault_id: FaultId) {
+        let span = &mut self.faults.spans[fault_id as usize];
+        if span.to != Instant::MAX {
+            span.to = Instant::MAX;
+            self.observer.checkers.meter().service.on_fault_start(self.now);
+        }
     }
 
     /// Ends all faults and starts all nodes that are down.

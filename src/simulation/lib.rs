@@ -40,10 +40,10 @@ mod delivery;
 mod faults;
 mod handlers;
 pub mod inspection;
-pub mod latency;
 mod limits;
 mod links;
 mod machine;
+mod metrics;
 mod observe;
 pub mod options;
 pub mod outcome;
@@ -68,6 +68,7 @@ pub use elara_checkers::PANIC;
 use slab::Slab;
 
 use crate::client::Action;
+use crate::client::workload::WorkloadEnd;
 use crate::clients::ClientSlot;
 use crate::delivery::Packet;
 use crate::faults::{FaultId, Faults, ScheduleIndex};
@@ -350,12 +351,16 @@ impl Simulation {
             SimulationPhase::Calm => {}
             SimulationPhase::Chaos => {
                 self.record(0, None, Fact::PhaseBegan("chaos"));
+                self.clients.iter_mut().for_each(|slot| slot.client.end_warm_up(self.now));
             }
             SimulationPhase::Quiet => {
                 self.cause = self.record(0, None, Fact::PhaseBegan("quiet"));
                 self.begin_quiet_phase();
                 self.record_backlog();
                 self.begin_check();
+                if self.options.workload.until == WorkloadEnd::Quiet {
+                    self.end_schedules();
+                }
                 self.clients.iter_mut().for_each(|slot| slot.client.begin_quiet_phase());
                 // Idle nodes may never run a handler again.
                 self.check_invariants(None, self.cause);
@@ -365,6 +370,7 @@ impl Simulation {
                 self.record(0, None, Fact::PhaseBegan("audit"));
                 let end = self.now.max(self.faults.backlog_end) + self.options.audit_max;
                 self.queue.push(end, QueuedEvent::Phase(SimulationPhase::End));
+                self.end_schedules();
                 self.begin_audit(Duration::ZERO);
             }
             SimulationPhase::End => self.ended = true,
@@ -390,6 +396,8 @@ impl Simulation {
         let (missed, has_nemesis_struck) = (self.missed_faults(), self.has_nemesis_struck());
         let unfinished_reads = self.unfinished_final_reads();
         self.drop_nodes();
+        self.end_schedules();
+        let (observed, meter) = self.observer.into_outcome(self.now, self.network.statistics());
         let mut outcome = Outcome {
             events: self.events,
             faults: self.faults.take_spans(self.now),
@@ -401,7 +409,7 @@ impl Simulation {
             power_losses: self.faults.power_losses,
             core: self.faults.core,
             waiting,
-            ..self.observer.into_outcome(self.now, self.network.statistics())
+            ..observed
         };
         for machine in &self.machines[..self.options.cluster.size()] {
             outcome.disk.add(machine.disk.statistics());
@@ -409,6 +417,7 @@ impl Simulation {
         for (reason, count) in unfinished_reads {
             *outcome.failed_final_reads.entry(reason).or_default() += count as u64;
         }
+        outcome.metrics = meter.finish(self.now, &metrics::totals(&outcome, &self.options));
         outcome
     }
 

@@ -74,7 +74,8 @@ impl Pace {
         }
         let (nodes, workload) = (options.cluster.size() as u64, &options.workload);
         let operation_events = 20 + 10 * nodes;
-        let think = if workload.script.is_some() {
+        // At a fixed rate, clients catch up without pauses.
+        let think = if workload.script.is_some() || workload.rate.is_some() {
             Duration::ZERO
         } else {
             workload.think.tenth_percentile()

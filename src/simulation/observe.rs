@@ -14,6 +14,7 @@ use elara_base::trace::notice::NoticeReader;
 use elara_base::trace::{Endpoint, Event, Fact, FactOrigin, Interest, Moment, Stop, Trace};
 use elara_base::words::Words;
 use elara_checkers::invariant::{Inspection, StateDump};
+use elara_checkers::metrics::Meter;
 use elara_checkers::{Checkers, Novelty, PANIC, Property, Verdict, Violation};
 use regex_lite::Regex;
 
@@ -65,7 +66,8 @@ pub(super) struct Observer {
 }
 
 impl Observer {
-    pub fn new(options: &SimulationOptions, checkers: Checkers) -> Self {
+    pub fn new(options: &SimulationOptions, mut checkers: Checkers) -> Self {
+        *checkers.meter() = crate::metrics::new_meter(options);
         let summary = Interest::CLAIMS.and(Interest::HISTORY).and(Interest::FAULTS);
         let is_traced = options.recording >= RecordingLevel::Events;
         let wanted = if is_traced { Interest::ALL } else { summary };
@@ -162,6 +164,8 @@ impl Observer {
                     let group = event.group;
                     let span = LeaderSpan { node, group, generation, from, to: Instant::MAX };
                     self.outcome.leaders.push(span);
+                } else {
+                    self.outcome.followers.entry(event.group).or_default().insert(node);
                 }
             }
             Fact::Claimed(Claim::Recovered { last, .. }) if last.0 > 0 => {
@@ -241,9 +245,6 @@ impl Observer {
             steps.resize(last + 1, TimelineStep::default());
         }
         steps[last].ended.add(event.phase);
-        if event.operation.is_read() {
-            steps[last].reads.add(event.phase);
-        }
         // A command works while it runs.
         if event.operation.function != functions::RUN {
             steps[last.min(first + 1)..last].iter_mut().for_each(|step| step.has_waited = true);
@@ -255,9 +256,7 @@ impl Observer {
         if event.phase == Phase::Fail {
             *self.outcome.failed.entry(event.reason).or_default() += 1;
         }
-        if event.phase == Phase::Ok {
-            self.outcome.latencies.add(event.at.since(self.invoked_at[client]));
-        } else if self.is_final_read(client, &event.operation) {
+        if event.phase != Phase::Ok && self.is_final_read(client, &event.operation) {
             let reason = if event.reason.is_empty() { "no reason given" } else { event.reason };
             *self.outcome.failed_final_reads.entry(reason).or_default() += 1;
         }
@@ -298,7 +297,7 @@ impl Observer {
         self.outcome.add_violation(PANIC, violation, Novelty::New, self.stop_at.as_deref());
     }
 
-    pub fn into_outcome(mut self, end: Instant, network: NetworkStatistics) -> Outcome {
+    pub fn into_outcome(mut self, end: Instant, network: NetworkStatistics) -> (Outcome, Meter) {
         self.end_phase(end);
         // Whoever stops a run at a violation does not wait for other verdicts.
         let is_at_stop = |property: Property| self.stop_at.as_deref() == Some(property.name);
@@ -327,8 +326,7 @@ impl Observer {
         outcome.network.sent += self.misaddressed + self.loopback;
         outcome.network.lost += self.dropped_at_receiver + self.misaddressed;
         outcome.delivered = self.delivered;
-
-        outcome
+        (outcome, std::mem::take(self.checkers.meter()))
     }
 }
 

@@ -4,20 +4,22 @@ use std::time::Duration;
 
 use elara_base::history::{HistoryEvent, Phase};
 use elara_base::node::Symptoms;
-use elara_base::primitives::ids::{Generation, GroupId, NodeId};
+use elara_base::primitives::ids::{GroupId, NodeId};
 use elara_base::primitives::notice::NoticeKind;
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_base::primitives::text::Text;
 use elara_base::primitives::time::Instant;
 use elara_base::trace::{Endpoint, Event};
+use elara_checkers::metrics::Metrics;
+pub use elara_checkers::metrics::leadership::LeaderSpan;
 use elara_checkers::{Figure, Property, Verdict, Violation};
 use serde::{Deserialize, Serialize};
 
-use crate::latency::Latencies;
 use crate::world::assumptions::SilentLoss;
 use crate::world::disk::{DiskStatistics, PowerLoss};
 use crate::world::fault::{Fault, MachineFault, ScheduledFault};
 use crate::world::network::NetworkStatistics;
+use crate::world::network::link_set::LinkSet;
 
 /// The result of a run.
 #[derive(Clone, Debug, Default)]
@@ -50,14 +52,16 @@ pub struct Outcome {
     pub network: NetworkStatistics,
     /// The number of delivered messages.
     pub delivered: u64,
+    /// The number of messages that nodes sent to nodes.
+    pub node_messages: u64,
     /// The sum of the disks' counters.
     pub disk: DiskStatistics,
     /// The numbers of operations that ended `ok`, `fail` and `info`.
     pub operations: OperationCounts,
     /// The number of failed operations for each reason.
     pub failed: SortedMap<&'static str, u64>,
-    /// The latencies of `ok` operations.
-    pub latencies: Latencies,
+    /// The metrics.
+    pub metrics: Metrics,
     /// How often each coverage mark was reached.
     pub coverage: SortedMap<&'static str, u64>,
     /// The coverage marks that programs have declared during the run.
@@ -90,6 +94,8 @@ pub struct Outcome {
     pub failed_final_reads: SortedMap<&'static str, u64>,
     /// The leaders over time.
     pub leaders: Vec<LeaderSpan>,
+    /// The nodes of each group that have claimed another role than leader.
+    pub followers: SortedMap<GroupId, SortedSet<NodeId>>,
     /// When nodes were down or paused.
     pub downtimes: Vec<Downtime>,
     /// The nodes that started with a log on their disk, and when they last finished replaying it.
@@ -251,8 +257,6 @@ pub struct PlayedSchedule {
 pub struct TimelineStep {
     /// The operations that ended in this step.
     pub ended: OperationCounts,
-    /// The reads among them.
-    pub reads: OperationCounts,
     /// Whether a client waited for an answer during the whole step.
     pub has_waited: bool,
 }
@@ -281,6 +285,8 @@ pub struct FaultSpan {
     pub nodes: Vec<NodeId>,
     /// The nodes that it separated from a majority.
     pub cut_off: Vec<NodeId>,
+    /// The links on which it lets no message pass.
+    pub severed: Option<LinkSet>,
     /// When it began.
     pub from: Instant,
     /// When it ended, at the latest with the run. A crash or a power failure ends when the last of its nodes is up again.
@@ -288,6 +294,19 @@ pub struct FaultSpan {
 }
 
 impl FaultSpan {
+    /// The start and the end of each period in which it was on. Only a flapping partition has several.
+    pub(crate) fn active_periods(&self) -> impl Iterator<Item = (Instant, Instant)> {
+        let flapping = match &self.fault {
+            Fault::Partition(partition) => partition.flapping,
+            _ => None,
+        };
+        let length = flapping.unwrap_or(self.to.since(self.from));
+        let starts = std::iter::successors(Some(self.from), move |from| Some(*from + 2 * length));
+        starts
+            .take_while(|from| *from < self.to)
+            .map(move |from| (from, self.to.min(from + length)))
+    }
+
     /// Whether the fault leaves wall clocks with another time.
     #[must_use]
     pub const fn moves_clocks(&self) -> bool {
@@ -343,21 +362,6 @@ pub struct HeldBackFault {
     pub at: Instant,
     /// The assumption that it would have violated, for the report.
     pub reason: String,
-}
-
-/// A period in which a node claimed to lead.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct LeaderSpan {
-    /// The leader.
-    pub node: NodeId,
-    /// Its group.
-    pub group: GroupId,
-    /// Its generation.
-    pub generation: Generation,
-    /// When it began.
-    pub from: Instant,
-    /// When it ended.
-    pub to: Instant,
 }
 
 /// A period in which a node did not run.

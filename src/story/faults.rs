@@ -94,7 +94,15 @@ mod tests {
         let cluster = Cluster::of_size(1);
         let overview = Overview { cluster, downtimes: vec![downtime], ..Overview::default() };
         let (from, to) = (instant(millis), Instant::MAX);
-        let span = FaultSpan { index: 0, fault, nodes: vec![node], cut_off: Vec::new(), from, to };
+        let span = FaultSpan {
+            index: 0,
+            fault,
+            nodes: vec![node],
+            cut_off: Vec::new(),
+            severed: None,
+            from,
+            to,
+        };
         describe(&overview, &span, instant(9_000))
     }
 

@@ -1,6 +1,6 @@
 //! The rules of selection and rendering, on hand-made traces.
 
-use elara_base::history::{EndedBy, Operation};
+use elara_base::history::{EndedBy, Lateness, Operation};
 use elara_base::primitives::ids::{ClientId, Generation, GroupId, LogIndex, NodeId};
 use elara_checkers::CheckerOptions;
 use elara_run::report::{
@@ -59,7 +59,15 @@ impl HandMade {
         let began = self.event(0, 0, Fact::FaultBegan { index, kind: fault.kind() });
         let nodes = nodes.iter().map(|node| NodeId(node - 1)).collect();
         let (from, to, cut_off) = (began.at, Instant::MAX, Vec::new());
-        self.run.overview.faults.push(FaultSpan { index, fault, nodes, cut_off, from, to });
+        self.run.overview.faults.push(FaultSpan {
+            index,
+            fault,
+            nodes,
+            cut_off,
+            severed: None,
+            from,
+            to,
+        });
         began.number
     }
 
@@ -86,6 +94,7 @@ impl HandMade {
             version: 0,
             reason: "",
             ended_by: EndedBy::Answer,
+            lateness: Lateness::default(),
         };
         self.event(0, cause, Fact::History(Box::new(line)));
         request

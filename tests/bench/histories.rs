@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use elara_base::history::{EndedBy, HistoryEvent, Operation, Phase, Value};
+use elara_base::history::{EndedBy, HistoryEvent, Lateness, Operation, Phase, Value};
 use elara_base::primitives::ids::{ClientId, RequestId};
 use elara_base::primitives::random::{Purpose, Stream};
 use elara_base::primitives::time::Instant;
@@ -109,6 +109,7 @@ fn event(planned: &Planned, phase: Phase) -> HistoryEvent {
         operation,
         version: 0,
         reason: "",
+        lateness: Lateness::default(),
         ended_by: if phase == Phase::Invoke { EndedBy::Nothing } else { EndedBy::Answer },
     }
 }

@@ -196,10 +196,9 @@ fn assertions_of_servers_and_clients_are_violations_and_marks() {
         + &assertion("sometimes", "it rains", false, false);
     let folder = quiet_servers(&held, &json!({}));
     let report = folder.expect(0, &format!(r#"{RUN} --set 'coverage=["it holds"]'"#));
-    assert!(
-        report.contains("never reached: it rains\n") && report.contains("assertions"),
-        "{report}"
-    );
+    assert!(report.contains("never reached: it rains\n"), "{report}");
+    let held = folder.document(0, RUN)["held"].to_string();
+    assert!(held.contains("assertions"), "{held}");
     assert!(folder.expect(0, SWEEP).contains("never reached: it rains\n"));
     let fails = assertion("always", "it holds", true, false);
     let message = |name: &str| {

@@ -3,21 +3,25 @@
 //! Some patterns add no correctness, but save messages, syncs or round trips. Without them a system is still correct, but too
 //! slow for its load. Time is virtual, so the scenario must define the cost of messages and disk operations.
 //!
-//! Waiting clients send few operations, so an outage hardly changes the share of slow answers. Outages therefore have a separate
-//! limit: the longest time in which a client waited and no client was answered.
+//! Unless they have a fixed rate, waiting clients send few operations, so an outage hardly changes
+//! the share of slow answers. The longest outage of the run's [metrics](crate::metrics) therefore
+//! has a limit of its own.
 //!
-//! The service starts with the first answer. From then until the quiet phase, each invoked operation counts. Refused and
-//! abandoned operations count as unanswered, and so do answers that leave the outcome unknown.
+//! The service starts with the first answer. From then until the quiet phase, each operation that
+//! is due counts. Refused and abandoned operations count as unanswered, and so do answers that
+//! leave the outcome unknown.
 
 use std::time::Duration;
 
-use elara_base::history::{EndedBy, HistoryEvent, Operation, Phase};
+use elara_base::history::{HistoryEvent, Lateness, Phase};
 use elara_base::primitives::ids::{ClientId, RequestId};
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::Instant;
 use elara_base::trace::{Event, Fact, Interest};
+use elara_base::words::format_duration;
 
 use crate::checker_set::BuiltInChecker;
+use crate::metrics::{TimeSpan, is_answer};
 use crate::options::{ScenarioKey, ServiceLevel};
 use crate::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use crate::run_state::RunState;
@@ -44,67 +48,73 @@ pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
 #[derive(Debug, Default)]
 struct ServiceLevelChecker {
     first_answer_at: Option<Instant>,
-    quiet_phase_at: Option<Instant>,
-    pending: SortedMap<ClientId, (Instant, RequestId, Operation)>,
+    pending: SortedMap<ClientId, HistoryEvent>,
     in_time: u64,
     answered: u64,
     invoked: u64,
     /// The slowest operation and its duration.
     slowest: Option<(Duration, RequestId, Evidence)>,
-    /// The start of the current outage: a client has been waiting since then, and no client was answered.
-    outage_since: Option<Instant>,
-    /// The duration and the start.
-    longest_outage: (Duration, Instant),
 }
 
 impl ServiceLevelChecker {
     fn on_completion(&mut self, event: &HistoryEvent, run: &RunState) {
-        let is_answer = event.ended_by == EndedBy::Answer && event.phase != Phase::Info;
+        let is_answer = is_answer(event);
         let pending = self.pending.remove(&event.client);
         if is_answer {
             self.first_answer_at.get_or_insert(event.at);
-            self.end_outage(event.at);
         }
-        let Some((since, request, operation)) = pending else { return };
-        let latency = event.at.since(since);
-        self.answered += u64::from(is_answer && self.quiet_phase_at.is_none());
+        let Some(invocation) = pending else { return };
+        let latency = event.at.since(invocation.due());
+        self.answered += u64::from(is_answer && run.quiet.phase_began.is_none());
         let is_in_time =
             is_answer && run.options.service_level.is_some_and(|level| latency <= level.within);
         self.in_time += u64::from(is_in_time);
         if self.slowest.as_ref().is_none_or(|(longest, ..)| latency > *longest) {
-            let text = format_args!("invokes {operation}: took {latency:?}");
-            self.slowest =
-                Some((latency, request, Evidence::at(since, event.client, text).about(request)));
+            self.slowest = Some((
+                latency,
+                invocation.request,
+                evidence(&invocation, &format!("took {latency:.1?}")),
+            ));
         }
     }
+}
 
-    /// Ends the current outage, if there is one. The next one may start at once.
-    fn end_outage(&mut self, at: Instant) {
-        if let Some(since) = self.outage_since.take() {
-            self.longest_outage = self.longest_outage.max((at.since(since), since));
-        }
-        self.outage_since =
-            (!self.pending.is_empty() && self.quiet_phase_at.is_none()).then_some(at);
-    }
+fn evidence(invocation: &HistoryEvent, outcome: &str) -> Evidence {
+    let HistoryEvent { at, client, request, operation, lateness: Lateness(late), .. } = invocation;
+    let late =
+        if late.is_zero() { String::new() } else { format!(", {late:.1?} after it was due") };
+    Evidence::at(*at, *client, format_args!("invokes {operation}{late}: {outcome}")).about(*request)
+}
+
+/// The violation of the limit for outages.
+fn long_outage(outage: TimeSpan, limit: Duration, end: Instant, run: &RunState) -> Violation {
+    let (from, to) = (outage.start(), outage.end());
+    let at_least = if outage.is_unfinished { "at least " } else { "" };
+    // The quiet phase heals all faults, so the outage might have lasted much longer.
+    let quiet = run.quiet.phase_began.filter(|quiet| from < *quiet && *quiet < to);
+    let part =
+        quiet.map(|at| format!(" ({} before the quiet phase)", format_duration(at.since(from))));
+    let message = format!(
+        "no operation succeeded for {at_least}{}{}; the limit is {}",
+        format_duration(outage.length()),
+        part.unwrap_or_default(),
+        format_duration(limit)
+    );
+    Violation::new(end, message).because(format!("{from} to {to}: no operation succeeds"))
 }
 
 impl BuiltInChecker for ServiceLevelChecker {
     fn observe(&mut self, event: &Event, run: &RunState) -> Result<(), Violation> {
         match &event.fact {
-            Fact::PhaseBegan("quiet") => {
-                self.quiet_phase_at = Some(event.at);
-                self.end_outage(event.at);
-            }
             Fact::History(history) if history.phase != Phase::Invoke => {
                 self.on_completion(history, run);
             }
             Fact::History(history)
-                if self.first_answer_at.is_some() && self.quiet_phase_at.is_none() =>
+                if self.first_answer_at.is_some_and(|first| first <= history.due())
+                    && run.quiet.phase_began.is_none_or(|quiet| history.due() < quiet) =>
             {
                 self.invoked += 1;
-                self.outage_since.get_or_insert(event.at);
-                let operation = (event.at, history.request, history.operation.clone());
-                self.pending.insert(history.client, operation);
+                self.pending.insert(history.client, (**history).clone());
             }
             _ => {}
         }
@@ -117,18 +127,15 @@ impl BuiltInChecker for ServiceLevelChecker {
         else {
             return Verdict::Vacuous("no operation was invoked after the first answer".into());
         };
-        if self.quiet_phase_at.is_none() {
-            self.end_outage(end);
-        }
         let ServiceLevel { within, share, per_second, outage } = promised;
-        let (longest, since) = self.longest_outage;
-        if outage.is_some_and(|limit| longest > limit) {
-            let message = format!("clients waited for {longest:?}, and no client was answered");
-            let evidence = format!("{since} to {}: no answer to any client", since + longest);
-            return Verdict::Violation(Violation::new(end, message).because(evidence));
+        let longest = run.meter.service.longest_outage(end).zip(outage);
+        if let Some((longest, limit)) = longest.filter(|(longest, limit)| longest.length() > *limit)
+        {
+            return Verdict::Violation(long_outage(longest, limit, end, run));
         }
-        let (invoked, in_time) = (self.invoked, self.in_time);
-        let duration = self.quiet_phase_at.unwrap_or(end).since(first_answer_at);
+        let (invoked, in_time) =
+            (self.invoked + run.meter.service.missed_before_quiet, self.in_time);
+        let duration = run.quiet.phase_began.unwrap_or(end).since(first_answer_at);
         let answers_min = duration.as_secs_f64() * per_second as f64;
         let message = if (in_time as f64) < share.as_f64() * invoked as f64 {
             let percent = 100.0 * share.as_f64();
@@ -136,18 +143,16 @@ impl BuiltInChecker for ServiceLevelChecker {
                 "{in_time} of {invoked} operations were answered within {within:?}; the target is {percent:.1} %"
             )
         } else if (self.answered as f64) < answers_min {
-            let answered = self.answered;
+            let (answered, duration) = (self.answered, format_duration(duration));
             format!(
-                "{answered} operations were answered in {duration:?}, not {per_second} per second"
+                "{answered} operations were answered in {duration}, not {per_second} per second"
             )
         } else {
             return Verdict::Ok;
         };
-        let waiting = self.pending.iter().min_by_key(|(_, (since, ..))| *since);
-        let waiting = waiting.map(|(client, (since, request, operation))| {
-            let text = format_args!("invokes {operation}: no answer");
-            (end.since(*since), *request, Evidence::at(*since, *client, text).about(*request))
-        });
+        let waiting = self.pending.values().min_by_key(|invocation| invocation.due());
+        let waiting = waiting
+            .map(|first| (end.since(first.due()), first.request, evidence(first, "no answer")));
         let slowest =
             self.slowest.take().into_iter().chain(waiting).max_by_key(|(latency, ..)| *latency);
         let (_, request, slowest) = slowest.expect("an operation was invoked");
@@ -157,6 +162,7 @@ impl BuiltInChecker for ServiceLevelChecker {
 
 #[cfg(test)]
 mod tests {
+    use elara_base::history::EndedBy;
     use elara_base::primitives::random::Probability;
 
     use super::*;
@@ -194,13 +200,13 @@ mod tests {
             &check(&two_slow),
             "1 of 3 operations were answered within 10ms; the target is 50.0 %",
         );
-        assert_violation(&check(&two_slow), "c1 invokes write k1 1: took 12ms");
+        assert_violation(&check(&two_slow), "c1 invokes write k1 1: took 12.0ms");
     }
 
     #[test]
     fn too_few_answers_are_a_violation() {
         let script = served().at(110).invoke(1, read()).at(120).ok(1, 5).at(150).phase("quiet");
-        assert_violation(&check(&script), "1 operations were answered in 50ms, not 50 per second");
+        assert_violation(&check(&script), "1 operations were answered in 50 ms, not 50 per second");
     }
 
     /// Twenty fast answers, and then no client is answered for a while; clients give up and invoke new operations.
@@ -209,7 +215,7 @@ mod tests {
             |script: Script, n: u64| script.at(101 + n).invoke(1, read()).at(102 + n).ok(1, 5);
         let script = (0..20).fold(served(), |script, n| fast(script, 2 * n)).at(150);
         let script = script.invoke(1, read()).at(170).info(1).invoke(11, read());
-        script.at(150 + millis).ok(11, 5).at_once().phase("quiet")
+        script.at(140 + millis).ok(11, 5).at_once().phase("quiet")
     }
 
     #[test]
@@ -217,7 +223,7 @@ mod tests {
         assert_ok(&check(&outage(90)));
         assert_violation(
             &check(&outage(91)),
-            "clients waited for 91ms, and no client was answered",
+            "no operation succeeded for 91 ms; the limit is 90 ms",
         );
     }
 
@@ -226,7 +232,7 @@ mod tests {
         let refused = served().at(110).invoke(1, read());
         let refused = refused.gives_up(1, Phase::Fail, EndedBy::Refusal);
         assert_violation(&check(&refused), "0 of 1 operations");
-        assert_violation(&check(&served().at(110).invoke(1, read()).at(200)), "0 of 1 operations");
+        assert_violation(&check(&served().at(110).invoke(1, read()).at(190)), "0 of 1 operations");
     }
 
     #[test]

@@ -12,17 +12,17 @@ use crate::quiet_period::QuietPeriod;
 
 /// A node's opinion about another, and when it began.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct HeldOpinion {
+pub(crate) struct HeldOpinion {
     pub opinion: Opinion,
     pub since: Moment,
 }
 
 /// The watcher, and the node that it watches.
-pub(super) type Pair = (NodeId, NodeId);
+pub(crate) type Pair = (NodeId, NodeId);
 
 /// All current opinions, and the live nodes.
 #[derive(Debug, Default)]
-pub(super) struct Opinions {
+pub(crate) struct Opinions {
     pub quiet: QuietPeriod,
     held: SortedMap<Pair, HeldOpinion>,
     /// The nodes that trust all others unless they claim something else, and since when.

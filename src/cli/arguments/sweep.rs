@@ -8,9 +8,10 @@ use clap::Args;
 use elara_explore::seeds::Seeds;
 use elara_scenario::parse_duration;
 
-use crate::arguments::{Format, LIMITS, OUTPUT, Verbosity};
+use crate::arguments::{Format, LIMITS, OUTPUT, Verbosity, parse_svg_path};
 use crate::browser::BrowserArguments;
 use crate::shard::ShardChoice;
+use crate::sweep::Variable;
 
 const SWEEP_EXAMPLES: &str = "\
 Examples:
@@ -18,6 +19,7 @@ Examples:
   elara sweep my.json --seeds 10000 --keep found  ... and write each failure to found/
   elara sweep my.json --seeds 500..600            the seeds 500 to 599
   elara sweep my.json --for 10m --max-failures 3
+  elara sweep my.json --vary disk.sync=1ms,10ms --plot cdf.svg
   elara sweep scenarios/*.json --format junit --out sweep.json
   elara sweep my.json --seeds 10000 --shard auto --out shard-$SLURM_ARRAY_TASK_ID.json
 ";
@@ -68,8 +70,14 @@ pub struct SweepArguments {
     /// Override a field of the scenario (repeatable), such as network.loss=0.05
     #[arg(long, value_name = "PATH=VALUE")]
     pub set: Vec<String>,
+    /// Run the same seeds with each value, and compare their metrics. Repeat it for all
+    /// combinations; A:B=1:x,2:y varies two fields together
+    #[arg(long, value_name = "PATH=VALUE,...", value_parser = Variable::parse, conflicts_with = "time")]
+    pub vary: Vec<Variable>,
     #[command(flatten)]
     pub output: SweepOutput,
+    #[command(flatten)]
+    pub metrics: MetricsOutput,
 }
 
 #[derive(Args, Debug)]
@@ -80,6 +88,8 @@ pub struct MergeArguments {
     pub files: Vec<PathBuf>,
     #[command(flatten)]
     pub output: SweepOutput,
+    #[command(flatten)]
+    pub metrics: MetricsOutput,
 }
 
 #[derive(Args, Debug)]
@@ -99,6 +109,16 @@ pub struct SweepOutput {
     pub browser: BrowserArguments,
     #[command(flatten)]
     pub verbosity: Verbosity,
+}
+
+#[derive(Args, Debug)]
+pub struct MetricsOutput {
+    /// Write the metrics to this file, with one row for each run
+    #[arg(long, value_name = "FILE", help_heading = OUTPUT)]
+    pub csv: Option<PathBuf>,
+    /// Plot the distributions of the metrics as SVG, with one curve for each setting or scenario
+    #[arg(long, value_name = "FILE", value_parser = parse_svg_path, help_heading = OUTPUT)]
+    pub plot: Option<PathBuf>,
 }
 
 pub(super) fn parse_time(text: &str) -> Result<Duration, String> {

@@ -22,7 +22,13 @@ pub(super) fn check_writable(
     drawn: Option<&Path>,
 ) -> Result<(), Failure> {
     let trace = output.trace.as_ref().map(|trace| &trace.path);
-    let files = [trace, output.history.as_ref(), output.diagram.as_ref(), output.report.as_ref()];
+    let files = [
+        trace,
+        output.history.as_ref(),
+        output.diagram.as_ref(),
+        output.plot.as_ref(),
+        output.report.as_ref(),
+    ];
     let files: Vec<&Path> =
         files.into_iter().flatten().map(PathBuf::as_path).chain(drawn).collect();
     if runs > 1 && (!files.is_empty() || output.export.is_some() || output.logs.is_some()) {
@@ -43,6 +49,9 @@ pub(super) fn write_files(
     write_pictures(job, report, story, output)?;
     if let Some(TraceFile { path, format: TraceFormat::Events(render) }) = &output.trace {
         files::write_atomically(path, &render(report))?;
+    }
+    if let Some(path) = &output.plot {
+        files::write_atomically(path, &elara_report::plot::of_run(report))?;
     }
     if let Some(folder) = &output.logs {
         files::create_folder(folder)?;

@@ -187,7 +187,7 @@ fn at_once(mut script: Script) -> Script {
 
 #[cfg(test)]
 mod tests {
-    use elara_base::history::EndedBy;
+    use elara_base::history::{EndedBy, Lateness};
     use elara_base::primitives::ids::ClientId;
 
     use super::*;
@@ -209,6 +209,7 @@ mod tests {
                 version: 0,
                 reason: "",
                 ended_by: EndedBy::Answer,
+                lateness: Lateness::default(),
             }));
         }
         let last = history.last().unwrap();

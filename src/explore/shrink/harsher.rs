@@ -11,8 +11,6 @@ use elara_simulation::world::fault::{
     DiskFault, Fault, MachineFault, PartitionShape, ScheduledFault,
 };
 
-use crate::shrink::simplify::restart_of;
-
 /// The settings that are harsher in `new`, each as `key value (was value)`.
 pub(super) fn settings(old: &Scenario, new: &Scenario) -> Vec<String> {
     let mut found = Vec::new();
@@ -101,7 +99,7 @@ impl FaultOrigins {
 
 /// The ways in which a fault of this scenario is harsher than it was.
 fn changes(old: &ScheduledFault, new: &ScheduledFault, scenario: &Scenario) -> Vec<&'static str> {
-    let restart = |scheduled: &ScheduledFault| *restart_of(&mut scheduled.fault.clone())?;
+    let restart = |scheduled: &ScheduledFault| *scheduled.fault.clone().restart_mut()?;
     let time_left = scenario.chaos().to.since(new.at);
     let would_restart = restart(old).is_some_and(|delay| delay.tenth_percentile() < time_left);
     let would_end = old.lasts.is_some_and(|lasts| lasts < time_left);

@@ -11,8 +11,8 @@ use elara_base::system::{OptionKind, OptionValue};
 use elara_scenario::Scenario;
 use elara_simulation::client::workload::{Routing, WorkloadOptions};
 use elara_simulation::world::fault::{
-    ClockFault, DiskFault, Fault, FileDamage, LinkChange, MachineFault, PartitionMode,
-    PartitionShape, PowerFailure, ScheduledFault, Target,
+    ClockFault, DiskFault, Fault, LinkChange, MachineFault, PartitionMode, PartitionShape,
+    ScheduledFault, Target,
 };
 use elara_simulation::world::options::{ClockOptions, CpuOptions, DiskOptions};
 
@@ -174,6 +174,7 @@ fn workload_edits() -> Vec<ScenarioEdit> {
         it.workload.writes_per_key = defaults.writes_per_key;
         it.workload.transaction_length = defaults.transaction_length;
         it.workload.think = defaults.think;
+        it.workload.rate = defaults.rate;
         it.workload.limit = defaults.limit;
         it.workload.clients.iter_mut().for_each(|group| group.operations.clear());
     })]
@@ -281,26 +282,14 @@ fn property_edits(index: usize) -> Vec<ScenarioEdit> {
     edits
 }
 
-pub(crate) fn restart_of(fault: &mut Fault) -> Option<&mut Option<Distribution>> {
-    match fault {
-        Fault::Crash { restart, .. }
-        | Fault::Wipe { restart, .. }
-        | Fault::Stop { restart, .. }
-        | Fault::Restore { restart, .. }
-        | Fault::Damage(FileDamage { restart, .. })
-        | Fault::PowerFailure(PowerFailure { restart, .. }) => Some(restart),
-        _ => None,
-    }
-}
-
 fn never_restart(fault: &mut Fault) {
-    if let Some(restart) = restart_of(fault) {
+    if let Some(restart) = fault.restart_mut() {
         *restart = None;
     }
 }
 
 fn restart_after_constant_time(fault: &mut Fault) {
-    if let Some(restart) = restart_of(fault) {
+    if let Some(restart) = fault.restart_mut() {
         *restart = restart.map(constant);
     }
 }

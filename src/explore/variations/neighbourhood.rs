@@ -21,7 +21,6 @@ use elara_simulation::world::options::DiskOptions;
 
 use crate::shrink::explicit::fix_stream_ids;
 use crate::shrink::for_single_run;
-use crate::shrink::simplify::restart_of;
 use crate::shrink::times::{event_times, map_times};
 
 /// The checkers whose bounds hold only for the stated faults and delays.
@@ -246,7 +245,7 @@ fn vary_faults(scenario: &mut Scenario, random: &mut Stream) {
         if let Some(count) = trigger_count(&mut fault.trigger) {
             *count = count.saturating_add_signed(distance(random) as i64).max(1);
         }
-        let downtime = match restart_of(&mut fault.fault) {
+        let downtime = match fault.fault.restart_mut() {
             Some(Some(Distribution::Constant(delay))) => Some(delay),
             _ => None,
         };

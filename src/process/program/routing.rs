@@ -2,6 +2,7 @@
 
 use elara_base::node::context::Context;
 use elara_base::node::{Reply, ReplyToken, Request};
+use elara_base::system::SERVICE_CALLED;
 use elara_workloads::messages;
 
 use crate::assertions::GREETING;
@@ -9,7 +10,6 @@ use crate::claims::{self, Report};
 use crate::operations;
 use crate::program::setup::{Stage, is_setup_client};
 use crate::program::{Program, ProgramMessage, Timer};
-use crate::protocol::checker::SERVICE_CALLED;
 use crate::protocol::{ELARA, LINE_BYTES_MAX, Message, Protocol, excerpt, replies};
 use crate::services::SERVICES;
 

@@ -1,8 +1,7 @@
-//! The checker of the protocol. It also counts the messages, by which Maelstrom's users compare their programs.
+//! The checker of the protocol.
 
 use std::time::Duration;
 
-use elara_base::history::{Phase, functions};
 use elara_base::node::incident::{Incident, IncidentKind};
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
@@ -11,15 +10,13 @@ use elara_base::primitives::time::Instant;
 use elara_base::trace::{Event, Fact, Interest};
 use elara_base::words::format_duration;
 use elara_checkers::{
-    Checker, Evidence, Figure, FigureValue, Property, QuietPeriod, Severity, Verdict, Violation,
-    When,
+    Checker, Evidence, Property, QuietPeriod, Severity, Verdict, Violation, When,
 };
 
 /// The coverage marks from which the checker learns what happens outside of the network.
 pub(crate) const INIT_SENT: &str = "setup.init-sent";
 pub(crate) const TOPOLOGY_SENT: &str = "setup.topology-sent";
 pub(crate) const SETUP_ANSWERED: &str = "setup.answered";
-pub(crate) const SERVICE_CALLED: &str = "service.called";
 
 /// The requests of the setup, each with its mark and with Maelstrom's time limit.
 const SETUP: [(&str, &str, Duration); 2] = [
@@ -38,17 +35,12 @@ pub struct WellFormed {
     unreadable: SortedMap<NodeId, Incident>,
     quiet: QuietPeriod,
     has_answered: bool,
-    /// Whether the programs are clients of real servers, which get no `init`, and whose packets are no measure of anything.
-    has_servers: bool,
-    operations: u64,
-    /// The messages that nodes and services sent, and the replies to clients among them.
-    messages: u64,
-    replies: u64,
 }
 
 impl WellFormed {
+    /// The clients of real servers get no `init`.
     pub(crate) fn new(has_servers: bool) -> Self {
-        Self { has_servers, has_answered: has_servers, ..Self::default() }
+        Self { has_answered: has_servers, ..Self::default() }
     }
 }
 
@@ -66,28 +58,20 @@ impl Checker for WellFormed {
     }
 
     fn interest(&self) -> Interest {
-        Interest::HISTORY.and(Interest::FAULTS).and(Interest::SENT).and(Interest::OTHER)
+        Interest::HISTORY.and(Interest::FAULTS).and(Interest::OTHER)
     }
 
     fn observe(&mut self, event: &Event) -> Result<(), Violation> {
         self.quiet.observe(event);
         match (&event.fact, event.node) {
-            (Fact::History(history), _) => {
-                // In Maelstrom, a commit is a part of its poll.
-                let is_commit = history.operation.function == functions::COMMIT_OFFSETS;
-                self.operations += u64::from(history.phase == Phase::Invoke && !is_commit);
-                if self.malformed.contains(history.reason) {
-                    let message =
-                        Text::from(format!("{} got a ", history.actor())).quote(history.reason);
-                    return Err(Violation::new(event.at, message)
-                        .with_signature("a malformed reply")
-                        .because(event)
-                        .about(history.request));
-                }
+            (Fact::History(history), _) if self.malformed.contains(history.reason) => {
+                let message =
+                    Text::from(format!("{} got a ", history.actor())).quote(history.reason);
+                return Err(Violation::new(event.at, message)
+                    .with_signature("a malformed reply")
+                    .because(event)
+                    .about(history.request));
             }
-            (Fact::Sent { .. }, Some(_)) => self.messages += 1,
-            (Fact::Replied { .. }, _) => self.replies += 1,
-            (Fact::Marked(SERVICE_CALLED), _) => self.messages += 2,
             (Fact::Marked(SETUP_ANSWERED), Some(node)) => {
                 self.has_answered = true;
                 self.unanswered.remove(&node);
@@ -139,13 +123,5 @@ impl Checker for WellFormed {
             *node,
             format_args!("gets `{kind}`"),
         )))
-    }
-
-    fn figures(&self) -> Vec<Figure> {
-        let value = FigureValue::Ratio(self.messages - self.replies, self.operations);
-        (self.operations > 0 && !self.has_servers)
-            .then_some(Figure { name: "messages-per-operation", value })
-            .into_iter()
-            .collect()
     }
 }

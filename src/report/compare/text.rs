@@ -3,9 +3,11 @@
 use std::mem::take;
 
 use elara_base::primitives::time::Instant;
+use elara_run::report::metrics::named;
 use elara_run::report::{RunReport, RunVerdict};
 
 use crate::compare::{ComparedStep, Comparison, Divergence, RunSummary, Side};
+use crate::metrics::{detection, latency, list, outages};
 use crate::text::{Detail, Style, TextColor, precise, span, with_thousands_separators, wrapped};
 
 /// The width of the first column, which has names and times, and the space after it.
@@ -45,16 +47,18 @@ pub fn render(comparison: &Comparison<'_>, style: Style) -> String {
 /// The numbers that differ.
 fn numbers(runs: &[RunSummary<'_>; 2]) -> Vec<(&'static str, [String; 2])> {
     type Number = fn(&RunReport) -> String;
-    let all: [(&str, Number); 5] = [
+    let all: [(&str, Number); 9] = [
         ("Operations", |run| {
             let counts = run.operations;
             let [ok, fail, info] =
                 [counts.ok, counts.fail, counts.info].map(with_thousands_separators);
             format!("{ok} ok, {fail} failed, {info} unknown")
         }),
-        ("Latency", |run| {
-            format!("p50 {}, p99 {}", span(run.latency_ns.p50), span(run.latency_ns.p99))
-        }),
+        ("Outage", |run| outages("longest", &run.metrics)),
+        ("Service", |run| list(&[named::AVAILABILITY, named::THROUGHPUT], &run.metrics)),
+        ("Leader", |run| list(&[named::FAILOVER, named::LEADERLESS], &run.metrics)),
+        ("Latency", |run| latency(&run.metrics)),
+        ("Detection", |run| detection(&run.metrics)),
         ("Messages", |run| with_thousands_separators(run.messages.sent)),
         ("Disk syncs", |run| with_thousands_separators(run.disk.syncs)),
         ("Events", |run| with_thousands_separators(run.events)),

@@ -27,7 +27,7 @@ import { firstWhere } from "./dom.js";
  *   causes: number[], off: string[], faults: Fault[], absences: Absence[], roles: Role[],
  *   operations: Operation[], events: Event[], checker: string, "is-seen": boolean, "around-ns": number,
  *   missing: [number, number][], evidence: [string, number | null][], "also-violated": [number, string][],
- *   diagnosis?: string[], states?: StateChange[], "states-end-ns"?: number }} Scene
+ *   diagnosis?: string[], states?: StateChange[], "states-end-ns"?: number, plot?: string }} Scene
  * @typedef {{ event: number, lane: number, fields: [string, string | null][] }} StateChange
  * @typedef {{ checker: string, "at-ns": number, message: string, evidence: string[], state?: string[] }} Violation
  * @typedef {{ elara: string, scenario: string, system: string, seed: number | string, without: string[], verdict: string,
@@ -35,8 +35,8 @@ import { firstWhere } from "./dom.js";
  *   "nothing-to-check": Record<string, string>, "never-reached": string[], digest: string, "virtual-ns": number,
  *   events: number, coverage: Record<string, number>, operations: Record<string, number>, messages: Record<string, number>,
  *   notices?: { kind: string, reason: string, count: number, machines: string[] }[],
- *   "latency-ns": { p50: number, p99: number, max: number }, replay: string }} Report
- * @typedef {{ run: Report, scene: Scene, film: import("./player.js").Film, scenario?: string }} RunPage
+ *   replay: string }} Report
+ * @typedef {{ run: Report, scene: Scene, film: import("./player.js").Film, metrics: string[][], scenario?: string }} RunPage
  * @typedef {{ "at-ns": number, "same-events": number, cause: string, then: [string, string] }} Divergence
  * @typedef {{ label: string, result: string, off: string[], report: Report }} ComparedRun
  * @typedef {{ compare: { runs: ComparedRun[], divergence: Divergence | null }, runs: RunPage[] }} ComparePage
@@ -54,8 +54,8 @@ import { firstWhere } from "./dom.js";
  *   "unknown-because": Record<string, { runs: number, "first-seed": number | string }>,
  *   "not-deterministic": number[], events: number, "virtual-ns": number, coverage: Record<string, number>,
  *   faults: Record<string, number>, "never-reached": string[], notices?: Record<string, number>,
- *   stopped?: string, remembered: { runs: number } }} Sweep
- * @typedef {{ sweep: Sweep[], examples: RunPage[][] }} SweepPage
+ *   stopped?: string, setting?: string[], remembered: { runs: number } }} Sweep
+ * @typedef {{ sweep: Sweep[], examples: RunPage[][], metrics: string[][][], plot: string }} SweepPage
  * @typedef {RunPage | ComparePage | CheckPage | SweepPage} Page
  */
 

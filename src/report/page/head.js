@@ -158,6 +158,22 @@ export function figures(counts) {
   );
 }
 
+/** A plot. As an image, its styles stay out of the page. @param {string} svg @param {string} alt */
+export function plotImage(svg, alt) {
+  const image = make("img", { class: "plot", src: `data:image/svg+xml,${encodeURIComponent(svg)}`, alt });
+  return make("div", { class: "wide", tabindex: 0 }, image);
+}
+
+/** A table of metrics. A row without a name is its heading. @param {string[][]} rows */
+export function metricsTable(rows) {
+  const lines = rows.map(([name, ...cells]) =>
+    name === ""
+      ? make("tr", {}, make("td"), ...cells.map((cell) => make("th", { scope: "col" }, cell)))
+      : make("tr", {}, make("th", { scope: "row" }, name), ...cells.map((cell) => make("td", {}, cell))),
+  );
+  return make("div", { class: "wide", tabindex: 0 }, make("table", { class: "metrics" }, ...lines));
+}
+
 /** A section that can be opened. @param {string} title @param {boolean} isOpen @param {(string | Node)[]} content */
 export function part(title, isOpen, ...content) {
   return make("details", { class: "part", open: isOpen }, make("summary", {}, make("h2", {}, title)), ...content);
@@ -176,12 +192,11 @@ export function coverage(counts, none) {
 
 /** @param {import("./data.js").RunPage} page */
 export function runFigures({ run, scene }) {
-  const { messages, operations, "latency-ns": latency } = run;
+  const { messages, operations } = run;
   return figures([
     ["virtual time", span(run["virtual-ns"])],
     ["nodes", String(scene.lanes.filter(({ group }) => !group).length)],
     ["operations", `${grouped(operations.ok)} ok, ${grouped(operations.fail)} failed, ${grouped(operations.info)} unknown`],
-    ["latency", operations.ok > 0 ? `p50 ${span(latency.p50)}, p99 ${span(latency.p99)}` : "no operation succeeded"],
     [
       "messages",
       `${grouped(messages.sent)} sent, ${grouped(messages.lost)} lost, ${grouped(messages.cut)} cut, ` +

@@ -1,7 +1,7 @@
 // The pages of a recorded history and of a sweep.
 
 import { counted, grouped, make, span } from "./dom.js";
-import { coverage, figures, heading, noticed, part } from "./head.js";
+import { coverage, figures, heading, metricsTable, noticed, part, plotImage } from "./head.js";
 import { historyView, recordedBars } from "./history.js";
 import { runPage } from "./run.js";
 
@@ -74,6 +74,10 @@ export function sweepPage(element, page, hooks, signal) {
     openFirst ??= open;
     return button;
   };
+  const plot = part("Distributions", true, plotImage(page.plot, "The cumulative distributions of the metrics"));
+  // Settings are run to be compared. Other sweeps look for failures, so these come first.
+  const isComparison = page.sweep.some((sweep) => sweep.setting);
+  if (isComparison) element.append(plot);
   for (const [position, sweep] of page.sweep.entries()) {
     const examples = page.examples[position] ?? [];
     const { causes, failures } = sweep;
@@ -85,7 +89,8 @@ export function sweepPage(element, page, hooks, signal) {
         ? `${counted(failures.length, "seed")} of ${grouped(sweep.runs)} failed${one}: ${causes[0].message}`
         : `${counted(sweep.runs, "run")}, and none failed`;
     const without = sweep.without.length > 0 ? ` · without ${sweep.without.join(", ")}` : "";
-    element.append(heading(verdict, what, [` · ${sweep.scenario} · ${sweep.system}${without}`], ""));
+    const title = [sweep.scenario, ...(sweep.setting ?? []), sweep.system].join(" · ");
+    element.append(heading(verdict, what, [` · ${title}${without}`], ""));
     const rows = causes
       .slice(0, ROWS_MAX)
       .map(({ cause, runs, example, message, "first-broken": rule }, index) =>
@@ -121,7 +126,7 @@ export function sweepPage(element, page, hooks, signal) {
     element.append(
       part(
         "The sweep in numbers",
-        failures.length === 0,
+        failures.length === 0 && !isComparison,
         figures([
           ["ok", grouped(sweep.ok)],
           ["violations", grouped(sweep.violations)],
@@ -129,6 +134,7 @@ export function sweepPage(element, page, hooks, signal) {
           ["events", grouped(sweep.events)],
           ["virtual time", span(sweep["virtual-ns"])],
         ]),
+        metricsTable(page.metrics[position]),
         make("h3", {}, "Checkers, in runs"),
         make("ul", {}, ...checkers),
         make("h3", {}, "Coverage, in runs"),
@@ -143,6 +149,7 @@ export function sweepPage(element, page, hooks, signal) {
     element.append(shownExample);
     openFirst();
   }
+  if (!isComparison) element.append(plot);
 }
 
 /** The verdicts of a checker in all runs. @param {import("./data.js").CheckerRuns} runs */

@@ -5,7 +5,7 @@ import { counted, make, moment } from "./dom.js";
 import { knownOf } from "./data.js";
 import { details } from "./details.js";
 import { filter, offAtFirst } from "./filter.js";
-import { copied, coverage, noticed, part, runFigures, runHeading, story } from "./head.js";
+import { copied, coverage, metricsTable, noticed, part, plotImage, runFigures, runHeading, story } from "./head.js";
 import { help } from "./help.js";
 import { historyView, keyWord, runBars } from "./history.js";
 import { ZOOM_MIN } from "./layout.js";
@@ -194,6 +194,8 @@ export function runPage(element, page, hooks, signal) {
       "The run in numbers",
       true,
       runFigures(page),
+      ...(page.scene.plot ? [plotImage(page.scene.plot, "Latency and throughput over time")] : []),
+      metricsTable(page.metrics),
       make("h3", {}, "Coverage"),
       coverage(page.run.coverage, "No coverage point was reached."),
       ...missing,

@@ -1,15 +1,16 @@
 //! The story of a run without a violation: its faults and leaders, what they meant for the clients, and who recovered from disk.
 
-use elara_base::primitives::time::{Instant, nanos};
-use elara_run::report::{OperationCounts, Overview, RunReport, TimelineStep};
+use elara_base::primitives::time::Instant;
+use elara_run::report::{Overview, RunReport, ServiceMetrics, TimeSpan};
 
+use crate::metrics::{stands_out, time_text};
 use crate::text::phases::{event_lines, events};
-use crate::text::{count_of, rows, span, with_thousands_separators};
+use crate::text::{count_of, rows};
 
 /// The maximal number of rows for faults and leaders.
 const ROWS_MAX: usize = 8;
-/// The minimal number of steps of the timeline in an outage.
-const OUTAGE_STEPS_MIN: usize = 2;
+/// An outage is worth a sentence if it is this many times as long as the usual latency.
+const OUTAGE_LATENCIES_MIN: u64 = 20;
 /// The maximal number of nodes that a sentence names.
 const NAMED_MAX: usize = 5;
 
@@ -40,70 +41,56 @@ pub(super) fn with_effects(run: &RunReport) -> Vec<(Instant, String)> {
 }
 
 fn effects(run: &RunReport) -> Vec<(Instant, String)> {
-    let outages = (0..run.overview.timeline.len()).filter_map(|group| outage(run, group));
-    outages.chain(replays(&run.overview)).collect()
-}
-
-/// The operations of some steps that are not reads, and the reads.
-fn counts(steps: &[TimelineStep]) -> (OperationCounts, OperationCounts) {
-    let sum = |count: &dyn Fn(&TimelineStep) -> u64| steps.iter().map(count).sum::<u64>();
-    let reads = OperationCounts {
-        ok: sum(&|step| step.reads.ok),
-        fail: sum(&|step| step.reads.fail),
-        info: sum(&|step| step.reads.info),
-    };
-    let others = OperationCounts {
-        ok: sum(&|step| step.ended.ok) - reads.ok,
-        fail: sum(&|step| step.ended.fail) - reads.fail,
-        info: sum(&|step| step.ended.info) - reads.info,
-    };
-    (others, reads)
-}
-
-/// The longest time around a fault in which a group of clients tries to write, and no write is acknowledged.
-/// Only whole steps of the timeline count, so it may have been a little longer.
-fn outage(run: &RunReport, group: usize) -> Option<(Instant, String)> {
-    let overview = &run.overview;
-    let (steps, step_ns) = (&overview.timeline[group], nanos(overview.step));
-    let at = |index: usize| Instant::from_nanos(index as u64 * step_ns);
-    let writes = |index: usize| counts(&steps[index..=index]).0;
-    let is_stuck = |index: &usize| {
-        writes(*index).total() > 0 || steps[*index].has_waited && steps[*index].ended.ok == 0
-    };
-    let indices: Vec<usize> =
-        (0..steps.len()).filter(|index| at(index + 1).as_nanos() <= run.virtual_ns).collect();
-    let stretches = indices.split(|index| writes(*index).ok > 0).filter_map(|stretch| {
-        let mut stuck = stretch.iter().copied().filter(is_stuck);
-        let first = stuck.next()?;
-        Some(first..stuck.next_back().unwrap_or(first) + 1)
-    });
-    let longest = stretches
-        .filter(|it| it.len() >= OUTAGE_STEPS_MIN)
-        .filter(|it| {
-            overview.faults.iter().any(|fault| fault.from < at(it.end) && at(it.start) <= fault.to)
-        })
-        .max_by_key(ExactSizeIterator::len)?;
-    let (writes, reads) = counts(&steps[longest.clone()]);
-    let name = &overview.groups[group];
-    let clients = match overview.groups.len() {
-        1 => "the clients".to_owned(),
-        _ if overview.cluster.regions.iter().any(|it| it.name == *name) => {
+    let (metrics, overview) = (&run.metrics, &run.overview);
+    let mut effects = Vec::new();
+    if metrics.groups.is_empty() {
+        effects.extend(outage("the clients", &metrics.service, overview));
+    }
+    for (name, service) in &metrics.groups {
+        let clients = if overview.cluster.regions.iter().any(|region| region.name == *name) {
             format!("the clients in {name}")
-        }
-        _ => format!("the clients of the group \"{name}\""),
+        } else {
+            format!("the clients of the group \"{name}\"")
+        };
+        effects.extend(outage(&clients, service, overview));
+    }
+    if metrics.leaderless_ns.is_none() {
+        effects.extend(detection(metrics.first_detection, "the first node suspects", overview));
+        effects.extend(detection(metrics.full_detection, "the last node stops trusting", overview));
+    }
+    effects.extend(replays(overview));
+    effects
+}
+
+/// The longest outage of some clients, if it is long and overlaps a fault.
+fn outage(
+    clients: &str,
+    service: &ServiceMetrics,
+    overview: &Overview,
+) -> Option<(Instant, String)> {
+    let total = service.longest_outage?;
+    let of_writes =
+        service.longest_write_outage.filter(|writes| stands_out(writes.length_ns, total.length_ns));
+    let shown = of_writes.unwrap_or(total);
+    let medians = [service.latency_ns.p50, service.latency_before_faults_ns.p50];
+    let usual = medians.into_iter().filter(|median| *median > 0).min().unwrap_or(0);
+    let at_least = if shown.is_unfinished { "at least " } else { "" };
+    let length = format!("{at_least}{}", time_text(shown.length_ns));
+    let text = match of_writes {
+        Some(_) => format!("{clients} get no write acknowledged for {length}"),
+        None => format!("no operation of {clients} succeeds for {length}"),
     };
-    let from = at(longest.start).max(overview.setup_end.unwrap_or_default());
-    let length = span(nanos(at(longest.end).since(from)));
-    let [failed, unknown] = [writes.fail, writes.info].map(with_thousands_separators);
-    let text = match reads.ok {
-        0 => format!("{clients} wait for at least {length}: no operation succeeds"),
-        ok => format!(
-            "{clients} get no write acknowledged for at least {length}: {failed} fail, {unknown} end unknown, \
-             and only reads succeed ({})",
-            with_thousands_separators(ok)
-        ),
-    };
-    Some((from, text))
+    let meets_fault =
+        overview.faults.iter().any(|fault| fault.from < shown.end() && shown.start() <= fault.to);
+    (meets_fault && shown.length_ns > OUTAGE_LATENCIES_MIN * usual).then_some((shown.start(), text))
+}
+
+/// The end of a detection, if only one node stopped at its start.
+fn detection(span: Option<TimeSpan>, who: &str, overview: &Overview) -> Option<(Instant, String)> {
+    let span = span.filter(|span| !span.is_unfinished)?;
+    let mut stops = overview.downtimes.iter().filter(|downtime| downtime.from == span.start());
+    let (Some(stop), None) = (stops.next(), stops.next()) else { return None };
+    Some((span.end(), format!("{who} {}", overview.name(stop.node))))
 }
 
 /// The nodes that have replayed a log from their disk, at the time of the last one.

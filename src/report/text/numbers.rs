@@ -5,9 +5,9 @@ use elara_base::primitives::time::nanos;
 use elara_run::report::{ProcessorUsage, RunReport, ViolationReport};
 
 use crate::text::{Page, TextColor, comma_list, span, with_thousands_separators};
-use crate::{chaos, operations};
+use crate::{chaos, metrics, operations};
 
-/// All counts of a run, and the evidence of each violation.
+/// All counts of a run, the evidence of each violation, and the checks that held.
 pub(super) fn render(run: &RunReport, page: &mut Page) {
     statistics(run, page);
     page.field_lines("Held back", &chaos::held_back(run, page.value_width()));
@@ -25,6 +25,12 @@ pub(super) fn render(run: &RunReport, page: &mut Page) {
     for (index, violation) in run.violations.iter().enumerate() {
         evidence(violation, if index == 0 { "Evidence" } else { "" }, page);
     }
+    page.wrapped_field("Held", &comma_list(&run.held));
+    for (checker, reason) in &run.nothing_to_check {
+        if !run.overview.undeclared.contains(&checker.as_str()) {
+            page.wrapped_line(&format!("nothing to check for {checker}: {reason}"));
+        }
+    }
 }
 
 pub(crate) fn processor(usage: &ProcessorUsage, page: &mut Page) {
@@ -37,14 +43,9 @@ pub(crate) fn processor(usage: &ProcessorUsage, page: &mut Page) {
 }
 
 fn statistics(run: &RunReport, page: &mut Page) {
-    let latency = run.latency_ns;
-    let (p50, p99, max) = (span(latency.p50), span(latency.p99), span(latency.max));
     page.field("Operations", &operations::outcome_counts(run.operations));
-    let latency = format!("latency: p50 {p50}, p99 {p99}, max {max}");
-    let latency = if run.operations.ok == 0 { String::new() } else { latency };
-    for text in [operations::failure_reasons(run), latency] {
-        page.wrapped_line(&text);
-    }
+    page.wrapped_line(&operations::failure_reasons(run));
+    page.field_lines("Metrics", &metrics::aligned(&metrics::cells(&run.metrics)));
     let messages = run.messages;
     let [sent, delivered, lost, cut] =
         [messages.sent, messages.delivered, messages.lost, messages.cut]

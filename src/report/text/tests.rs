@@ -126,25 +126,19 @@ fn an_unknown_verdict_has_all_its_reasons_and_a_violation_needs_none() {
 }
 
 #[test]
-fn an_outage_is_reported_only_while_no_write_succeeds() {
+fn a_long_outage_during_a_fault_has_a_sentence() {
     let mut run = sample::split_brain();
     (run.verdict, run.violations) = (RunVerdict::Ok, Vec::new());
     let text = |run: &RunReport| one_line(&render(run, None, None, Style::default()));
     assert!(
-        text(&run).contains("10.000s the clients in west wait for at least 60s"),
+        text(&run).contains("10.000s no operation of the clients in west succeeds for 60s"),
         "{}",
         text(&run)
     );
-    let step = &mut run.overview.timeline[1][2];
-    (step.ended.ok, step.reads.ok) = (3, 3);
-    let reads = "for at least 60s: 120 fail, 6 end unknown, and only reads succeed (3)";
-    assert!(text(&run).contains(reads), "{}", text(&run));
-    run.overview.timeline[1][2].ended.ok = 4;
-    assert!(
-        text(&run).contains("30.000s the clients in west wait for at least 40s"),
-        "{}",
-        text(&run)
-    );
+    let west = run.metrics.groups.get_mut("west").unwrap();
+    west.longest_outage.as_mut().unwrap().length_ns = 1_000_000;
+    west.longest_write_outage.as_mut().unwrap().is_unfinished = true;
+    assert!(text(&run).contains("get no write acknowledged for at least 60s"), "{}", text(&run));
     assert!(!text(&run).contains("clients in east"));
     run.overview.faults.clear();
     assert!(!text(&run).contains("clients in west"));

@@ -1,6 +1,6 @@
 //! The lines of a trace are those that `docs/reference/traces.md` describes.
 
-use elara_base::history::{EndedBy, Operation, Phase};
+use elara_base::history::{EndedBy, Lateness, Operation, Phase};
 use elara_base::primitives::ids::{ClientId, Generation, GroupId, LogIndex, NodeId, RequestId};
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_base::primitives::time::{Instant, WallTime};
@@ -110,6 +110,7 @@ fn next_fact(fact: &Fact) -> Option<Fact> {
             version: 0,
             reason: "timeout",
             ended_by: EndedBy::Timeout,
+            lateness: Lateness::default(),
         })),
         Fact::History(_) => {
             let note = Note::from("a note").kind(NoteKind::Knows(NodeId(1)));

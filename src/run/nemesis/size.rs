@@ -71,6 +71,7 @@ pub(super) fn depends_on_its_size(scenario: &Scenario) -> bool {
         || !scenario.network.fates.is_empty()
         || scenario.workload.script.is_some()
         || !scenario.cluster.roles.is_empty()
+        || scenario.workload.rate.is_some()
         || scenario.watch.is_some()
         || scenario.service_level.is_some()
         || scenario.availability.is_some()

@@ -145,6 +145,7 @@ fn a_wipe_expires_after_one_life_with_enough_time_without_faults() {
         fault,
         nodes: vec![node],
         cut_off: Vec::new(),
+        severed: None,
         from: at(from),
         to: at(to),
     };

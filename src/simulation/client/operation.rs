@@ -2,11 +2,14 @@
 
 use std::time::Duration;
 
-use elara_base::history::{EndedBy, HistoryEvent, Operation, Phase, Value, ValueShape, functions};
+use elara_base::history::{
+    EndedBy, HistoryEvent, Lateness, Operation, Phase, Value, ValueShape, functions,
+};
 use elara_base::node::{Reply, ReplyToken, Request};
 use elara_base::primitives::ids::{NodeId, RequestId};
 use elara_base::primitives::time::Instant;
 
+use crate::client::schedule::Schedule;
 use crate::client::script::{ScriptedOperation, as_scripted};
 use crate::client::workload::Routing;
 use crate::client::{Action, Client, OperationSource, RequestState, SessionSupport, State};
@@ -178,6 +181,8 @@ impl Client {
         if self.to_reinvoke.is_some() {
             self.reinvoked_attempt = self.attempt + 1;
         }
+        let is_new = self.to_reinvoke.is_none() && self.follow_up.is_none();
+        let due = self.schedule.as_mut().filter(|_| is_new).and_then(Schedule::advance);
         let Some(mut operation) = self.take_operation(now) else {
             self.state = State::Done;
             return;
@@ -188,7 +193,8 @@ impl Client {
         self.refusals = 0;
         self.backing_off = false;
         self.first_attempt = self.attempt + 1;
-        let event = self.history_event(Phase::Invoke, operation.clone(), now);
+        let mut event = self.history_event(Phase::Invoke, operation.clone(), now);
+        event.lateness = due.map(|due| Lateness(now.since(due))).unwrap_or_default();
         self.state = State::Waiting { operation, invoked_at: now, request_state };
         actions.push(Action::Record(event));
         self.send_attempt(now, actions);
@@ -345,6 +351,7 @@ impl Client {
             version: 0,
             reason: "",
             ended_by: EndedBy::Nothing,
+            lateness: Lateness::default(),
         }
     }
 
@@ -355,6 +362,9 @@ impl Client {
         };
         let is_definite = matches!(completion, Completion::Ok { .. } | Completion::Fail(_));
         self.pace.on_completion(is_definite, invoked_at);
+        if is_definite {
+            self.end_warm_up(now);
+        }
         let is_final = is_definite || (self.options.once && !operation.is_read());
         if self.retries_forever && !is_final {
             self.to_reinvoke = Some(operation.clone());

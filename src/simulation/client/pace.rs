@@ -64,8 +64,21 @@ impl ClientPace {
 }
 
 impl Client {
+    pub(super) fn next_random_start(&mut self, now: Instant) -> Instant {
+        let stream = &mut self.workload_stream;
+        match &mut self.schedule {
+            Some(schedule) => {
+                now.max(schedule.next_due(now, |max| stream.duration(Duration::ZERO, max)))
+            }
+            None => self.pace.backs_off_until.max(now + self.options.think.draw(stream)),
+        }
+    }
+
     /// Cuts the pause before a random operation short.
     pub fn hurry(&mut self, occasion: Occasion, now: Instant, actions: &mut Vec<Action>) {
+        if self.schedule.is_some() {
+            return;
+        }
         if occasion == Occasion::FaultDue {
             if now < self.pace.calm_until {
                 return;

@@ -3,12 +3,13 @@
 use std::time::Duration;
 
 use elara_base::primitives::distribution::Distribution;
-use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::ids::{ClientId, NodeId};
 use elara_workloads::generator::{Mix, MixOptions};
 use elara_workloads::level::Level;
 use elara_workloads::{Workload, resolve};
 
 use crate::client::script::ScriptedOperation;
+use crate::world::cluster::Cluster;
 
 /// The default of [`WorkloadOptions::transaction_length`].
 const TRANSACTION_LENGTH: u64 = 4;
@@ -37,6 +38,9 @@ pub struct WorkloadOptions {
     pub transaction_length: Option<u64>,
     /// The think time: the pause between a reply and the client's next operation.
     pub think: Distribution,
+    /// The operations per second of all clients together, at least 1. With it, random operations
+    /// are due at fixed times, and neither `think` nor `eager` applies to them.
+    pub rate: Option<u32>,
     /// Whether clients stop thinking when a fault is due, when one ends, and when a leader is
     /// elected. So even slow clients are busy at the moments that matter.
     pub eager: bool,
@@ -67,6 +71,44 @@ impl WorkloadOptions {
     pub fn groups(&self) -> impl Iterator<Item = usize> + '_ {
         let groups = self.clients.iter().enumerate();
         groups.flat_map(|(index, group)| std::iter::repeat_n(index, group.count as usize))
+    }
+
+    /// The name of each group of clients: its region or `clients`, with the range of ids if several
+    /// groups share that name.
+    #[must_use]
+    pub fn group_names(&self, cluster: &Cluster) -> Vec<String> {
+        let groups = &self.clients;
+        let regions = &cluster.regions;
+        let name =
+            |near: Option<usize>| near.map_or("clients", |region| regions[region].name.as_str());
+        let mut next_id = 0;
+        let names = groups.iter().map(|group| {
+            let (first_id, last_id) =
+                (ClientId(next_id), ClientId(next_id + group.count.saturating_sub(1)));
+            next_id += group.count;
+            let is_unique =
+                groups.iter().filter(|other| name(other.near) == name(group.near)).count() == 1;
+            match name(group.near) {
+                name if is_unique => name.to_owned(),
+                name if first_id == last_id => format!("{name} {first_id}"),
+                name => format!("{name} {first_id}-{last_id}"),
+            }
+        });
+        names.collect()
+    }
+
+    /// The time between two operations of one client, if they are sent at a fixed rate.
+    #[must_use]
+    pub fn interval(&self) -> Option<Duration> {
+        let rate = self.rate.filter(|_| self.script.is_none())?;
+        let clients: u32 = self.clients.iter().map(|group| group.count).sum();
+        Some(Duration::from_secs(clients.into()) / rate)
+    }
+
+    /// The usual time that a client lets pass for each random operation.
+    #[must_use]
+    pub fn pause(&self) -> Distribution {
+        self.interval().map_or(self.think, Distribution::Constant)
     }
 
     /// The nodes to which clients with the routing `fixed` are bound, in a cluster of this size.
@@ -156,6 +198,7 @@ impl Default for WorkloadOptions {
             backoff: Duration::from_millis(25),
             once: false,
             eager: false,
+            rate: None,
             limit: None,
             until: WorkloadEnd::Audit,
             routing: Routing::Leader,

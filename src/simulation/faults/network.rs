@@ -32,6 +32,8 @@ impl Simulation {
         }
         let effect = self.connection_effect(LinkEffect { links, impairment });
         self.faults.spans[fault_id as usize].cut_off = self.nodes_cut_off(&effect);
+        self.faults.spans[fault_id as usize].severed =
+            effect.impairment.severs().then(|| effect.links.clone());
         self.network.begin_fault(fault_id, effect.clone());
         self.start_timeouts_for_cut(&effect);
         self.faults.injected[fault_id as usize].effect = Some(effect);

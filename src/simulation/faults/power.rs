@@ -159,7 +159,7 @@ impl Simulation {
         machine.outage = None;
         let previous = std::mem::replace(&mut machine.stopped_by, fault_id);
         if let Some(fault_id) = fault_id {
-            self.faults.spans[fault_id as usize].to = Instant::MAX;
+            self.reopen_span(fault_id);
         }
         if previous != fault_id {
             self.end_span_if_all_up(previous);

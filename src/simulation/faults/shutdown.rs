@@ -14,7 +14,6 @@ use elara_base::node::incident::{Incident, IncidentKind};
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::names::interned;
 use elara_base::primitives::random::{Purpose, Stream};
-use elara_base::primitives::time::Instant;
 use elara_base::trace::{Fact, Stop};
 
 use crate::faults::{FaultId, FaultState};
@@ -38,7 +37,7 @@ impl Simulation {
         machine.stopping = Some(Stopping { fault, restart });
         let incarnation = machine.incarnation;
         self.faults.mark_effective(fault);
-        self.faults.spans[fault as usize].to = Instant::MAX;
+        self.reopen_span(fault);
         // The request is queued, because a trigger may have interrupted the effects of this very process.
         self.queue.push(self.now, QueuedEvent::StopRequest { node, incarnation });
         self.queue.push(self.now + grace, QueuedEvent::GraceEnds { node, incarnation });

@@ -3,6 +3,7 @@
 //! A fault has a [`Target`], which is resolved to nodes when the fault begins. A fault with a duration is
 //! undone afterwards. A fault without a duration lasts until it is healed.
 
+mod disk;
 mod maintenance;
 mod target;
 mod trigger;
@@ -18,6 +19,7 @@ use elara_base::primitives::random::Probability;
 use elara_base::primitives::time::Instant;
 pub use elara_base::trace::DamageKind;
 
+pub use crate::world::fault::disk::DiskFault;
 pub use crate::world::fault::maintenance::{DEFAULT_GRACE, FileDamage, Upgrade};
 pub use crate::world::fault::target::Target;
 pub(crate) use crate::world::fault::trigger::HELLO;
@@ -177,6 +179,20 @@ impl Fault {
     #[doc(hidden)]
     pub const fn is_repair(&self) -> bool {
         matches!(self, Self::Restart { .. } | Self::Heal { .. })
+    }
+
+    /// The delay until its nodes restart, if it stops them.
+    #[doc(hidden)]
+    pub const fn restart_mut(&mut self) -> Option<&mut Option<Distribution>> {
+        match self {
+            Self::Crash { restart, .. }
+            | Self::Wipe { restart, .. }
+            | Self::Stop { restart, .. }
+            | Self::Restore { restart, .. }
+            | Self::Damage(FileDamage { restart, .. })
+            | Self::PowerFailure(PowerFailure { restart, .. }) => Some(restart),
+            _ => None,
+        }
     }
 
     /// Whether an administrator carries it out.
@@ -374,60 +390,6 @@ impl PowerFailure {
             loses: Vec::new(),
             aim: Duration::ZERO,
         }
-    }
-}
-
-/// The effects of a disk fault while it lasts. `None` means: no such effect.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct DiskFault {
-    /// A sync returns an error, and the unsynced pages are dropped.
-    pub sync_failure: Option<Probability>,
-    /// A sync returns success, but makes nothing durable.
-    pub lying_sync: Option<Probability>,
-    /// A read returns an error.
-    pub read_error: Option<Probability>,
-    /// A write returns an error.
-    pub write_error: Option<Probability>,
-    /// Whether writes that need space return an error.
-    pub full: Option<bool>,
-    /// The factor by which operations are slower.
-    pub slower: Option<u32>,
-    /// Whether operations block until the fault ends.
-    pub stalled: Option<bool>,
-    /// The number of random bits of the durable data that flip when the fault begins.
-    pub bit_rot: Option<u32>,
-    /// A write goes to another sector of the same file.
-    pub misdirected_write: Option<Probability>,
-    /// The number of random sectors that become unreadable when the fault begins, until they are written again.
-    pub latent_sectors: Option<u32>,
-}
-
-const NEVER: Option<Probability> = Some(Probability::NEVER);
-
-impl DiskFault {
-    pub(crate) fn has_lying_sync(&self) -> bool {
-        self.lying_sync > NEVER
-    }
-
-    /// Whether it may silently lose or change durable data.
-    pub(crate) fn breaks_durability(&self) -> bool {
-        self.has_lying_sync() || self.silent_damage().next().is_some()
-    }
-
-    /// The names of the ways in which it silently changes durable data.
-    pub(crate) fn silent_damage(&self) -> impl Iterator<Item = &'static str> + use<> {
-        let kinds = [
-            ("misdirected-write", self.misdirected_write > NEVER),
-            ("bit-rot", self.bit_rot > Some(0)),
-            ("latent-sectors", self.latent_sectors > Some(0)),
-        ];
-        kinds.into_iter().filter(|(_, is_possible)| *is_possible).map(|(name, _)| name)
-    }
-
-    /// Whether the node may get errors.
-    pub(crate) fn reports_errors(&self) -> bool {
-        [self.sync_failure, self.read_error, self.write_error].iter().any(|&chance| chance > NEVER)
-            || self.full == Some(true)
     }
 }
 

@@ -55,13 +55,13 @@ fn the_failures_of_the_two_stories_fit_in_35_rows() {
 #[test]
 fn the_two_stories_say_what_happened_if_all_goes_well() {
     for (name, told) in [
-        ("west-coast-partition", "the clients in west get no write acknowledged for at least 60s"),
+        ("west-coast-partition", "the clients in west get no write acknowledged for 60.2"),
         ("total-power-failure", "every node has restarted and replayed its log"),
     ] {
         let text = elara(&format!("run {name}"));
         assert!(text.starts_with("Ok: ") && text.lines().count() <= 35, "{text}");
         let words = text.split_whitespace().collect::<Vec<_>>().join(" ");
-        assert!(words.contains(told) && words.contains("durability"), "{text}");
+        assert!(words.contains(told) && words.contains("longest outage"), "{text}");
         assert_eq!(words.contains("replayed"), told.contains("replayed"), "{text}");
     }
 }
@@ -86,7 +86,7 @@ fn reports(scenario: &Scenario, checker: &str) -> Vec<String> {
     let swept = sweep(system, scenario, &SweepOptions { seeds, ..SweepOptions::default() });
     let swept = [swept.expect("it runs")];
     assert_eq!(swept[0].causes.len(), 1, "{}", scenario.name);
-    let json = report::json::render_sweeps(&swept);
+    let json = serde_json::to_string_pretty(&swept).expect("it is plain data");
     let pair = PairedRun {
         off: scenario.without.clone(),
         violates: vec![checker.to_owned()],

@@ -17,7 +17,6 @@ use elara_explore::merge::{ShardReport, merge};
 use elara_explore::seeds::{Seeds, Shard};
 use elara_explore::summary::{Stopped, SweepReport};
 use elara_explore::sweep::{SweepObserver, SweepOptions, sweep, sweep_with_observer};
-use elara_report::json::render_sweeps;
 use elara_run::options::RunOptions;
 use elara_run::pool::Pool;
 use elara_run::run_on;
@@ -121,10 +120,9 @@ fn threads_and_shards_change_nothing() {
     );
     let never_twice = &whole.checkers["never-twice"];
     assert_eq!((never_twice.failed, never_twice.held), (cause.runs, 60 - cause.runs));
-    let document = render_sweeps(&[whole]);
     for jobs in [2, 3] {
         let again = swept(&SweepOptions { pool: pool(jobs), ..over("60") });
-        assert_eq!(render_sweeps(&[again]), document, "{jobs} threads");
+        assert_eq!(again, whole, "{jobs} threads");
     }
     let part = |index| {
         let shard = Some(Shard { index, of: 4 });
@@ -133,7 +131,7 @@ fn threads_and_shards_change_nothing() {
         ShardReport { file: format!("{index}.json"), report }
     };
     let merged = merge(&[4, 2, 1, 3].map(part)).expect("they fit");
-    assert_eq!(render_sweeps(&[merged]), document, "4 shards");
+    assert_eq!(merged, whole, "4 shards");
 }
 
 #[test]
@@ -147,7 +145,7 @@ fn a_sweep_ends_with_the_failure_that_was_one_too_many() {
     assert_eq!(one.runs, one.failures[2].seed, "the seeds before it, and no other");
     assert_eq!(one.stopped, Some(Stopped::MaxFailures));
     for jobs in [2, 3] {
-        assert_eq!(render_sweeps(&[stopped(jobs)]), render_sweeps(std::slice::from_ref(&one)));
+        assert_eq!(stopped(jobs), one);
     }
 }
 

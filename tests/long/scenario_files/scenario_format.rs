@@ -435,7 +435,7 @@ fn workload() -> BoxedStrategy<WorkloadOptions> {
     let group = (1_u32..99, of(0_usize..2), own, of(routing())).prop_map(
         |(count, near, operations, routing)| ClientGroup { count, near, operations, routing },
     );
-    let times = (distribution(), span(), span(), span());
+    let times = (distribution(), of(1_u32..999), span(), span(), span());
     let asked =
         (operations(), (1_u64..1_000, of(1_u64..99), of(1_u64..99)), of(script()), any::<bool>());
     (vec(group, 0..3), asked, times, of(any::<u64>()), routing())
@@ -443,11 +443,12 @@ fn workload() -> BoxedStrategy<WorkloadOptions> {
             |(
                 clients,
                 (operations, (keys, writes_per_key, transaction_length), script, once),
-                (think, timeout, retry, backoff),
+                (think, rate, timeout, retry, backoff),
                 limit,
                 routing,
             )| WorkloadOptions {
                 eager: once,
+                rate,
                 kind: None,
                 consistency: None,
                 script: script.filter(|_| !clients.is_empty()),

@@ -1,6 +1,7 @@
 //! The effects of network faults, after their targets were resolved to links.
 
 use elara_base::primitives::distribution::Distribution;
+use elara_base::primitives::random::Probability;
 
 use crate::world::fault::{LinkChange, Partition, PartitionMode};
 use crate::world::network::Envelope;
@@ -22,6 +23,19 @@ pub enum Impairment {
     Slowed(Distribution),
     /// The link's properties change. [`LinkChange::merge`] combines the changes by several faults.
     Changed(LinkChange),
+}
+
+impl Impairment {
+    /// Whether no message passes.
+    pub fn severs(self) -> bool {
+        match self {
+            Self::Cut(_) | Self::Stalled(_) => true,
+            Self::Slowed(_) => false,
+            Self::Changed(change) => {
+                change.loss.max(change.corruption) == Some(Probability::ALWAYS)
+            }
+        }
+    }
 }
 
 /// Whether a cut or a stall also affects messages that are in flight when it begins.

@@ -3,7 +3,7 @@
 
 use std::fmt;
 
-use elara_base::history::{EndedBy, HistoryEvent, Operation, Phase, Value};
+use elara_base::history::{EndedBy, HistoryEvent, Lateness, Operation, Phase, Value};
 use elara_base::primitives::ids::{ClientId, RequestId};
 use elara_base::primitives::random::{Purpose, Stream};
 use elara_base::primitives::time::Instant;
@@ -75,6 +75,7 @@ impl Played {
                 operation: Operation { function, key, value },
                 version: 0,
                 reason: "",
+                lateness: Lateness::default(),
                 ended_by: if phase == Phase::Invoke { EndedBy::Nothing } else { EndedBy::Answer },
             }
         };

@@ -87,9 +87,10 @@ fn a_wrong_sum_is_found() {
 #[test]
 fn the_figures_are_those_that_the_topology_implies() {
     let options = "-w broadcast --time-limit 5 --rate 100 --latency 100 --topology line";
-    let figures = &reports("flood.py", options, 1)[0]["figures"];
+    let report = &reports("flood.py", options, 1)[0];
+    let (figures, messages) = (&report["figures"], report["messages-per-operation"].as_f64());
     let figure = |name: &str| figures[name].as_f64().unwrap_or_else(|| panic!("{figures}"));
-    assert!((1.8..2.2).contains(&figure("messages-per-operation")), "{figures}");
+    assert!(messages.is_some_and(|messages| (1.8..2.2).contains(&messages)), "{messages:?}");
     assert!((200e6..300e6).contains(&figure("median-stable-latency-ns")), "{figures}");
     assert!((380e6..=400e6).contains(&figure("maximum-stable-latency-ns")), "{figures}");
 }

@@ -1,0 +1,253 @@
+//! The metrics of a run: outages, availability, latency, failover and failure detection.
+//!
+//! One [`Meter`] sees the events of each run, whatever its nodes are. Reports, sweeps and the
+//! checker `service-level` all read its result, and measure nothing themselves.
+
+mod detection;
+mod histogram;
+pub mod leadership;
+pub mod named;
+mod outages;
+mod service;
+
+use std::time::Duration;
+
+use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::time::{Instant, nanos};
+use elara_base::trace::{Event, Fact, Interest};
+use serde::{Deserialize, Serialize, Serializer};
+
+use crate::metrics::detection::DetectionMeter;
+pub use crate::metrics::service::{MeasuredClients, ServiceMeter, is_answer};
+
+/// The metrics of a run. One that does not apply to it is `None`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct Metrics {
+    /// The service for all clients together.
+    #[serde(flatten)]
+    pub service: ServiceMetrics,
+    /// The service for each group of clients, by its name. Empty unless there are several.
+    pub groups: SortedMap<String, ServiceMetrics>,
+    /// The time without a leader since the first election, in nanoseconds. A leader that is paused
+    /// or cannot reach a majority does not count. Of several replication groups, the worst.
+    pub leaderless_ns: Option<u64>,
+    /// The longest such time between the terms of two leaders.
+    pub failover: Option<TimeSpan>,
+    /// The longest time from the stop or pause of a node until another one suspected it.
+    pub first_detection: Option<TimeSpan>,
+    /// The longest time from then until no running node trusted it.
+    pub full_detection: Option<TimeSpan>,
+    /// How often a node began to suspect one that was running, even behind a partition.
+    pub false_suspicions: Option<u64>,
+    /// The messages between nodes for each invoked operation, over the whole run. The messages of
+    /// real servers are packets.
+    pub messages_per_operation: Option<Ratio>,
+    /// The fsyncs of all nodes for each invoked operation, over the whole run.
+    pub fsyncs_per_operation: Option<Ratio>,
+}
+
+/// The service that some clients got.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct ServiceMetrics {
+    /// The period in which the measured operations were due: from the run's first answer or fault
+    /// until its final reads.
+    pub measured: TimeSpan,
+    /// The number of these operations.
+    pub measured_operations: u64,
+    /// The share of the clients' time in which they got answers within their `timeout`, from 0 to
+    /// 1: the *user uptime* of Hauer et al., *Meaningful Availability*, 2020. A CAS that finds
+    /// another value is answered.
+    pub availability: Option<Ratio>,
+    /// The successful operations per second.
+    pub throughput: Option<Ratio>,
+    /// The longest time between two successful operations. If clients were idle or got other
+    /// answers for most of it, only their longest wait counts.
+    pub longest_outage: Option<TimeSpan>,
+    /// The same between two successful operations that are not reads.
+    pub longest_write_outage: Option<TimeSpan>,
+    /// The operations that the latencies cover.
+    pub latency_of: LatencyScope,
+    /// The latency over the whole period.
+    pub latency_ns: Latency,
+    /// The latency of operations that ended before the first fault.
+    pub latency_before_faults_ns: Latency,
+    /// The latency of operations that overlapped a fault.
+    pub latency_during_faults_ns: Latency,
+    /// The latency of the others: after the faults, or between them.
+    pub latency_after_faults_ns: Latency,
+}
+
+/// The operations that a [`Latency`] covers.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum LatencyScope {
+    /// Successful ones, from their invocation. Clients that wait send nothing, so this hides
+    /// outages: *coordinated omission* (Tene, *How NOT to Measure Latency*, 2013).
+    #[default]
+    Successes,
+    /// All that a fixed rate made due, from their intended start. One that is not answered lasts
+    /// until its client's next answer, or until the end.
+    All,
+}
+
+/// Latency percentiles by nearest rank, in nanoseconds. Each is the latency of a real operation,
+/// at most 0.2 % below the exact percentile. Without operations, all are 0.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct Latency {
+    /// The number of operations.
+    pub count: u64,
+    /// The median.
+    pub p50: u64,
+    /// The 99th percentile.
+    pub p99: u64,
+    /// The maximum, which is exact.
+    pub max: u64,
+}
+
+/// A period of virtual time.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct TimeSpan {
+    /// Its start, in nanoseconds since that of the run.
+    pub from_ns: u64,
+    /// Its length, in nanoseconds.
+    pub length_ns: u64,
+    /// Whether its length is a lower bound: its end was never seen, or came only after the quiet
+    /// phase had healed a fault that has no end of its own.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_unfinished: bool,
+}
+
+impl TimeSpan {
+    fn between(from: Instant, to: Instant) -> Self {
+        Self { from_ns: from.as_nanos(), length_ns: nanos(to.since(from)), is_unfinished: false }
+    }
+
+    /// Replaces `longest`, unless that is at least as long.
+    fn offer_to(self, longest: &mut Option<Self>) {
+        if longest.is_none_or(|longest| longest.length_ns < self.length_ns) {
+            *longest = Some(self);
+        }
+    }
+
+    /// Its start.
+    #[must_use]
+    pub const fn start(self) -> Instant {
+        Instant::from_nanos(self.from_ns)
+    }
+
+    /// Its end.
+    #[must_use]
+    pub const fn end(self) -> Instant {
+        Instant::from_nanos(self.from_ns + self.length_ns)
+    }
+
+    /// Its length.
+    #[must_use]
+    pub const fn length(self) -> Duration {
+        Duration::from_nanos(self.length_ns)
+    }
+}
+
+/// A quotient with six decimals, rounded down. In JSON it is a number.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Ratio(u64);
+
+/// The number 1 in a [`Ratio`].
+const MILLION: u64 = 1_000_000;
+
+impl Ratio {
+    /// The quotient; `None` if the divisor is 0.
+    #[must_use]
+    pub fn of(dividend: u64, divisor: u64) -> Option<Self> {
+        let millionths =
+            (u128::from(dividend) * u128::from(MILLION)).checked_div(divisor.into())?;
+        Some(Self(u64::try_from(millionths).unwrap_or(u64::MAX)))
+    }
+
+    /// Its value.
+    #[must_use]
+    pub fn as_f64(self) -> f64 {
+        self.0 as f64 / MILLION as f64
+    }
+}
+
+impl Serialize for Ratio {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_f64(self.as_f64())
+    }
+}
+
+/// Measures a run as it goes. Its memory does not grow with the number of answered operations.
+#[derive(Debug, Default)]
+pub struct Meter {
+    /// The part that measures the clients' operations.
+    pub service: ServiceMeter,
+    detection: DetectionMeter,
+}
+
+impl Meter {
+    /// The classes of events that it needs.
+    pub const INTEREST: Interest =
+        Interest::HISTORY.and(Interest::FAULTS).and(Interest::PROTOCOL_CLAIMS);
+
+    /// A meter for a run with these clients.
+    #[must_use]
+    pub fn new(clients: MeasuredClients) -> Self {
+        Self { service: ServiceMeter::new(clients), detection: DetectionMeter::default() }
+    }
+
+    pub(crate) fn observe(&mut self, event: &Event) {
+        match &event.fact {
+            Fact::History(history) => self.service.observe(history),
+            Fact::PhaseBegan("quiet") => self.service.quiet_phase = Some(event.at),
+            Fact::PhaseBegan("audit") => self.service.on_final_reads(event.at),
+            _ => self.detection.observe(event),
+        }
+    }
+
+    /// The metrics of a run that is over.
+    #[must_use]
+    pub fn finish(self, end: Instant, totals: &RunTotals) -> Metrics {
+        let invocations = self.service.invocations();
+        let (mut service, mut groups) = self.service.finish(end);
+        let (leaderless_ns, mut failover) = leadership::measure(&totals.terms, end);
+        let services = groups.values_mut().chain([&mut service]);
+        let outages = services
+            .flat_map(|clients| [&mut clients.longest_outage, &mut clients.longest_write_outage]);
+        for span in outages.chain([&mut failover]).flatten() {
+            span.is_unfinished |=
+                totals.forced_healing.is_some_and(|at| span.start() < at && at <= span.end());
+        }
+        let detection = self.detection.finish(end);
+        Metrics {
+            service,
+            groups,
+            leaderless_ns,
+            failover,
+            first_detection: detection.first,
+            full_detection: detection.full,
+            false_suspicions: detection.false_suspicions,
+            messages_per_operation: Ratio::of(totals.messages, invocations),
+            fsyncs_per_operation: Ratio::of(totals.fsyncs, invocations),
+        }
+    }
+}
+
+/// The records that the simulation keeps anyway, and that the metrics need.
+#[derive(Debug, Default)]
+pub struct RunTotals {
+    /// The terms of all leaders.
+    pub terms: Vec<leadership::LeaderTerm>,
+    /// The start of the quiet phase, if that has healed a fault which has no end of its own.
+    pub forced_healing: Option<Instant>,
+    /// The messages between nodes.
+    pub messages: u64,
+    /// The fsyncs of the nodes.
+    pub fsyncs: u64,
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,134 @@
+//! The rows of all runs, and the documents that have them.
+//!
+//! A sweep may have millions of runs, so their rows wait in a temporary file, one JSON line each.
+
+use std::fs::{self, File};
+use std::io::{self, BufRead, BufReader, Read, Seek, SeekFrom, Write};
+use std::ops::Range;
+
+use elara_base::primitives::sorted::SortedMap;
+use elara_explore::summary::SweepReport;
+use elara_explore::sweep::SweepOptions;
+use elara_report::rows::{CsvColumns, row};
+use elara_run::report::RunReport;
+use serde::ser::{Error, SerializeSeq};
+use serde::{Serialize, Serializer};
+use serde_json::Value;
+use serde_json::value::RawValue;
+
+use crate::{Failure, files};
+
+/// The key of the rows in the document of a sweep.
+pub const ROWS_KEY: &str = "rows";
+
+/// The rows of some sweeps.
+pub struct RowFile {
+    file: File,
+    /// The bytes of each sweep that has ended.
+    sweeps: Vec<Range<u64>>,
+    length: u64,
+    /// The rows of remembered seeds, which have run out of turn.
+    early: SortedMap<u64, Value>,
+    /// The first failure to write. It is reported when the rows are read.
+    written: io::Result<()>,
+}
+
+impl RowFile {
+    pub fn create() -> Result<Self, Failure> {
+        let path = std::env::temp_dir().join(format!("elara-rows-{}", std::process::id()));
+        let file = File::create_new(&path).and_then(|file| fs::remove_file(&path).map(|()| file));
+        let file = file.map_err(|error| {
+            Failure::Other(format!(
+                "{}; set TMPDIR to another folder",
+                files::cannot_write(&path, &error)
+            ))
+        })?;
+        Ok(Self { file, sweeps: Vec::new(), length: 0, early: SortedMap::new(), written: Ok(()) })
+    }
+
+    /// Adds a run to the current sweep, if it is in its range. Rows are in the order of their seeds.
+    pub fn add_run(&mut self, run: &RunReport, options: &SweepOptions) {
+        if !options.remembered.contains(&run.seed) {
+            self.push_early(run.seed);
+            self.push(&row(run));
+        } else if options.seeds.contains(run.seed) {
+            self.early.insert(run.seed, row(run));
+        }
+    }
+
+    fn push_early(&mut self, last_seed: u64) {
+        while let Some((_, row)) = self.early.pop_first_if(|seed| *seed <= last_seed) {
+            self.push(&row);
+        }
+    }
+
+    /// Appends a row to the current sweep.
+    pub fn push(&mut self, row: &Value) {
+        if self.written.is_ok() {
+            let line = format!("{row}\n");
+            self.written = self.file.write_all(line.as_bytes());
+            self.length += line.len() as u64;
+        }
+    }
+
+    pub fn end_sweep(&mut self) {
+        self.push_early(u64::MAX);
+        self.sweeps.push(self.sweeps.last().map_or(0, |earlier| earlier.end)..self.length);
+    }
+
+    fn lines(&self, sweep: usize) -> io::Result<impl Iterator<Item = io::Result<String>>> {
+        if let Err(error) = &self.written {
+            return Err(io::Error::other(format!(
+                "the rows did not fit into the temporary folder: {error}"
+            )));
+        }
+        let (mut file, Range { start, end }) = (&self.file, self.sweeps[sweep].clone());
+        file.seek(SeekFrom::Start(start))?;
+        Ok(BufReader::new(file.take(end - start)).lines())
+    }
+
+    /// Writes one sweep as a JSON object, and several as a list of them.
+    pub fn write_json(&self, reports: &[SweepReport], out: &mut dyn Write) -> io::Result<()> {
+        let document = |(sweep, report)| Document { report, rows: SweepRows { file: self, sweep } };
+        match &reports.iter().enumerate().map(document).collect::<Vec<_>>()[..] {
+            [one] => serde_json::to_writer_pretty(&mut *out, one),
+            many => serde_json::to_writer_pretty(&mut *out, many),
+        }?;
+        writeln!(out)
+    }
+
+    pub fn write_csv(&self, reports: &[SweepReport], out: &mut dyn Write) -> io::Result<()> {
+        let columns = CsvColumns::of(reports);
+        out.write_all(columns.heading().as_bytes())?;
+        for (index, report) in reports.iter().enumerate() {
+            for line in self.lines(index)? {
+                out.write_all(columns.line(report, &serde_json::from_str(&line?)?).as_bytes())?;
+            }
+        }
+        Ok(())
+    }
+}
+
+#[derive(Serialize)]
+struct Document<'a> {
+    #[serde(flatten)]
+    report: &'a SweepReport,
+    rows: SweepRows<'a>,
+}
+
+struct SweepRows<'a> {
+    file: &'a RowFile,
+    sweep: usize,
+}
+
+impl Serialize for SweepRows<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let mut list = serializer.serialize_seq(None)?;
+        for line in self.file.lines(self.sweep).map_err(S::Error::custom)? {
+            // As a raw value, a row stays on one line.
+            let row = RawValue::from_string(line.map_err(S::Error::custom)?);
+            list.serialize_element(&row.map_err(S::Error::custom)?)?;
+        }
+        list.end()
+    }
+}

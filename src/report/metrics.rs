@@ -1,0 +1,145 @@
+//! The metrics of a run in words, and the choice of those that a short report shows.
+
+use elara_run::report::metrics::named::{self, METRICS, Measurement, Metric, MetricUnit};
+use elara_run::report::{LatencyScope, Metrics};
+
+use crate::text::{Page, span, with_thousands_separators};
+
+/// A value with its unit. A share is never rounded up. A lower bound begins with `>`.
+pub fn value_text(Measurement { unit, value, is_lower_bound }: Measurement) -> String {
+    let text = match unit {
+        MetricUnit::Nanoseconds => time_text(value),
+        MetricUnit::Share => decimal(value / 100, 2) + "%",
+        MetricUnit::Number if value < 100_000_000 => decimal(value / 10_000, 2),
+        MetricUnit::Number => with_thousands_separators(value / 1_000_000),
+    };
+    if is_lower_bound { format!(">{text}") } else { text }
+}
+
+/// A time. Seconds have four digits, because outages often differ by little.
+pub fn time_text(nanos: u64) -> String {
+    match nanos / 1_000_000_000 {
+        1..10 => decimal((nanos + 500_000) / 1_000_000, 3) + "s",
+        10..100 => decimal((nanos + 5_000_000) / 10_000_000, 2) + "s",
+        _ => span(nanos),
+    }
+}
+
+/// A number whose last digits are decimals, without zeros at the end.
+fn decimal(digits: u64, decimals: usize) -> String {
+    let scale = 10_u64.pow(decimals as u32);
+    let text = format!("{}.{:0decimals$}", digits / scale, digits % scale);
+    text.trim_end_matches('0').trim_end_matches('.').to_owned()
+}
+
+/// The label of a metric. That of a percentile says if it leaves operations out. `scope` is `None`
+/// if only some of the runs do.
+pub fn label(metric: &Metric, scope: Option<LatencyScope>) -> String {
+    let note = match scope {
+        _ if !metric.is_percentile() => "",
+        Some(LatencyScope::All) => "",
+        Some(LatencyScope::Successes) => " of successes",
+        None => " partly of successes",
+    };
+    let (name, stage) = metric.label.split_at(named::P50.label.len());
+    format!("{name}{note}{stage}")
+}
+
+/// Whether an outage of some operations is worth showing besides that of all.
+pub const fn stands_out(partial_ns: u64, total_ns: u64) -> bool {
+    partial_ns / 2 > total_ns
+}
+
+/// The metrics of failure detectors. Where there are leaders, the failover says more.
+pub const DETECTION: [Metric; 3] =
+    [named::FIRST_DETECTION, named::FULL_DETECTION, named::FALSE_SUSPICIONS];
+
+/// Those of these metrics that a run has, with their labels.
+pub fn list(chosen: &[Metric], metrics: &Metrics) -> String {
+    let entry =
+        |metric: &Metric| Some(format!("{} {}", metric.label, value_text(metric.of(metrics)?)));
+    chosen.iter().filter_map(entry).collect::<Vec<_>>().join(", ")
+}
+
+/// The longest outage after this label, and those of writes that are much longer.
+pub fn outages(label: &str, metrics: &Metrics) -> String {
+    let Some(total) = metrics.service.longest_outage else { return String::new() };
+    let groups = metrics.groups.iter().map(|(name, service)| (format!(" in {name}"), service));
+    let whole = metrics.groups.is_empty().then_some((String::new(), &metrics.service));
+    let longer = groups.chain(whole).filter_map(|(place, service)| {
+        let writes = service.longest_write_outage?;
+        stands_out(writes.length_ns, total.length_ns)
+            .then(|| format!(", of writes{place} {}", value_text(writes.into())))
+    });
+    format!("{label} {}{}", value_text(total.into()), longer.collect::<String>())
+}
+
+/// The outages, the availability and the failover.
+pub fn service(metrics: &Metrics) -> String {
+    let mut parts = vec![
+        outages(named::OUTAGE.label, metrics),
+        list(&[named::AVAILABILITY, named::FAILOVER], metrics),
+    ];
+    parts.retain(|part| !part.is_empty());
+    parts.join(", ")
+}
+
+/// The percentiles of a run, and the operations that they cover; empty without any.
+pub fn latency(metrics: &Metrics) -> String {
+    let percentiles = list(&[named::P50, named::P99], metrics);
+    match metrics.service.latency_of {
+        _ if percentiles.is_empty() => percentiles,
+        LatencyScope::Successes => format!("{percentiles} (successes only)"),
+        LatencyScope::All => format!("{percentiles} (from intended start)"),
+    }
+}
+
+/// The metrics of failure detection, if the system has no leaders.
+pub fn detection(metrics: &Metrics) -> String {
+    list(if metrics.leaderless_ns.is_none() { &DETECTION } else { &[] }, metrics)
+}
+
+/// The few lines of a default report.
+pub fn summary(metrics: &Metrics, page: &mut Page) {
+    page.wrapped_field("Service", &service(metrics));
+    if let Some(messages) =
+        named::MESSAGES.of(metrics).filter(|_| metrics.service.latency_ns.count > 0)
+    {
+        page.wrapped_field(
+            "Latency",
+            &format!("{}; {} messages/op", latency(metrics), value_text(messages)),
+        );
+    }
+    page.wrapped_field("Detection", &detection(metrics));
+}
+
+/// All metrics of a run as rows of cells. Each group of clients has a column, under a heading.
+pub fn cells(metrics: &Metrics) -> Vec<Vec<String>> {
+    let heading =
+        [String::new(), "all".to_owned()].into_iter().chain(metrics.groups.keys().cloned());
+    let rows = METRICS.iter().filter_map(|metric| {
+        let whole =
+            [label(metric, Some(metrics.service.latency_of)), value_text(metric.of(metrics)?)];
+        let groups = metrics
+            .groups
+            .values()
+            .map(|group| metric.of_group(group).map(value_text).unwrap_or_default());
+        Some(whole.into_iter().chain(groups).collect())
+    });
+    (!metrics.groups.is_empty()).then(|| heading.collect()).into_iter().chain(rows).collect()
+}
+
+/// Aligns cells in columns: the first to the left, and the others to the right.
+pub fn aligned(rows: &[Vec<String>]) -> Vec<String> {
+    let width =
+        |column: usize| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or(0);
+    let widths: Vec<usize> = (0..rows.first().map_or(0, Vec::len)).map(width).collect();
+    let line = |row: &Vec<String>| {
+        let mut line = format!("{:<1$}", row[0], widths[0]);
+        for (cell, width) in row.iter().zip(&widths).skip(1) {
+            line += &format!("  {cell:>width$}");
+        }
+        line.trim_end().to_owned()
+    };
+    rows.iter().map(line).collect()
+}

@@ -1,0 +1,99 @@
+//! One row for each run of a sweep, in JSON and in CSV (RFC 4180).
+
+use elara_explore::summary::SweepReport;
+use elara_run::report::RunReport;
+use elara_run::report::metrics::named::MetricUnit;
+use serde_json::{Value, json};
+
+use crate::sweep::distributions::all_metrics;
+
+/// The keys of a row that are no metrics, besides [`LOWER_BOUNDS`].
+const LEADING: [&str; 4] = ["seed", "verdict", "as-expected", "latency-of"];
+const LOWER_BOUNDS: &str = "lower-bounds";
+
+/// The row of a run, as a flat JSON object.
+#[must_use]
+pub fn row(run: &RunReport) -> Value {
+    let leading = [
+        json!(run.seed),
+        json!(run.verdict),
+        json!(run.as_expected),
+        json!(run.metrics.service.latency_of),
+    ];
+    let mut row: Value = LEADING.into_iter().zip(leading).collect();
+    let mut lower_bounds = Vec::new();
+    for (key, measured) in run.metrics.by_key() {
+        row[&key] = match measured.unit {
+            MetricUnit::Nanoseconds => measured.value.into(),
+            unit => unit.to_number(measured.value).into(),
+        };
+        lower_bounds.extend(measured.is_lower_bound.then_some(key));
+    }
+    row[LOWER_BOUNDS] = lower_bounds.into();
+    row
+}
+
+/// The columns of one table for all runs of some sweeps.
+pub struct CsvColumns {
+    paths: Vec<String>,
+    keys: Vec<String>,
+}
+
+impl CsvColumns {
+    /// The scenario, the system, the varied paths, the verdict, and each metric that some run has.
+    #[must_use]
+    pub fn of(sweeps: &[SweepReport]) -> Self {
+        let paths = sweeps
+            .iter()
+            .take(1)
+            .flat_map(SweepReport::assignments)
+            .map(|(path, _)| path.to_owned());
+        let metrics = all_metrics(sweeps).into_iter().map(|metric| metric.key);
+        let keys =
+            LEADING.map(str::to_owned).into_iter().chain(metrics).chain([LOWER_BOUNDS.to_owned()]);
+        Self { paths: paths.collect(), keys: keys.collect() }
+    }
+
+    /// The first line.
+    #[must_use]
+    pub fn heading(&self) -> String {
+        csv_line(
+            ["scenario", "system"]
+                .map(str::to_owned)
+                .iter()
+                .chain(&self.paths)
+                .chain(&self.keys)
+                .cloned(),
+        )
+    }
+
+    /// The line for a [`row`] of this sweep. A metric that the run lacks is empty.
+    #[must_use]
+    pub fn line(&self, sweep: &SweepReport, row: &Value) -> String {
+        let setting = sweep.assignments().map(|(_, value)| value.to_owned());
+        let values = self.keys.iter().map(|key| cell(&row[key]));
+        csv_line(
+            [sweep.scenario.clone(), sweep.system.clone()].into_iter().chain(setting).chain(values),
+        )
+    }
+}
+
+fn cell(value: &Value) -> String {
+    match value {
+        Value::Null => String::new(),
+        Value::String(text) => text.clone(),
+        Value::Array(items) => items.iter().map(cell).collect::<Vec<_>>().join(";"),
+        other => other.to_string(),
+    }
+}
+
+fn csv_line(cells: impl Iterator<Item = String>) -> String {
+    let quoted = cells.map(|cell| {
+        if cell.contains([',', '"', '\n', '\r']) {
+            format!("\"{}\"", cell.replace('"', "\"\""))
+        } else {
+            cell
+        }
+    });
+    quoted.collect::<Vec<_>>().join(",") + "\n"
+}

@@ -1,0 +1,178 @@
+//! The distributions of the metrics in sweeps, as tables: for one sweep a row for each metric, and
+//! for the settings of `--vary` a row for each setting.
+
+use elara_base::primitives::sorted::SortedSet;
+use elara_explore::summary::SweepReport;
+use elara_run::report::metrics::named::{
+    self, METRICS, Measurement, Metric, MetricDistribution, MetricUnit,
+};
+
+use crate::metrics::{DETECTION, aligned, label, stands_out, value_text};
+use crate::text::with_thousands_separators;
+
+/// A table names longer settings by their numbers.
+const SETTING_WIDTH_MAX: usize = 24;
+
+type Statistic = (&'static str, fn(&MetricDistribution) -> Measurement);
+
+const MEDIAN: Statistic = ("median", |runs| runs.percentile_measurement(50));
+const MEAN: Statistic = ("mean", MetricDistribution::mean_measurement);
+const WORST: Statistic = ("worst", |runs| {
+    let least = runs.percentile_measurement(0);
+    if least.unit == MetricUnit::Share { least } else { runs.percentile_measurement(100) }
+});
+
+/// A metric that some sweeps have, of all clients or of a group.
+pub struct SweptMetric {
+    pub key: String,
+    pub label: String,
+    metric: &'static Metric,
+}
+
+impl SweptMetric {
+    fn runs(&self, sweep: &SweepReport) -> u64 {
+        sweep.metrics.get(&self.key).map_or(0, MetricDistribution::runs)
+    }
+
+    /// Whether some runs lack it.
+    pub fn is_partial(&self, sweeps: &[SweepReport]) -> bool {
+        sweeps.iter().any(|sweep| self.runs(sweep) < sweep.runs)
+    }
+
+    fn max(&self, sweeps: &[SweepReport]) -> u64 {
+        let all = sweeps.iter().filter_map(|sweep| sweep.metrics.get(&self.key));
+        all.map(|runs| runs.percentile_measurement(100).value).max().unwrap_or(0)
+    }
+}
+
+/// All metrics of some sweeps: those of all clients, and then those of each group.
+pub fn all_metrics(sweeps: &[SweepReport]) -> Vec<SweptMetric> {
+    let keys: SortedSet<&String> = sweeps.iter().flat_map(|sweep| sweep.metrics.keys()).collect();
+    let groups: SortedSet<Option<&str>> =
+        keys.iter().map(|key| Some(key.rsplit_once('.')?.0)).collect();
+    let first = sweeps.first().map(|sweep| sweep.latency_of);
+    let scope = first.filter(|scope| sweeps.iter().all(|sweep| sweep.latency_of == *scope));
+    let mut all = Vec::new();
+    for group in groups {
+        let prefix = |separator| group.map(|name| format!("{name}{separator}")).unwrap_or_default();
+        for metric in METRICS {
+            let (key, label) = (prefix(".") + metric.name, prefix(": ") + &label(metric, scope));
+            all.extend(keys.contains(&&key).then_some(SweptMetric { key, label, metric }));
+        }
+    }
+    all
+}
+
+/// Whether clients did more than a few answered operations, such as those that prepare a fault.
+fn has_load(sweep: &SweepReport) -> bool {
+    let runs = |metric: Metric| sweep.metrics.get(metric.name);
+    runs(named::OPERATIONS).is_some_and(|counts| counts.percentile(100) >= 10.0)
+        || runs(named::AVAILABILITY).is_some_and(|shares| shares.percentile(50) < 1.0)
+}
+
+/// The few metrics of a default report.
+pub fn main_metrics(sweeps: &[SweepReport]) -> Vec<SweptMetric> {
+    let mut all = all_metrics(sweeps);
+    let find = |metric: Metric| all.iter().find(|swept| swept.key == metric.name);
+    let mut keys = vec![named::FAILOVER];
+    if find(named::FAILOVER).is_none() || sweeps.iter().any(has_load) {
+        keys.extend([named::OUTAGE, named::AVAILABILITY, named::P99]);
+    }
+    if find(named::LEADERLESS).is_none() {
+        keys.extend(DETECTION);
+    }
+    let total_ns = find(named::OUTAGE).map_or(0, |outage| outage.max(sweeps));
+    let of_writes = all.iter().filter(|swept| swept.metric.name == named::WRITE_OUTAGE.name);
+    let worst = of_writes.max_by_key(|writes| writes.max(sweeps));
+    let worst = worst
+        .filter(|writes| stands_out(writes.max(sweeps), total_ns))
+        .map(|writes| writes.key.clone());
+    all.retain(|SweptMetric { key, .. }| {
+        keys.iter().any(|main| main.name == key) || worst.as_ref() == Some(key)
+    });
+    all
+}
+
+/// The distributions of one sweep as rows of cells, under a heading; empty without any.
+pub fn cells(sweep: &SweepReport, metrics: &[SweptMetric]) -> Vec<Vec<String>> {
+    let heading = ["", "runs", "min", "median", "p99", "max"].map(str::to_owned).to_vec();
+    let rows = metrics.iter().map(|SweptMetric { key, label, .. }| {
+        let all = &sweep.metrics[key];
+        let values =
+            [0, 50, 99, 100].map(|percent| value_text(all.percentile_measurement(percent)));
+        [label.clone(), with_thousands_separators(all.runs())].into_iter().chain(values).collect()
+    });
+    (!metrics.is_empty()).then_some(heading).into_iter().chain(rows).collect()
+}
+
+/// The values of a sweep's setting, without their paths and quotation marks.
+pub fn setting_label(sweep: &SweepReport) -> String {
+    let values = sweep.assignments().map(|(_, value)| value);
+    values.collect::<Vec<_>>().join(" ").replace('"', "")
+}
+
+/// The paths that a sweep's setting changes.
+pub fn varied_paths(sweep: &SweepReport) -> String {
+    let paths = sweep.assignments().map(|(path, _)| path);
+    paths.collect::<Vec<_>>().join(", ")
+}
+
+/// A row for each setting. Columns that do not fit the width continue in another table.
+pub fn settings_table(sweeps: &[SweepReport], width: usize) -> String {
+    let (mut text, mut names) =
+        (String::new(), sweeps.iter().map(setting_label).collect::<Vec<_>>());
+    if names.iter().any(|name| name.chars().count() > SETTING_WIDTH_MAX) {
+        for (number, name) in (1..).zip(&mut names) {
+            text += &format!("#{number}  {name}\n");
+            *name = format!("#{number}");
+        }
+        text.push('\n');
+    }
+    let name_width = names.iter().map(|name| name.chars().count()).max().unwrap_or(0);
+    let names = ["", ""].into_iter().chain(names.iter().map(String::as_str));
+    let names: Vec<String> = names.map(|name| format!("{name:<name_width$}")).collect();
+    let failed =
+        sweeps.iter().map(|sweep| vec![format!("{}/{}", sweep.failures.len(), sweep.runs)]);
+    let mut blocks = vec![block("", &["failed"], failed)];
+    let metrics = main_metrics(sweeps);
+    let statistics: &[Statistic] =
+        if metrics.len() <= 2 { &[MEDIAN, MEAN, WORST] } else { &[MEDIAN, WORST] };
+    for swept @ SweptMetric { key, label, .. } in &metrics {
+        let is_partial = swept.is_partial(sweeps);
+        let heading: Vec<&str> = is_partial
+            .then_some("runs")
+            .into_iter()
+            .chain(statistics.iter().map(|(name, _)| *name))
+            .collect();
+        let rows = sweeps.iter().map(|sweep| {
+            let cell =
+                |(_, of): &Statistic| sweep.metrics.get(key).map(of).map_or("-".into(), value_text);
+            let runs = is_partial.then(|| swept.runs(sweep).to_string());
+            runs.into_iter().chain(statistics.iter().map(cell)).collect()
+        });
+        blocks.push(block(label, &heading, rows));
+    }
+    let mut tables = vec![names.clone()];
+    for block in blocks {
+        let used = tables[tables.len() - 1][0].chars().count();
+        if used + block[0].chars().count() > width {
+            tables.push(names.clone());
+        }
+        let lines = tables.last_mut().expect("there is a first table");
+        lines.iter_mut().zip(block).for_each(|(line, more)| *line += &more);
+    }
+    for lines in tables {
+        text.extend(lines.iter().flat_map(|line| [line.trim_end(), "\n"]));
+        text.push('\n');
+    }
+    text
+}
+
+/// Some columns under one title, as lines of equal length.
+fn block(title: &str, heading: &[&str], rows: impl Iterator<Item = Vec<String>>) -> Vec<String> {
+    let heading = heading.iter().map(ToString::to_string).collect();
+    let rows = [heading].into_iter().chain(rows).map(|row| [vec![String::new()], row].concat());
+    let lines = [vec![format!("  {title}")], aligned(&rows.collect::<Vec<_>>())].concat();
+    let width = lines.iter().map(|line| line.chars().count()).max().unwrap_or(0);
+    lines.iter().map(|line| format!("{line:>width$}")).collect()
+}
