@@ -34,6 +34,7 @@ const PAGES = {
     ...["sweep", "raft-kv/swarm", "--without", "idempotent-receiver", "--without", "majority-quorum", "--seeds", "6..=7"],
     ...["--set", "duration=6s", "--set", "quiet=6s"],
   ],
+  settings: ["sweep", "measurements/placement", "--seeds", "2", "--vary", "disk.sync=2ms,20ms"],
   compare: ["compare", "without/majority-quorum"],
   lesson: ["compare", "lessons/paxos"],
   shrink: ["shrink", "tests/page/runs/pre-vote.json", "-o", join(folder, "shrunk.json")],
@@ -394,6 +395,16 @@ test("the page of a sweep opens an example of each cause", async (context) => {
     assert.equal(await page.locator(".example header code").textContent(), example.replay);
     assert.equal(await page.locator(".opens[aria-current=true]").count(), 1);
     assert.equal(await buttons.nth(index).getAttribute("aria-current"), "true");
+  }
+});
+
+test("the pages of a run and of a sweep show their plot and their metrics", async (context) => {
+  for (const name of ["power", "settings"]) {
+    const page = await open(context, name);
+    const plot = page.locator("img.plot");
+    assert.equal(await plot.evaluate((image) => image.decode().then(() => image.naturalWidth)), 900);
+    assert.ok(await plot.isVisible());
+    assert.match(await page.locator("table.metrics").first().textContent(), /longest outage/);
   }
 });
 

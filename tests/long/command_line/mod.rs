@@ -1,6 +1,7 @@
 //! The program from outside, where that takes many runs or a terminal.
 
 mod explanations;
+mod metrics;
 mod reports;
 #[cfg(target_os = "linux")]
 mod restored_disks;

@@ -11,7 +11,7 @@ use crate::common::program::out;
 use crate::common::stderr;
 
 /// A document without the one field that differs from sweep to sweep.
-fn timeless(text: &str) -> String {
+pub fn timeless(text: &str) -> String {
     text.lines().filter(|line| !line.contains("\"wall-ns\"")).collect::<Vec<_>>().join("\n")
 }
 
