@@ -144,10 +144,7 @@ fn no_follower_with_a_short_log_wins_in_the_scenario_of_the_paper() {
         let report = out(&place.elara(&format!("run measurements/failover --seed {seed}")));
         let (before, _) = report.rsplit_once(" becomes leader").expect("an election");
         let winner = before.rsplit(' ').next().expect("a node");
-        assert!(
-            report.contains("B is n") && !report.contains(&format!(" is {winner}")),
-            "{report}"
-        );
+        assert!(["n2", "n3"].contains(&winner), "{report}");
     }
 }
 
