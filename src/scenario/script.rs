@@ -51,21 +51,34 @@ impl Object for ScriptedOperation {
         keys.check(|json, context| {
             let has_keys =
                 context.system.get().keys_max > 0 && context.workload.is_none_or(|it| it.keys > 0);
-            if has_keys && given_key.is_none() && function_names().contains(&&**function) {
+            let &Function { argument: shape, request, .. } =
+                resolve(context.workload.as_ref(), function).1.definition();
+            let is_key_an_argument = request.contains(&"key");
+            if is_key_an_argument && given_key.is_some() {
+                let problem = format!("`{function}` takes its key in `value`");
+                return Err(Problem::at(json, problem).hint("leave `key` out"));
+            }
+            if has_keys
+                && !is_key_an_argument
+                && given_key.is_none()
+                && function_names().contains(&&**function)
+            {
                 let problem = format!("`{function}` needs a `key`");
                 return Err(Problem::at(json, problem).hint("add a whole number or a text"));
             }
             *key = given_key.unwrap_or_default();
             check_consumer(function, key, given_value.as_ref(), json)?;
-            *value = check_argument(function, given_value, json)?;
+            *value = if is_key_an_argument {
+                given_value.unwrap_or_default()
+            } else {
+                check_argument(function, given_value, json)?
+            };
             let Some(kind) = &context.workload else { return Ok(()) };
             if kind.keys == 0 && *key != Value::Nil {
                 return Err(
                     Problem::at(json, format!("{} has no keys", kind.name)).hint("leave `key` out")
                 );
             }
-            let &Function { argument: shape, request, .. } =
-                resolve(Some(kind), function).1.definition();
             if !shape.fits(value)
                 || *value == Value::Nil && !request.is_empty() && json.get("value").is_none()
             {

@@ -23,6 +23,7 @@ pub mod proof;
 mod queue;
 pub mod set;
 pub mod transactions;
+mod watch;
 
 use std::any::Any;
 use std::fmt;
@@ -53,6 +54,7 @@ pub static WORKLOADS: &[&Workload] = &[
     &queue::QUEUE,
     &queue::JOB_QUEUE,
     &log::KAFKA,
+    &watch::WATCHES,
     &lock::LOCK,
     &mutex::MUTEX,
     &mutex::FENCED_LOCK,

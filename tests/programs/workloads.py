@@ -93,6 +93,19 @@ def lock(op, kind, now):
         return {"value": state.get("resource")}
     state.update({"resource": op["owner"]} if kind == "write" else {"holder": (None, None, 0)})
 
+def watch(op, kind, now):
+    changes = state.setdefault("changes", [])
+    if kind == "watch":
+        return {"events": changes[op["from"] - 1:]}
+    if kind == "put":
+        state[op["key"]] = op["value"]
+        changes.append([kind, len(changes) + 1, op["key"], op["value"]])
+    elif kind == "delete":
+        if state.pop(op["key"], None) is None:
+            return {"revision": None}
+        changes += [[kind, len(changes) + 1, op["key"]]] * (2 if bug == "repeats" else 1)
+    return {"revision": len(changes)}
+
 def ids(op, kind, now):
     state[len(state)] = True
     return {"id": len(state)}
@@ -106,6 +119,7 @@ STORES = {
     "queue job-queue": queue,
     "kafka": logs,
     "lock mutex fenced-lock": lock,
+    "watch": watch,
     "unique-ids": ids,
     "echo": lambda op, kind, now: {"echo": seen(op["echo"])},
 }

@@ -13,6 +13,7 @@ use elara_workloads::{WORKLOADS, Workload, messages};
 use serde_json::{Value, json};
 
 use crate::checkers::histories::checked;
+use crate::common::place::Place;
 use crate::common::proof;
 use crate::programs::runnable;
 
@@ -162,4 +163,20 @@ fn a_weaker_level_allows_the_bug_of_a_stronger_one() {
         );
         assert_eq!(run.figures.contains_key("duplicated-messages"), bug == "repeats");
     }
+}
+
+#[test]
+fn a_failure_of_watches_shrinks_to_a_script() {
+    let store = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/programs/workloads.py");
+    let program = runnable(&format!("python3 {store} watch repeats"));
+    let scenario = json!({
+        "elara": 1, "name": "watch", "system": { "kind": "program", "options": { "program": program } },
+        "cluster": { "nodes": 1 }, "workload": { "kind": "watch", "keys": 1 }, "duration": "1s", "quiet": "1s",
+    });
+    let place = Place::new();
+    place.write("watch.json", &scenario.to_string());
+    place.elara("shrink watch.json --trust -o small.json");
+    let small: Value = place.read("small.json").parse().unwrap();
+    let script = small["workload"]["script"].as_array().unwrap_or_else(|| panic!("{small}"));
+    assert!(script.len() <= 3 && script.iter().any(|call| call["do"] == "delete"), "{small}");
 }

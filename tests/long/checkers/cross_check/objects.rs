@@ -15,7 +15,7 @@ fn numbers<const N: usize>(numbers: [i64; N]) -> Value {
 pub fn initial(workload: &str) -> Value {
     match workload {
         "kv" => "".into(),
-        "set" | "g-set" | "broadcast" | "queue" | "job-queue" => Value::list([]),
+        "set" | "g-set" | "broadcast" | "queue" | "job-queue" | "watch" => Value::list([]),
         "counter" | "pn-counter" | "g-counter" => 0.into(),
         "bank" => Value::list([numbers([0, 2]), numbers([1, 2])]),
         "multi-register" | "lock" | "fenced-lock" | "kafka" => {
@@ -32,6 +32,9 @@ pub fn argument(workload: &str, function: &str, fresh: i64, stream: &mut Stream)
     match (workload, function) {
         ("kv", "put" | "append") => ["a", "b"][below(2) as usize].into(),
         ("counter" | "pn-counter" | "g-counter", "add") | (_, "increment") => (below(4) - 1).into(),
+        ("watch", "put") => numbers([below(2), fresh]),
+        ("watch", "delete") => below(2).into(),
+        ("watch", "watch") => (1 + below(2)).into(),
         ("lock", _) => numbers([fresh, 0]),
         ("mutex" | "fenced-lock", _) => or_nil(below(3)),
         (_, "cas") => Value::list([or_nil(below(3)), fresh.into()]),
@@ -52,6 +55,7 @@ pub fn argument(workload: &str, function: &str, fresh: i64, stream: &mut Stream)
 pub fn execute(workload: &str, state: &mut Value, operation: &Operation) -> Option<Value> {
     let (function, argument) = (&*operation.function, &operation.value);
     match (workload, function, &*state, argument) {
+        ("watch", ..) => return Some(execute_on_changes(state, function, argument)),
         ("lock" | "fenced-lock" | "kafka" | "bank" | "multi-register" | "queue", ..)
         | ("set" | "g-set", "add" | "remove", ..)
         | (_, "broadcast" | "enqueue", ..) => {
@@ -82,6 +86,29 @@ pub fn execute(workload: &str, state: &mut Value, operation: &Operation) -> Opti
         _ => panic!("add `{function}` of {workload} to the objects"),
     }
     Some(if has_result(operation) { state.clone() } else { argument.clone() })
+}
+
+/// The state is the list of all events, whose revisions count from 1.
+fn execute_on_changes(state: &mut Value, function: &str, argument: &Value) -> Value {
+    let events = state.elements();
+    let latest = events.len() as i64;
+    let last_of_key = events.iter().map(Value::elements).rfind(|event| event[2] == *argument);
+    let change = match function {
+        "revision" => return latest.into(),
+        "watch" => {
+            let progress =
+                (latest % 2 == 1).then(|| Value::list(["progress".into(), latest.into()]));
+            return Value::list(
+                events.iter().skip(number(argument) as usize - 1).cloned().chain(progress),
+            );
+        }
+        "put" => argument.elements(),
+        _ if last_of_key.is_none_or(|event| event[0] == "delete".into()) => return Value::Nil,
+        _ => std::slice::from_ref(argument),
+    };
+    let event = [&[function.into(), (latest + 1).into()], change].concat();
+    *state = Value::list(events.iter().cloned().chain([event.into()]));
+    (latest + 1).into()
 }
 
 /// Whether an answer is more than an acknowledgement.

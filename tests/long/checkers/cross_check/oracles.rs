@@ -1,6 +1,8 @@
 //! The definition of each level in `docs/reference/workloads.md`, decided by trying every order,
 //! every choice or every pair.
 
+mod watch;
+
 use std::collections::BTreeSet;
 
 use elara_base::history::{Phase, Value};
@@ -36,6 +38,7 @@ pub fn holds(workload: &str, level: &str, played: &Played) -> bool {
         ("queue" | "job-queue", _) => delivers(level, &calls, played.quiet),
         ("lock", _) => is_lock(level, &calls, played) && !is_stuck(played),
         ("kafka", "consistent-offsets") => is_log(&calls, played),
+        ("watch", "gapless") => watch::is_gapless(&calls),
         ("unique-ids", "unique") => all_pairs(&ok, |one, other| one.result != other.result),
         ("echo", "same-value") => ok.iter().all(|call| call.result == *call.argument()),
         _ => no_oracle(level),

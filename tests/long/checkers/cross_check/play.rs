@@ -241,7 +241,7 @@ impl Game<'_> {
         {
             return last.operation.clone();
         }
-        let reads = ["read", "get", "balances", "dequeue", "done", "poll"];
+        let reads = ["read", "get", "balances", "dequeue", "done", "poll", "watch"];
         let mut functions: Vec<_> = workload.drawn_functions().collect();
         if workload.name != "lock" {
             functions.extend(

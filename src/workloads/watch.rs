@@ -1,0 +1,390 @@
+//! Watches: streams of the changes of a store, in which each change has the next *revision*.
+//!
+//! ```text
+//! revision            5      6       7      8      9
+//! changes             put    delete  put    put
+//! watch from 6               delete  put                        is right so far
+//! watch from 6               delete         put                 skips revision 7
+//! watch from 6               delete                progress 9   promises too much
+//! ```
+//!
+//! A store may spend revisions on other things, so a gap is wrong only if some answer shows a change
+//! in it. That answer may come before or after the gap. A watch that merely stalls is not noticed.
+//!
+//! Source: the watch guarantees of etcd (ordered, unique, reliable, resumable, bookmarkable), in
+//! <https://etcd.io/docs/v3.5/learning/api_guarantees/>.
+
+use std::cell::Cell;
+use std::ops::Range;
+use std::rc::Rc;
+use std::time::Duration;
+
+use elara_base::history::{
+    Fails, Function, FunctionName, HistoryEvent, Operation, Phase, Phrases, Value, ValueShape,
+};
+use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::time::Instant;
+use elara_base::trace::{Event, Interest};
+use elara_checkers::{Checker, ClientCall, ClientCalls, Property, Verdict, Violation, When};
+
+use crate::Workload;
+use crate::generator::{Choices, OperationGenerator};
+use crate::level::Level;
+
+pub(crate) static WATCHES: Workload = Workload {
+    functions: &[(&PUT, 3), (&DELETE, 3), (&REVISION, 2), (&WATCH, 3)],
+    keys: 3,
+    arguments: &[("watch", (-20, 10))],
+    generators: |plan| plan.each(&Watcher::default()),
+    reads_every_node: true,
+    levels: || {
+        let about = "The revisions in answers respect real time, \
+                     and a watch has each change from its start on, once and in order.";
+        vec![Level::new("gapless", about, |_| Box::<Gapless>::default())]
+    },
+    has_many_objects: false,
+    ..Workload::new(
+        "watch",
+        "A store in which each change has a revision, and watches of all its keys.",
+    )
+};
+
+static PUT: Function = Function {
+    argument: ValueShape::Pair,
+    result: ValueShape::Number,
+    request: &["key", "value"],
+    reply: Some("revision"),
+    example: [r#"{"type": "put", "key": 1, "value": 7}"#, r#"{"revision": 5}"#],
+    fails: Fails::Never,
+    words: |call| Phrases::new(call, "write of $1 to key $0", "writes $1 to key $0"),
+    result_words: revision_words,
+    ..Function::new("put", "Sets a key, and returns the revision of that change.")
+};
+
+static DELETE: Function = Function {
+    result: ValueShape::NumberOrNil,
+    request: &["key"],
+    reply: Some("revision"),
+    example: [r#"{"type": "delete", "key": 1}"#, r#"{"revision": 6}"#],
+    fails: Fails::Never,
+    words: |call| Phrases::new(call, "deletion of key $value", "deletes key $value"),
+    result_words: revision_words,
+    ..Function::new(
+        "delete",
+        "Removes a key, and returns the revision; nil if there was no such key.",
+    )
+};
+
+static REVISION: Function = Function {
+    result: ValueShape::Number,
+    reply: Some("revision"),
+    example: [r#"{"type": "revision"}"#, r#"{"revision": 6}"#],
+    final_reads: |_| vec![Operation::new(&REVISION, Value::Nil, Value::Nil)],
+    words: |call| Phrases::new(call, "read of the revision", "reads the revision"),
+    ..Function::read("revision", "Returns the current revision of the store.")
+};
+
+static WATCH: Function = Function {
+    // Its first revision, and the distance from the latest one that was drawn; nil if it resumes.
+    argument: ValueShape::Any,
+    result: ValueShape::List,
+    request: &["from"],
+    encode: Some(|call| serde_json::json!({ "from": start_of(&call.value) })),
+    reply: Some("events"),
+    example: [
+        r#"{"type": "watch", "from": 2}"#,
+        r#"{"events": [["compacted", 5], ["put", 5, 1, 7], ["delete", 6, 1], ["progress", 9]]}"#,
+    ],
+    final_reads: |_| vec![Operation::new(&WATCH, Value::Nil, vec![1.into(), Value::Nil])],
+    scripted: |call| call.value.elements().last().cloned(),
+    words: |call| Phrases::new(call, "watch from revision $0", "watches from revision $0"),
+    ..Function::read(
+        "watch",
+        "Returns the next events from a revision on, which may be a future one. Keep a stream open for as \
+         long as calls go on where it is. `progress` promises that nothing up to its revision is missing, \
+         and must not lead back before the watch's position. \
+         `compacted` says that all before its revision is gone.",
+    )
+};
+
+fn revision_words(call: &Operation) -> Option<(String, String)> {
+    call.value.as_int().map(|revision| (format!("revision {revision}"), revision.to_string()))
+}
+
+fn start_of(argument: &Value) -> Option<i64> {
+    argument.elements().first().unwrap_or(argument).as_int()
+}
+
+/// A key, and its new value unless it is deleted.
+type Change = (Value, Option<Value>);
+
+fn in_words((key, value): &Change) -> String {
+    match value {
+        Some(value) => format!("the write of {value} to key {key}"),
+        None => format!("the deletion of key {key}"),
+    }
+}
+
+enum Entry {
+    Change(Change),
+    Progress,
+    Compacted,
+}
+
+/// An entry in the result of a watch, with its revision.
+fn entry(value: &Value) -> Option<(i64, Entry)> {
+    let [Value::Text(kind), Value::Int(revision), rest @ ..] = value.elements() else {
+        return None;
+    };
+    let entry = match (&**kind, rest) {
+        ("put", [key, value]) => Entry::Change((key.clone(), Some(value.clone()))),
+        ("delete", [key]) => Entry::Change((key.clone(), None)),
+        ("progress", []) => Entry::Progress,
+        ("compacted", []) => Entry::Compacted,
+        _ => return None,
+    };
+    (*revision < i64::MAX).then_some((*revision, entry))
+}
+
+/// Mostly resumes its watch, and sometimes begins one near the latest revision.
+#[derive(Clone, Default)]
+struct Watcher {
+    next: i64,
+    /// The highest revision that any client knows.
+    latest: Rc<Cell<i64>>,
+}
+
+impl OperationGenerator for Watcher {
+    fn draw(&mut self, function: FunctionName, choices: &mut Choices<'_>) -> Operation {
+        let argument = match &*function {
+            "put" => Value::list([choices.key(), choices.unique().into()]),
+            "delete" => choices.key(),
+            "watch" if choices.stream.below(3) == 0 => {
+                choices.argument(function).map_or(Value::Nil, Value::Int)
+            }
+            _ => Value::Nil,
+        };
+        Operation::new(function, Value::Nil, argument)
+    }
+
+    fn complete(&mut self, Operation { function, value, .. }: &mut Operation) {
+        if function.is(&WATCH) && value.elements().is_empty() {
+            let jump = |distance| self.latest.get().saturating_add(distance);
+            self.next = value.as_int().map_or(self.next, jump).max(1);
+            *value = Value::list([self.next.into(), value.clone()]);
+        }
+    }
+
+    fn learn(&mut self, _: &Value, ended: &HistoryEvent) -> Option<(Duration, Operation)> {
+        let result = Some(&ended.operation.value).filter(|_| ended.phase == Phase::Ok)?;
+        self.latest.update(|latest| latest.max(result.as_int().unwrap_or(0)));
+        for (revision, entry) in result.elements().iter().filter_map(entry) {
+            self.next = self.next.max(revision + i64::from(!matches!(entry, Entry::Compacted)));
+        }
+        None
+    }
+}
+
+/// Revisions in which a watch has shown no change.
+struct Gap {
+    revisions: Range<i64>,
+    ends_with_progress: bool,
+    watch: Rc<ClientCall>,
+}
+
+#[derive(Default)]
+struct Gapless {
+    calls: ClientCalls,
+    /// The change of each revision, with a call that shows it: its update, once that is answered.
+    changes: SortedMap<i64, (Change, Rc<ClientCall>)>,
+    /// For each change, the updates that may have made it, less the revisions that have it.
+    unspent: SortedMap<Change, i64>,
+    gaps: Vec<Gap>,
+    /// The calls that have shown a higher revision than all before them.
+    records: Vec<(i64, Rc<ClientCall>)>,
+    has_events: bool,
+}
+
+impl Gapless {
+    fn on_update(&mut self, change: Change, call: &Rc<ClientCall>) -> Result<(), Violation> {
+        match (call.ended.phase, call.result().as_int()) {
+            (Phase::Invoke, _) => *self.unspent.entry(change).or_default() += 1,
+            (Phase::Info, _) => {}
+            (Phase::Ok, Some(revision)) => {
+                return self.on_answer(revision, call).and(self.on_change(revision, change, call));
+            }
+            _ => return self.spend(&change, call),
+        }
+        Ok(())
+    }
+
+    fn spend(&mut self, change: &Change, call: &ClientCall) -> Result<(), Violation> {
+        let unspent = self.unspent.entry(change.clone()).or_default();
+        if *unspent > 0 {
+            *unspent -= 1;
+            return Ok(());
+        }
+        let text =
+            format!("{} has more revisions than calls that can have made it", in_words(change));
+        let shown = self.changes.values().rfind(|(other, _)| other == change);
+        Err(call.contradicts(shown.map_or(call, |(_, by)| by), text).with_signature("phantom"))
+    }
+
+    fn record(&mut self, revision: i64, call: &Rc<ClientCall>) {
+        if self.records.last().is_none_or(|(highest, _)| *highest < revision) {
+            self.records.push((revision, Rc::clone(call)));
+        }
+    }
+
+    /// A read is not older than any answer before its invocation, and an update is newer.
+    fn on_answer(&mut self, revision: i64, call: &Rc<ClientCall>) -> Result<(), Violation> {
+        self.record(revision, call);
+        let is_read = call.ended.operation.is_read();
+        match self.records.iter().rfind(|(_, earlier)| earlier.end.event < call.invoked.event) {
+            Some((known, earlier)) if revision < *known || revision == *known && !is_read => {
+                let kind = if is_read { "a read" } else { "an update" };
+                let text = format!(
+                    "{kind} gets revision {revision}, though revision {known} existed before it began"
+                );
+                Err(call.contradicts(earlier, text).with_signature("old revision"))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn on_change(
+        &mut self,
+        revision: i64,
+        change: Change,
+        call: &Rc<ClientCall>,
+    ) -> Result<(), Violation> {
+        let is_update = |call: &ClientCall| !call.ended.operation.is_read();
+        let Some((known, shown_by)) = self.changes.get_mut(&revision) else {
+            let spent = self.spend(&change, call);
+            self.changes.insert(revision, (change, Rc::clone(call)));
+            let mut gaps = self.gaps.iter().filter(|gap| gap.revisions.contains(&revision));
+            return spent.and(gaps.try_for_each(|gap| self.check_gap(gap)));
+        };
+        if *known != change || is_update(call) && is_update(shown_by) {
+            let text = format!(
+                "revision {revision} is given to two changes: {} and {}",
+                in_words(known),
+                in_words(&change)
+            );
+            return Err(call.contradicts(shown_by, text).with_signature("reused revision"));
+        }
+        if is_update(call) {
+            *shown_by = Rc::clone(call);
+        }
+        Ok(())
+    }
+
+    fn check_gap(
+        &self,
+        Gap { revisions, ends_with_progress, watch }: &Gap,
+    ) -> Result<(), Violation> {
+        let Some((revision, (change, shown_by))) = self.changes.range(revisions.clone()).next()
+        else {
+            return Ok(());
+        };
+        let missing = format!("revision {revision}, {}", in_words(change));
+        let (text, signature) = if *ends_with_progress {
+            (
+                format!(
+                    "a watch reports progress up to revision {} without {missing}",
+                    revisions.end - 1
+                ),
+                "early progress",
+            )
+        } else {
+            (format!("a watch skips {missing}"), "skipped event")
+        };
+        let [earlier, later] = if watch.end.event < shown_by.end.event {
+            [watch, shown_by]
+        } else {
+            [shown_by, watch]
+        };
+        Err(later.contradicts(earlier, text).with_signature(signature))
+    }
+
+    fn on_watch(&mut self, watch: &Rc<ClientCall>) -> Result<(), Violation> {
+        let Some(mut next) = start_of(&watch.argument) else { return Ok(()) };
+        let wrong = |text, signature| watch.violation(text).with_signature(signature);
+        for value in watch.result().elements() {
+            let (revision, entry) = entry(value).ok_or_else(|| {
+                wrong(
+                    format!(
+                        "a watch returns {value}, which is no event; see `elara explain watch`"
+                    ),
+                    "malformed",
+                )
+            })?;
+            let ends_with_progress = matches!(entry, Entry::Progress);
+            let revisions = next..revision + i64::from(ends_with_progress);
+            match entry {
+                Entry::Compacted => {
+                    self.record(revision.saturating_sub(1), watch);
+                    next = next.max(revision);
+                    continue;
+                }
+                Entry::Progress if revisions.end < next => {
+                    let text = format!(
+                        "a watch that waits for revision {next} reports progress up to revision {revision} only"
+                    );
+                    return Err(wrong(text, "old progress"));
+                }
+                // One that only repeats the start of the watch says nothing about the store.
+                Entry::Progress if revisions.is_empty() => {}
+                Entry::Progress => self.record(revision, watch),
+                Entry::Change(_) if revision < next => {
+                    let text = format!(
+                        "a watch that waits for revision {next} goes back to the event of revision {revision}"
+                    );
+                    return Err(wrong(text, "old event"));
+                }
+                Entry::Change(change) => {
+                    self.has_events = true;
+                    self.record(revision, watch);
+                    self.on_change(revision, change, watch)?;
+                }
+            }
+            if !revisions.is_empty() {
+                let gap = Gap { revisions, ends_with_progress, watch: Rc::clone(watch) };
+                self.check_gap(&gap)?;
+                self.gaps.push(gap);
+            }
+            next = revision + 1;
+        }
+        Ok(())
+    }
+}
+
+impl Checker for Gapless {
+    fn property(&self) -> Property {
+        Property::of_answers("gapless-watches", When::Always)
+    }
+
+    fn interest(&self) -> Interest {
+        Interest::HISTORY
+    }
+
+    fn observe(&mut self, event: &Event) -> Result<(), Violation> {
+        let Some(call) = self.calls.observe(event).map(Rc::new) else { return Ok(()) };
+        match (&*call.ended.operation.function, call.argument.elements(), call.result()) {
+            ("put", [key, value], _) => self.on_update((key.clone(), Some(value.clone())), &call),
+            ("delete", ..) => self.on_update((call.argument.clone(), None), &call),
+            _ if call.ended.phase != Phase::Ok => Ok(()),
+            ("revision", _, Value::Int(revision)) => self.on_answer(*revision, &call),
+            ("watch", ..) => self.on_watch(&call),
+            _ => Ok(()),
+        }
+    }
+
+    fn can_continue(&self) -> bool {
+        true
+    }
+
+    fn finish(&mut self, _: Instant) -> Verdict {
+        Verdict::ok_if(self.has_events, "no watch has returned a change")
+    }
+}
