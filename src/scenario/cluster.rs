@@ -14,7 +14,7 @@ use crate::json::{Json, JsonContent, shorten};
 use crate::keys::{Keys, Object};
 use crate::schema::{self, reference};
 use crate::target;
-use crate::values::{count, expected_number, non_empty_list_of, text};
+use crate::values::{count, expected_number, list_of, non_empty_list_of, text};
 
 const NODES_MAX: u64 = 10_000;
 const REGIONS_MAX: usize = 1_000;
@@ -38,6 +38,11 @@ impl Object for Cluster {
         });
         keys.key("regions", "the regions, each with its nodes; a node is in at most one")
             .omit_default(&mut self.regions, REGIONS);
+        let (mut spared, hosts): (Vec<_>, Vec<_>) =
+            self.spared.iter().partition(|node| self.members().any(|member| member == **node));
+        keys.key("spared", "the nodes that the nemesis, and targets such as `any`, leave out")
+            .omit_default(&mut spared, SPARED);
+        self.spared = [spared, hosts].concat();
     }
 }
 
@@ -59,6 +64,24 @@ const NAMES: Codec<Vec<String>> = Codec::new(
         }
     },
     |names, cluster| json!(names[..names.len() - cluster.other_hosts]),
+);
+
+pub const SPARED: Codec<Vec<NodeId>> = Codec::new(
+    || schema::list(&reference("name")),
+    |json, context| {
+        let cluster = context.cluster();
+        let named = list_of(target::read_node(cluster))(json)?;
+        if named.iter().any(|node| node.index() >= cluster.members().len()) {
+            return Err(Problem::at(json, "only nodes of `cluster.nodes` can be spared")
+                .hint("leave the other hosts out"));
+        }
+        if cluster.members().all(|node| named.contains(&node)) {
+            return Err(Problem::at(json, "all nodes are spared")
+                .hint("leave one out, or remove the nemesis"));
+        }
+        Ok(cluster.members().filter(|node| named.contains(node)).collect())
+    },
+    |nodes, cluster| nodes.iter().map(|&node| target::node_value(node, cluster)).collect(),
 );
 
 pub const REGIONS: Codec<Vec<Region>> = Codec::new(

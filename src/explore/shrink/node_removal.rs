@@ -22,6 +22,8 @@ pub(super) fn without_node(scenario: &Scenario, removed: NodeId) -> Option<Scena
     } else {
         smaller.cluster.names.remove(removed.index());
     }
+    smaller.cluster.spared = renumber(&scenario.cluster.spared, removed);
+    smaller.cluster.members().find(|node| !smaller.cluster.spared.contains(node))?;
     for region in &mut smaller.cluster.regions {
         region.nodes = renumber(&region.nodes, removed);
         if region.nodes.is_empty() {

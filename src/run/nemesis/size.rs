@@ -109,6 +109,7 @@ fn fewer_nodes(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
     if whole <= min
         || scenario.cluster.other_hosts > 0
         || !scenario.cluster.regions.is_empty()
+        || !scenario.cluster.spared.is_empty()
         || scenario.system.options.iter().any(names_nodes)
     {
         return None;

@@ -68,7 +68,7 @@ pub struct Cluster {
     pub kinds: Vec<Region>,
     /// The names that get their nodes during the run, in the order of their times.
     pub roles: Vec<NamedRole>,
-    /// The servers that the nemesis and random targets leave out.
+    /// The nodes that the nemesis and random targets leave out.
     pub spared: Vec<NodeId>,
     /// How many of the last nodes are the system's [other hosts](OtherHost).
     pub other_hosts: usize,
