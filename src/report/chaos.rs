@@ -25,6 +25,9 @@ pub(crate) fn exposure(name: &str, exposure: &Exposure, page: &mut Page) {
     if exposure.faults.get("power-failure") > Some(&0) && exposure.lossy_power_failures == 0 {
         never.push("a loss of unsynced data");
     }
+    let failing: Vec<_> =
+        exposure.failing_commands().map(|command| format!("a success of `{command}`")).collect();
+    never.extend(failing.iter().map(String::as_str));
     page.wrapped_field(name, &parts.join("; "));
     if !never.is_empty() {
         page.wrapped_line(&format!("never: {}", comma_list(never)));

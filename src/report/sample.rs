@@ -147,6 +147,7 @@ pub fn sweep() -> SweepReport {
                 ("partition".into(), 1_200),
                 ("power-failure".into(), 3),
             ]),
+            command_successes: SortedMap::new(),
             leader_changes: Some(0),
             operations_in_faults: 5_000,
             lossy_power_failures: 2,

@@ -102,6 +102,7 @@ pub fn render_settings(sweeps: &[SweepReport], style: Style) -> String {
             && sweep.unknown == 0
             && sweep.known.is_empty()
             && sweep.caveats.is_empty()
+            && sweep.exposure.failing_commands().next().is_none()
     };
     for sweep in sweeps.iter().filter(|sweep| !is_clean(sweep)) {
         page.text += &render(sweep, Style { detail: Detail::Quiet, ..style });
@@ -350,12 +351,22 @@ fn outcome(sweep: &SweepReport, style: Style) -> String {
     } else {
         (TextColor::Green, format!("as expected, all {total} runs"))
     };
-    match sweep.caveats.iter().max_by_key(|(_, runs)| **runs).filter(|_| sweep.as_expected()) {
-        Some((caveat, runs)) => {
-            let text = format!("{text}; but in {}, {}", count_of(*runs, "run"), one_line(caveat));
-            style.colors.paint(TextColor::Yellow, &text)
+    match reservation(sweep).filter(|_| sweep.as_expected()) {
+        Some(but) => {
+            style.colors.paint(TextColor::Yellow, &format!("{text}; but {}", one_line(&but)))
         }
         None => style.colors.paint(color, &text),
+    }
+}
+
+/// The most important reason why a sweep that has passed is worth less than it seems.
+fn reservation(SweepReport { caveats, exposure, .. }: &SweepReport) -> Option<String> {
+    if let Some((caveat, runs)) = caveats.iter().max_by_key(|(_, runs)| **runs) {
+        Some(format!("in {}, {caveat}", count_of(*runs, "run")))
+    } else if let Some(command) = exposure.failing_commands().next() {
+        Some(format!("`{command}` never succeeded"))
+    } else {
+        exposure.lacks_failover().then(|| "no run failed over to another leader".to_owned())
     }
 }
 

@@ -1,6 +1,7 @@
 //! All that a system has been through in some runs. An *ok* is worth only as much as that.
 
 use elara_base::primitives::sorted::SortedMap;
+use elara_simulation::outcome::Outcome;
 use serde::{Deserialize, Serialize};
 
 use crate::report::Overview;
@@ -17,10 +18,13 @@ pub struct Exposure {
     pub operations_in_faults: u64,
     /// How often a disk lost something unsynced in a power failure.
     pub lossy_power_failures: u64,
+    /// How often each command of a fault has succeeded.
+    #[serde(default, skip_serializing_if = "SortedMap::is_empty")]
+    pub command_successes: SortedMap<String, u64>,
 }
 
 impl Exposure {
-    pub(crate) fn of(overview: &Overview, possible: &[&str], operations_in_faults: u64) -> Self {
+    pub(crate) fn of(overview: &Overview, possible: &[&str], outcome: &Outcome) -> Self {
         let mut faults = SortedMap::new();
         let begun = overview.faults.iter().map(|span| (span.fault.kind(), 1));
         for (kind, count) in possible.iter().map(|kind| (*kind, 0)).chain(begun) {
@@ -37,15 +41,32 @@ impl Exposure {
         Self {
             faults,
             leader_changes: (!overview.leaders.is_empty()).then(|| changes.count() as u64),
-            operations_in_faults,
+            operations_in_faults: outcome.operations_in_faults,
+            command_successes: outcome.command_successes.clone(),
             lossy_power_failures: lossy.count() as u64,
         }
+    }
+
+    /// Whether there were faults and a leader, but never another one.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn lacks_failover(&self) -> bool {
+        self.leader_changes == Some(0) && !self.faults.is_empty()
+    }
+
+    /// The commands that have run, but never succeeded.
+    #[doc(hidden)]
+    pub fn failing_commands(&self) -> impl Iterator<Item = &String> {
+        self.command_successes.iter().filter(|(_, count)| **count == 0).map(|(command, _)| command)
     }
 
     /// Adds that of other runs.
     pub fn add(&mut self, other: &Self) {
         for (kind, count) in &other.faults {
             *self.faults.entry(kind.clone()).or_default() += count;
+        }
+        for (command, count) in &other.command_successes {
+            *self.command_successes.entry(command.clone()).or_default() += count;
         }
         if let Some(changes) = other.leader_changes {
             *self.leader_changes.get_or_insert(0) += changes;

@@ -284,6 +284,7 @@ fn simulate<T>(
     then: impl FnOnce(Simulation, RunContext<'_>) -> T,
 ) -> Result<T, RunError> {
     let seed = options.seed.unwrap_or(scenario.seed);
+    let commands = scenario.commands_of_faults();
     let Experiment { scenario, swarm, lines, possible_kinds } = Experiment::draw(scenario, seed)?;
     let mut scenario = notices::with_patient_clients(workload::with_unique_writes(scenario));
     let without = scenario.without_also(&options.without);
@@ -303,7 +304,7 @@ fn simulate<T>(
     let scenario = &scenario;
     system.check_options(&config).map_err(RunError::of_machine)?;
     // Other commands run among the files of a server, which may include their programs.
-    for (_, command) in scenario.commands_of_faults().iter().filter(|it| it.0 == "administer") {
+    for (_, command) in commands.iter().filter(|it| it.0 == "administer") {
         system.check_command(command).map_err(RunError::of_machine)?;
     }
     let first_disks = scenario.system.deployment.as_ref().map(programs::first_disks);

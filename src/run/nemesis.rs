@@ -8,10 +8,11 @@ use std::time::Duration;
 use elara_scenario::expectations::Checks;
 use elara_scenario::nemesis::swarm_kinds;
 use elara_scenario::{Scenario, duration_text, name_hint};
-use elara_simulation::world::nemesis::swarm::{Swarm, SwarmScope};
-use elara_simulation::world::nemesis::{self, Generator, HealScope, Nemesis, swizzle};
+use elara_simulation::world::nemesis::swarm::{DEFAULT_KINDS, Swarm, SwarmScope};
+use elara_simulation::world::nemesis::{self, Generator, HealScope, Nemesis, SwarmEntry, swizzle};
 
 use crate::RunError;
+use crate::notices::has_patient_clients;
 use crate::report::RunReport;
 
 /// The length of a quiet phase that would end on evidence, but gets none.
@@ -35,6 +36,10 @@ fn scope_of(scenario: &Scenario) -> SwarmScope {
         system: scenario.system.description,
         servers: scenario.system.deployment.clone(),
         window: scenario.chaos(),
+        // The timeout of patient clients depends on the duration.
+        allows_overtime: surroundings::is_open(scenario, "duration")
+            && !has_patient_clients(scenario),
+        stated: Vec::new(),
     }
 }
 
@@ -79,18 +84,17 @@ impl Experiment {
         Ok(())
     }
 
-    fn draw_swarm(&mut self, kinds: &[String], seed: u64) -> Result<(), RunError> {
+    fn draw_swarm(&mut self, kinds: &[SwarmEntry], seed: u64) -> Result<(), RunError> {
         let scenario = &mut self.scenario;
-        let kinds: Vec<&str> = kinds.iter().map(String::as_str).collect();
         let whole = scenario.clone();
         let mut changes = match scenario.system.deployment {
             Some(_) => surroundings::draw(scenario, seed),
             None => size::draw(scenario, seed),
         };
         // A smaller cluster may have room for none of the kinds.
-        let mut swarm = swarm_of(scenario, &kinds, seed).or_else(|_| {
+        let mut swarm = swarm_of(scenario, kinds, seed).or_else(|_| {
             (*scenario, changes) = (whole, Vec::new());
-            swarm_of(scenario, &kinds, seed)
+            swarm_of(scenario, kinds, seed)
         })?;
         if surroundings::is_open(scenario, "duration") {
             scenario.duration += swarm.make_room_for_outage();
@@ -121,7 +125,7 @@ impl Experiment {
 }
 
 /// Rejects a swarm if none of its kinds of faults can happen here: its runs would test nothing.
-fn swarm_of(scenario: &Scenario, kinds: &[&str], seed: u64) -> Result<Swarm, RunError> {
+fn swarm_of(scenario: &Scenario, entries: &[SwarmEntry], seed: u64) -> Result<Swarm, RunError> {
     let system = scenario.system.description;
     let (name, known) = (system.name, [&swarm_kinds(), system.fault_points].concat());
     if let Some(kind) = system.survives.iter().find(|kind| !known.contains(kind)) {
@@ -130,8 +134,22 @@ fn swarm_of(scenario: &Scenario, kinds: &[&str], seed: u64) -> Result<Swarm, Run
             "`survives` in the description of {name} has `{kind}`, which is no kind of fault; {hint}"
         )));
     }
-    Swarm::draw(seed, scope_of(scenario), kinds).ok_or_else(|| {
-        let kinds = if kinds.is_empty() { system.survives } else { kinds }.join(", ");
+    let (mut scope, mut kinds) = (scope_of(scenario), Vec::new());
+    kinds.extend(entries.is_empty().then_some(DEFAULT_KINDS));
+    for entry in entries {
+        match entry {
+            SwarmEntry::Named(kind) => kinds.push(kind),
+            SwarmEntry::Stated(fault) => scope.stated.push(fault.clone()),
+        }
+    }
+    if scope.servers.is_some() && kinds.contains(&"reconfigure") {
+        return Err(RunError::new(
+            "elara does not know how these servers change their members; replace \"reconfigure\" \
+             in the swarm by { \"administer\": COMMAND }",
+        ));
+    }
+    Swarm::draw(seed, scope, &kinds).ok_or_else(|| {
+        let kinds = if kinds == [DEFAULT_KINDS] { system.survives } else { &kinds }.join(", ");
         RunError::new(format!(
             "a swarm of {kinds} draws nothing: {name} relies on their absence, or the cluster is too small"
         ))
@@ -150,6 +168,7 @@ pub fn expand(scenario: &Scenario, run: &RunReport) -> Scenario {
     expanded.faults.extend(played.faults.iter().cloned());
     // It has its captions only if they were written for this run.
     expanded.lesson.clone_from(&run.overview.lesson);
+    expanded.duration = played.duration.unwrap_or(expanded.duration);
     expanded.quiet = played.quiet.unwrap_or(expanded.quiet);
     expanded
 }

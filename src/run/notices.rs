@@ -39,11 +39,16 @@ pub(crate) fn reports(outcome: &Outcome, overview: &Overview) -> Vec<NoticeRepor
     reports.collect()
 }
 
+pub(crate) fn has_patient_clients(scenario: &Scenario) -> bool {
+    let servers = scenario.system.deployment.as_ref();
+    servers.is_some_and(|servers| servers.forbid.contains(&NoticeKind::KilledClient))
+}
+
 /// A correct client may wait for as long as its server is away. So if a killed client is a
 /// violation, none is given up before the servers have had their time to recover from all faults.
 pub(crate) fn with_patient_clients(mut scenario: Scenario) -> Scenario {
     if let Some(deployment) = &scenario.system.deployment
-        && deployment.forbid.contains(&NoticeKind::KilledClient)
+        && has_patient_clients(&scenario)
     {
         let workload = &mut scenario.workload;
         workload.timeout = workload.timeout.max(scenario.duration + deployment.recovery);

@@ -65,7 +65,7 @@ pub(super) fn report(context: RunContext<'_>, mut outcome: Outcome) -> RunReport
         system: scenario.subject().to_owned(),
         seed: context.seed,
         without: context.without,
-        exposure: Exposure::of(&overview, &context.possible_kinds, outcome.operations_in_faults),
+        exposure: Exposure::of(&overview, &context.possible_kinds, &outcome),
         setup_ns: overview.setup_end.map(Instant::as_nanos),
         roles: overview.roles.iter().map(|it| overview.role_names(it)).collect(),
         digest: format!("{:016x}", outcome.digest),

@@ -5,10 +5,7 @@ use std::time::Duration;
 use elara_base::primitives::names::{INITIAL_VERSION, interned};
 use elara_base::primitives::sorted::SortedSet;
 use elara_base::system::deployment::ServerKind;
-use elara_simulation::world::fault::{
-    DamageKind, Fault, FileDamage, Intervention, MachineFault, Target, Upgrade,
-};
-use elara_simulation::world::nemesis::Nemesis;
+use elara_simulation::world::fault::{DamageKind, Fault, FileDamage, Target, Upgrade};
 use serde_json::json;
 
 use crate::Scenario;
@@ -57,28 +54,17 @@ impl Scenario {
         (!paths.is_empty()).then(|| ShellCommand { option: fault.kind(), text: edit.to_string() })
     }
 
-    /// The faults at stated times, and those of generators.
+    /// The faults at stated times, and those of the nemesis.
     fn stated_faults(&self) -> impl Iterator<Item = &Fault> {
-        let generators = match &self.nemesis {
-            Nemesis::Generators(generators) => &generators[..],
-            Nemesis::Swarm(_) => &[],
-        };
         let faults = self.faults.iter().map(|scheduled| &scheduled.fault);
-        faults.chain(generators.iter().map(|generator| &generator.fault))
+        faults.chain(self.nemesis.stated_faults())
     }
 
     /// The different commands of its faults, also of the random ones, each after its kind of fault.
     #[must_use]
     #[doc(hidden)]
     pub fn commands_of_faults(&self) -> SortedSet<(&'static str, &str)> {
-        let commands = self.stated_faults().filter_map(|it| match it {
-            Fault::Administer { command, .. } => Some((it.kind(), command.as_str())),
-            Fault::Machine {
-                effect: MachineFault::Kernel(Intervention::Execute(command)), ..
-            } => Some((it.kind(), *command)),
-            _ => None,
-        });
-        commands.collect()
+        self.stated_faults().filter_map(|fault| Some((fault.kind(), fault.command()?))).collect()
     }
 }
 

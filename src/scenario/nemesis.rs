@@ -5,17 +5,18 @@ use std::time::Duration;
 use elara_base::primitives::distribution::Distribution;
 use elara_simulation::world::assumptions::Budget;
 use elara_simulation::world::cluster::Cluster;
-use elara_simulation::world::nemesis::{Generator, HealScope, Nemesis, swarm};
+use elara_simulation::world::fault::{Fault, Target};
+use elara_simulation::world::nemesis::{Generator, HealScope, Nemesis, SwarmEntry, swarm};
 use serde_json::{Value, json};
 
 use crate::codec::{Codec, FLAG};
 use crate::distribution::DISTRIBUTION;
 use crate::entries::{Variant, variant};
-use crate::error::Problem;
+use crate::error::{Decoded, Problem};
 use crate::fault::{FAULTS, FaultSpec, Timing, duration_key, fault_keys, spec_of};
 use crate::fault_kind::find_spec;
-use crate::json::JsonContent;
-use crate::keys::Keys;
+use crate::json::{Json, JsonContent};
+use crate::keys::{Context, Keys};
 use crate::named::Named;
 use crate::schema::{self, reference};
 use crate::suggest::KnownName;
@@ -35,12 +36,12 @@ pub(super) const NEMESIS: Codec<Nemesis> = Codec::new(
         JsonContent::Text(text) if text == "swarm" => Ok(Nemesis::Swarm(Vec::new())),
         JsonContent::Object(_) => {
             let (_, kinds) = variant(json, "the nemesis", &[SWARM])?;
-            let known = |name| match FAULTS.iter().find(|spec| spec.name == name) {
-                Some(spec) => spec.known_name(),
-                None => KnownName::from(name),
-            };
-            let kind = one_of("kind of fault", swarm_kinds().into_iter().map(known).collect());
-            non_empty_list_of(|json| kind(json).map(str::to_owned))(kinds).map(Nemesis::Swarm)
+            non_empty_list_of(|json| read_entry(json, context))(kinds).map(Nemesis::Swarm)
+        }
+        JsonContent::List(items) if items.iter().any(|item| item.as_str() == Some("swarm")) => {
+            let hint =
+                r#"to add a command, write { "swarm": ["default", { "administer": COMMAND }] }"#;
+            Err(Problem::at(json, "a swarm cannot be one of several generators").hint(hint))
         }
         JsonContent::List(_) => {
             let generator = |json| {
@@ -62,19 +63,76 @@ pub(super) const NEMESIS: Codec<Nemesis> = Codec::new(
             generators.iter().map(|generator| write_generator(generator, cluster)).collect()
         }
         Nemesis::Swarm(kinds) if kinds.is_empty() => json!("swarm"),
-        Nemesis::Swarm(kinds) => json!({ "swarm": kinds }),
+        Nemesis::Swarm(entries) => {
+            let write = |entry: &SwarmEntry| match entry {
+                SwarmEntry::Named(name) => json!(name),
+                SwarmEntry::Stated(fault) => {
+                    Keys::write(cluster, |keys| entry_keys(&mut fault.clone(), keys))
+                }
+            };
+            json!({ "swarm": entries.iter().map(write).collect::<Value>() })
+        }
     },
 );
 
 const SWARM: Variant = Variant::new(
     "swarm",
-    || schema::non_empty_list(&schema::one_of(&swarm_kinds())),
-    "kinds of faults",
+    || {
+        let specs = FAULTS.iter().filter(|spec| STATED_IN_SWARMS.contains(&spec.name));
+        let stated = specs.map(|spec| {
+            schema::object(Keys::describe(|keys| entry_keys(&mut (spec.default_fault)(), keys)))
+        });
+        schema::non_empty_list(&schema::any_of(stated.chain([schema::one_of(&entry_names())])))
+    },
+    "kinds of faults, `default` for the usual ones, and commands",
     "Each seed draws a subset of these kinds of faults, and their intensities.",
 );
 
-const NOT_IN_SWARMS: [&str; 6] =
-    ["restart", "heal", "administer", "kill-process", "pause-process", "execute"];
+const NOT_IN_SWARMS: [&str; 4] = ["restart", "heal", "administer", "execute"];
+
+/// The faults with a part that no seed can draw: a command, a version or a process.
+const STATED_IN_SWARMS: [&str; 5] =
+    ["administer", "execute", "upgrade", "kill-process", "pause-process"];
+
+fn entry_names() -> Vec<&'static str> {
+    [vec![swarm::DEFAULT_KINDS], swarm_kinds()].concat()
+}
+
+fn entry_keys(fault: &mut Fault, keys: &mut Keys<'_>) {
+    let spec = spec_of(fault);
+    keys.object(spec.name, spec.about);
+    fault_keys(fault, keys);
+}
+
+fn read_entry(json: &Json, context: &Context<'_>) -> Decoded<SwarmEntry> {
+    if let Some(name @ ("administer" | "execute")) = json.as_str() {
+        let target = if name == "execute" { r#", "on": "any""# } else { "" };
+        let hint = format!(r#"write {{ "{name}": COMMAND{target} }} in its place"#);
+        return Err(Problem::at(json, format!("`{name}` needs its command")).hint(hint));
+    }
+    if !matches!(json.content, JsonContent::Object(_)) {
+        let known = |name| match FAULTS.iter().find(|spec| spec.name == name) {
+            Some(spec) => spec.known_name(),
+            None => KnownName::from(name),
+        };
+        return one_of("kind of fault", entry_names().into_iter().map(known).collect())(json)
+            .map(SwarmEntry::from);
+    }
+    let FaultSpec { name, default_fault, .. } = find_spec(json, Timing::Generated)?;
+    if !STATED_IN_SWARMS.contains(name) {
+        let hint =
+            format!("name its kind instead; only {} can be objects", STATED_IN_SWARMS.join(", "));
+        return Err(Problem::at(json, format!("a swarm takes no details of `{name}`")).hint(hint));
+    }
+    let mut fault = default_fault();
+    Keys::read(json, context, |keys| entry_keys(&mut fault, keys))?;
+    let is_bound_later = |target: &Target| matches!(target, Target::Role(_) | Target::TriggerNode);
+    if fault.targets().iter().any(|target| target.contains(&is_bound_later)) {
+        let hint = "write `any`, or name the nodes";
+        return Err(Problem::at(json, "a swarm knows neither named roles nor `there`").hint(hint));
+    }
+    Ok(SwarmEntry::Stated(fault))
+}
 
 /// The kinds that a swarm can be limited to: faults, and effects of faults.
 #[must_use]

@@ -133,7 +133,7 @@ pub(super) fn of_keys(visit: impl FnOnce(&mut Keys<'_>)) -> Value {
     object(Keys::describe(visit))
 }
 
-fn object(object: ObjectSchema) -> Value {
+pub(super) fn object(object: ObjectSchema) -> Value {
     let required = object.keys.iter().filter(|key| key.presence == Presence::Required);
     let required: Vec<&str> = required.map(|key| key.name).collect();
     let property =

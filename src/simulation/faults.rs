@@ -191,6 +191,7 @@ impl Simulation {
             self.queue.push(self.now + lasts, QueuedEvent::FaultEnds(fault_id));
         }
         let outer_cause = std::mem::replace(&mut self.cause, start_event);
+        self.count_command(fault_id, 0);
         self.apply_fault(fault_id, &fault, &nodes);
         self.cause = outer_cause;
         if is_instantaneous(&fault) {

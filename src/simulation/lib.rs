@@ -324,7 +324,9 @@ impl Simulation {
                 self.events -= 1;
                 self.look_at_cluster();
             }
-            QueuedEvent::Phase(phase) if phase <= self.phase => self.events -= 1,
+            QueuedEvent::Phase(phase) if phase <= self.phase || self.is_postponed(phase) => {
+                self.events -= 1;
+            }
             QueuedEvent::Phase(phase) => self.enter_phase(phase),
         }
     }

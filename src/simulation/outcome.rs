@@ -92,6 +92,8 @@ pub struct Outcome {
     pub core: Option<Vec<NodeId>>,
     /// The number of final reads that did not end `ok`, by the nodes' reason. Each client that did not finish adds one.
     pub failed_final_reads: SortedMap<&'static str, u64>,
+    /// How often each command of a fault has succeeded.
+    pub command_successes: SortedMap<String, u64>,
     /// The leaders over time.
     pub leaders: Vec<LeaderSpan>,
     /// The nodes of each group that have claimed another role than leader.
@@ -248,6 +250,8 @@ impl OperationCounts {
 pub struct PlayedSchedule {
     /// The faults that it appended to the schedule.
     pub faults: Vec<ScheduledFault>,
+    /// The time until the quiet phase, if it has prolonged that.
+    pub duration: Option<Duration>,
     /// The length of the quiet phase, if it ended that early.
     pub quiet: Option<Duration>,
 }

@@ -52,6 +52,21 @@ impl Simulation {
         if let Some(first) = self.options.faults.iter().map(|fault| fault.at).min() {
             self.queue.push(first.max(self.now), QueuedEvent::Phase(SimulationPhase::Chaos));
         }
+        self.plan_last_phases();
+    }
+
+    /// Whether a swarm has postponed this phase since it was queued.
+    pub(super) fn is_postponed(&self, phase: SimulationPhase) -> bool {
+        let quiet = Instant::ZERO + self.options.duration;
+        match phase {
+            _ if self.observer.outcome.played.duration.is_none() => false,
+            SimulationPhase::Quiet => self.now < quiet,
+            SimulationPhase::Audit => self.now < quiet + self.options.quiet,
+            _ => false,
+        }
+    }
+
+    pub(super) fn plan_last_phases(&mut self) {
         let quiet = Instant::ZERO + self.options.duration;
         self.queue.push(quiet, QueuedEvent::Phase(SimulationPhase::Quiet));
         self.queue.push(quiet + self.options.quiet, QueuedEvent::Phase(SimulationPhase::Audit));

@@ -37,6 +37,13 @@ impl Simulation {
             .filter(|_| self.options.deployment.is_none() || self.waiting_for_setup.is_none())
     }
 
+    /// Adds to the successes of the command of a fault, if it has one.
+    pub(super) fn count_command(&mut self, fault_id: FaultId, successes: u64) {
+        if let Some(command) = self.scheduled_fault(fault_id).fault.command().map(str::to_owned) {
+            *self.observer.outcome.command_successes.entry(command).or_default() += successes;
+        }
+    }
+
     fn assign_administrator(&mut self, fault_id: FaultId) -> usize {
         let administrator = self.idle_administrator().expect("the fault has waited for one");
         self.faults.tasks.insert(administrator, fault_id);
@@ -103,6 +110,7 @@ impl Simulation {
                 _ => CommandEnd::Succeeded,
             };
             if end == CommandEnd::Succeeded {
+                self.count_command(fault_id, 1);
                 self.faults.mark_effective(fault_id);
             }
             self.record_command_end(fault_id, end);

@@ -49,6 +49,9 @@ impl Simulation {
         fault_id: FaultId,
         result: InterventionResult,
     ) {
+        if result == InterventionResult::Executed(CommandEnd::Succeeded) {
+            self.count_command(fault_id, 1);
+        }
         let fault = &mut self.faults.injected[fault_id as usize];
         let cause = fault.start_event;
         match result {

@@ -10,7 +10,7 @@ use elara_base::primitives::time::Instant;
 
 use crate::faults::{ScheduleIndex, only_undoes_faults};
 use crate::options::ADMINISTRATORS_MAX;
-use crate::outcome::Downtime;
+use crate::outcome::{Downtime, LeaderSpan};
 use crate::world::fault::{Fault, ScheduledFault};
 use crate::world::nemesis::swarm::{ANNOUNCED_FAULTS, ClusterView, RoundPlayer};
 use crate::{QueuedEvent, Simulation, SimulationPhase};
@@ -77,13 +77,17 @@ impl Simulation {
         let next = match self.phase {
             SimulationPhase::Quiet if ends_on_evidence && self.has_recovered_since(quiet) => {
                 let end = self.now + Duration::from_nanos(1);
-                self.observer.outcome.played.quiet = Some(end.since(quiet));
+                self.options.quiet = end.since(quiet);
+                self.observer.outcome.played.quiet = Some(self.options.quiet);
                 return self.queue.push(end, QueuedEvent::Phase(SimulationPhase::Audit));
             }
             SimulationPhase::Quiet if ends_on_evidence => self.now + IDLE_INTERVAL,
             SimulationPhase::Quiet | SimulationPhase::Audit | SimulationPhase::End => return,
             _ if self.waiting_for_setup.is_some() => self.now + IDLE_INTERVAL,
-            _ => (self.now + self.play_rounds()).min(quiet + IDLE_INTERVAL),
+            _ => {
+                let pause = self.play_rounds();
+                (self.now + pause).min(Instant::ZERO + self.options.duration + IDLE_INTERVAL)
+            }
         };
         self.queue.push(next, QueuedEvent::Look);
     }
@@ -92,6 +96,13 @@ impl Simulation {
     fn play_rounds(&mut self) -> Duration {
         let mut player = self.faults.player.take().expect("only a swarm looks");
         let (faults, pause) = player.look(&self.cluster_view());
+        let duration = player.end().since(Instant::ZERO);
+        let in_run = duration + self.now.since(self.scenario_time());
+        if in_run > self.options.duration {
+            (self.options.duration, self.observer.outcome.played.duration) =
+                (in_run, Some(duration));
+            self.plan_last_phases();
+        }
         self.faults.player = Some(player);
         if let Some(first) = faults.iter().map(|fault| fault.at).min() {
             let (now, scenario_now) = (self.now, self.scenario_time());
@@ -120,11 +131,17 @@ impl Simulation {
         let time = |at: Instant| Instant::ZERO + at.since(outcome.setup_end.unwrap_or_default());
         let leader = self.leader();
         let strike = self.faults.spans.iter().rfind(|it| Some(it.index) == self.faults.last_strike);
+        let follows_another = |&(index, span): &(usize, &LeaderSpan)| {
+            let former = outcome.leaders[..index].iter().rfind(|former| former.group == span.group);
+            former.is_some_and(|former| former.node != span.node)
+        };
+        let successor = outcome.leaders.iter().enumerate().rfind(follows_another);
         ClusterView {
             now: time(self.now),
             leader,
             former_leader: outcome.leaders.iter().map(|it| it.node).rfind(|it| Some(*it) != leader),
             elected: outcome.leaders.last().map(|it| time(it.from)),
+            failed_over: successor.map(|(_, span)| time(span.from)),
             updated: self.invocations().filter_map(|it| it.updated).max().map(time),
             served: self.invocations().filter_map(|it| it.answered).min().map(time),
             strike: strike.map(|span| (time(span.from), &span.nodes[..])),

@@ -195,6 +195,19 @@ impl Fault {
         }
     }
 
+    /// The command that it runs, if any.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn command(&self) -> Option<&str> {
+        match self {
+            Self::Administer { command, .. } => Some(command),
+            Self::Machine {
+                effect: MachineFault::Kernel(Intervention::Execute(command)), ..
+            } => Some(command),
+            _ => None,
+        }
+    }
+
     /// Whether an administrator carries it out.
     #[must_use]
     pub const fn needs_administrator(&self) -> bool {

@@ -54,9 +54,25 @@ pub struct Generator {
 pub enum Nemesis {
     /// These generators; an empty list means no random faults.
     Generators(Vec<Generator>),
-    /// Each seed draws its own subset of these kinds of faults, and their intensities. The names are those of [`swarm::kinds`] or
-    /// [`Fault::kind`]. An empty list means all kinds that the system must survive.
-    Swarm(Vec<String>),
+    /// Each seed draws its own subset of these, and their intensities. An empty list means
+    /// [`swarm::DEFAULT_KINDS`].
+    Swarm(Vec<SwarmEntry>),
+}
+
+/// Some faults that a swarm may draw.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum SwarmEntry {
+    /// A name of [`swarm::kinds`] or [`Fault::kind`].
+    Named(String),
+    /// A fault that needs more than a name, such as a command. Rounds choose its time, and its node
+    /// if its target is `any`.
+    Stated(Fault),
+}
+
+impl From<&str> for SwarmEntry {
+    fn from(name: &str) -> Self {
+        Self::Named(name.to_owned())
+    }
 }
 
 impl Default for Nemesis {
@@ -66,6 +82,21 @@ impl Default for Nemesis {
 }
 
 impl Nemesis {
+    /// The faults that it states in full.
+    #[must_use]
+    pub fn stated_faults(&self) -> Vec<&Fault> {
+        match self {
+            Self::Generators(all) => all.iter().map(|generator| &generator.fault).collect(),
+            Self::Swarm(entries) => entries
+                .iter()
+                .filter_map(|entry| match entry {
+                    SwarmEntry::Named(_) => None,
+                    SwarmEntry::Stated(fault) => Some(fault),
+                })
+                .collect(),
+        }
+    }
+
     /// Whether there are no random faults.
     #[must_use]
     pub const fn is_none(&self) -> bool {

@@ -198,3 +198,20 @@ fn a_sweep_ends_when_its_time_is_up() {
         assert!(document["runs"].as_u64() > Some(0), "{document}");
     }
 }
+
+#[test]
+fn a_spared_leader_is_never_struck_and_the_first_line_says_that_nothing_failed_over() {
+    let place = Place::new();
+    let sweep = concat!(
+        "sweep calm.json --seeds 20 --set system.options.first-leader=n1 --set faults=[] ",
+        r#"--set nemesis={"swarm":["crash","power-failure","pause"]}"#
+    );
+    let first_line = |more: &str| out(&place.elara(&format!("{sweep} -q{more}")));
+    assert!(first_line("").ends_with("as expected, all 20 runs\n"));
+    let spared = first_line(r#" --set cluster.spared=["n1","n2"]"#);
+    assert!(
+        spared.ends_with("all 20 runs; but no run failed over to another leader\n"),
+        "{spared}"
+    );
+    place.refused(r#"run calm.json --set cluster.spared=["n1","n2","n3"]"#, "all nodes are spared");
+}

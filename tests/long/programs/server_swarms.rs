@@ -173,3 +173,102 @@ fn a_sync_of_the_whole_disk_takes_no_time_for_clean_files() {
     let run = run(&swarm(keys), 1);
     assert_eq!(run.verdict, RunVerdict::Ok, "{run}");
 }
+
+/// A run, after the check that its written schedule is the same run.
+fn replayed(scenario: &Scenario, seed: u64) -> RunReport {
+    let played = run(scenario, seed);
+    let again = run(&expand(scenario, &played), seed);
+    assert_eq!((&again.digest, again.events), (&played.digest, played.events), "seed {seed}");
+    played
+}
+
+fn with_standby(timeout: u32) -> Value {
+    let run = runnable(&format!("python3 -S tests/programs/standby.py {{number}} {timeout}"));
+    let mut keys =
+        with_ids(&json!({ "db": { "count": 2, "run": run, "logs": { "leader": "leads" } } }));
+    keys["workload"] = json!({ "kind": "unique-ids", "think": "2s", "clients": [{ "count": 1 }] });
+    keys
+}
+
+#[test]
+fn a_run_goes_on_until_a_slow_cluster_has_failed_over_and_it_replays() {
+    let scenario = swarm(with_standby(30));
+    for seed in 1..=12 {
+        let run = replayed(&scenario, seed);
+        assert!(
+            run.verdict == RunVerdict::Ok && !run.exposure.lacks_failover(),
+            "seed {seed}: {run}"
+        );
+    }
+}
+
+#[test]
+fn the_wait_for_a_failover_has_an_end_and_respects_a_stated_duration() {
+    let mut keys = with_standby(9_999);
+    assert!(replayed(&swarm(keys.clone()), 1).exposure.lacks_failover());
+    keys["duration"] = "10s".into();
+    assert_eq!(run(&swarm(keys), 1).overview.played.duration, None);
+}
+
+#[test]
+fn a_swarm_strikes_while_its_commands_run() {
+    for command in
+        [json!({ "administer": "sleep 5" }), json!({ "execute": "sleep 5", "on": "any" })]
+    {
+        let scenario = swarm(json!({
+            "servers": { "db": { "count": 3, "run": IDLE } }, "duration": "10s",
+            "nemesis": { "swarm": ["default", command] },
+        }));
+        assert!(
+            scenario.commands().iter().any(|command| command.text == "sleep 5"),
+            "it needs trust"
+        );
+        let is_interrupted = |seed: &u64| {
+            let faults = replayed(&scenario, *seed).overview.faults;
+            let (commands, strikes): (Vec<_>, Vec<_>) =
+                faults.iter().partition(|span| command.get(span.fault.kind()).is_some());
+            commands
+                .iter()
+                .any(|run| strikes.iter().any(|strike| (run.from..=run.to).contains(&strike.from)))
+        };
+        assert!((1..=16).filter(is_interrupted).count() >= 6, "{command}");
+    }
+}
+
+#[test]
+fn each_named_kind_gets_a_fair_share_of_the_runs() {
+    let kinds = ["partition", "damage", "kill-process", "pause-process"];
+    let db = json!({ "count": 3, "run": format!("echo data > file; sync; {IDLE}") });
+    let scenario =
+        swarm(json!({ "servers": { "db": db }, "duration": "20s", "nemesis": { "swarm": kinds } }));
+    let runs: Vec<_> = (1..=30).map(|seed| run(&scenario, seed)).collect();
+    assert!(runs.iter().all(|run| run.verdict == RunVerdict::Ok));
+    for kind in kinds {
+        let count = runs.iter().filter(|run| run.exposure.faults[kind] > 0).count();
+        assert!(count >= 10, "{kind} is in {count} of 30 runs");
+    }
+}
+
+#[test]
+fn an_upgrade_to_a_stated_version_never_goes_back() {
+    let db = json!({
+        "count": 2, "run": format!("[ -e migrated ] && exit 1; {IDLE}"),
+        "versions": { "new": format!("touch migrated; {IDLE}") },
+    });
+    let are_all_ok = |upgrade: Value| {
+        let scenario = swarm(
+            json!({ "servers": { "db": db }, "duration": "20s", "nemesis": { "swarm": [upgrade] } }),
+        );
+        (1..=5).all(|seed| run(&scenario, seed).verdict == RunVerdict::Ok)
+    };
+    assert!(are_all_ok(json!({ "upgrade": "any", "version": "new" })));
+    assert!(!are_all_ok("upgrade".into()));
+}
+
+#[test]
+fn a_sweep_names_a_command_that_never_succeeds() {
+    let commands = json!({ "swarm": ["pause", { "administer": "echo" }, { "execute": "sleep 99", "on": "any" }] });
+    let place = folder(&json!({ "duration": "3s", "nemesis": commands }));
+    let text = crate::common::program::out(&place.elara("sweep s.json --seeds 3 --trust -q"));
+    assert!(text.contains("; but `sleep 99` never succeeded"), "{text}");
+}

@@ -14,9 +14,11 @@
 //! The player watches the cluster, and appends plain faults to the schedule during the run. So a
 //! scenario with that schedule and without a nemesis is the same run, and shrinks like any other.
 
+mod choice;
 mod dice;
 mod kinds;
 mod lag;
+mod overtime;
 mod player;
 mod round;
 
@@ -26,14 +28,14 @@ use elara_base::primitives::digest::Digest;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::random::{Purpose, Stream};
 use elara_base::primitives::role::Role;
-use elara_base::system::deployment::{ASSUMPTIONS, Deployment};
+use elara_base::system::deployment::Deployment;
 use elara_base::system::{Description, OptionKind};
 
-use crate::world::assumptions::exclusion_reason;
 use crate::world::cluster::Cluster;
 use crate::world::fault::{Fault, MachineFault, ScheduledFault, Trigger};
+use crate::world::nemesis::swarm::choice::{FaultChoice, choices};
 use crate::world::nemesis::swarm::dice::{Dice, choose, millis};
-use crate::world::nemesis::swarm::kinds::{FaultChoice, KINDS};
+use crate::world::nemesis::swarm::kinds::{KINDS, SwarmKind};
 pub(crate) use crate::world::nemesis::swarm::player::{ClusterView, RoundPlayer};
 use crate::world::nemesis::swarm::round::{RoundPlan, RoundStep};
 use crate::world::nemesis::{FaultWindow, HealScope, STREAM_IDS_PER_GENERATOR};
@@ -52,6 +54,12 @@ pub const USUAL_KINDS: &[&str] = &[
     "clock-step",
 ];
 
+/// The name for all kinds that the system must survive, or for real servers the [`USUAL_KINDS`].
+pub const DEFAULT_KINDS: &str = "default";
+
+/// A kind of server that elects a leader is chosen this many times as often as another.
+const REPLICAS_WEIGHT: usize = 6;
+
 /// The first key of the swarm's random streams. It cannot collide with the index of a generator.
 const SWARM_STREAMS: u64 = 1 << 40;
 
@@ -60,11 +68,8 @@ const SWARM_STREAMS: u64 = 1 << 40;
 const IN_FLIGHT: [(&str, bool); 2] =
     [("partition-in-flight-kept", true), ("partition-in-flight-lost", false)];
 
-/// A run takes its administrators and the bounds of its checkers from the schedule, before it
-/// begins. So a seed with one of these kinds has some of them at fixed times too.
-const ANNOUNCED: [&str; 2] = ["reconfigure", "clock-bound"];
-
-/// The number of those faults. It is enough for all administrators.
+/// The number of faults at fixed times of a kind that must be announced. It is enough for all
+/// administrators.
 pub(crate) const ANNOUNCED_FAULTS: usize = 8;
 
 /// The parts of a scenario that decide which faults can happen, and how long they last.
@@ -78,6 +83,10 @@ pub struct SwarmScope {
     pub servers: Option<Deployment>,
     /// The time in which random faults may begin.
     pub window: FaultWindow,
+    /// Whether the run may outlast its window, to wait for a failover.
+    pub allows_overtime: bool,
+    /// The faults that the scenario states in full, such as commands.
+    pub stated: Vec<Fault>,
 }
 
 impl SwarmScope {
@@ -88,6 +97,13 @@ impl SwarmScope {
             None => !self.system.has_setup,
         };
         is_shown && self.cluster.exposed().len() > 1
+    }
+
+    /// The group that a server can lead, if its log would show that.
+    fn group_of(&self, node: NodeId) -> Option<&str> {
+        let kind =
+            self.servers.as_ref()?.kind_of(node).filter(|kind| kind.logs_role(Role::Leader))?;
+        Some(kind.group.as_ref().unwrap_or(&kind.name))
     }
 
     /// Whether the nodes are real processes, whose timeouts are seconds.
@@ -139,57 +155,43 @@ pub fn stream_of(seed: u64, name: &str) -> Stream {
 
 /// The names of all kinds of faults in a swarm, one for each effect.
 pub fn kinds() -> impl Iterator<Item = &'static str> {
-    KINDS.iter().map(|(name, ..)| *name).chain(IN_FLIGHT.map(|(name, _)| name))
-}
-
-/// The kinds in `only` that can happen, and that the assumptions allow; any if `only` is empty.
-///
-/// This is the only filter of random faults, for sweeps and property tests alike.
-fn choices(scope: &SwarmScope, only: &[&str]) -> Vec<FaultChoice> {
-    let relies_on = if scope.servers.is_some() { ASSUMPTIONS } else { scope.system.relies_on };
-    let in_flight = IN_FLIGHT.iter().filter(|(name, _)| only.contains(name));
-    let in_flight: Vec<bool> = in_flight.map(|(_, keeps)| *keeps).collect();
-    let fit = |(mut choice, example): (FaultChoice, Fault)| {
-        if !(only.is_empty() || only.contains(&choice.name) || only.contains(&choice.family)) {
-            choice.keeps_in_flight = match (&example, &in_flight[..]) {
-                (Fault::Partition(_), [keeps]) => Some(*keeps),
-                (Fault::Partition(_), [_, _]) => None,
-                _ => return None,
-            };
-        }
-        exclusion_reason(relies_on, &example).is_none().then_some(choice)
-    };
-    FaultChoice::all(scope).filter_map(fit).collect()
+    KINDS.iter().map(|(_, name, ..)| *name).chain(IN_FLIGHT.map(|(name, _)| name))
 }
 
 impl Swarm {
-    /// Draws a swarm of these kinds of faults. If the list is empty, they are all that the system
-    /// must survive, or for real servers the [`USUAL_KINDS`]. `None` if none of them can happen.
+    /// Draws a swarm of these kinds, and of the stated faults. `None` if none of them can happen.
     #[must_use]
-    pub fn draw(seed: u64, scope: SwarmScope, only: &[&str]) -> Option<Self> {
+    pub fn draw(seed: u64, scope: SwarmScope, named: &[&str]) -> Option<Self> {
         let has_servers = scope.servers.is_some();
-        let usual = if has_servers { USUAL_KINDS } else { scope.system.survives };
-        let choices = choices(&scope, if only.is_empty() { usual } else { only });
+        let choices = choices(&scope, named);
         if choices.is_empty() {
             return None;
         }
         let stream = &mut stream_of(seed, "the pace");
         // Nodes outside the core may be switched off for good.
         let may_lose_nodes =
-            choices.iter().any(|it| ["crash", "power-failure"].contains(&it.family));
+            choices.iter().any(|it| it.kind == SwarmKind::Crash || it.cuts_power());
         let heals_core = stream.below(2) == 0 && may_lose_nodes;
 
         let exposed = scope.cluster.exposed();
         let mut kinds = scope.cluster.kinds.clone();
         kinds.retain(|kind| exposed.contains(&kind.nodes[0]));
         let has_users = scope.cluster.kinds.len() > 1;
+        if has_users {
+            let replicas: Vec<_> = kinds
+                .iter()
+                .filter(|kind| scope.group_of(kind.nodes[0]).is_some())
+                .cloned()
+                .collect();
+            kinds.extend(std::iter::repeat_n(replicas, REPLICAS_WEIGHT - 1).flatten());
+        }
         let kind = stream.pick(&kinds).filter(|_| stream.below(3) > 0);
         let has_outage = kind.is_some() && stream.below(if has_users { 2 } else { 6 }) == 0;
         let outage = round::outage(&choices, stream).filter(|_| has_outage);
         // The other kinds of servers must live on: a restart would cure one that hangs.
         let mut usable = choices.clone();
         if has_users && kind.is_some() && !choices.iter().all(FaultChoice::strikes_any_kind) {
-            usable.retain(|it| !it.strikes_any_kind());
+            usable.retain(|choice| !choice.strikes_any_kind() || choice.stated().is_some());
         }
         Some(Self {
             seed,
@@ -220,15 +222,23 @@ impl Swarm {
         let (scope, stream) = (&self.scope, &mut stream_of(self.seed, "the fixed faults"));
         let victim = [*stream.pick(&self.pool).expect("a fault can happen")];
         let mut faults = Vec::new();
-        for step in self.steps().filter(|step| ANNOUNCED.contains(&step.strike.name)) {
-            for _ in 0..ANNOUNCED_FAULTS {
+        let announced = || self.steps().filter(|step| step.strike.must_be_announced());
+        // Commands are processes, so they share the number.
+        let commands = announced().filter(|step| step.strike.is_command()).count();
+        for step in announced() {
+            for _ in
+                0..ANNOUNCED_FAULTS.div_ceil(if step.strike.is_command() { commands } else { 1 })
+            {
                 let at = scope.window.from + stream.duration(Duration::ZERO, scope.span());
                 let mut dice = Dice::new(scope, step.variant, &victim, scope.reaction());
                 let drawn = step.strike.draw(&mut dice).into_iter();
                 faults.extend(drawn.map(|fault| ScheduledFault { at, ..fault }));
             }
         }
-        let slow = self.choices.iter().filter(|it| ["slow-link", "slower"].contains(&it.name));
+        let slow = self
+            .choices
+            .iter()
+            .filter(|it| [SwarmKind::SlowLink, SwarmKind::Slower].contains(&it.kind));
         if let Some(slow) = stream.pick(&slow.collect::<Vec<_>>()).filter(|_| stream.below(6) == 0)
         {
             let mut dice = Dice::new(scope, stream.word(), &victim, scope.reaction() / 16);
@@ -236,12 +246,30 @@ impl Swarm {
             if let Fault::Machine { effect: MachineFault::Disk(disk), .. } = &mut fault {
                 disk.slower = disk.slower.min(Some(16));
             }
-            faults.push(ScheduledFault::new(scope.window.from, fault));
+            // Its end must be known when it begins.
+            let lasts = scope.span().checked_sub(millis(1)).filter(|_| self.may_probe());
+            faults.push(ScheduledFault::new(scope.window.from, fault).lasting(lasts));
         }
         for (id, fault) in (STREAM_IDS_PER_GENERATOR..).zip(&mut faults) {
             (fault.stream_id, fault.can_be_held_back) = (Some(id), true);
         }
         faults
+    }
+
+    /// Whether it can prolong the run until it has seen a failover.
+    fn may_probe(&self) -> bool {
+        let has_rival = |&node: &NodeId| {
+            let group = self.scope.group_of(node);
+            group.is_some()
+                && self
+                    .scope
+                    .cluster
+                    .nodes()
+                    .any(|other| other != node && self.scope.group_of(other) == group)
+        };
+        self.scope.allows_overtime
+            && self.pool.iter().any(has_rival)
+            && self.choices.iter().any(|choice| round::weight_as_probe(choice) > 0)
     }
 
     fn steps(&self) -> impl Iterator<Item = &RoundStep> {

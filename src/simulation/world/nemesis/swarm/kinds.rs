@@ -14,10 +14,63 @@ use crate::world::fault::{
     LinkFault, MachineFault, Partition, PartitionMode, PartitionShape, PowerFailure,
     ScheduledFault, Swizzle, Target, Upgrade,
 };
-use crate::world::nemesis::swarm::SwarmScope;
 use crate::world::nemesis::swarm::dice::{Dice, instantaneous, millis};
 use crate::world::nemesis::swarm::kinds::VictimCount::{All, Any, Drawn, Few, Majority, One};
 use crate::world::nemesis::swarm::lag::{clog, lag, slow_link};
+
+/// A pattern for all command lines.
+const ANY_PROCESS: &str = ".";
+
+/// A row of [`KINDS`], or a fault that a system or a scenario brings.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SwarmKind {
+    Sides,
+    Isolate,
+    OneWay,
+    RandomSides,
+    Bridge,
+    RingMajority,
+    Pairs,
+    Regions,
+    Clog,
+    SlowLink,
+    Link,
+    DropMessage,
+    ResetConnections,
+    Swizzle,
+    Crash,
+    PowerFailureOfOne,
+    PowerFailureOfMajority,
+    PowerFailureOfAll,
+    Wipe,
+    Stop,
+    Upgrade,
+    Restore,
+    Damage,
+    Pause,
+    Freeze,
+    KillProcess,
+    PauseProcess,
+    SlowCpu,
+    Reconfigure,
+    SyncFailure,
+    ReadError,
+    WriteError,
+    Full,
+    Slower,
+    Stalled,
+    BitRot,
+    MisdirectedWrite,
+    LatentSectors,
+    ClockStep,
+    ClockDrift,
+    ClockBound,
+    Point,
+    /// A stated fault with this index: `administer`, `execute`, or another.
+    Administer(usize),
+    Execute(usize),
+    Stated(usize),
+}
 
 /// The number of victims that a kind of fault takes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,8 +91,8 @@ type Draw = fn(&mut Dice<'_>) -> Faults;
 
 /// All kinds, each with its weight. Partitions and disks have many kinds, which must not crowd out
 /// the faults that have only one.
-pub const KINDS: &[(&str, u64, VictimCount, Draw)] = &[
-    ("sides", 6, Few, |dice| {
+pub const KINDS: &[(SwarmKind, &str, u64, VictimCount, Draw)] = &[
+    (SwarmKind::Sides, "sides", 6, Few, |dice| {
         let shape = match dice.target() {
             Target::TriggerNode => PartitionShape::Isolate(Target::TriggerNode),
             target => PartitionShape::Sides(vec![target, Target::of(&dice.others())]),
@@ -47,194 +100,134 @@ pub const KINDS: &[(&str, u64, VictimCount, Draw)] = &[
         partition(dice, 2, shape)
     }),
     // A single server is cut off from its clients.
-    ("isolate", 2, Few, |dice| {
+    (SwarmKind::Isolate, "isolate", 2, Few, |dice| {
         let nodes = if dice.has_servers() { 1 } else { 2 };
         partition(dice, nodes, PartitionShape::Isolate(dice.target()))
     }),
-    ("one-way", 2, Few, |dice| {
+    (SwarmKind::OneWay, "one-way", 2, Few, |dice| {
         let (own, others) = (dice.target(), Target::of(&dice.others()));
         let (from, to) = if dice.one_in(2) { (own, others) } else { (others, own) };
         partition(dice, 2, PartitionShape::OneWay(from, to))
     }),
-    ("random-sides", 1, Drawn, |dice| partition(dice, 2, PartitionShape::RandomSides)),
-    ("bridge", 1, One, |dice| partition(dice, 3, PartitionShape::Bridge(dice.target()))),
-    ("ring-majority", 1, Drawn, |dice| partition(dice, 4, PartitionShape::RingMajority)),
-    ("pairs", 1, Drawn, pairs),
-    ("regions", 3, Drawn, regions),
-    ("clog", 1, Few, |dice| lag(dice, clog)),
-    ("slow-link", 1, Few, |dice| lag(dice, slow_link)),
-    ("link", 4, Any, link),
-    ("drop-message", 1, Any, |dice| {
+    (SwarmKind::RandomSides, "random-sides", 1, Drawn, |dice| {
+        partition(dice, 2, PartitionShape::RandomSides)
+    }),
+    (SwarmKind::Bridge, "bridge", 1, One, |dice| {
+        partition(dice, 3, PartitionShape::Bridge(dice.target()))
+    }),
+    (SwarmKind::RingMajority, "ring-majority", 1, Drawn, |dice| {
+        partition(dice, 4, PartitionShape::RingMajority)
+    }),
+    (SwarmKind::Pairs, "pairs", 1, Drawn, pairs),
+    (SwarmKind::Regions, "regions", 3, Drawn, regions),
+    (SwarmKind::Clog, "clog", 1, Few, |dice| lag(dice, clog)),
+    (SwarmKind::SlowLink, "slow-link", 1, Few, |dice| lag(dice, slow_link)),
+    (SwarmKind::Link, "link", 4, Any, link),
+    (SwarmKind::DropMessage, "drop-message", 1, Any, |dice| {
         let (from, nth) = (dice.target(), dice.up_to(16));
         let drop = DropMessage { from, to: Target::All, kind: None, nth };
         only_if(dice.has_nodes(2), instantaneous(Fault::DropMessage(drop)))
     }),
-    ("reset-connections", 4, Any, |dice| {
+    (SwarmKind::ResetConnections, "reset-connections", 4, Any, |dice| {
         let reset = MachineFault::Kernel(Intervention::ResetConnections(None));
         only_if(dice.has_servers(), instantaneous(reset.on(dice.target())))
     }),
-    ("swizzle", 2, Drawn, |dice| {
+    (SwarmKind::Swizzle, "swizzle", 2, Drawn, |dice| {
         let modes = [Swizzle::Cut, Swizzle::Pause, Swizzle::Crash];
         let mode = *dice.stream.pick(&modes).expect("there are three modes");
         only_if(dice.has_nodes(2), dice.lasting(Fault::Swizzle { mode }))
     }),
-    ("crash", 12, Any, |dice| {
+    (SwarmKind::Crash, "crash", 12, Any, |dice| {
         instantaneous(Fault::Crash { target: dice.target(), restart: Some(dice.restart()) })
     }),
-    ("power-failure-of-one", 6, One, power_failure),
-    ("power-failure-of-majority", 3, Majority, |dice| {
+    (SwarmKind::PowerFailureOfOne, "power-failure-of-one", 6, One, power_failure),
+    (SwarmKind::PowerFailureOfMajority, "power-failure-of-majority", 3, Majority, |dice| {
         only_if(dice.has_nodes(3), power_failure(dice))
     }),
-    ("power-failure-of-all", 9, All, power_failure),
-    ("wipe", 2, One, |dice| {
+    (SwarmKind::PowerFailureOfAll, "power-failure-of-all", 9, All, power_failure),
+    (SwarmKind::Wipe, "wipe", 2, One, |dice| {
         instantaneous(Fault::Wipe { target: dice.target(), restart: Some(dice.restart()) })
     }),
-    ("stop", 2, Any, |dice| {
+    (SwarmKind::Stop, "stop", 2, Any, |dice| {
         let (target, restart) = (dice.target(), Some(dice.restart()));
         instantaneous(Fault::Stop { target, restart, grace: DEFAULT_GRACE })
     }),
-    ("upgrade", 2, Drawn, upgrade),
+    (SwarmKind::Upgrade, "upgrade", 2, Drawn, upgrade),
     // The copy is made when the step begins.
-    ("restore", 2, One, |dice| {
+    (SwarmKind::Restore, "restore", 2, One, |dice| {
         let age = millis(dice.doubled(250, 4)).min(dice.scope.span() / 4);
         let restore = Fault::Restore { target: dice.target(), age, restart: Some(dice.restart()) };
         vec![ScheduledFault::new(Instant::ZERO + age, restore)]
     }),
     // Only flipped bits: a node can notice those. It cannot tell a file that was cut off from one
     // that was never longer.
-    ("damage", 2, One, |dice| {
+    (SwarmKind::Damage, "damage", 2, One, |dice| {
         let damage = FileDamage::of(dice.target(), "*", DamageKind::Flip);
         let restart = Some(dice.restart());
         // Damage to the last records of a log looks like a torn append to any design.
         let offset = (!dice.has_servers()).then(|| dice.below(8));
         instantaneous(Fault::Damage(FileDamage { offset, restart, ..damage }))
     }),
-    ("pause", 16, Few, |dice| machine(dice, MachineFault::Pause)),
-    ("freeze", 2, Few, |dice| only_if(dice.has_servers(), machine(dice, MachineFault::Freeze))),
-    ("slow-cpu", 2, Few, |dice| {
+    (SwarmKind::Pause, "pause", 16, Few, |dice| machine(dice, MachineFault::Pause)),
+    (SwarmKind::Freeze, "freeze", 2, Few, |dice| {
+        only_if(dice.has_servers(), machine(dice, MachineFault::Freeze))
+    }),
+    (SwarmKind::KillProcess, "kill-process", 4, One, |dice| {
+        let kill = MachineFault::Kernel(Intervention::KillProcess(ANY_PROCESS));
+        only_if(dice.has_servers(), instantaneous(kill.on(dice.target())))
+    }),
+    (SwarmKind::PauseProcess, "pause-process", 4, One, |dice| {
+        let pause = MachineFault::Kernel(Intervention::PauseProcess(ANY_PROCESS));
+        only_if(dice.has_servers(), machine(dice, pause))
+    }),
+    (SwarmKind::SlowCpu, "slow-cpu", 2, Few, |dice| {
         let handler = millis(dice.up_to(20));
         machine(dice, MachineFault::SlowCpu(handler))
     }),
     // Half of the administrators give up after a while, so that their requests overlap.
-    ("reconfigure", 8, Drawn, |dice| {
+    (SwarmKind::Reconfigure, "reconfigure", 8, Drawn, |dice| {
         let fault = Fault::Reconfigure { members: Target::Most };
         let faults = if dice.one_in(2) { dice.lasting(fault) } else { instantaneous(fault) };
         only_if(dice.has_nodes(2), faults)
     }),
-    ("sync-failure", 2, Few, |dice| {
+    (SwarmKind::SyncFailure, "sync-failure", 2, Few, |dice| {
         disk(dice, |it, dice| it.sync_failure = Some(dice.probability()))
     }),
-    ("read-error", 1, Few, |dice| disk(dice, |it, dice| it.read_error = Some(dice.probability()))),
-    ("write-error", 1, Few, |dice| {
+    (SwarmKind::ReadError, "read-error", 1, Few, |dice| {
+        disk(dice, |it, dice| it.read_error = Some(dice.probability()))
+    }),
+    (SwarmKind::WriteError, "write-error", 1, Few, |dice| {
         disk(dice, |it, dice| it.write_error = Some(dice.probability()))
     }),
-    ("full", 1, Few, |dice| disk(dice, |it, _| it.full = Some(true))),
+    (SwarmKind::Full, "full", 1, Few, |dice| disk(dice, |it, _| it.full = Some(true))),
     // If many disks were far slower, the cluster would only stand still.
-    ("slower", 1, Any, |dice| {
+    (SwarmKind::Slower, "slower", 1, Any, |dice| {
         let factor = if dice.victims.len() > 1 { dice.doubled(16, 1) } else { dice.doubled(8, 5) };
         let effect = DiskFault { slower: Some(factor as u32), ..DiskFault::default() };
         machine(dice, MachineFault::Disk(effect))
     }),
-    ("stalled", 2, Few, |dice| disk(dice, |it, _| it.stalled = Some(true))),
-    ("bit-rot", 2, Few, |dice| disk(dice, |it, dice| it.bit_rot = Some(dice.up_to(20) as u32))),
-    ("misdirected-write", 1, Few, |dice| {
+    (SwarmKind::Stalled, "stalled", 2, Few, |dice| disk(dice, |it, _| it.stalled = Some(true))),
+    (SwarmKind::BitRot, "bit-rot", 2, Few, |dice| {
+        disk(dice, |it, dice| it.bit_rot = Some(dice.up_to(20) as u32))
+    }),
+    (SwarmKind::MisdirectedWrite, "misdirected-write", 1, Few, |dice| {
         disk(dice, |it, dice| it.misdirected_write = Some(dice.probability()))
     }),
-    ("latent-sectors", 1, Few, |dice| {
+    (SwarmKind::LatentSectors, "latent-sectors", 1, Few, |dice| {
         disk(dice, |it, dice| it.latent_sectors = Some(dice.up_to(10) as u32))
     }),
-    ("clock-step", 3, Any, clock_step),
-    ("clock-drift", 1, Any, |dice| {
+    (SwarmKind::ClockStep, "clock-step", 3, Any, clock_step),
+    (SwarmKind::ClockDrift, "clock-drift", 1, Any, |dice| {
         let drift = 10_u64.pow(1 + dice.up_to(4) as u32);
         let effect = ClockFault { drift_ppm: Some(dice.signed(drift)), ..ClockFault::default() };
         machine(dice, MachineFault::Clock(effect))
     }),
-    ("clock-bound", 1, Any, |dice| {
+    (SwarmKind::ClockBound, "clock-bound", 1, Any, |dice| {
         let (bound, step) = (Some(millis(dice.below(10))), dice.doubled(2_000_000, 8));
         let effect = ClockFault { step: Some(dice.signed(step)), bound, ..ClockFault::default() };
         machine(dice, MachineFault::Clock(effect))
     }),
 ];
-
-/// The weight of each of a system's fault points.
-const POINT_WEIGHT: u64 = 10;
-
-/// A kind of fault that can happen in a scenario.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct FaultChoice {
-    pub name: &'static str,
-    /// The [kind](Fault::kind) of its faults in a schedule.
-    pub family: &'static str,
-    pub weight: u64,
-    pub count: VictimCount,
-    /// The fate of messages in flight, if the scenario allows its partitions only one.
-    pub keeps_in_flight: Option<bool>,
-    /// Its place in [`KINDS`]. The fault points of the system come after them.
-    row: usize,
-}
-
-impl FaultChoice {
-    /// All of them, each with an example.
-    pub fn all(scope: &SwarmScope) -> impl Iterator<Item = (Self, Fault)> {
-        let builtin = KINDS.iter().map(|&(name, weight, count, _)| (name, weight, count));
-        let points = scope.system.fault_points.iter().map(|&name| (name, POINT_WEIGHT, Any));
-        let nodes = scope.cluster.exposed();
-        builtin.chain(points).enumerate().filter_map(move |(row, (name, weight, count))| {
-            let choice = Self { name, family: "", weight, count, keeps_in_flight: None, row };
-            let mut dice = Dice::new(scope, 0, nodes.get(..1)?, millis(1));
-            let example = choice.draw(&mut dice).into_iter().next()?.fault;
-            Some((Self { family: example.kind(), ..choice }, example))
-        })
-    }
-
-    pub fn draw(&self, dice: &mut Dice<'_>) -> Faults {
-        let mut faults = match KINDS.get(self.row) {
-            Some((.., draw)) => draw(dice),
-            None => machine(dice, MachineFault::Point(self.name)),
-        };
-        self.fit(&mut faults);
-        faults
-    }
-
-    /// Gives partitions the only fate of messages in flight that the scenario allows.
-    pub fn fit(&self, faults: &mut [ScheduledFault]) {
-        for ScheduledFault { fault, .. } in faults {
-            if let (Fault::Partition(partition), Some(keeps)) = (fault, self.keeps_in_flight) {
-                partition.keeps_in_flight = keeps;
-            }
-        }
-    }
-
-    /// Whether its victims are of the whole cluster, even if a seed takes them from one kind of server.
-    pub const fn strikes_any_kind(&self) -> bool {
-        matches!(self.count, All | Majority | Drawn)
-    }
-
-    /// Whether its victims start anew.
-    pub fn restarts(&self) -> bool {
-        ["crash", "power-failure", "stop", "wipe", "damage"].contains(&self.family)
-    }
-
-    /// Whether the other nodes hear nothing of its victims.
-    pub fn silences(&self) -> bool {
-        self.restarts() || ["pause", "freeze", "sides", "isolate"].contains(&self.name)
-    }
-
-    /// Whether it makes the messages of its victims late.
-    pub fn delays(&self) -> bool {
-        ["clog", "slow-link"].contains(&self.name)
-    }
-
-    /// How often it prepares a strike: it leaves its victims running, but behind or with a weak spot.
-    pub fn weight_as_weakness(&self) -> u64 {
-        match self.name {
-            "sides" | "slower" => 3,
-            "link" | "clock-step" => 2,
-            "bridge" | "pairs" | "clog" | "slow-link" | "stalled" | "sync-failure" => 1,
-            _ => 3 * u64::from(self.family == "fault-point"),
-        }
-    }
-}
 
 fn only_if(can_happen: bool, faults: Faults) -> Faults {
     if can_happen { faults } else { Vec::new() }

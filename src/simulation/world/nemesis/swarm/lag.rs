@@ -17,8 +17,9 @@ use elara_base::primitives::time::Instant;
 use crate::world::fault::{
     Fault, LinkChange, LinkFault, Partition, PartitionMode, PartitionShape, ScheduledFault, Target,
 };
+use crate::world::nemesis::swarm::choice::FaultChoice;
 use crate::world::nemesis::swarm::dice::Dice;
-use crate::world::nemesis::swarm::kinds::FaultChoice;
+use crate::world::nemesis::swarm::kinds::SwarmKind;
 
 /// The fault that delays all messages from the first target to the second. There are two, for the
 /// scenarios that allow only partitions, or only faults of links.
@@ -63,12 +64,12 @@ fn uneven(dice: &Dice<'_>, delay: Delay, is_inward: bool) -> Vec<ScheduledFault>
 /// so nothing comes before it.
 pub fn surround(
     faults: &mut Vec<ScheduledFault>,
-    kind: FaultChoice,
+    choice: FaultChoice,
     dice: &Dice<'_>,
     has_trigger: bool,
 ) {
     let (delay, first): (Delay, _) =
-        (if kind.name == "clog" { clog } else { slow_link }, faults.len());
+        (if choice.kind == SwarmKind::Clog { clog } else { slow_link }, faults.len());
     faults.extend(uneven(dice, delay, true));
     let span = dice.length / 12;
     if !has_trigger && !span.is_zero() {
@@ -79,5 +80,5 @@ pub fn surround(
         let fault = delay(dice.target(), Target::of(&dice.others()), span);
         faults.push(ScheduledFault::new(Instant::ZERO, fault).lasting(Some(span)));
     }
-    kind.fit(&mut faults[first..]);
+    choice.fit(&mut faults[first..]);
 }

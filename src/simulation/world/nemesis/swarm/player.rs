@@ -18,6 +18,7 @@ use crate::world::cluster::NodeName;
 use crate::world::fault::{Fault, MachineFault, ScheduledFault, Target, Trigger, TriggerSign};
 use crate::world::nemesis::swarm::dice::Dice;
 use crate::world::nemesis::swarm::kinds::VictimCount;
+use crate::world::nemesis::swarm::overtime::{FailoverSearch, Overtime};
 use crate::world::nemesis::swarm::round::{self, Cue, RoundStep, StepLength, Victims};
 use crate::world::nemesis::swarm::{Swarm, lag, stream_of};
 use crate::world::nemesis::{STREAM_IDS_PER_GENERATOR, swizzle};
@@ -38,6 +39,8 @@ pub struct ClusterView<'a> {
     pub former_leader: Option<NodeId>,
     /// When the last leader was elected, if there ever was one.
     pub elected: Option<Instant>,
+    /// When the leader of a group last became another node.
+    pub failed_over: Option<Instant>,
     /// The latest invocation of an update that has succeeded.
     pub updated: Option<Instant>,
     /// Each client that is at work has had an answer to an operation from this time or later.
@@ -66,6 +69,10 @@ pub struct RoundPlayer {
     stream: Stream,
     wait: Wait,
     reaction: Duration,
+    /// The reaction time stays near this.
+    guess: Duration,
+    /// `None` when the end of the window is final.
+    overtime: Option<Overtime>,
     rounds_played: u32,
     /// The rest of the current round.
     steps: VecDeque<RoundStep>,
@@ -78,7 +85,7 @@ pub struct RoundPlayer {
     /// Whether a node may have stopped itself for a disk error in this round.
     needs_repair: bool,
     /// The span of a fault by which the reaction time is being measured.
-    probe: Option<(Instant, Instant)>,
+    measuring: Option<(Instant, Instant)>,
     /// The triggers that have not come in time, and for which a fault may still wait.
     overdue: Vec<Trigger>,
     next_stream_id: u64,
@@ -90,13 +97,15 @@ impl RoundPlayer {
             stream: stream_of(swarm.seed, "the player"),
             wait: Wait::Recovery(swarm.scope.window.from),
             reaction: swarm.scope.reaction(),
+            guess: swarm.scope.reaction(),
+            overtime: swarm.may_probe().then(|| Overtime::new(swarm.scope.window.from)),
             rounds_played: 0,
             steps: VecDeque::new(),
             victims: Vec::new(),
             lengths: Default::default(),
             busy_until: Instant::ZERO,
             needs_repair: false,
-            probe: None,
+            measuring: None,
             overdue: Vec::new(),
             next_stream_id: 2 * STREAM_IDS_PER_GENERATOR,
             swarm,
@@ -107,6 +116,14 @@ impl RoundPlayer {
     /// time until the next look. The faults are due later, and within the window.
     pub fn look(&mut self, view: &ClusterView<'_>) -> (Vec<ScheduledFault>, Duration) {
         self.measure_reaction(view);
+        if let Some(overtime) = &self.overtime
+            && let FailoverSearch::Over(took) = overtime.review(view, &mut self.swarm.scope.window)
+        {
+            self.overtime = None;
+            if let Some(took) = took.filter(|took| *took > self.guess) {
+                (self.guess, self.reaction) = (took, took);
+            }
+        }
         let mut faults = match self.wait {
             Wait::Recovery(due) | Wait::Step(due) | Wait::Strike(due, _) if view.now < due => {
                 Vec::new()
@@ -126,20 +143,29 @@ impl RoundPlayer {
             self.next_stream_id += 1;
         }
         swizzle::expand(&mut faults, self.swarm.seed, &scope.cluster, scope.window.to);
-        faults.retain(|fault| fault.at < scope.window.to);
 
         let (Wait::Recovery(due) | Wait::Step(due) | Wait::Strike(due, _)) = self.wait;
         let pause = match due.since(view.now) {
             _ if due < view.now => self.reaction / 16,
-            left if self.probe.is_some() => left.min(self.reaction / 16),
+            left if self.measuring.is_some() => left.min(self.reaction / 16),
             left => left,
         };
-        (faults, pause + Duration::from_nanos(2 + self.stream.below(10_000)))
+        let pause = pause + Duration::from_nanos(2 + self.stream.below(10_000));
+        if let Some(overtime) = &mut self.overtime {
+            overtime.keep_open(&mut self.swarm.scope.window, &faults, view.now + pause);
+        }
+        faults.retain(|fault| fault.at < self.end());
+        (faults, pause)
+    }
+
+    /// The start of the quiet phase. A look may postpone it.
+    pub const fn end(&self) -> Instant {
+        self.swarm.scope.window.to
     }
 
     /// A cluster has reacted when it has a new leader or, if it shows none, takes updates again.
     fn measure_reaction(&mut self, view: &ClusterView<'_>) {
-        let Some((from, to)) = self.probe else { return };
+        let Some((from, to)) = self.measuring else { return };
         let took = if view.elected.or(view.updated) > Some(from) {
             view.now.since(from)
         } else if to <= view.now {
@@ -147,9 +173,8 @@ impl RoundPlayer {
         } else {
             return;
         };
-        let guess = self.swarm.scope.reaction();
-        self.reaction = ((self.reaction + took) / 2).clamp(guess / 2, guess * 8);
-        self.probe = None;
+        self.reaction = ((self.reaction + took) / 2).clamp(self.guess / 2, self.guess * 8);
+        self.measuring = None;
     }
 
     /// Begins the next round when the clients are served again, or have had their time.
@@ -179,8 +204,10 @@ impl RoundPlayer {
 
     fn begin_round(&mut self, view: &ClusterView<'_>) {
         let Swarm { rounds, outage, choices, .. } = &self.swarm;
-        let special = match self.rounds_played {
-            0 => outage.clone().map(|(round, _)| round),
+        let probe = self.overtime.as_mut().and_then(Overtime::next_probe);
+        let special = match (probe, self.rounds_played) {
+            (Some(length), _) => round::probe(choices, length, &mut self.stream),
+            (_, 0) => outage.clone().map(|(round, _)| round),
             _ if view.has_struck => None,
             _ => round::fallback(choices, &mut self.stream),
         };
@@ -218,7 +245,7 @@ impl RoundPlayer {
         self.lengths =
             (length, faults.iter().filter_map(|it| it.lasts).fold(length, Duration::max));
         self.wait = Wait::Strike(view.now + faults[0].at.since(Instant::ZERO), step);
-        self.probe = None;
+        self.measuring = None;
         faults
     }
 
@@ -252,7 +279,7 @@ impl RoundPlayer {
     fn await_strike(&mut self, due: Instant, step: RoundStep, view: &ClusterView<'_>) {
         let (length, longest) = self.lengths;
         let Some((began, nodes)) = view.strike else {
-            let may_wait = step.trigger.is_some() || step.strike.family == "power-failure";
+            let may_wait = step.trigger.is_some() || step.strike.cuts_power();
             if !may_wait || due + self.strike_patience() <= view.now {
                 self.wait = match step.trigger {
                     Some(trigger) if view.is_armed => {
@@ -270,12 +297,15 @@ impl RoundPlayer {
         if self.victims.is_empty() {
             self.victims = nodes.to_vec();
         }
+        if let (Some(overtime), StepLength::Probe(_)) = (&mut self.overtime, step.length) {
+            overtime.on_probe(began, length);
+        }
         let needs_failover = self.swarm.pool.len() >= 3
             && self.victims.len() == 1
             && (step.victims == Victims::Leader
                 || view.elected.is_none() && view.updated.is_some());
         if needs_failover && step.strike.silences() && self.busy_until <= began {
-            self.probe = Some((began, began + length));
+            self.measuring = Some((began, began + length));
         }
         self.busy_until = self.busy_until.max(began + longest);
         let soon = self.reaction / (1 << self.stream.below(8));
@@ -294,6 +324,7 @@ impl RoundPlayer {
         let (mut nodes, victims) = match step.strike.count {
             VictimCount::All | VictimCount::Drawn => return exposed(),
             VictimCount::Majority => (exposed(), Victims::Majority),
+            _ if matches!(step.length, StepLength::Probe(_)) => (exposed(), step.victims),
             _ => (self.swarm.pool.clone(), step.victims),
         };
         let last = self.victims.last();
@@ -327,6 +358,7 @@ impl RoundPlayer {
             StepLength::Below => (reaction / 8, reaction),
             StepLength::Near => (reaction, reaction * 5 / 2),
             StepLength::Above => (reaction * 5 / 2, reaction * 8),
+            StepLength::Probe(length) => return self.stream.duration(length, length * 9 / 8),
             StepLength::Outage => {
                 let (_, whole) = self.swarm.outage.as_ref().expect("the round is its outage");
                 let left = scope.window.to.since(now);

@@ -1,9 +1,11 @@
 //! A round: a few faults that belong together. Each step says who is struck, when, by what, and for
-//! how long. Most rounds are drawn step by step; `failover.rs` has two that set a scene first.
+//! how long. Most rounds are drawn step by step; `failover.rs` and `command.rs` set a scene first.
 
+mod command;
 mod failover;
 
 use std::fmt;
+use std::time::Duration;
 
 use elara_base::node::disk::DiskAction;
 use elara_base::primitives::random::Stream;
@@ -11,9 +13,10 @@ use elara_base::primitives::role::Role;
 use elara_base::system::deployment::TCP_DATA;
 
 use crate::world::fault::{Trigger, TriggerSign};
+use crate::world::nemesis::swarm::SwarmScope;
+use crate::world::nemesis::swarm::choice::FaultChoice;
 use crate::world::nemesis::swarm::dice::choose;
-use crate::world::nemesis::swarm::kinds::{FaultChoice, VictimCount};
-use crate::world::nemesis::swarm::{ANNOUNCED, SwarmScope};
+use crate::world::nemesis::swarm::kinds::{SwarmKind, VictimCount};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RoundPlan {
@@ -71,6 +74,8 @@ pub enum StepLength {
     Above,
     /// So long that retries run out.
     Outage,
+    /// This long, to measure that time.
+    Probe(Duration),
 }
 
 impl RoundStep {
@@ -90,9 +95,9 @@ fn pick(
 
 /// A round that takes all servers of a kind away, while their users live on.
 pub fn outage(choices: &[FaultChoice], stream: &mut Stream) -> Option<RoundPlan> {
-    let weight = |it: &FaultChoice| match it.name {
-        "crash" => 8,
-        "stop" | "isolate" | "freeze" | "pause" => 1,
+    let weight = |it: &FaultChoice| match it.kind {
+        SwarmKind::Crash => 8,
+        SwarmKind::Stop | SwarmKind::Isolate | SwarmKind::Freeze | SwarmKind::Pause => 1,
         _ => 0,
     };
     let strike = pick(choices, weight, stream)?;
@@ -100,9 +105,27 @@ pub fn outage(choices: &[FaultChoice], stream: &mut Stream) -> Option<RoundPlan>
     Some(RoundPlan { steps: vec![step] })
 }
 
+pub const fn weight_as_probe(choice: &FaultChoice) -> u64 {
+    match choice.kind {
+        SwarmKind::Sides => 4,
+        SwarmKind::Crash | SwarmKind::Pause => 2,
+        SwarmKind::Isolate | SwarmKind::Freeze | SwarmKind::PowerFailureOfOne | SwarmKind::Stop => {
+            1
+        }
+        _ => 0,
+    }
+}
+
+/// A round that silences the leader for this long.
+pub fn probe(choices: &[FaultChoice], length: Duration, stream: &mut Stream) -> Option<RoundPlan> {
+    let strike = pick(choices, weight_as_probe, stream)?;
+    let step = RoundStep::plain(strike, Victims::Leader, StepLength::Probe(length), stream.word());
+    Some(RoundPlan { steps: vec![step] })
+}
+
 /// A round for a run whose own rounds have had no effect: a common fault that waits for nothing.
 pub fn fallback(choices: &[FaultChoice], stream: &mut Stream) -> Option<RoundPlan> {
-    let weight = |it: &FaultChoice| if ANNOUNCED.contains(&it.name) { 0 } else { it.weight.pow(3) };
+    let weight = |it: &FaultChoice| if it.must_be_announced() { 0 } else { it.weight.pow(3) };
     let strike = pick(choices, weight, stream)?;
     Some(RoundPlan {
         steps: vec![RoundStep::plain(strike, Victims::Any, StepLength::Near, stream.word())],
@@ -133,6 +156,12 @@ pub fn draw_all(
         // A run of programs has too few rounds to spend half of them on this.
         let times = if scope.has_programs() { 1 } else { rounds.len() };
         rounds.extend((0..times).filter_map(|_| composer.failover()));
+    }
+    for command in choices.iter().filter(|choice| choice.is_command()) {
+        for _ in 0..choose(composer.stream, &[(0, 1), (1 + count / 3, 2), (1 + count, 1)]) {
+            let position = composer.stream.below(rounds.len() as u64 + 1) as usize;
+            rounds.insert(position, composer.interrupted_command(*command));
+        }
     }
     rounds
 }
@@ -190,7 +219,7 @@ impl Composer<'_> {
                 choose(self.stream, &[(Cue::AtOnce, 1), (Cue::Meanwhile, 4), (Cue::Afterwards, 4)]);
         }
         // These are not due at the beginning of their step.
-        if !["swizzle", "restore"].contains(&strike.name) {
+        if ![SwarmKind::Swizzle, SwarmKind::Restore].contains(&strike.kind) {
             step.trigger = self.trigger(strike, before);
         }
         let is_reaction = matches!(
@@ -220,7 +249,7 @@ impl Composer<'_> {
             return RoundStep { victims: Victims::Each, ..step };
         }
         // A node that returns with its memory then gets messages from before it went away.
-        let keeps_memory = ["pause", "freeze"].contains(&strike.name);
+        let keeps_memory = [SwarmKind::Pause, SwarmKind::Freeze].contains(&strike.kind);
         let eighths = if keeps_memory { 6 } else { 1 };
         if is_few && self.stream.below(8) < eighths {
             step.lag = pick(self.choices, |it| it.delays().into(), self.stream);
@@ -235,7 +264,7 @@ impl Composer<'_> {
             VictimCount::All | VictimCount::Drawn => return Victims::All,
             VictimCount::Majority => return Victims::Majority,
             VictimCount::One => (0, 0),
-            VictimCount::Few if strike.name == "sides" => (8, 0),
+            VictimCount::Few if strike.kind == SwarmKind::Sides => (8, 0),
             VictimCount::Few => (1, 0),
             VictimCount::Any => (1, 1),
         };
@@ -250,7 +279,7 @@ impl Composer<'_> {
             (Victims::Minority, few),
             (Victims::Majority, many),
             // Only a kill of all shows whether anything is on disk, and not just in other replicas.
-            (Victims::All, many * if strike.name == "crash" { 10 } else { 4 }),
+            (Victims::All, many * if strike.kind == SwarmKind::Crash { 10 } else { 4 }),
         ];
         choose(self.stream, &weights)
     }
@@ -278,8 +307,7 @@ impl Composer<'_> {
     fn trigger(&mut self, strike: FaultChoice, before: Option<&RoundStep>) -> Option<Trigger> {
         let scope = self.scope;
         let deposes = before.is_some_and(|it| {
-            (it.strike.silences() || it.strike.family == "partition")
-                && it.victims != Victims::Follower
+            (it.strike.silences() || it.strike.is_partition) && it.victims != Victims::Follower
         });
         let after_loss_of = |role| u64::from(deposes && scope.shows(role));
         let (servers, claims) =
@@ -332,6 +360,9 @@ impl fmt::Display for RoundPlan {
 impl fmt::Display for RoundStep {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let victims = match self.victims {
+            _ if self.strike.count == VictimCount::Drawn && self.strike.stated().is_some() => {
+                "as stated"
+            }
             _ if self.strike.count == VictimCount::Drawn => "random nodes",
             Victims::Leader => "the leader",
             Victims::Follower => "a follower",
@@ -350,7 +381,7 @@ impl fmt::Display for RoundStep {
             StepLength::Below => "short",
             StepLength::Near => "medium",
             StepLength::Above => "long",
-            StepLength::Outage => "very long",
+            StepLength::Outage | StepLength::Probe(_) => "very long",
         };
         let lag = self.lag.map(|lag| format!(" and {}", lag.name)).unwrap_or_default();
         write!(f, "{}{lag} ({victims}, {length}", self.strike.name)?;

@@ -11,7 +11,8 @@
 //! Source: Ongaro and Ousterhout 2014, figure 8; Lamport 2001, section 2.4.
 
 use crate::world::fault::Trigger;
-use crate::world::nemesis::swarm::kinds::{FaultChoice, VictimCount};
+use crate::world::nemesis::swarm::choice::FaultChoice;
+use crate::world::nemesis::swarm::kinds::{SwarmKind, VictimCount};
 use crate::world::nemesis::swarm::round::{
     Composer, RoundPlan, RoundStep, StepLength, Victims, pick,
 };
@@ -19,10 +20,10 @@ use crate::world::nemesis::swarm::round::{
 impl Composer<'_> {
     /// `None` if the scenario does not allow its partition.
     pub(super) fn failover(&mut self) -> Option<RoundPlan> {
-        let weight = |it: &FaultChoice| match it.name {
-            "power-failure-of-one" => 4,
-            "reconfigure" | "sides" => 2,
-            "crash" | "pause" => 1,
+        let weight = |it: &FaultChoice| match it.kind {
+            SwarmKind::PowerFailureOfOne => 4,
+            SwarmKind::Reconfigure | SwarmKind::Sides => 2,
+            SwarmKind::Crash | SwarmKind::Pause => 1,
             _ => 0,
         };
         let strike = pick(self.choices, weight, self.stream)?;
@@ -30,7 +31,7 @@ impl Composer<'_> {
         let steps = match strike.strike.count {
             // The request reaches a leader that does not know yet that it is in a minority.
             VictimCount::Drawn => {
-                vec![self.named("sides", Victims::Minority, StepLength::Near)?, strike]
+                vec![self.of_kind(SwarmKind::Sides, Victims::Minority, StepLength::Near)?, strike]
             }
             _ if self.one_in(3) => self.contested(strike)?,
             _ => self.interrupted(strike)?,
@@ -42,7 +43,7 @@ impl Composer<'_> {
     /// have voted for it, or the strike hits whoever gets further.
     fn interrupted(&mut self, strike: RoundStep) -> Option<Vec<RoundStep>> {
         let side = if self.one_in(4) { Victims::Minority } else { Victims::Leader };
-        let cut = self.named("sides", side, StepLength::Near)?;
+        let cut = self.of_kind(SwarmKind::Sides, side, StepLength::Near)?;
         let upon = |it, step| RoundStep { victims: Victims::There, trigger: Some(it), ..step };
         let strike = if strike.strike.restarts() && !self.one_in(4) {
             RoundStep { victims: Victims::Next, length: StepLength::Moment, ..strike }
@@ -56,14 +57,19 @@ impl Composer<'_> {
 
     /// The strike hits the voter, which returns to requests from both sides.
     fn contested(&mut self, strike: RoundStep) -> Option<Vec<RoundStep>> {
-        let slow = self.named("slower", Victims::All, StepLength::Above);
-        let bridge = self.named("bridge", Victims::Follower, StepLength::Above)?;
+        let slow = self.of_kind(SwarmKind::Slower, Victims::All, StepLength::Above);
+        let bridge = self.of_kind(SwarmKind::Bridge, Victims::Follower, StepLength::Above)?;
         Some(slow.into_iter().chain([bridge, strike]).collect())
     }
 
     /// A step of this kind of fault, if the scenario allows it.
-    fn named(&mut self, name: &str, victims: Victims, length: StepLength) -> Option<RoundStep> {
-        let kind = self.choices.iter().find(|it| it.name == name)?;
-        Some(RoundStep::plain(*kind, victims, length, self.stream.word()))
+    fn of_kind(
+        &mut self,
+        kind: SwarmKind,
+        victims: Victims,
+        length: StepLength,
+    ) -> Option<RoundStep> {
+        let choice = self.choices.iter().find(|choice| choice.kind == kind)?;
+        Some(RoundStep::plain(*choice, victims, length, self.stream.word()))
     }
 }

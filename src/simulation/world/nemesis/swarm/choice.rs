@@ -1,0 +1,223 @@
+//! The kinds of faults that can happen in one scenario, with their weights and their traits.
+
+use elara_base::system::deployment::ASSUMPTIONS;
+
+use crate::world::assumptions::exclusion_reason;
+use crate::world::fault::{Fault, Intervention, MachineFault, ScheduledFault, Target};
+use crate::world::nemesis::swarm::dice::{Dice, instantaneous, millis};
+use crate::world::nemesis::swarm::kinds::{KINDS, SwarmKind, VictimCount};
+use crate::world::nemesis::swarm::{DEFAULT_KINDS, IN_FLIGHT, SwarmScope, USUAL_KINDS};
+
+/// The weight of each fault point of a system, and of each stated fault.
+const OWN_WEIGHT: u64 = 10;
+
+/// A kind that a scenario names weighs about this much, unless all others together weigh less.
+const FAIR_WEIGHT: u64 = 12;
+
+/// A kind of fault that can happen in a scenario.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct FaultChoice {
+    pub kind: SwarmKind,
+    /// Its name in scenarios and reports.
+    pub name: &'static str,
+    /// The [name](Fault::kind) of its faults in a schedule.
+    pub family: &'static str,
+    pub weight: u64,
+    pub count: VictimCount,
+    pub is_partition: bool,
+    /// The fate of messages in flight, if the scenario allows its partitions only one.
+    keeps_in_flight: Option<bool>,
+}
+
+/// The stated faults and the named kinds, if they can happen and the assumptions allow them.
+///
+/// This is the only filter of random faults, for sweeps and property tests alike.
+pub fn choices(scope: &SwarmScope, named: &[&str]) -> Vec<FaultChoice> {
+    let (relies_on, usual) = match scope.servers {
+        Some(_) => (ASSUMPTIONS, USUAL_KINDS),
+        None => (scope.system.relies_on, scope.system.survives),
+    };
+    let has_defaults = named.contains(&DEFAULT_KINDS);
+    let only = [named, if has_defaults { usual } else { &[] }].concat();
+    let in_flight = IN_FLIGHT.iter().filter(|(name, _)| only.contains(name));
+    let in_flight: Vec<bool> = in_flight.map(|(_, keeps)| *keeps).collect();
+    let fit = |(mut choice, example): (FaultChoice, Fault)| {
+        let is_listed =
+            has_defaults && usual.is_empty() || only.iter().any(|name| choice.is_called(name));
+        if !is_listed && choice.stated().is_none() {
+            choice.keeps_in_flight = match in_flight[..] {
+                [keeps] if choice.is_partition => Some(keeps),
+                [_, _] if choice.is_partition => None,
+                _ => return None,
+            };
+        }
+        exclusion_reason(relies_on, &example).is_none().then_some(choice)
+    };
+    let mut choices: Vec<_> = FaultChoice::all(scope).filter_map(fit).collect();
+    // Programs name the usual kinds, whose weights are balanced already.
+    if named != USUAL_KINDS {
+        share_fairly(&mut choices, named);
+    }
+    choices
+}
+
+/// Raises the weight of each named kind that others would crowd out.
+fn share_fairly(choices: &mut [FaultChoice], named: &[&str]) {
+    for name in named {
+        let (own, others): (Vec<_>, Vec<_>) =
+            choices.iter_mut().partition(|choice| choice.is_called(name));
+        let [total, rest]: [u64; 2] =
+            [&own, &others].map(|some| some.iter().map(|choice| choice.weight).sum());
+        for choice in own {
+            choice.weight *= (rest.min(FAIR_WEIGHT) / total).max(1);
+        }
+    }
+}
+
+impl FaultChoice {
+    /// All of them, each with an example.
+    fn all(scope: &SwarmScope) -> impl Iterator<Item = (Self, Fault)> {
+        let builtin =
+            KINDS.iter().map(|&(kind, name, weight, count, _)| (kind, name, weight, count));
+        let points = scope
+            .system
+            .fault_points
+            .iter()
+            .map(|&name| (SwarmKind::Point, name, OWN_WEIGHT, VictimCount::Any));
+        let stated = scope.stated.iter().enumerate().map(|(index, fault)| {
+            let kind = match fault {
+                Fault::Administer { .. } => SwarmKind::Administer,
+                Fault::Machine {
+                    effect: MachineFault::Kernel(Intervention::Execute(_)), ..
+                } => SwarmKind::Execute,
+                _ => SwarmKind::Stated,
+            };
+            let count = if fault.targets() == [&Target::Any] {
+                VictimCount::One
+            } else {
+                VictimCount::Drawn
+            };
+            (kind(index), fault.kind(), OWN_WEIGHT, count)
+        });
+        let nodes = scope.cluster.exposed();
+        builtin.chain(points).chain(stated).filter_map(move |(kind, name, weight, count)| {
+            let (family, is_partition, keeps_in_flight) = Default::default();
+            let choice = Self { kind, name, family, weight, count, is_partition, keeps_in_flight };
+            let mut dice = Dice::new(scope, 0, nodes.get(..1)?, millis(1));
+            let example = choice.draw(&mut dice).into_iter().next()?.fault;
+            let is_partition = matches!(example, Fault::Partition(_));
+            Some((Self { family: example.kind(), is_partition, ..choice }, example))
+        })
+    }
+
+    fn is_called(&self, name: &str) -> bool {
+        self.name == name || self.family == name
+    }
+
+    /// Its index among the faults that the scenario states.
+    pub const fn stated(&self) -> Option<usize> {
+        match self.kind {
+            SwarmKind::Administer(index) | SwarmKind::Execute(index) | SwarmKind::Stated(index) => {
+                Some(index)
+            }
+            _ => None,
+        }
+    }
+
+    /// The faults of one strike; there are none if it cannot happen in this scenario.
+    pub fn draw(&self, dice: &mut Dice<'_>) -> Vec<ScheduledFault> {
+        let mut faults = match (KINDS.iter().find(|(kind, ..)| *kind == self.kind), self.stated()) {
+            (Some((.., draw)), _) => draw(dice),
+            (None, None) => dice.lasting(MachineFault::Point(self.name).on(dice.target())),
+            (None, Some(index)) => {
+                let mut fault = dice.scope.stated[index].clone();
+                if self.count == VictimCount::One {
+                    *fault.targets_mut()[0] = dice.target();
+                }
+                match fault {
+                    Fault::Machine {
+                        effect: MachineFault::Kernel(Intervention::PauseProcess(_)),
+                        ..
+                    } => dice.lasting(fault),
+                    _ => instantaneous(fault),
+                }
+            }
+        };
+        self.fit(&mut faults);
+        faults
+    }
+
+    /// Gives partitions the only fate of messages in flight that the scenario allows.
+    pub fn fit(&self, faults: &mut [ScheduledFault]) {
+        for ScheduledFault { fault, .. } in faults {
+            if let (Fault::Partition(partition), Some(keeps)) = (fault, self.keeps_in_flight) {
+                partition.keeps_in_flight = keeps;
+            }
+        }
+    }
+
+    /// Whether its victims are of the whole cluster, even if a seed takes them from one kind of server.
+    pub const fn strikes_any_kind(&self) -> bool {
+        matches!(self.count, VictimCount::All | VictimCount::Majority | VictimCount::Drawn)
+    }
+
+    /// A run takes its administrators and the bounds of its checkers from the schedule, before it
+    /// begins. So a seed with such a kind has some of its faults at fixed times too.
+    pub const fn must_be_announced(&self) -> bool {
+        matches!(
+            self.kind,
+            SwarmKind::Reconfigure | SwarmKind::ClockBound | SwarmKind::Administer(_)
+        )
+    }
+
+    pub const fn is_command(&self) -> bool {
+        matches!(self.kind, SwarmKind::Administer(_) | SwarmKind::Execute(_))
+    }
+
+    pub const fn cuts_power(&self) -> bool {
+        matches!(
+            self.kind,
+            SwarmKind::PowerFailureOfOne
+                | SwarmKind::PowerFailureOfMajority
+                | SwarmKind::PowerFailureOfAll
+        )
+    }
+
+    /// Whether its victims start anew.
+    pub const fn restarts(&self) -> bool {
+        self.cuts_power()
+            || matches!(
+                self.kind,
+                SwarmKind::Crash | SwarmKind::Stop | SwarmKind::Wipe | SwarmKind::Damage
+            )
+    }
+
+    /// Whether the other nodes hear nothing of its victims.
+    pub const fn silences(&self) -> bool {
+        self.restarts()
+            || matches!(
+                self.kind,
+                SwarmKind::Pause | SwarmKind::Freeze | SwarmKind::Sides | SwarmKind::Isolate
+            )
+    }
+
+    /// Whether it makes the messages of its victims late.
+    pub const fn delays(&self) -> bool {
+        matches!(self.kind, SwarmKind::Clog | SwarmKind::SlowLink)
+    }
+
+    /// How often it prepares a strike: it leaves its victims running, but behind or with a weak spot.
+    pub const fn weight_as_weakness(&self) -> u64 {
+        match self.kind {
+            SwarmKind::Sides | SwarmKind::Slower | SwarmKind::Point => 3,
+            SwarmKind::Link | SwarmKind::ClockStep => 2,
+            SwarmKind::Bridge
+            | SwarmKind::Pairs
+            | SwarmKind::Clog
+            | SwarmKind::SlowLink
+            | SwarmKind::Stalled
+            | SwarmKind::SyncFailure => 1,
+            _ => 0,
+        }
+    }
+}

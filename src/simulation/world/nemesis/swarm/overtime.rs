@@ -1,0 +1,101 @@
+//! Prolongs a run of real servers until it has seen a failover.
+//!
+//! A run begins with faults of seconds, but the default timeouts of many servers are 15 to 30 s. So
+//! if the leader has not changed by the end of the window, ever longer faults silence it:
+//!
+//! ```text
+//!   rounds         probes                                          rounds at the cluster's pace
+//!   = == = == |    ======   ===================   ==========|===   ==========   ===============
+//!             the planned end                       a new leader
+//! ```
+//!
+//! A run that has its failover in time is not changed. Idle virtual time is cheap.
+
+use std::time::Duration;
+
+use elara_base::primitives::time::Instant;
+
+use crate::world::fault::{Fault, MachineFault, ScheduledFault};
+use crate::world::nemesis::FaultWindow;
+use crate::world::nemesis::swarm::ClusterView;
+
+/// The lengths of the probes, in seconds. A cluster that outlasts them may have no failover at all.
+const PROBES: [u64; 3] = [6, 20, 64];
+
+/// After a slow failover, rounds go on for this many times its length.
+const FAILOVERS: u32 = 5;
+
+pub struct Overtime {
+    /// The start of the planned window.
+    start: Instant,
+    has_begun: bool,
+    probes: usize,
+    /// The start of the latest probe, and its planned length.
+    probe: Option<(Instant, Duration)>,
+    /// Some faults depend on the end of the window as soon as they begin this close to it. A replay
+    /// knows the final end from its start, so a provisional one must stay further away.
+    margin: Duration,
+}
+
+/// The state of the search for a failover.
+pub enum FailoverSearch {
+    Open,
+    /// With the time that the failover took, if a probe has caused it.
+    Over(Option<Duration>),
+}
+
+impl Overtime {
+    pub const fn new(start: Instant) -> Self {
+        Self { start, has_begun: false, probes: 0, probe: None, margin: Duration::ZERO }
+    }
+
+    /// The length of the next probe, if that is due instead of a round.
+    pub fn next_probe(&mut self) -> Option<Duration> {
+        self.probes += usize::from(self.has_begun);
+        PROBES.get(self.probes.checked_sub(1)?).copied().map(Duration::from_secs)
+    }
+
+    pub const fn on_probe(&mut self, began: Instant, length: Duration) {
+        self.probe = Some((began, length));
+    }
+
+    /// Ends the search if the leader has changed, or if all probes are used up.
+    pub fn review(&self, view: &ClusterView<'_>, window: &mut FaultWindow) -> FailoverSearch {
+        let Some(changed) = view.failed_over.filter(|at| *at > self.start) else {
+            return if self.probes > PROBES.len() {
+                FailoverSearch::Over(None)
+            } else {
+                FailoverSearch::Open
+            };
+        };
+        let probe =
+            self.probe.filter(|&(began, length)| (began..began + length).contains(&changed));
+        FailoverSearch::Over(probe.map(|(began, length)| {
+            let took = changed.since(began);
+            let from = view.now.max(began + length);
+            *window = FaultWindow { from: view.now, to: window.to.max(from + FAILOVERS * took) };
+            took
+        }))
+    }
+
+    /// Moves the window so that it outlasts the next look, and all that may begin until then.
+    pub fn keep_open(
+        &mut self,
+        window: &mut FaultWindow,
+        faults: &[ScheduledFault],
+        next_look: Instant,
+    ) {
+        for scheduled in faults {
+            self.margin = self.margin.max(match &scheduled.fault {
+                Fault::PowerFailure(failure) => failure.aim,
+                Fault::Machine { effect: MachineFault::Disk(_), .. } => {
+                    scheduled.lasts.unwrap_or_default()
+                }
+                _ => Duration::ZERO,
+            });
+        }
+        let lack = (next_look + self.margin + Duration::from_millis(1)).since(window.to);
+        self.has_begun |= !lack.is_zero();
+        *window = FaultWindow { from: window.from + lack, to: window.to + lack };
+    }
+}
