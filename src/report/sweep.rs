@@ -422,6 +422,8 @@ mod tests {
         sweep.causes.clear();
         sweep.unknown_because.clear();
         sweep.unknown = 0;
+        assert!(render(&sweep, style).ends_with("; but no run failed over to another leader\n"));
+        sweep.exposure.leader_changes = Some(1);
         assert_eq!(render(&sweep, style), "coast seeds 1 to 100: as expected, all 80 runs\n");
     }
 
