@@ -57,12 +57,19 @@ pub fn commands(run: &str) -> Value {
     json!({ "run": run, "count": 1 })
 }
 
+fn assert_is_linearizable(place: &Place) {
+    let (report, code) = place.document("run s.json --trust --format json");
+    let has_held = report["held"].as_array().unwrap().contains(&"linearizability".into());
+    assert!(has_held && code == Some(0), "{report}");
+}
+
 #[test]
 fn a_server_that_syncs_is_ok_and_one_that_does_not_loses_a_write() {
     let faults = json!([{ "at": "1.9s", "power-failure": "db", "restart": "50ms" }]);
     let place =
         folder(&json!({ "faults": faults, "disk": { "survival": 0 }, "workload": { "keys": 8 } }));
-    expect(&place, 0, &["1 server", "the set-up is over", "linearizability"]);
+    expect(&place, 0, &["1 server", "the set-up is over"]);
+    assert_is_linearizable(&place);
     place.write("server.py", &place.read("server.py").replace("os.fsync", "id"));
     expect(&place, 1, &["(linearizability)"]);
 }
@@ -134,7 +141,7 @@ fn a_late_result_is_never_taken_for_that_of_the_next_operation() {
     let faults = json!([{ "at": "0.5s", "pause": "db", "for": "0.7s" }]);
     let place =
         folder(&json!({ "faults": faults, "workload": { "timeout": "300ms", "retry": "300ms" } }));
-    expect(&place, 0, &["linearizability"]);
+    assert_is_linearizable(&place);
 }
 
 #[test]
