@@ -54,15 +54,18 @@ fn the_failures_of_the_two_stories_fit_in_35_rows() {
 
 #[test]
 fn the_two_stories_say_what_happened_if_all_goes_well() {
-    for (name, told) in [
+    for (name, sentence) in [
         ("west-coast-partition", "the clients in west get no write acknowledged for 60.2"),
         ("total-power-failure", "every node has restarted and replayed its log"),
     ] {
         let text = elara(&format!("run {name}"));
         assert!(text.starts_with("Ok: ") && text.lines().count() <= 35, "{text}");
         let words = text.split_whitespace().collect::<Vec<_>>().join(" ");
-        assert!(words.contains(told) && words.contains("longest outage"), "{text}");
-        assert_eq!(words.contains("replayed"), told.contains("replayed"), "{text}");
+        assert!(words.contains(sentence) && words.contains("longest outage"), "{text}");
+        assert_eq!(words.contains("replayed"), sentence.contains("replayed"), "{text}");
+        let report: serde_json::Value =
+            elara(&format!("run {name} --format json")).parse().unwrap();
+        assert!(report["held"].as_array().unwrap().contains(&"durability".into()), "{report}");
     }
 }
 
