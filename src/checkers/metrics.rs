@@ -1,7 +1,8 @@
 //! The metrics of a run: outages, availability, latency, failover and failure detection.
 //!
-//! One [`Meter`] sees the events of each run, whatever its nodes are. Reports, sweeps and the
-//! checker `service-level` all read its result, and measure nothing themselves.
+//! One [`Meter`] sees the events of each run, whatever its nodes are. Reports and sweeps read its
+//! result. The checker `service-level` takes its outage from it, but counts timely answers itself,
+//! because it has another deadline and ends with the faults.
 
 mod detection;
 mod histogram;

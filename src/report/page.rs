@@ -151,7 +151,10 @@ impl<'a> SweepPage<'a> {
     /// The page of some sweeps, each with the runs of its causes' examples, if they are at hand.
     #[must_use]
     pub fn of(sweeps: &'a [SweepReport], examples: Vec<Vec<RunPage<'a>>>) -> Self {
-        let metrics = sweeps.chunks(1).map(|one| cells(&one[0], &all_metrics(one))).collect();
+        let metrics = sweeps
+            .iter()
+            .map(|sweep| cells(sweep, &all_metrics(std::slice::from_ref(sweep))))
+            .collect();
         Self { sweep: sweeps, examples, metrics, plot: plot::of_sweeps(sweeps) }
     }
 }

@@ -299,7 +299,8 @@ pub struct Overview {
     pub lesson: Option<Lesson>,
     /// The checkers that could not decide.
     pub undecided: Vec<&'static str>,
-    /// The built-in checkers that the system does not declare. Most are about other kinds of systems.
+    /// The built-in checkers that the system does not declare. Most are about other kinds of
+    /// systems.
     pub undeclared: Vec<&'static str>,
     /// The number of failed operations, by reason.
     pub failed: SortedMap<&'static str, u64>,

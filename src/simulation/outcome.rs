@@ -298,7 +298,8 @@ pub struct FaultSpan {
 }
 
 impl FaultSpan {
-    /// The start and the end of each period in which it was on. Only a flapping partition has several.
+    /// The start and the end of each period in which it was on. Only a flapping partition has
+    /// several.
     pub(crate) fn active_periods(&self) -> impl Iterator<Item = (Instant, Instant)> {
         let flapping = match &self.fault {
             Fault::Partition(partition) => partition.flapping,

@@ -8,8 +8,8 @@
 //! watch from 6               delete                progress 9   promises too much
 //! ```
 //!
-//! A store may spend revisions on other things, so a gap is wrong only if some answer shows a change
-//! in it. That answer may come before or after the gap. A watch that merely stalls is not noticed.
+//! A store may spend revisions on other things, so a gap is wrong only if an earlier or a later
+//! answer shows a change in it. A watch that merely stalls is not noticed.
 //!
 //! Source: the watch guarantees of etcd (ordered, unique, reliable, resumable, bookmarkable), in
 //! <https://etcd.io/docs/v3.5/learning/api_guarantees/>.

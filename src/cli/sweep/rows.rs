@@ -46,7 +46,8 @@ impl RowFile {
         Ok(Self { file, sweeps: Vec::new(), length: 0, early: SortedMap::new(), written: Ok(()) })
     }
 
-    /// Adds a run to the current sweep, if it is in its range. Rows are in the order of their seeds.
+    /// Adds a run to the current sweep, if it is in its range. Rows are in the order of their
+    /// seeds.
     pub fn add_run(&mut self, run: &RunReport, options: &SweepOptions) {
         if !options.remembered.contains(&run.seed) {
             self.push_early(run.seed);

@@ -23,7 +23,8 @@ pub struct DiskFault {
     pub bit_rot: Option<u32>,
     /// A write goes to another sector of the same file.
     pub misdirected_write: Option<Probability>,
-    /// The number of random sectors that become unreadable when the fault begins, until they are written again.
+    /// The number of random sectors that become unreadable when the fault begins, until they are
+    /// written again.
     pub latent_sectors: Option<u32>,
 }
 

@@ -223,12 +223,11 @@ impl Swarm {
         let victim = [*stream.pick(&self.pool).expect("a fault can happen")];
         let mut faults = Vec::new();
         let announced = || self.steps().filter(|step| step.strike.must_be_announced());
-        // Commands are processes, so they share the number.
+        // Each command starts a process, so the commands divide `ANNOUNCED_FAULTS` among them.
         let commands = announced().filter(|step| step.strike.is_command()).count();
         for step in announced() {
-            for _ in
-                0..ANNOUNCED_FAULTS.div_ceil(if step.strike.is_command() { commands } else { 1 })
-            {
+            let sharers = if step.strike.is_command() { commands } else { 1 };
+            for _ in 0..ANNOUNCED_FAULTS.div_ceil(sharers) {
                 let at = scope.window.from + stream.duration(Duration::ZERO, scope.span());
                 let mut dice = Dice::new(scope, step.variant, &victim, scope.reaction());
                 let drawn = step.strike.draw(&mut dice).into_iter();
@@ -246,7 +245,7 @@ impl Swarm {
             if let Fault::Machine { effect: MachineFault::Disk(disk), .. } = &mut fault {
                 disk.slower = disk.slower.min(Some(16));
             }
-            // Its end must be known when it begins.
+            // A disk needs the end of a fault at its start, and overtime may move the quiet phase.
             let lasts = scope.span().checked_sub(millis(1)).filter(|_| self.may_probe());
             faults.push(ScheduledFault::new(scope.window.from, fault).lasting(lasts));
         }

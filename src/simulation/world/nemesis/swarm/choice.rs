@@ -156,7 +156,8 @@ impl FaultChoice {
         }
     }
 
-    /// Whether its victims are of the whole cluster, even if a seed takes them from one kind of server.
+    /// Whether its victims are of the whole cluster, even if a seed takes them from one kind of
+    /// server.
     pub const fn strikes_any_kind(&self) -> bool {
         matches!(self.count, VictimCount::All | VictimCount::Majority | VictimCount::Drawn)
     }
@@ -206,7 +207,8 @@ impl FaultChoice {
         matches!(self.kind, SwarmKind::Clog | SwarmKind::SlowLink)
     }
 
-    /// How often it prepares a strike: it leaves its victims running, but behind or with a weak spot.
+    /// How often it prepares a strike: it leaves its victims running, but behind or with a weak
+    /// spot.
     pub const fn weight_as_weakness(&self) -> u64 {
         match self.kind {
             SwarmKind::Sides | SwarmKind::Slower | SwarmKind::Point => 3,

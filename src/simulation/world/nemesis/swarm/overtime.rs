@@ -9,7 +9,7 @@
 //!             the planned end                       a new leader
 //! ```
 //!
-//! A run that has its failover in time is not changed. Idle virtual time is cheap.
+//! A run that has its failover well before the planned end is not prolonged.
 
 use std::time::Duration;
 
