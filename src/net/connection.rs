@@ -10,6 +10,10 @@
 //! The timeout doubles only up to a second, as with `net.ipv4.tcp_rto_max_ms = 1000`. With the default of two minutes, a cluster
 //! would stay silent long after a partition, and most of a run would be spent on waiting.
 //!
+//! Between machines, a message of more than one Ethernet packet arrives in pieces, so a `recv` may
+//! return only a part of it. A segment for each packet would make large transfers expensive. So
+//! only the first segment of a flight is that small, and the later ones double.
+//!
 //! Source: RFC 9293, without congestion control, selective acknowledgements, urgent data and simultaneous opening.
 
 use std::io::ErrorKind;
@@ -18,7 +22,7 @@ use std::time::Duration;
 use elara_base::primitives::time::LocalTime;
 
 use crate::address::Route;
-use crate::halves::{Receiver, Sender};
+use crate::halves::{Receiver, SEGMENT_MAX, Sender};
 use crate::segment::{Content, Incarnation, TcpSegment};
 
 /// The default size of the send buffer, in bytes. Linux lets it grow to about this.
@@ -79,8 +83,9 @@ pub struct Settings {
     pub user_timeout: Option<Duration>,
     /// `None` unless `SO_KEEPALIVE` is set.
     pub keepalive: Option<Keepalive>,
-    /// Whether an acknowledgement may wait for data with which it can travel.
-    pub delays_acknowledgements: bool,
+    /// Whether the peer is on another machine. Then segments are smaller, and an acknowledgement
+    /// may wait for data with which it can travel.
+    pub is_remote: bool,
 }
 
 /// The wait for a response.
@@ -236,11 +241,13 @@ impl Connection {
         let must_send = std::mem::take(&mut self.must_send) || must_probe;
         self.start_timers(now);
         let sequence = if must_probe { self.sender.acknowledged } else { self.sender.next };
+        let in_flight = (sequence - self.sender.acknowledged).max(PACKET_BYTES) as usize;
+        let limit = if self.settings.is_remote { in_flight.min(SEGMENT_MAX) } else { SEGMENT_MAX };
         let content = match self.phase {
             Phase::Opening if must_send => Content::Open,
             Phase::HalfOpen if must_send => Content::Accept,
             Phase::Opening | Phase::HalfOpen | Phase::Closed => return None,
-            Phase::Open | Phase::TimeWait => match self.sender.piece(sequence) {
+            Phase::Open | Phase::TimeWait => match self.sender.piece(sequence, limit) {
                 (bytes, false) if bytes.is_empty() && !must_send => return None,
                 (bytes, is_last) => Content::Data { bytes, is_last },
             },
@@ -351,7 +358,7 @@ impl Connection {
         let Content::Data { bytes, is_last } = segment.content else { return };
         let is_in_order = segment.sequence == self.receiver.next;
         self.receiver.accept(segment.sequence, bytes, is_last);
-        let may_wait = self.settings.delays_acknowledgements
+        let may_wait = self.settings.is_remote
             && is_in_order
             && !self.receiver.is_finished()
             && self.receiver.next - self.acknowledged <= PACKET_BYTES;

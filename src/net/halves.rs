@@ -91,10 +91,11 @@ impl Sender {
         !self.buffer.is_empty() || self.is_closed() && !self.is_finished()
     }
 
-    /// The bytes of a segment with this sequence number, as far as the window allows, and whether the end follows them.
-    pub(crate) fn piece(&self, sequence: u64) -> (Vec<u8>, bool) {
+    /// At most `limit` bytes from this sequence number on, as far as the window allows, and whether
+    /// the end follows them.
+    pub(crate) fn piece(&self, sequence: u64, limit: usize) -> (Vec<u8>, bool) {
         assert!(sequence >= self.acknowledged, "acknowledged bytes are gone");
-        let room = SEGMENT_MAX.min(self.window_end.saturating_sub(sequence) as usize);
+        let room = limit.min(self.window_end.saturating_sub(sequence) as usize);
         let bytes = copy(&self.buffer, (sequence - self.acknowledged) as usize, room);
         let is_last = self.end == Some(sequence + bytes.len() as u64);
         (bytes, is_last)

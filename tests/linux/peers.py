@@ -1,9 +1,11 @@
-"""Prints what a client sees when its server is killed or stopped.
+"""Prints what a client sees when its server is killed or stopped, or sends a large answer.
 
 `serve` is the server, and `kill HOST` or `stop HOST` a client whose server elara strikes at 1 s.
 Without a host, the client forks its own server, and sends the signal itself.
 """
 import errno, os, select, signal, socket, struct, sys, time
+
+SO_MAX_PACING_RATE = 47
 
 def serve(door):
     links = []
@@ -11,7 +13,9 @@ def serve(door):
         link = door.accept()[0]
         links.append(link)
         wish = link.recv(1)
-        link.sendall({b"s": b"x" * 10, b"b": b"x" * 400_000}.get(wish, b""))
+        if wish == b"p" and sys.argv[1] != "serve":
+            link.setsockopt(socket.SOL_SOCKET, SO_MAX_PACING_RATE, 12_500_000)
+        link.sendall({b"s": b"x" * 10, b"k": b"x" * 1_000, b"p": b"x" * 20_000, b"b": b"x" * 400_000}.get(wish, b""))
         if wish == b"l":
             link.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
         if wish == b"h":
@@ -79,6 +83,14 @@ def stop():
         link.settimeout(10)
         show("late answer", lambda: link.recv(99))
 
+def pieces():
+    """Natively, loopback has the segments and the pace of Ethernet at 100 Mbit/s."""
+    for wish, size in (b"s", 10), (b"k", 1_000), (b"p", 20_000):
+        sizes = [len(connect(wish).recv(1 << 16)) for _ in range(100)]
+        show(f"a short read of {size} bytes", lambda: min(sizes) < size)
+    if server:
+        os.kill(server, signal.SIGKILL)
+
 if sys.argv[1] == "serve":
     serve(socket.create_server(("", 7000)))
 elif sys.argv[2:]:
@@ -86,5 +98,7 @@ elif sys.argv[2:]:
 else:
     with socket.create_server(("127.0.0.1", 0)) as door:
         address = door.getsockname()
+        if sys.argv[1] == "pieces":
+            door.setsockopt(socket.IPPROTO_TCP, socket.TCP_MAXSEG, 1460)
         server = os.fork() or serve(door)
 globals()[sys.argv[1]]()

@@ -57,3 +57,10 @@ fn the_kernel_of_a_paused_process_answers_and_a_frozen_machine_does_not() {
     assert_eq!(process, linux);
     assert!(freeze.iter().all(|line| !linux.contains(line)), "{freeze:?}");
 }
+
+#[test]
+fn only_a_message_of_several_ethernet_packets_arrives_in_pieces() {
+    let (linux, [elara]) = seen("pieces", [json!({ "at": "8s", "pause": "db" })]);
+    assert_eq!(elara, linux);
+    assert!(linux[2].ends_with("True"), "{linux:?}");
+}

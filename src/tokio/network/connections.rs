@@ -95,7 +95,7 @@ impl Network {
             connect_timeout: CONNECT_TIMEOUT,
             user_timeout: None,
             keepalive: None,
-            delays_acknowledgements: !self.host.owns(peer.ip()),
+            is_remote: !self.host.owns(peer.ip()),
         }
     }
 

@@ -129,7 +129,7 @@ impl Endpoint {
             connect_timeout: Duration::from_secs(waits.sum()),
             user_timeout: Some(user_timeout).filter(|timeout| !timeout.is_zero()),
             keepalive: self.common.is_on(SOL_SOCKET, libc::SO_KEEPALIVE).then(keepalive),
-            delays_acknowledgements: is_remote,
+            is_remote,
         }
     }
 
