@@ -128,6 +128,7 @@ pub fn visit(
 ) -> CrashReport {
     let mut tally = Tally::new(subject.name(), options);
     tally.visit_points(subject);
+    tally.visit_further(subject);
     tally.explain(explain);
     tally.go_on(subject, explain);
     tally.finish(&|_| {})

@@ -1,4 +1,5 @@
-//! The crash test of a command: its crash points, then second crashes, then its errors.
+//! The crash test of a command: the first states of its crash points, its errors, further states,
+//! and second crashes. So a test with little time has tried the likeliest mistakes of each kind.
 
 use std::path::{Path, PathBuf};
 
@@ -50,20 +51,16 @@ pub fn crash_test(commands: &Commands, options: &CrashOptions<'_>) -> Result<Cra
         let remark = "The check also fails if the program ends and nothing is lost, so the check itself may be wrong.";
         tally.report.remarks.push(remark.to_owned());
     }
-    tally.explain(&explain);
-    let mut usual: Vec<_> = tally.groups.iter().map(|it| it.diagnosis.finding.clone()).collect();
-    if options.has_second_life {
-        live_again(&run, commands.faults, &mut tally);
-    }
-    if options.crashes_recovery {
-        crash_recoveries(&run, &mut tally);
-    }
     if options.injects_errors {
+        tally.explain(&explain);
+        let mut usual: Vec<_> =
+            tally.groups.iter().map(|group| group.diagnosis.finding.clone()).collect();
         if options.shard.is_some() {
             // The mistakes of the other shards must not be blamed on errors either.
             let all = CrashOptions {
                 shard: None,
                 watch: &|_| {},
+                budget: 0,
                 goes_on: false,
                 known: &[],
                 ..*options
@@ -71,6 +68,15 @@ pub fn crash_test(commands: &Commands, options: &CrashOptions<'_>) -> Result<Cra
             usual = visit(&run, &all, &explain).groups.into_iter().map(|it| it.finding).collect();
         }
         inject_errors(&run, &usual, &mut tally);
+        tally.explain(&explain);
+    }
+    tally.visit_further(&run);
+    tally.explain(&explain);
+    if options.has_second_life {
+        live_again(&run, commands.faults, &mut tally);
+    }
+    if options.crashes_recovery {
+        crash_recoveries(&run, &mut tally);
     }
     tally.explain(&explain);
     tally.go_on(&run, &explain);

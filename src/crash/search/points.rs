@@ -33,7 +33,7 @@ pub(super) struct OpenPoint {
 }
 
 impl Tally<'_> {
-    /// Tests the first states of each crash point, and then its share of the budget.
+    /// Tests the first states of each crash point, and gives it its share of the budget.
     pub(super) fn visit_points(&mut self, subject: &dyn Subject) {
         let (options, all) = (self.options, ranked_points(subject.steps()));
         let (own, failed) = (options.share(&all), Mutex::new(SortedSet::new()));
@@ -55,7 +55,6 @@ impl Tally<'_> {
             let wanted = share.min(if has_failed { SHARE_AFTER_FAILURE } else { SHARE_MAX });
             OpenPoint { at, tried: 0, wanted }
         }));
-        self.visit_further(subject);
     }
 
     /// Tests ever more states, until one fails, none is left, or the time is over.
@@ -78,7 +77,7 @@ impl Tally<'_> {
     }
 
     /// Tests one round of further states, and returns their number.
-    fn visit_further(&mut self, subject: &dyn Subject) -> u64 {
+    pub(super) fn visit_further(&mut self, subject: &dyn Subject) -> u64 {
         let (options, open) = (self.options, std::mem::take(&mut self.open));
         let plan = |index: u64| {
             if (options.stop)() {

@@ -1,6 +1,7 @@
 //! Crash tests with calls that fail, and with real files that change meanwhile.
 
 use std::sync::Once;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use elara_crash::Commands;
 use elara_crash::report::{CrashCase, CrashReport};
@@ -190,4 +191,21 @@ fn the_steps_and_the_story_have_a_short_count_and_the_error_that_follows_it() {
     for wrong in ["--fail 9:EIO --steps", "--fail 2:EIO", "--lose 'writes a' --steps"] {
         folder.expect(2, &format!("{line} {wrong}"));
     }
+}
+
+#[test]
+fn errors_come_before_the_further_states_of_a_power_failure() {
+    let folder = CrashFolder::new();
+    let run = "for name in a b; do seq 20000 | dd of=$name bs=64k iflag=fullblock; done";
+    let states = AtomicU64::new(0);
+    let options = CrashOptions {
+        injects_errors: true,
+        watch: &|progress| states.store(progress.states, Ordering::Relaxed),
+        stop: &|| states.load(Ordering::Relaxed) > 250,
+        ..CrashOptions::default()
+    };
+    let report = crash_test(&commands(&folder, run, "true"), &options).unwrap();
+    let errors = report.errors.expect("they were asked for");
+    assert!(errors.tested == errors.of && errors.of > 0, "{report:#?}");
+    assert!(report.doubts.concat().contains("stopped"), "{report:#?}");
 }
