@@ -4,8 +4,8 @@
 //! Source: Ongaro and Ousterhout 2014, figure 3 and section 5.4. *Later* means a newer generation, not a later time: a candidate
 //! of an older generation may learn late that it was elected, have no followers, and lack newer commits.
 //!
-//! The majority is counted only if the number of voters is known and constant. A node whose disk was replaced still counts
-//! towards the majority for every index that was durable on the old disk, because it may have acknowledged those entries.
+//! The majority is counted only if the number of voters is known and constant. A node whose disk was replaced or damaged
+//! still counts towards the majority for every index that was durable before, because it may have acknowledged those entries.
 
 use elara_base::claim::{Claim, Role};
 use elara_base::primitives::ids::{Generation, LogIndex, NodeId};
@@ -345,7 +345,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stopped_or_replaced_disk_counts_with_its_durable_entries() {
+    fn a_stopped_damaged_or_replaced_disk_counts_with_its_durable_entries() {
         let appended = Script::new()
             .leader(0, 1)
             .append(0, (1, 1), 11)
@@ -355,6 +355,9 @@ mod tests {
             .stop(1);
         assert_ok(&appended.clone().commit(0, 1).check(NAME));
         assert_ok(&appended.clone().start(1).recovering(1).commit(0, 1).check(NAME));
+        let forgets = |script: Script| script.start(1).recovering(1).recovered(1, 0, (0, 0));
+        assert_ok(&forgets(appended.clone().disk_suspect(1)).commit(0, 1).check(NAME));
+        assert_violation(&forgets(appended.clone()).commit(0, 1).check(NAME), "durable on 1 of 3");
         assert_ok(&appended.wipe(1).commit(0, 1).check(NAME));
     }
 

@@ -111,7 +111,8 @@ pub(super) struct NodeLog {
     role: Option<(Generation, Role)>,
     /// The last index that the node has applied since its last start, if it has claimed that.
     pub applied: Option<LogIndex>,
-    /// The last durable index on a disk that was replaced: the node may have acknowledged everything through it.
+    /// The last durable index on a disk that was replaced or damaged: the node may have acknowledged
+    /// everything through it.
     pub lost_through: LogIndex,
     /// The last index in the node's snapshot; `None` before its first start.
     snapshot_index: Option<LogIndex>,
@@ -171,6 +172,9 @@ impl NodeLog {
                 if let Some(before) = self.before_restart.take() {
                     let retained = before.durable.min(self.log.last());
                     self.log.durable = self.log.durable.max(retained);
+                    if self.has_suspect_disk && retained < before.durable {
+                        self.lost_through = self.lost_through.max(before.durable);
+                    }
                 }
                 self.applied = Some(applied);
             }
