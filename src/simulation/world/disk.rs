@@ -368,11 +368,17 @@ impl SimulatedDisk {
     }
 
     /// Flips bits and makes sectors unreadable, at random positions on the platter.
+    ///
+    /// No bit flips in the last append to earlier content. A log with one sync for each append
+    /// cannot tell that from a torn write, and must drop the record.
+    /// Source: Alagappan et al., FAST 2018.
     fn apply_damage(&mut self, InitialDamage { stream_id, bits, sectors }: InitialDamage) {
         let first_draw = FIRST_DAMAGE_DRAW + stream_id % DAMAGE_STREAMS * DRAWS_PER_DAMAGE * 2;
         for number in 0..u64::from(bits).min(DRAWS_PER_DAMAGE) {
             let [position, bit, ..] = self.fault_stream.draws(first_draw + number);
-            if let Some((file, offset)) = self.durable_byte(position) {
+            if let Some((file, offset)) = self.durable_byte(position)
+                && !self.tree.file_mut(file).is_in_last_append(offset)
+            {
                 self.tree.file_mut(file).flip_bit(offset, (bit >> 32) as u32);
             }
         }

@@ -14,6 +14,8 @@ pub struct Differences {
     pub sectors: SectorList,
     /// The length of the file on the platter.
     pub platter_len: usize,
+    /// The offset from which the last sync with an append has written.
+    pub len_before_append: usize,
     /// The writes and resizes since the last sync, in order. They keep no data.
     pub history: Vec<PastEdit>,
     /// Whether a sync has reported some of these differences as durable.
@@ -59,6 +61,7 @@ impl Differences {
         self.sectors.copy_from(&other.sectors);
         self.history.clone_from(&other.history);
         self.platter_len = other.platter_len;
+        self.len_before_append = other.len_before_append;
         self.is_reported_durable = other.is_reported_durable;
     }
 }

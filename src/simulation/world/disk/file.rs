@@ -76,6 +76,9 @@ impl FileContent {
     fn begin_anew(&mut self, mut spare: Differences, platter_len: usize) -> Differences {
         spare.sectors.clear();
         spare.history.clear();
+        let old = &self.unsynced;
+        let kept = old.platter_len.min(cut_by(&old.history));
+        spare.len_before_append = if kept < platter_len { kept } else { old.len_before_append };
         spare.platter_len = platter_len;
         spare.is_reported_durable = self.unsynced.is_reported_durable;
         mem::replace(&mut self.unsynced, spare)
@@ -283,6 +286,11 @@ impl FileContent {
             index,
             |offset, hole| if hole.start <= offset { offset + hole.len() } else { offset },
         )
+    }
+
+    /// Whether the last sync that has appended to earlier content has brought this byte.
+    pub fn is_in_last_append(&self, offset: usize) -> bool {
+        (1..=offset).contains(&self.unsynced.len_before_append)
     }
 
     /// Flips a bit on the platter, and in the cache unless the cache has newer data.

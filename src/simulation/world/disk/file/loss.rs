@@ -94,6 +94,7 @@ impl FileContent {
         }
         self.unreadable.retain(|sector| sector.start() < len);
         self.unsynced.platter_len = len;
+        self.unsynced.len_before_append = old.len_before_append;
         let has_lost = lost_from.is_some() || loss.lost_sectors + loss.torn_sectors > 0;
         loss.was_reported_durable = old.is_reported_durable && has_lost;
         loss

@@ -221,6 +221,21 @@ fn bit_rot_affects_the_platter_and_clean_pages() {
 }
 
 #[test]
+fn bit_rot_spares_the_last_append() {
+    let mut bench = DiskBench::new(lossy());
+    let file = bench.durable("log", &[0; 1_000]);
+    for _ in 0..2 {
+        bench.append(file, &[0; 1_000]).unwrap();
+        bench.sync(file).unwrap();
+    }
+    bench.disk.power_failure(bench.now);
+    bench.begin_fault(DiskFault { bit_rot: Some(200), ..DiskFault::default() });
+    let content = bench.content("log");
+    let is_rotten = content.chunks(1_000).map(|part| part.iter().any(|byte| *byte > 0));
+    assert_eq!(is_rotten.collect::<Vec<_>>(), [true, true, false]);
+}
+
+#[test]
 fn the_positions_of_bit_rot_depend_only_on_the_faults_draws() {
     let rotten = |id, stream_id| {
         let mut bench = DiskBench::new(lossy());
