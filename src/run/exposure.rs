@@ -12,7 +12,7 @@ use crate::report::Overview;
 pub struct Exposure {
     /// The number of faults of each kind; 0 for a kind that the nemesis could have drawn.
     pub faults: SortedMap<String, u64>,
-    /// How often another node became the leader of a group; `None` if no node ever led.
+    /// How often another node became the leader of a group; `None` if no node ever led, or if there is only one.
     pub leader_changes: Option<u64>,
     /// The number of operations that overlapped a fault.
     pub operations_in_faults: u64,
@@ -40,7 +40,8 @@ impl Exposure {
         let lossy = overview.power_losses.iter().filter(|it| !it.loss.losses.is_empty());
         Self {
             faults,
-            leader_changes: (!overview.leaders.is_empty()).then(|| changes.count() as u64),
+            leader_changes: (!overview.leaders.is_empty() && overview.cluster.size() > 1)
+                .then(|| changes.count() as u64),
             operations_in_faults: outcome.operations_in_faults,
             command_successes: outcome.command_successes.clone(),
             lossy_power_failures: lossy.count() as u64,
