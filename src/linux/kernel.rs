@@ -4,6 +4,7 @@ mod debugging;
 mod end;
 mod launch;
 mod operator;
+mod stalls;
 mod turn;
 mod waits;
 
@@ -23,6 +24,8 @@ pub use self::debugging::WatchedCall;
 pub use self::end::ProgramEnd;
 pub use self::launch::{Launch, LaunchKind};
 pub use self::operator::SideCommand;
+use self::stalls::Stall;
+pub use self::stalls::StallPoint;
 use crate::call::{Call, Progress};
 use crate::calls::futex::Futexes;
 use crate::calls::shared_memory::Segments;
@@ -111,6 +114,7 @@ pub struct Kernel {
     pub(crate) end: Option<ProgramEnd>,
     pub(crate) tracer: Tracer,
     pub(crate) scheduler: Scheduler,
+    stalls: BTreeMap<u32, Stall>,
     streams: StandardStreams,
     /// The thread that has ended the program by a crash, or by exceeding a limit.
     culprit: Option<ThreadPlace>,
@@ -178,6 +182,7 @@ impl Kernel {
             end: None,
             tracer,
             scheduler: Scheduler::new(scheduling),
+            stalls: BTreeMap::new(),
             streams,
             culprit: None,
             has_starved: false,

@@ -50,7 +50,7 @@ mod wait_queue;
 pub use crate::files::PageCache;
 pub use crate::host_error::{catch_host_error, has_host_error};
 pub use crate::kernel::{
-    Kernel, Launch, LaunchKind, ProgramEnd, SideCommand, StartError, Step, WatchedCall,
+    Kernel, Launch, LaunchKind, ProgramEnd, SideCommand, StallPoint, StartError, Step, WatchedCall,
 };
 pub use crate::network::{Packet, address_of, frames_of};
 pub use crate::pipes::OutputStream;

@@ -122,6 +122,11 @@ pub(crate) enum ThreadState {
     },
     /// The scheduler holds it up until this time.
     Napping(LocalTime),
+    /// A fault holds it before this call.
+    Stalled {
+        request: Request,
+        is_over: bool,
+    },
     /// It waits for a change of memory. It was parked at this [progress](crate::scheduler::Scheduler::progress).
     Spinning {
         after: u64,
@@ -215,7 +220,9 @@ impl Thread {
         match &self.state {
             ThreadState::Blocked { wait, .. } => wait.deadline,
             ThreadState::Napping(until) => Some(*until),
-            ThreadState::Running | ThreadState::Spinning { .. } => None,
+            ThreadState::Running | ThreadState::Stalled { .. } | ThreadState::Spinning { .. } => {
+                None
+            }
         }
     }
 }

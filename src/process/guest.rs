@@ -154,8 +154,11 @@ impl Guest {
         for (to, packet) in packets {
             ctx.send(to, ProgramMessage::Packet(packet));
         }
-        if self.kernel.as_ref().is_some_and(Kernel::has_starved_a_thread) {
-            ctx.mark(THREAD_STARVED);
+        if let Some(kernel) = &self.kernel {
+            if kernel.has_starved_a_thread() {
+                ctx.mark(THREAD_STARVED);
+            }
+            self.interventions.report_stalls(kernel, ctx);
         }
         self.interventions.after_step(ctx);
         let mut log = self.error_lines.add(&errors, end.is_some());

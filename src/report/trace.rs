@@ -201,6 +201,10 @@ fn intervention_fields(result: InterventionResult) -> Vec<(&'static str, Value)>
     let (result, detail) = match result {
         InterventionResult::Killed(process) => ("killed", ("process", json!(process))),
         InterventionResult::Paused(process) => ("paused", ("process", json!(process))),
+        InterventionResult::ThreadPaused { process, call } => {
+            let result = ("result", json!("paused"));
+            return vec![result, ("process", json!(process)), ("call", json!(call))];
+        }
         InterventionResult::Released(process) => ("released", ("process", json!(process))),
         InterventionResult::Reset(count) => ("reset", ("connections", json!(count))),
         InterventionResult::NoProcess => return vec![("result", json!("no-process"))],

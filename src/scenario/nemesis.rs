@@ -91,8 +91,8 @@ const SWARM: Variant = Variant::new(
 const NOT_IN_SWARMS: [&str; 4] = ["restart", "heal", "administer", "execute"];
 
 /// The faults with a part that no seed can draw: a command, a version or a process.
-const STATED_IN_SWARMS: [&str; 5] =
-    ["administer", "execute", "upgrade", "kill-process", "pause-process"];
+const STATED_IN_SWARMS: [&str; 6] =
+    ["administer", "execute", "upgrade", "kill-process", "pause-process", "pause-thread"];
 
 fn entry_names() -> Vec<&'static str> {
     [vec![swarm::DEFAULT_KINDS], swarm_kinds()].concat()

@@ -10,7 +10,7 @@ use crate::Simulation;
 use crate::options::SimulationOptions;
 use crate::outcome::{Downtime, Outcome};
 use crate::world::cluster::Cluster;
-use crate::world::fault::{Fault, Intervention, MachineFault, ScheduledFault};
+use crate::world::fault::{Fault, MachineFault, ScheduledFault};
 
 pub(super) fn new_meter(SimulationOptions { workload, cluster, .. }: &SimulationOptions) -> Meter {
     let sizes = workload.clients.iter().map(|group| group.count);
@@ -31,7 +31,7 @@ fn is_endless(scheduled: &ScheduledFault) -> bool {
 /// Whether it halts a part of a node, without which that may or may not be able to lead.
 fn halts_a_part(fault: &Fault) -> bool {
     let Fault::Machine { effect, .. } = fault else { return false };
-    matches!(effect, MachineFault::Kernel(Intervention::PauseProcess(_)))
+    matches!(effect, MachineFault::Kernel(intervention) if intervention.is_pause())
         || matches!(effect, MachineFault::Disk(disk) if disk.stalled == Some(true))
 }
 

@@ -172,5 +172,5 @@ impl Mutants {
 }
 
 /// The faults that nodes in Rust cannot have.
-pub const FAULTS_OF_SERVERS: [&str; 5] =
-    ["administer", "execute", "kill-process", "pause-process", "reset-connections"];
+pub const FAULTS_OF_SERVERS: [&str; 6] =
+    ["administer", "execute", "kill-process", "pause-process", "pause-thread", "reset-connections"];

@@ -10,6 +10,8 @@ pub enum Intervention {
     KillProcess(&'static str),
     /// SIGSTOP for one such process, and SIGCONT at the end of the fault.
     PauseProcess(&'static str),
+    /// Stalls a thread of such processes before it writes, sends or syncs.
+    PauseThread(&'static str),
     /// Resets the TCP connections to other machines; with a port, those that have it at one end.
     ResetConnections(Option<u16>),
     /// Runs a command beside the server. It is killed at the end of the fault.
@@ -23,9 +25,16 @@ impl Intervention {
         match self {
             Self::KillProcess(_) => "kill-process",
             Self::PauseProcess(_) => "pause-process",
+            Self::PauseThread(_) => "pause-thread",
             Self::ResetConnections(_) => "reset-connections",
             Self::Execute(_) => "execute",
         }
+    }
+
+    /// Whether it halts a process or a thread until the end of the fault.
+    #[must_use]
+    pub const fn is_pause(self) -> bool {
+        matches!(self, Self::PauseProcess(_) | Self::PauseThread(_))
     }
 
     /// Whether it leaves nothing to undo.
@@ -38,7 +47,7 @@ impl Intervention {
 /// The part of a fault that is due.
 #[derive(Clone, Copy, Debug)]
 pub enum InterventionOrder {
-    /// Carry this out. The word is uniform, for a choice among processes.
+    /// Carry this out. The word is uniform, for a choice among processes or calls.
     Begin(Intervention, u64),
     /// Stop all processes. This has no result.
     PauseAll,
@@ -53,7 +62,14 @@ pub enum InterventionResult {
     Killed(&'static str),
     /// This process was paused.
     Paused(&'static str),
-    /// The fault no longer pauses it.
+    /// A thread was paused.
+    ThreadPaused {
+        /// Its process.
+        process: &'static str,
+        /// The system call that it was about to make.
+        call: &'static str,
+    },
+    /// The fault no longer pauses this process, or its thread.
     Released(&'static str),
     /// No process matched.
     NoProcess,
@@ -61,6 +77,14 @@ pub enum InterventionResult {
     Reset(u64),
     /// The command has ended.
     Executed(CommandEnd),
+}
+
+impl InterventionResult {
+    /// Whether it lasts until [`Released`](Self::Released).
+    #[must_use]
+    pub const fn is_pause(self) -> bool {
+        matches!(self, Self::Paused(_) | Self::ThreadPaused { .. })
+    }
 }
 
 /// How the command of a fault has ended.

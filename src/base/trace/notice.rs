@@ -23,8 +23,12 @@ impl NoticeReader {
     /// Observes an event. If it is a notice, returns its kind and its reason.
     pub fn read<'a>(&mut self, event: &'a Event) -> Option<(NoticeKind, &'a str)> {
         match (&event.fact, event.node) {
-            (Fact::Paused | Fact::Intervened(InterventionResult::Paused(_)), Some(node)) => {
-                self.paused.insert((node, (event.fact != Fact::Paused).then_some(event.cause)));
+            (Fact::Intervened(result), Some(node)) if result.is_pause() => {
+                self.paused.insert((node, Some(event.cause)));
+                self.stopping.remove(&node);
+            }
+            (Fact::Paused, Some(node)) => {
+                self.paused.insert((node, None));
                 self.stopping.remove(&node);
             }
             (Fact::Resumed, Some(node)) => _ = self.paused.remove(&(node, None)),

@@ -190,6 +190,9 @@ fn intervention(result: InterventionResult) -> String {
     match result {
         InterventionResult::Killed(process) => format!("has its process `{process}` killed"),
         InterventionResult::Paused(process) => format!("has its process `{process}` paused"),
+        InterventionResult::ThreadPaused { process, call } => {
+            format!("has a thread of `{process}` paused before `{call}`")
+        }
         InterventionResult::Released(process) => format!("ends this pause of `{process}`"),
         InterventionResult::NoProcess => "has no such process".into(),
         InterventionResult::Reset(0) => "has no such connection".into(),

@@ -55,6 +55,9 @@ impl Kernel {
                 ThreadState::Blocked { request, .. } => {
                     format!("waits in {}", table::show(request, thread.tracee.memory()))
                 }
+                ThreadState::Stalled { request, .. } => {
+                    format!("is stalled before {}", table::show(request, thread.tracee.memory()))
+                }
                 ThreadState::Spinning { .. } => "spins".to_owned(),
                 ThreadState::Running | ThreadState::Napping(_) => "is busy".to_owned(),
             };

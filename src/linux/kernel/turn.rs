@@ -50,6 +50,7 @@ impl Kernel {
                 wait.is_over(self.clock.now())
                     || wait.on_signal != OnSignal::Wait && self.is_interrupted(thread.id)
             }
+            ThreadState::Stalled { is_over, .. } => *is_over,
             ThreadState::Napping(until) => *until <= self.clock.now(),
             ThreadState::Spinning { after } => {
                 *after != self.scheduler.progress || self.is_interrupted(thread.id)
@@ -64,6 +65,9 @@ impl Kernel {
             match std::mem::replace(&mut self.thread_mut(tid).state, ThreadState::Running) {
                 ThreadState::Blocked { request, progress, .. } => {
                     tid = self.system_call(tid, request, progress, machine);
+                }
+                ThreadState::Stalled { request, .. } => {
+                    tid = self.system_call(tid, request, Progress::default(), machine);
                 }
                 _ => tid = self.resume(tid, machine),
             }
@@ -101,7 +105,9 @@ impl Kernel {
         match halt {
             Halt::Call(request) => {
                 self.count_call(tid);
-                return self.system_call(tid, request, Progress::default(), machine);
+                if !self.stalls_at(tid, request) {
+                    return self.system_call(tid, request, Progress::default(), machine);
+                }
             }
             Halt::Fault(fault) => self.on_fault(tid, &fault),
             Halt::Spins { .. } => {

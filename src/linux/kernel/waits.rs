@@ -20,6 +20,7 @@ const NAMED_MAX: usize = 3;
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Awaited {
     Continuation,
+    EndOfStall,
     FileLock,
     Disk,
     Connect,
@@ -38,6 +39,7 @@ impl Awaited {
     fn noun(&self) -> String {
         match self {
             Self::Continuation => "SIGCONT".into(),
+            Self::EndOfStall => "the end of `pause-thread`".into(),
             Self::FileLock => "a file lock".into(),
             Self::Disk => "its disk".into(),
             Self::Connect => "a connection to be established".into(),
@@ -70,6 +72,7 @@ impl Kernel {
                     }
                     all.extend(files);
                 }
+                ThreadState::Stalled { .. } => _ = all.insert(Awaited::EndOfStall),
                 ThreadState::Spinning { .. } => _ = all.insert(Awaited::Thread),
                 ThreadState::Running | ThreadState::Napping(_) => return Vec::new(),
             }

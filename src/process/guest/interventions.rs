@@ -9,7 +9,7 @@ use elara_base::primitives::random::scaled;
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::LocalTime;
 use elara_base::trace::CommandEnd;
-use elara_linux::{Kernel, Launch, SideCommand};
+use elara_linux::{Kernel, Launch, SideCommand, StallPoint};
 use regex_lite::Regex;
 
 use crate::guest::GuestContext;
@@ -20,11 +20,16 @@ const COMMAND_LINE_CHARACTERS_MAX: usize = 100;
 /// A server that ends later than this after a fault has ended by itself.
 const DYING_MAX: Duration = Duration::from_secs(1);
 
+/// A thread is paused within the next 2, 4, 8 or this many calls that count.
+const CALLS_BEFORE_PAUSE_MAX: u64 = 16;
+
 /// The faults that are under way in one kernel, by their numbers.
 #[derive(Default)]
 pub(super) struct Interventions {
     /// The processes that each has stopped, and the command line if it is aimed at one.
     pauses: SortedMap<u32, (Vec<i32>, Option<&'static str>)>,
+    /// Those that pause a thread, each with its command line once it has found one.
+    stalls: SortedMap<u32, Option<&'static str>>,
     /// Also those that have ended: their children may still write.
     commands: SortedMap<u32, Execution>,
     /// The last time at which a fault has killed a process, or its command has run.
@@ -56,6 +61,10 @@ impl Interventions {
                 return None;
             }
             InterventionOrder::End => {
+                if let Some(process) = self.stalls.remove(&fault) {
+                    kernel.end_stall(fault);
+                    return process.map(InterventionResult::Released);
+                }
                 return self.resume(fault, kernel).or_else(|| self.give_up(fault, kernel));
             }
         };
@@ -75,6 +84,17 @@ impl Interventions {
                     InterventionResult::Paused(line)
                 },
             ),
+            Intervention::PauseThread(pattern) => match matching_processes(pattern, kernel) {
+                processes if processes.is_empty() => InterventionResult::NoProcess,
+                processes => {
+                    // A server sends far more often than it writes to a file.
+                    let is_at_file = word % 2 == 0;
+                    let after_calls = scaled(word, CALLS_BEFORE_PAUSE_MAX >> (word / 2 % 4));
+                    kernel.begin_stall(fault, StallPoint { processes, is_at_file, after_calls });
+                    self.stalls.insert(fault, None);
+                    return None;
+                }
+            },
             Intervention::ResetConnections(port) => {
                 InterventionResult::Reset(kernel.reset_connections(port))
             }
@@ -123,6 +143,17 @@ impl Interventions {
         Some(InterventionResult::Executed(CommandEnd::GivenUp))
     }
 
+    /// Reports the threads that have been paused in the last step.
+    pub fn report_stalls(&mut self, kernel: &Kernel, ctx: &mut GuestContext<'_>) {
+        for (&fault, reported) in self.stalls.iter_mut().filter(|(_, process)| process.is_none()) {
+            if let Some((pid, call)) = kernel.stalled_call(fault) {
+                let process = *reported.insert(shown_command_line(pid, kernel));
+                let result = InterventionResult::ThreadPaused { process, call };
+                ctx.machine().report_intervention(fault, result);
+            }
+        }
+    }
+
     /// Logs the output of the commands, and reports their ends. It is not the server's log, so it
     /// shows no role and no bug.
     pub fn after_step(&mut self, ctx: &mut GuestContext<'_>) {
@@ -146,9 +177,19 @@ impl Interventions {
     }
 }
 
-/// One of the processes whose command lines match. A shell with `-c` does not count, because its
-/// line quotes those of its children.
+/// One of the processes whose command lines match.
 fn draw_process(pattern: &str, word: u64, kernel: &Kernel) -> Option<(i32, &'static str)> {
+    let matching = matching_processes(pattern, kernel);
+    let pid = *matching.get(scaled(word, matching.len().max(1) as u64) as usize)?;
+    Some((pid, shown_command_line(pid, kernel)))
+}
+
+fn shown_command_line(pid: i32, kernel: &Kernel) -> &'static str {
+    interned(&printable_line(&kernel.command_line(pid), COMMAND_LINE_CHARACTERS_MAX))
+}
+
+/// A shell with `-c` does not count, because its line quotes those of its children.
+fn matching_processes(pattern: &str, kernel: &Kernel) -> Vec<i32> {
     let pattern = Regex::new(pattern).expect("it was checked with the scenario");
     let is_shell = |line: &str| {
         line.split_once(' ').is_some_and(|(name, rest)| {
@@ -156,8 +197,6 @@ fn draw_process(pattern: &str, word: u64, kernel: &Kernel) -> Option<(i32, &'sta
                 && rest.starts_with("-c ")
         })
     };
-    let all = kernel.living_processes().into_iter().map(|pid| (pid, kernel.command_line(pid)));
-    let matching: Vec<_> = all.filter(|(_, it)| pattern.is_match(it) && !is_shell(it)).collect();
-    let (pid, line) = matching.get(scaled(word, matching.len().max(1) as u64) as usize)?;
-    Some((*pid, interned(&printable_line(line, COMMAND_LINE_CHARACTERS_MAX))))
+    let matches = |line: String| pattern.is_match(&line) && !is_shell(&line);
+    kernel.living_processes().into_iter().filter(|&pid| matches(kernel.command_line(pid))).collect()
 }

@@ -57,7 +57,10 @@ fn next_fact(fact: &Fact) -> Option<Fact> {
         }
         Fact::Damaged(_) => Fact::CommandEnded(CommandEnd::Failed("it exited with the code 1")),
         Fact::CommandEnded(_) => Fact::Intervened(InterventionResult::Killed("worker")),
-        Fact::Intervened(InterventionResult::Killed(_)) => {
+        Fact::Intervened(InterventionResult::Killed(process)) => {
+            Fact::Intervened(InterventionResult::ThreadPaused { process, call: "write" })
+        }
+        Fact::Intervened(InterventionResult::ThreadPaused { .. }) => {
             Fact::Intervened(InterventionResult::Reset(2))
         }
         Fact::Intervened(InterventionResult::Reset(_)) => {

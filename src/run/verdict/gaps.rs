@@ -119,6 +119,9 @@ fn obstacle(index: u32, scenario: &Scenario, overview: &Overview) -> &'static st
             Intervention::KillProcess(_) | Intervention::PauseProcess(_) => {
                 "no process had such a command line"
             }
+            Intervention::PauseThread(_) => {
+                "no process had such a command line, or it wrote and sent too little meanwhile"
+            }
             Intervention::ResetConnections(_) => "no such connection was open",
             Intervention::Execute(_) => {
                 "its command failed or never started; `--logs DIR` keeps its output"

@@ -31,6 +31,13 @@ pub fn keys(target: &mut Target, intervention: &mut Intervention, keys: &mut Key
             .synonyms(&["process", "name", "pattern"])
             .required(pattern, EXPRESSION);
         }
+        Intervention::PauseThread(pattern) => {
+            keys.key(name, "the servers, on each of which one thread is paused")
+                .required(target, FAULT_TARGET);
+            keys.key("matching", "a regular expression over the command line of its process")
+                .synonyms(&["process", "name", "pattern"])
+                .required(pattern, EXPRESSION);
+        }
         Intervention::ResetConnections(port) => {
             keys.key(name, "the nodes whose connections are reset").required(target, FAULT_TARGET);
             let mut number = port.map(u32::from);
@@ -57,7 +64,9 @@ pub fn keys(target: &mut Target, intervention: &mut Intervention, keys: &mut Key
             }
             (Intervention::ResetConnections(_), _) => ("programs with sockets", "partition"),
             (Intervention::KillProcess(_), _) => ("real servers", "crash"),
-            (Intervention::PauseProcess(_), _) => ("real servers", "pause"),
+            (Intervention::PauseProcess(_) | Intervention::PauseThread(_), _) => {
+                ("real servers", "pause")
+            }
             (Intervention::Execute(_), _) => ("real servers", "damage"),
         };
         let hint = format!("use `{other}`, or describe the cluster with `servers` and `clients`");

@@ -11,7 +11,7 @@ use elara_simulation::world::fault::{
 use crate::fault::FaultSpec;
 
 /// All kinds of faults. The first match wins, so `restart` must come after the faults that have a `restart` key.
-pub const FAULTS: [FaultSpec; 25] = [
+pub const FAULTS: [FaultSpec; 26] = [
     FaultSpec {
         name: "partition",
         synonyms: &[
@@ -174,6 +174,14 @@ pub const FAULTS: [FaultSpec; 25] = [
         example: r#"{ "at": "7s", "pause-process": "any", "matching": "walwriter", "for": "3s" }"#,
         has_duration: true,
         default_fault: || MachineFault::Kernel(Intervention::PauseProcess("")).on(Target::All),
+    },
+    FaultSpec {
+        name: "pause-thread",
+        synonyms: &["stall-thread", "stalled-thread"],
+        about: "One thread of a real server stalls before it writes or sends; the others go on.",
+        example: r#"{ "at": "7s", "pause-thread": "leader", "matching": "etcd", "for": "3s" }"#,
+        has_duration: true,
+        default_fault: || MachineFault::Kernel(Intervention::PauseThread("")).on(Target::All),
     },
     FaultSpec {
         name: "reset-connections",

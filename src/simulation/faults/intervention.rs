@@ -60,12 +60,13 @@ impl Simulation {
             }
             InterventionResult::Killed(_)
             | InterventionResult::Paused(_)
+            | InterventionResult::ThreadPaused { .. }
             | InterventionResult::Reset(1..) => {
                 self.faults.took_effect.insert(fault.index, true);
             }
             _ => {}
         }
-        if !matches!(result, InterventionResult::Paused(_)) {
+        if !result.is_pause() {
             fault.struck.push(node);
             if fault.struck.len() == fault.nodes.len() {
                 self.end_span(fault_id);

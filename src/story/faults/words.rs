@@ -12,6 +12,7 @@ use elara_simulation::world::fault::{
     ClockFault, DiskFault, Fault, Intervention, LinkChange, LinkFault, MachineFault, Partition,
     PartitionMode, PartitionShape, PowerFailure, Target, Upgrade,
 };
+use elara_simulation::world::nemesis::swarm::ANY_PROCESS;
 
 const COMMAND_CHARACTERS_MAX: usize = 200;
 
@@ -102,14 +103,21 @@ pub(super) fn describe_fault(
 /// The results of interventions have their own events, so these clauses only say what was tried.
 fn machine_effect(effect: &MachineFault, names: &str, each: &str, lasts: &str) -> String {
     let quoted = |text| printable_line(text, COMMAND_CHARACTERS_MAX);
+    let process = |pattern| match pattern {
+        ANY_PROCESS => "any process".to_owned(),
+        _ => format!("`{}`", quoted(pattern)),
+    };
     match effect {
         MachineFault::Pause => format!("{each} is paused{lasts}"),
         MachineFault::Freeze => format!("{each} is frozen{lasts}"),
         MachineFault::Kernel(Intervention::KillProcess(pattern)) => {
-            format!("SIGKILL is aimed at `{}` on {each}", quoted(pattern))
+            format!("SIGKILL is aimed at {} on {each}", process(*pattern))
         }
         MachineFault::Kernel(Intervention::PauseProcess(pattern)) => {
-            format!("SIGSTOP is aimed at `{}` on {each}{lasts}", quoted(pattern))
+            format!("SIGSTOP is aimed at {} on {each}{lasts}", process(*pattern))
+        }
+        MachineFault::Kernel(Intervention::PauseThread(pattern)) => {
+            format!("a pause is aimed at a thread of {} on {each}{lasts}", process(*pattern))
         }
         MachineFault::Kernel(Intervention::ResetConnections(port)) => {
             let port = port.map(|it| format!(" with port {it}")).unwrap_or_default();

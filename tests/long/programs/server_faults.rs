@@ -78,6 +78,26 @@ fn a_process_continues_when_its_last_pause_ends() {
 }
 
 #[test]
+fn a_paused_thread_stands_still_while_the_others_go_on() {
+    let program = runnable(
+        r#"python3 -Sc 'import os, threading, time
+file, ticks = os.open("file", os.O_CREAT | os.O_WRONLY), [0, 0]
+def tick(index):
+    while time.sleep(0.01) or index or os.write(file, b"x"):
+        ticks[index] += 1
+for index in 0, 1:
+    threading.Thread(target=tick, args=[index]).start()
+time.sleep(2)
+print("behind by", round((ticks[1] - ticks[0]) / 100), "s", flush=True)'"#,
+    );
+    let faults =
+        json!([{ "at": "500ms", "pause-thread": "app", "matching": "python", "for": "1200ms" }]);
+    let line = format!("{RUN} --logs logs && cat logs/app1*");
+    expect(&app(&program, &faults), 0, &line, &["paused before `write`", "| behind by 1 s"]);
+    expect(&app(&program, &json!([])), 0, &line, &["| behind by 0 s"]);
+}
+
+#[test]
 fn a_command_shares_the_machine_of_its_server_and_needs_trust() {
     let command = "echo $WORD {name} > /tmp/pipe; sleep 1; echo $((6 * 7))";
     let faults = json!([{ "at": "1s", "execute": command, "on": "app", "for": "500ms" }]);
@@ -92,6 +112,7 @@ fn a_fault_that_hits_nothing_says_so() {
     for (mut fault, reason) in [
         (json!({ "kill-process": "app", "matching": "nobody" }), "no process had"),
         (json!({ "pause-process": "app", "matching": "nobody" }), "no process had"),
+        (json!({ "pause-thread": "app", "matching": "sleep" }), "wrote and sent too little"),
         (json!({ "reset-connections": "app" }), "no such connection"),
         (json!({ "execute": "no-such-program", "on": "app" }), "its command failed"),
         (json!({ "crash": "there", "upon": { "log": "never" } }), "its trigger never"),

@@ -35,6 +35,7 @@ use crate::world::cluster::Cluster;
 use crate::world::fault::{Fault, MachineFault, ScheduledFault, Trigger};
 use crate::world::nemesis::swarm::choice::{FaultChoice, choices};
 use crate::world::nemesis::swarm::dice::{Dice, choose, millis};
+pub use crate::world::nemesis::swarm::kinds::ANY_PROCESS;
 use crate::world::nemesis::swarm::kinds::{KINDS, SwarmKind};
 pub(crate) use crate::world::nemesis::swarm::player::{ClusterView, RoundPlayer};
 use crate::world::nemesis::swarm::round::{RoundPlan, RoundStep};

@@ -134,13 +134,12 @@ impl FaultChoice {
                 if self.count == VictimCount::One {
                     *fault.targets_mut()[0] = dice.target();
                 }
-                match fault {
-                    Fault::Machine {
-                        effect: MachineFault::Kernel(Intervention::PauseProcess(_)),
-                        ..
-                    } => dice.lasting(fault),
-                    _ => instantaneous(fault),
-                }
+                let is_pause = matches!(
+                    fault,
+                    Fault::Machine { effect: MachineFault::Kernel(intervention), .. }
+                        if intervention.is_pause()
+                );
+                if is_pause { dice.lasting(fault) } else { instantaneous(fault) }
             }
         };
         self.fit(&mut faults);
@@ -211,7 +210,7 @@ impl FaultChoice {
     /// spot.
     pub const fn weight_as_weakness(&self) -> u64 {
         match self.kind {
-            SwarmKind::Sides | SwarmKind::Slower | SwarmKind::Point => 3,
+            SwarmKind::Sides | SwarmKind::Slower | SwarmKind::PauseThread | SwarmKind::Point => 3,
             SwarmKind::Link | SwarmKind::ClockStep => 2,
             SwarmKind::Bridge
             | SwarmKind::Pairs

@@ -19,7 +19,7 @@ use crate::world::nemesis::swarm::kinds::VictimCount::{All, Any, Drawn, Few, Maj
 use crate::world::nemesis::swarm::lag::{clog, lag, slow_link};
 
 /// A pattern for all command lines.
-const ANY_PROCESS: &str = ".";
+pub const ANY_PROCESS: &str = ".";
 
 /// A row of [`KINDS`], or a fault that a system or a scenario brings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,6 +51,7 @@ pub enum SwarmKind {
     Freeze,
     KillProcess,
     PauseProcess,
+    PauseThread,
     SlowCpu,
     Reconfigure,
     SyncFailure,
@@ -178,6 +179,10 @@ pub const KINDS: &[(SwarmKind, &str, u64, VictimCount, Draw)] = &[
     }),
     (SwarmKind::PauseProcess, "pause-process", 4, One, |dice| {
         let pause = MachineFault::Kernel(Intervention::PauseProcess(ANY_PROCESS));
+        only_if(dice.has_servers(), machine(dice, pause))
+    }),
+    (SwarmKind::PauseThread, "pause-thread", 4, One, |dice| {
+        let pause = MachineFault::Kernel(Intervention::PauseThread(ANY_PROCESS));
         only_if(dice.has_servers(), machine(dice, pause))
     }),
     (SwarmKind::SlowCpu, "slow-cpu", 2, Few, |dice| {

@@ -1,8 +1,9 @@
 //! A round: a few faults that belong together. Each step says who is struck, when, by what, and for
-//! how long. Most rounds are drawn step by step; `failover.rs` and `command.rs` set a scene first.
+//! how long. Most rounds are drawn step by step; the modules below set a scene first.
 
 mod command;
 mod failover;
+mod stall;
 
 use std::fmt;
 use std::time::Duration;
@@ -157,6 +158,13 @@ pub fn draw_all(
         let times = if scope.has_programs() { 1 } else { rounds.len() };
         rounds.extend((0..times).filter_map(|_| composer.failover()));
     }
+    if let Some(round) = composer.interrupted_stall() {
+        let times = choose(composer.stream, &[(0, 2), (1, 1), (rounds.len(), 1)]);
+        for _ in 0..times {
+            let position = composer.stream.below(rounds.len() as u64 + 1) as usize;
+            rounds.insert(position, round.clone());
+        }
+    }
     for command in choices.iter().filter(|choice| choice.is_command()) {
         for _ in 0..choose(composer.stream, &[(0, 1), (1 + count / 3, 2), (1 + count, 1)]) {
             let position = composer.stream.below(rounds.len() as u64 + 1) as usize;
@@ -177,6 +185,24 @@ struct Composer<'a> {
 impl Composer<'_> {
     fn one_in(&mut self, count: u64) -> bool {
         self.stream.below(count) == 0
+    }
+
+    /// A step of this kind of fault, if the scenario allows it.
+    fn of_kind(
+        &mut self,
+        kind: SwarmKind,
+        victims: Victims,
+        length: StepLength,
+    ) -> Option<RoundStep> {
+        let choice = self.choices.iter().find(|choice| choice.kind == kind)?;
+        Some(RoundStep::plain(*choice, victims, length, self.stream.word()))
+    }
+
+    fn single_fault(&mut self, index: usize) -> RoundPlan {
+        let strike = self.strikes[index];
+        let victims = if self.one_in(2) { Victims::Any } else { self.victims(strike, false) };
+        let length = self.length(strike, victims);
+        RoundPlan { steps: vec![RoundStep::plain(strike, victims, length, self.stream.word())] }
     }
 
     fn round(&mut self, index: usize) -> RoundPlan {

@@ -61,15 +61,4 @@ impl Composer<'_> {
         let bridge = self.of_kind(SwarmKind::Bridge, Victims::Follower, StepLength::Above)?;
         Some(slow.into_iter().chain([bridge, strike]).collect())
     }
-
-    /// A step of this kind of fault, if the scenario allows it.
-    fn of_kind(
-        &mut self,
-        kind: SwarmKind,
-        victims: Victims,
-        length: StepLength,
-    ) -> Option<RoundStep> {
-        let choice = self.choices.iter().find(|choice| choice.kind == kind)?;
-        Some(RoundStep::plain(*choice, victims, length, self.stream.word()))
-    }
 }
