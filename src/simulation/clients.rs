@@ -35,6 +35,23 @@ impl ClientSlot {
     }
 }
 
+/// The final operations of the client with this index. `homes` has the node to which each client is
+/// bound, if any. The clients of each home share all reads among them, because a replica that has
+/// diverged shows that only to its own clients. Other operations are shared by all.
+fn share_of(
+    operations: &[ListedOperation],
+    client: usize,
+    homes: &[Option<NodeId>],
+) -> Vec<ListedOperation> {
+    let neighbours = |among: &[_]| among.iter().filter(|home| **home == homes[client]).count();
+    let (rank, sharers) = (neighbours(&homes[..client]), neighbours(homes));
+    let is_own = |(position, (operation, node)): &(usize, &ListedOperation)| match node {
+        None if operation.is_read() => position % sharers == rank,
+        _ => position % homes.len() == client,
+    };
+    operations.iter().enumerate().filter(is_own).map(|(_, listed)| listed.clone()).collect()
+}
+
 impl Simulation {
     pub(super) fn start_clients(&mut self) {
         for index in 0..self.clients.len() {
@@ -146,8 +163,12 @@ impl Simulation {
             return;
         }
         let reads = self.all_final_reads(count);
+        let homes: Vec<_> = self.clients[..count].iter().map(|slot| slot.client.home()).collect();
+        // A node that is gone for good must not leave more reads unanswered than it has to.
+        let nowhere = vec![None; count];
         for index in 0..count {
-            let share = reads.iter().skip(index).step_by(count).cloned().collect();
+            let is_down = homes[index].is_some_and(|home| !self.machines[home.index()].is_up);
+            let share = share_of(&reads, index, if is_down { &nowhere } else { &homes });
             self.with_client(index, 0, |client, now, actions| {
                 client.start_final_reads(share, now + pause, actions);
             });

@@ -109,6 +109,11 @@ impl Client {
         self.back_off(now, actions);
     }
 
+    /// The node to which it is bound, if its routing is `fixed`.
+    pub fn home(&self) -> Option<NodeId> {
+        (self.routing == Routing::Fixed).then(|| NodeId(self.id.0 % self.nodes.len() as u32))
+    }
+
     /// Whether it waits for an answer from this node, and would notice at once if the node were down. A client with a fixed node
     /// does: it has no other node to try, so it would test nothing until its timeout.
     pub fn is_connected_to(&self, node: NodeId) -> bool {
@@ -217,8 +222,7 @@ impl Client {
         if let Some((_, operation)) = self.follow_up.take() {
             return Some(operation);
         }
-        let own_node = NodeId(self.id.0 % self.nodes.len() as u32);
-        self.pinned_node = (self.routing == Routing::Fixed).then_some(own_node);
+        self.pinned_node = self.home();
         match &mut self.source {
             OperationSource::Random
                 if self.options.limit.is_some_and(|limit| self.invocations >= limit) =>

@@ -272,3 +272,39 @@ fn a_sweep_names_a_command_that_never_succeeds() {
     let text = crate::common::program::out(&place.elara("sweep s.json --seeds 3 --trust -q"));
     assert!(text.contains("; but `sleep 99` never succeeded"), "{text}");
 }
+
+#[test]
+fn only_a_stalled_thread_lets_a_kill_lose_what_is_written_behind() {
+    let program = runnable("python3 -S tests/programs/write_behind.py");
+    let with = |kinds: &[&str]| {
+        swarm(json!({
+            "servers": { "db": { "run": program, "ready": { "port": 7000 } } },
+            "clients": { "run": format!("{program} {{server}}") }, "workload": "unique-ids",
+            "duration": "10s", "nemesis": { "swarm": kinds },
+        }))
+    };
+    let (kills, stalls) = (with(&["crash"]), with(&["crash", "pause-thread"]));
+    assert!((1..=5).all(|seed| run(&kills, seed).verdict == RunVerdict::Ok));
+    let repeats_an_id =
+        |run: RunReport| run.violations.iter().any(|found| found.checker == "unique-ids");
+    assert!((1..=20).any(|seed| repeats_an_id(replayed(&stalls, seed))));
+}
+
+#[test]
+fn the_final_reads_ask_every_replica_for_every_key() {
+    // Each client stands for its server. That of db3 makes up a value for key 1 in the end.
+    let client = runnable(
+        r#"python3 -uc 'import time
+began = time.monotonic()
+for line in open(0):
+    is_wrong = "{server}" == "db3" and time.monotonic() > began + 2.5 and "\"key\":1" in line.replace(" ", "")
+    print("{\"value\": %s}" % (7 if is_wrong else "null"))'"#,
+    );
+    let scenario = swarm(json!({
+        "servers": { "db": { "count": 3, "run": IDLE } }, "clients": { "run": client },
+        "workload": { "kind": "lin-kv", "operations": { "read": 1 }, "keys": 2, "until": "quiet" },
+        "duration": "1s", "quiet": "3s", "nemesis": [],
+    }));
+    let run = run(&scenario, 1);
+    assert!(run.violations.iter().any(|found| found.checker == "linearizability"), "{run}");
+}
