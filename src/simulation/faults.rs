@@ -140,7 +140,7 @@ impl Simulation {
         }
         let ScheduledFault { at, trigger, .. } = self.options.faults[index as usize];
         if at == self.now {
-            self.hurry_clients(Occasion::FaultDue);
+            self.hurry_clients(Occasion::of_fault(self.options.seed, self.stream_id(index)));
         }
         if let Some(trigger) = trigger {
             self.arm(index, trigger);

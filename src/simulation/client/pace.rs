@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use elara_base::history::Operation;
+use elara_base::primitives::random::{Purpose, Stream};
 use elara_base::primitives::time::Instant;
 
 use crate::client::{Action, Client, OperationSource, State};
@@ -19,17 +20,37 @@ const FINAL_PAUSE_MAX: Duration = Duration::from_millis(20);
 /// longest time between its operations.
 const LONG_OUTAGE: Duration = Duration::from_secs(2);
 
+/// The first key of the random streams of bursts. It is the id of no client.
+const BURST_STREAMS: u64 = u64::MAX;
+
 /// A moment at which eager clients stop thinking.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Occasion {
     /// Any operation will do: the fault should meet some in flight.
     FaultDue,
+    /// The same, but this many operations follow without a pause. Queues fill up, and the victim
+    /// of the fault falls far behind.
+    Burst(u32),
     /// They update, so that the former leader misses something.
     NewLeader,
     /// They read, before the next update hides what is stale or lost.
     FaultEnded,
     /// The same, but until they get an answer: a recovery takes time.
     Restart,
+}
+
+impl Occasion {
+    /// The occasion when the fault with this stream is due. One seed in four has bursts, at a
+    /// quarter of its faults: they cost much, and most bugs need none.
+    pub fn of_fault(seed: u64, stream_id: u64) -> Self {
+        let stream = |id| Stream::new(seed, Purpose::Client, BURST_STREAMS, id);
+        let (mut of_run, mut of_fault) = (stream(u64::MAX), stream(stream_id));
+        if of_run.below(4) == 0 && of_fault.below(4) == 0 {
+            Self::Burst(8 << of_fault.below(3))
+        } else {
+            Self::FaultDue
+        }
+    }
 }
 
 #[derive(Debug, Default)]
@@ -45,6 +66,8 @@ pub(super) struct ClientPace {
     occasion: Option<Occasion>,
     /// Whether it has had no answer since a node restarted.
     awaits_recovery: bool,
+    /// The operations that remain of a burst.
+    burst: u32,
 }
 
 impl ClientPace {
@@ -55,6 +78,9 @@ impl ClientPace {
     /// The attempts of a long outage would be most of a run's cost, and of its history.
     pub fn on_completion(&mut self, is_definite: bool, invoked_at: Instant) {
         self.awaits_recovery &= !is_definite;
+        if !is_definite {
+            self.burst = 0;
+        }
         self.unserved_since = self.unserved_since.or(Some(invoked_at)).filter(|_| !is_definite);
         if let Some(since) = self.unserved_since.filter(|_| self.has_real_servers) {
             let beyond = invoked_at.since(since + LONG_OUTAGE);
@@ -66,18 +92,23 @@ impl ClientPace {
 impl Client {
     pub(super) fn next_random_start(&mut self, now: Instant) -> Instant {
         let stream = &mut self.workload_stream;
-        match &mut self.schedule {
-            Some(schedule) => {
-                now.max(schedule.next_due(now, |max| stream.duration(Duration::ZERO, max)))
-            }
-            None => self.pace.backs_off_until.max(now + self.options.think.draw(stream)),
+        if let Some(schedule) = &mut self.schedule {
+            return now.max(schedule.next_due(now, |max| stream.duration(Duration::ZERO, max)));
         }
+        let mut think = self.options.think.draw(stream);
+        if self.pace.burst > 0 {
+            (self.pace.burst, think) = (self.pace.burst - 1, think.min(HURRY));
+        }
+        self.pace.backs_off_until.max(now + think)
     }
 
     /// Cuts the pause before a random operation short.
     pub fn hurry(&mut self, occasion: Occasion, now: Instant, actions: &mut Vec<Action>) {
         if self.schedule.is_some() {
             return;
+        }
+        if let Occasion::Burst(operations) = occasion {
+            self.pace.burst = operations;
         }
         if occasion == Occasion::FaultDue {
             if now < self.pace.calm_until {
@@ -107,7 +138,7 @@ impl Client {
             _ if self.pace.awaits_recovery => self.generator.draw_access(stream, true),
             Some(Occasion::NewLeader) => self.generator.draw_access(stream, false),
             Some(Occasion::FaultEnded) => self.generator.draw_access(stream, true),
-            Some(Occasion::FaultDue | Occasion::Restart) | None => None,
+            Some(Occasion::FaultDue | Occasion::Burst(_) | Occasion::Restart) | None => None,
         };
         preferred.or_else(|| self.generator.draw(stream))
     }

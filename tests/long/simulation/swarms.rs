@@ -257,6 +257,17 @@ fn eager_clients_invoke_at_a_fault_and_at_its_end() {
 }
 
 #[test]
+fn in_a_few_seeds_eager_clients_send_a_burst_at_a_fault() {
+    let fault = r#"faults=[{"at":"2s","pause":"follower","for":"2s"}]"#;
+    let scenario =
+        cheap("raft-kv", &["nemesis=[]", "workload.think=9s", "workload.eager=true", fault]);
+    let has_burst =
+        |seed: &u64| common::run(&scenario, *seed, &[]).exposure.operations_in_faults > 30;
+    let bursts = (1..=100).filter(has_burst).count();
+    assert!((2..=12).contains(&bursts), "{bursts}");
+}
+
+#[test]
 fn eager_clients_do_not_think_between_final_reads() {
     let audit = |eager: &str| {
         let run = common::run(&cheap("raft-kv", &["nemesis=[]", eager]), 1, &[]);
