@@ -126,6 +126,18 @@ impl SwarmScope {
     }
 }
 
+/// The event for which the next round waits.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Pace {
+    /// The clients are served again.
+    Patient,
+    /// The faults of the last round have ended.
+    Hasty,
+    /// Nothing: most rounds are single faults at random times. So faults overlap, and logs drift
+    /// further apart than any one round would let them.
+    Independent,
+}
+
 /// The random faults of one seed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Swarm {
@@ -138,8 +150,7 @@ pub struct Swarm {
     outage: Option<(RoundPlan, Duration)>,
     /// The nodes of which rounds take their victims: all that are exposed, or one kind of server.
     pool: Vec<NodeId>,
-    /// Whether a round waits until the clients are served again.
-    is_patient: bool,
+    pace: Pace,
     /// The longest rest after a round, in quarters of the cluster's reaction time.
     rest: u32,
     /// Whether the quiet phase ends as soon as the clients are served.
@@ -194,14 +205,25 @@ impl Swarm {
         if has_users && kind.is_some() && !choices.iter().all(FaultChoice::strikes_any_kind) {
             usable.retain(|choice| !choice.strikes_any_kind() || choice.stated().is_some());
         }
+        let outage = outage.map(|round| (round, Duration::from_secs(8 << stream.below(5))));
+        let [patient, hasty, independent] =
+            if scope.has_programs() { [14, 1, 1] } else { [5, 7, 4] };
+        let pace = choose(
+            stream,
+            &[(Pace::Patient, patient), (Pace::Hasty, hasty), (Pace::Independent, independent)],
+        );
+        let rests: &[_] = match pace {
+            Pace::Independent => &[(2, 1), (4, 1), (8, 1), (16, 1)],
+            Pace::Patient | Pace::Hasty => &[(1, 2), (2, 2), (4, 2), (12, 1)],
+        };
         Some(Self {
             seed,
-            rounds: round::draw_all(&scope, &usable, &mut stream_of(seed, "the rounds")),
-            outage: outage.map(|round| (round, Duration::from_secs(8 << stream.below(5)))),
+            rounds: round::draw_all(&scope, &usable, pace, &mut stream_of(seed, "the rounds")),
+            outage,
             pool: kind.map_or(exposed, |kind| kind.nodes.clone()),
-            is_patient: stream.below(8) < if scope.has_programs() { 7 } else { 3 },
-            rest: choose(stream, &[(1, 2), (2, 2), (4, 2), (12, 1)]),
-            ends_on_evidence: has_servers && stream.below(8) > 0,
+            pace,
+            rest: choose(stream, rests),
+            ends_on_evidence: stream.below(8) > 0,
             tail: if heals_core { HealScope::Core } else { HealScope::All },
             scope,
             choices,
@@ -290,6 +312,9 @@ impl Swarm {
     #[must_use]
     pub fn describe(&self) -> Vec<String> {
         let mut lines: Vec<_> = self.rounds.iter().map(|it| format!("a round: {it}")).collect();
+        if self.pace == Pace::Independent {
+            lines.push("the rounds come in any order, and overlap".to_owned());
+        }
         lines.extend(self.outage.iter().map(|(round, _)| format!("once: {round}")));
         if self.pool != self.scope.cluster.exposed() {
             let names: Vec<_> = self.pool.iter().map(|it| self.scope.cluster.name(*it)).collect();

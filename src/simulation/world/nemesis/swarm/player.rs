@@ -20,7 +20,7 @@ use crate::world::nemesis::swarm::dice::Dice;
 use crate::world::nemesis::swarm::kinds::VictimCount;
 use crate::world::nemesis::swarm::overtime::{FailoverSearch, Overtime};
 use crate::world::nemesis::swarm::round::{self, Cue, RoundStep, StepLength, Victims};
-use crate::world::nemesis::swarm::{Swarm, lag, stream_of};
+use crate::world::nemesis::swarm::{Pace, Swarm, lag, stream_of};
 use crate::world::nemesis::{STREAM_IDS_PER_GENERATOR, swizzle};
 
 /// The most rounds of a run. More would make its failures slow to shrink.
@@ -86,6 +86,7 @@ pub struct RoundPlayer {
     needs_repair: bool,
     /// The span of a fault by which the reaction time is being measured.
     measuring: Option<(Instant, Instant)>,
+    has_seen_leader: bool,
     /// The triggers that have not come in time, and for which a fault may still wait.
     overdue: Vec<Trigger>,
     next_stream_id: u64,
@@ -106,6 +107,7 @@ impl RoundPlayer {
             busy_until: Instant::ZERO,
             needs_repair: false,
             measuring: None,
+            has_seen_leader: false,
             overdue: Vec::new(),
             next_stream_id: 2 * STREAM_IDS_PER_GENERATOR,
             swarm,
@@ -165,6 +167,13 @@ impl RoundPlayer {
 
     /// A cluster has reacted when it has a new leader or, if it shows none, takes updates again.
     fn measure_reaction(&mut self, view: &ClusterView<'_>) {
+        // Faults that overlap leave nothing to measure. The first election takes about as long.
+        if let Some(elected) = view.elected
+            && !std::mem::replace(&mut self.has_seen_leader, true)
+            && self.swarm.pace == Pace::Independent
+        {
+            self.reaction = elected.since(Instant::ZERO).clamp(self.guess, self.guess * 8);
+        }
         let Some((from, to)) = self.measuring else { return };
         let took = if view.elected.or(view.updated) > Some(from) {
             view.now.since(from)
@@ -187,7 +196,7 @@ impl RoundPlayer {
         }
         let (span, waited) = (self.swarm.scope.span(), view.now.since(since));
         let patience = match view.served {
-            _ if self.rounds_played > 0 && !self.swarm.is_patient => Duration::ZERO,
+            _ if self.rounds_played > 0 && self.swarm.pace != Pace::Patient => Duration::ZERO,
             Some(served) if since <= served => Duration::ZERO,
             Some(_) => self.reaction * RECOVERY_PATIENCE,
             None => self.reaction / 2,
@@ -211,8 +220,11 @@ impl RoundPlayer {
             _ if view.has_struck => None,
             _ => round::fallback(choices, &mut self.stream),
         };
-        let usual = || rounds[self.rounds_played as usize % rounds.len()].clone();
-        self.steps = special.unwrap_or_else(usual).steps.into();
+        let turn = match self.swarm.pace {
+            Pace::Independent => self.stream.below(rounds.len() as u64) as usize,
+            Pace::Patient | Pace::Hasty => self.rounds_played as usize % rounds.len(),
+        };
+        self.steps = special.unwrap_or_else(|| rounds[turn].clone()).steps.into();
         self.rounds_played += 1;
     }
 
@@ -289,7 +301,7 @@ impl RoundPlayer {
                         self.steps.push_front(step);
                         Wait::Step(view.now)
                     }
-                    _ => Wait::Recovery(self.busy_until.max(due)),
+                    _ => Wait::Recovery(self.next_round_from(step, due)),
                 };
             }
             return;
@@ -310,12 +322,23 @@ impl RoundPlayer {
         self.busy_until = self.busy_until.max(began + longest);
         let soon = self.reaction / (1 << self.stream.below(8));
         let (least, most) = match self.steps.front().map(|next| next.cue) {
-            None => return self.wait = Wait::Recovery(self.busy_until),
+            None => return self.wait = Wait::Recovery(self.next_round_from(step, began)),
             Some(Cue::AtOnce) => (Duration::ZERO, soon / 16),
             Some(Cue::Meanwhile) => (Duration::ZERO, length),
             Some(Cue::Afterwards) => (length, length + soon),
         };
         self.wait = Wait::Step(view.now.max(began + self.stream.duration(least, most)));
+    }
+
+    /// The earliest time of the next round, if the last step of this one was due at `began`.
+    fn next_round_from(&self, step: RoundStep, began: Instant) -> Instant {
+        // The cluster needs time to react to these, and a repair must follow the last disk error.
+        let is_long = matches!(step.length, StepLength::Probe(_) | StepLength::Outage);
+        if self.swarm.pace == Pace::Independent && !is_long && !self.needs_repair {
+            began
+        } else {
+            self.busy_until.max(began)
+        }
     }
 
     /// None stands for the node of the trigger. Any node takes a role that nobody has.

@@ -14,10 +14,10 @@ use elara_base::primitives::role::Role;
 use elara_base::system::deployment::TCP_DATA;
 
 use crate::world::fault::{Trigger, TriggerSign};
-use crate::world::nemesis::swarm::SwarmScope;
 use crate::world::nemesis::swarm::choice::FaultChoice;
 use crate::world::nemesis::swarm::dice::choose;
 use crate::world::nemesis::swarm::kinds::{SwarmKind, VictimCount};
+use crate::world::nemesis::swarm::{Pace, SwarmScope};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RoundPlan {
@@ -137,10 +137,12 @@ pub fn fallback(choices: &[FaultChoice], stream: &mut Stream) -> Option<RoundPla
 pub fn draw_all(
     scope: &SwarmScope,
     choices: &[FaultChoice],
+    pace: Pace,
     stream: &mut Stream,
 ) -> Vec<RoundPlan> {
-    // A run of programs has time for only a few rounds, and repeats would waste them.
-    let counts = if scope.has_programs() {
+    // A run of programs has time for only a few rounds, and repeats would waste them. Independent
+    // faults need several kinds, so that these meet.
+    let counts = if scope.has_programs() || pace == Pace::Independent {
         [(1, 1), (2, 1), (4, 3), (8, 5)]
     } else {
         [(1, 2), (2, 3), (3, 2), (5, 1)]
@@ -152,8 +154,10 @@ pub fn draw_all(
     let strikes = (0..count).filter_map(|_| pick(choices, weight, stream)).collect();
     let rounds = count + stream.below(2) as usize;
     let mut composer = Composer { scope, choices, strikes, stream };
-    let mut rounds: Vec<_> = (0..rounds).map(|index| composer.round(index % count)).collect();
-    if scope.shows(Role::Leader) && composer.one_in(3) {
+    let compose = if pace == Pace::Independent { Composer::single_fault } else { Composer::round };
+    let mut rounds: Vec<_> =
+        (0..rounds).map(|index| compose(&mut composer, index % count)).collect();
+    if pace != Pace::Independent && scope.shows(Role::Leader) && composer.one_in(3) {
         // A run of programs has too few rounds to spend half of them on this.
         let times = if scope.has_programs() { 1 } else { rounds.len() };
         rounds.extend((0..times).filter_map(|_| composer.failover()));
