@@ -8,7 +8,7 @@ use crate::metrics::Meter;
 use crate::recorded::{HistoryChecker, Losses};
 use crate::registry::{Build, RegistryEntry};
 use crate::run_state::RunState;
-use crate::{Checker, CheckerOptions, Figure, Property, Verdict, Violation};
+use crate::{Checker, CheckerOptions, Figure, Property, Verdict, Violation, When};
 
 /// A built-in checker. Unlike a [`Checker`], it can read the shared [`RunState`], and its
 /// property and interest are in the registry.
@@ -33,6 +33,11 @@ pub(super) trait BuiltInChecker {
     /// See [`Checker::can_continue`].
     fn can_continue(&self) -> bool {
         false
+    }
+
+    /// See [`Checker::needs_quiet`]. `when` is that of its property.
+    fn needs_quiet(&self, when: When, _now: Instant, _run: &RunState) -> bool {
+        when == When::Eventually
     }
 
     /// See [`Checker::is_waiting`].
@@ -72,6 +77,10 @@ impl BuiltInChecker for Box<dyn Checker> {
 
     fn can_continue(&self) -> bool {
         (**self).can_continue()
+    }
+
+    fn needs_quiet(&self, _: When, _: Instant, _: &RunState) -> bool {
+        (**self).needs_quiet()
     }
 
     fn is_waiting(&self) -> bool {
@@ -237,6 +246,17 @@ impl Checkers {
     #[must_use]
     pub fn is_waiting(&self) -> bool {
         self.active.iter().any(|checker| !checker.is_stopped && checker.instances[0].is_waiting())
+    }
+
+    /// Whether a checker [needs](Checker::needs_quiet) more of the quiet phase.
+    pub fn needs_quiet(&mut self, now: Instant) -> bool {
+        let Self { run, active, .. } = self;
+        active.iter().filter(|check| !check.is_stopped).any(|check| {
+            check.instances.iter().enumerate().any(|(group, checker)| {
+                run.group = group;
+                checker.needs_quiet(check.property.when, now, run)
+            })
+        })
     }
 
     /// Whether any checker looks into the nodes.

@@ -5,8 +5,8 @@
 //! call, so an invariant sees its result even if a crash later cuts it short. That state is one
 //! which the node would have reached with a faster disk, so it must be safe too.
 //!
-//! Looking changes no event: a run has the same digest with and without invariants, unless the
-//! default quiet phase is too short for an `eventually` to fail, and is extended.
+//! Looking changes no event: a run has the same digest with and without invariants, unless an
+//! `eventually` needs a longer quiet phase than the run would have had.
 
 use std::any::Any;
 use std::fmt;
@@ -22,7 +22,7 @@ use elara_base::words::format_duration;
 
 use crate::checker_set::BuiltInChecker;
 use crate::run_state::RunState;
-use crate::{Evidence, Property, Verdict, Violation, When};
+use crate::{Evidence, Property, STEADY, Verdict, Violation, When};
 
 /// A running node, and its memory.
 pub type NodeMemory<'a> = (NodeId, &'a dyn Any);
@@ -150,6 +150,7 @@ impl Invariant {
             condition,
             has_held: false,
             false_since: None,
+            true_since: None,
             dump: None,
             lapse: None,
             last_operation: None,
@@ -179,6 +180,7 @@ pub(super) struct InvariantChecker {
     has_held: bool,
     /// If it is false now: since when, and the latest problem.
     false_since: Option<(Instant, String)>,
+    true_since: Option<Instant>,
     /// The latest states in which an eventual invariant was false.
     dump: Option<Box<StateDump>>,
     /// The verdict on an eventual invariant that was false after its deadline.
@@ -186,7 +188,7 @@ pub(super) struct InvariantChecker {
     /// The last time at which a client began or ended an operation, before the audit.
     last_operation: Option<Instant>,
     is_audit: bool,
-    /// Whether it was true when the audit began, and its deadline had passed by then.
+    /// Whether it was true when the audit began: steadily, or after its deadline.
     was_settled: bool,
 }
 
@@ -201,8 +203,13 @@ impl InvariantChecker {
             Some(panic_text(&*panic).lines().map(str::trim).collect::<Vec<_>>().join("; "))
         });
         self.has_held |= problem.is_none();
+        self.true_since = self.true_since.or(Some(at)).filter(|_| problem.is_none());
         let since = self.false_since.as_ref().map_or(at, |(since, _)| *since);
         self.false_since = problem.map(|problem| (since, problem));
+    }
+
+    fn is_steady(&self, now: Instant) -> bool {
+        self.true_since.is_some_and(|since| since + STEADY <= now)
     }
 
     /// An eventual invariant must be true once the system has had its time to recover, and stay so.
@@ -262,7 +269,8 @@ impl BuiltInChecker for InvariantChecker {
             Fact::PhaseBegan("audit") => {
                 self.check_deadline(event.at, run);
                 self.is_audit = true;
-                self.was_settled = self.false_since.is_none() && is_due(event.at, run);
+                self.was_settled =
+                    self.is_steady(event.at) || self.false_since.is_none() && is_due(event.at, run);
             }
             // A node that comes back moves the deadline.
             _ => self.check_deadline(event.at, run),
@@ -299,6 +307,10 @@ impl BuiltInChecker for InvariantChecker {
 
     fn can_continue(&self) -> bool {
         true
+    }
+
+    fn needs_quiet(&self, when: When, now: Instant, _: &RunState) -> bool {
+        when == When::Eventually && !self.is_steady(now)
     }
 
     fn finish(&mut self, end: Instant, run: &RunState) -> Verdict {

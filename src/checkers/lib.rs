@@ -46,7 +46,7 @@ pub use evidence::{Actor, DamagedNode, Evidence, Observation, Violation, Violati
 pub use options::{Bounds, CheckerOptions, PartitionedMinority, ScenarioKey, ServiceLevel};
 pub use patience::{CONVERGES_WITHIN, Patience};
 pub use property::{Property, Severity, When};
-pub use quiet_period::QuietPeriod;
+pub use quiet_period::{QuietPeriod, STEADY};
 pub use registry::{PANIC, RegistryEntry, checkers};
 pub use rule::Rule;
 
@@ -107,6 +107,13 @@ pub trait Checker {
     /// does after a violation that the scenario lists as `known`. If not, such a run is *unknown*.
     fn can_continue(&self) -> bool {
         false
+    }
+
+    /// Whether the quiet phase must go on for its sake. A swarm ends most quiet phases early, when
+    /// the clients are served and no checker objects. By default, a checker of an
+    /// [eventual](When::Eventually) property gets the whole phase.
+    fn needs_quiet(&self) -> bool {
+        self.property().when == When::Eventually
     }
 
     /// Whether the final operations of the clients should be repeated, because they lack something

@@ -11,6 +11,10 @@ use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_base::primitives::time::Instant;
 use elara_base::trace::{Event, Fact};
 
+/// The age from which a state of the quiet phase counts as evidence. A condition that has held for
+/// this long is taken to be stable, and work that has been pending for this long may be stuck.
+pub const STEADY: Duration = Duration::from_millis(500);
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum NodeState {
     Up(Instant),

@@ -9,7 +9,7 @@ use elara_base::trace::{Event, Fact};
 use crate::CheckerOptions;
 use crate::log::logs::ReplicatedLog;
 use crate::metrics::Meter;
-use crate::quiet_period::QuietPeriod;
+use crate::quiet_period::{QuietPeriod, STEADY};
 
 /// The state of a run that all checkers share. Checkers observe an event before this state includes it.
 pub(super) struct RunState {
@@ -87,6 +87,12 @@ impl RunState {
     /// The time that the system may take to settle after the faults.
     pub const fn settle(&self) -> Duration {
         self.options.bounds.settle
+    }
+
+    /// The time by which all work that has been pending for [`STEADY`] is overdue, but no newer
+    /// work. While clients are active, there is always some of that.
+    pub fn horizon(&self, now: Instant) -> Instant {
+        now + self.settle().saturating_sub(STEADY)
     }
 
     /// Whether the system had time to settle between `since` and `now`.

@@ -208,7 +208,7 @@ pub(super) fn options(scenario: &Scenario, config: &SystemConfig) -> CheckerOpti
         Budget::Unlimited => Bounds::none(),
     };
     // A timestamp may come from the upper end of a clock's uncertainty interval.
-    bounds.clock += 2 * clock_error_max(scenario);
+    bounds.clock += 2 * clock_error_max(scenario, scenario.length());
     CheckerOptions {
         nodes: cluster.size(),
         voters: (!reconfigured).then(|| voters(scenario, config).len()),
@@ -235,15 +235,14 @@ pub(super) fn options(scenario: &Scenario, config: &SystemConfig) -> CheckerOpti
     }
 }
 
-/// The greatest error that a clock may have or state, in the scenario's settings or during a fault.
-fn clock_error_max(scenario: &Scenario) -> Duration {
+/// The greatest error that a clock may have or state within this time, by the scenario's settings or
+/// during a fault.
+fn clock_error_max(scenario: &Scenario, within: Duration) -> Duration {
     let in_faults = scenario.faults.iter().filter_map(|scheduled| match scheduled.fault {
         Fault::Machine { effect: MachineFault::Clock(clock), .. } => clock.bound,
         _ => None,
     });
-    in_faults
-        .chain(scenario.clock.bound)
-        .fold(scenario.clock.error_max(scenario.length()), Duration::max)
+    in_faults.chain(scenario.clock.bound).fold(scenario.clock.error_max(within), Duration::max)
 }
 
 /// Whether every message arrives while no fault is active.
@@ -310,7 +309,8 @@ fn time_bounds(scenario: &Scenario, config: &SystemConfig) -> TimeBounds {
     let delay = delays.max().expect("there is at least the default link");
     let write = scenario.disk.sync.upper_bound() + scenario.disk.access.upper_bound();
     let (nodes, handler) = (scenario.cluster.size(), scenario.cpu.handler);
-    let clock_error = clock_error_max(scenario);
+    // A swarm may shorten the quiet phase. That must not change the times of the run's record.
+    let clock_error = clock_error_max(scenario, scenario.duration);
     let latencies =
         LatencyBounds { nodes, round_trip: 2 * (delay + handler), write, handler, clock_error };
     let bounds = (scenario.system.description.times)(config, latencies);

@@ -15,7 +15,7 @@ use crate::RunError;
 use crate::notices::has_patient_clients;
 use crate::report::RunReport;
 
-/// The length of a quiet phase that would end on evidence, but gets none.
+/// The length of a quiet phase of servers that would end on evidence, but gets none.
 const EVIDENCE_WITHIN: Duration = Duration::from_secs(10);
 
 /// All that a seed decides before its run.
@@ -100,10 +100,15 @@ impl Experiment {
             scenario.duration += swarm.make_room_for_outage();
             changes.push(format!("faults for {}", duration_text(scenario.duration)));
         }
+        let has_servers = scenario.system.deployment.is_some();
+        let may_end_early = if has_servers {
+            surroundings::is_open(scenario, "quiet")
+        } else {
+            !size::is_whole(scenario, seed) && scenario.coverage.is_empty()
+        };
         // Only late reads show convergence.
-        swarm.ends_on_evidence &=
-            surroundings::is_open(scenario, "quiet") && !scenario.must_converge();
-        if swarm.ends_on_evidence {
+        swarm.ends_on_evidence &= may_end_early && !scenario.must_converge();
+        if swarm.ends_on_evidence && has_servers {
             scenario.quiet = scenario.quiet.max(EVIDENCE_WITHIN);
         }
         scenario.faults.extend(swarm.fixed_faults());

@@ -204,6 +204,9 @@ impl<N: Node> OwnSystem<N> {
     /// It is violated if it is false after the time that the system may take to recover
     /// ([`Description::times`]). If clients are still at work then, a short lapse may be their
     /// doing, and makes the run *unknown*; `"workload": { "until": "quiet" }` stops them.
+    ///
+    /// Most seeds of a swarm end their quiet phase once it has held for half a second and the
+    /// clients are served. Only the others show that it stays true.
     #[must_use]
     pub fn eventually<R: InvariantResult>(
         mut self,

@@ -19,13 +19,15 @@ pub(crate) struct MainReturns {
     watched: u32,
     /// Those of them that run, but have no state yet.
     starting: BTreeSet<NodeId>,
+    /// Whether there are any scripts, finished or not.
+    has_scripts: bool,
     /// Whether the run has had all its time.
     is_complete: bool,
 }
 
 impl MainReturns {
     pub fn new(scripts: Vec<NodeId>, watched: u32) -> Self {
-        Self { scripts, watched, ..Self::default() }
+        Self { has_scripts: !scripts.is_empty(), scripts, watched, ..Self::default() }
     }
 }
 
@@ -56,6 +58,11 @@ impl Checker for MainReturns {
             _ => {}
         }
         Ok(())
+    }
+
+    /// A saved failure keeps its quiet phase, and after a fix its script may take longer.
+    fn needs_quiet(&self) -> bool {
+        self.has_scripts || !self.starting.is_empty()
     }
 
     fn finish(&mut self, end: Instant) -> Verdict {

@@ -171,6 +171,35 @@ fn clients_that_may_disturb_an_eventually_make_it_unknown_until_they_are_stopped
 }
 
 #[test]
+fn a_swarm_ends_its_quiet_phase_only_when_an_eventually_holds() {
+    let busy = [
+        r#"workload={ "clients": [{ "count": 1 }], "operations": { "write": 1 }, "think": "100ms" }"#,
+        r#"checks={ "only": ["goal", "progress"] }"#,
+        r#"nemesis={ "swarm": ["pause"] }"#,
+    ];
+    let runs = |holds: fn(u64) -> bool| {
+        let system =
+            tickers().eventually("goal", move |nodes| nodes.iter().all(|node| holds(node.0)));
+        let options = |seed| RunOptions { seed: Some(seed), ..RunOptions::default() };
+        let run = |seed| run_on(&system, &scenario(&busy), &options(seed)).expect("it can be run");
+        (1..=12)
+            .map(run)
+            .map(|run| (run.verdict, run.virtual_ns / 1_000_000_000))
+            .collect::<Vec<_>>()
+    };
+    let late = runs(|count| count > 7);
+    assert!(
+        late.iter().all(|&(verdict, seconds)| verdict == RunVerdict::Ok && seconds >= 7),
+        "{late:?}"
+    );
+    assert!(
+        (6..12).contains(&late.iter().filter(|(_, seconds)| *seconds < 15).count()),
+        "{late:?}"
+    );
+    assert!(runs(|_| false).iter().all(|(verdict, _)| *verdict == RunVerdict::Violation));
+}
+
+#[test]
 fn a_known_failure_passes_every_kind_of_test_and_hides_no_later_one() {
     let until = |limit: u64| {
         tickers().always("small", move |nodes| match nodes.iter().map(|node| node.0).max() {

@@ -262,6 +262,10 @@ impl BuiltInChecker for WatchCompleteness {
         }
     }
 
+    fn needs_quiet(&self, _: When, now: Instant, run: &RunState) -> bool {
+        self.missing_notification(run.horizon(now), run).is_some()
+    }
+
     fn finish(&mut self, end: Instant, run: &RunState) -> Verdict {
         if let Some(violation) = self.missing_notification(end, run) {
             return Verdict::Violation(violation.with_kind(ViolationKind::Liveness));

@@ -102,6 +102,11 @@ impl BuiltInChecker for ConsistentOffsets {
         })
     }
 
+    /// Only late polls can show a loss.
+    fn needs_quiet(&self, _: When, _: Instant, _: &RunState) -> bool {
+        !self.logs.is_empty()
+    }
+
     fn finish(&mut self, _: Instant, _: &RunState) -> Verdict {
         let unpolled = self.logs.values().map(EventLog::unpolled_count).sum();
         match self.verdict() {

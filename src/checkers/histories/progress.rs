@@ -26,7 +26,7 @@ use elara_base::words::operations::noun;
 use crate::checker_set::BuiltInChecker;
 use crate::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use crate::run_state::RunState;
-use crate::{Evidence, Property, Severity, Verdict, Violation, When};
+use crate::{Evidence, Property, STEADY, Severity, Verdict, Violation, When};
 
 pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     property: Property {
@@ -47,6 +47,9 @@ pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
 
 /// The maximum number of operations in the evidence.
 const EVIDENCE_MAX: usize = 5;
+
+/// The answers that show a recovery. With fewer, no client may have met a key that is stuck.
+const ANSWERS_MIN: u64 = 32;
 
 /// An operation without an answer so far.
 #[derive(Clone, Debug)]
@@ -178,6 +181,11 @@ impl BuiltInChecker for Progress {
             _ => {}
         }
         Ok(())
+    }
+
+    fn needs_quiet(&self, _: When, now: Instant, _: &RunState) -> bool {
+        let mut pending = self.pending.values().flatten();
+        self.answered < ANSWERS_MIN || pending.any(|operation| operation.since + STEADY <= now)
     }
 
     fn finish(&mut self, end: Instant, run: &RunState) -> Verdict {

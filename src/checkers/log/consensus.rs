@@ -163,6 +163,10 @@ impl BuiltInChecker for Consensus {
         }
     }
 
+    fn needs_quiet(&self, _: When, now: Instant, run: &RunState) -> bool {
+        self.check_termination(run.horizon(now), run).is_err()
+    }
+
     fn finish(&mut self, end: Instant, run: &RunState) -> Verdict {
         if let Err(violation) = self.check_termination(end, run) {
             return Verdict::Violation(violation.with_kind(ViolationKind::Liveness));

@@ -118,6 +118,10 @@ impl BuiltInChecker for NoDirtyRead {
         }
     }
 
+    fn needs_quiet(&self, _: When, _: Instant, _: &RunState) -> bool {
+        self.highest.is_some() && !self.is_covered
+    }
+
     fn finish(&mut self, _: Instant, _: &RunState) -> Verdict {
         match self.highest {
             None => Verdict::Vacuous("no node ever showed an entry to a reader".into()),

@@ -132,6 +132,10 @@ impl BuiltInChecker for FailureDetectorAccuracy {
         Ok(())
     }
 
+    fn needs_quiet(&self, _: When, _: Instant, _: &RunState) -> bool {
+        self.opinions.all().next().is_some()
+    }
+
     fn finish(&mut self, end: Instant, _: &RunState) -> Verdict {
         let mut checked = false;
         for (pair, held) in self.opinions.all() {

@@ -194,6 +194,10 @@ impl BuiltInChecker for OwnershipCover {
         Ok(())
     }
 
+    fn needs_quiet(&self, _: When, now: Instant, run: &RunState) -> bool {
+        self.cover_violation(now, run).is_some()
+    }
+
     fn finish(&mut self, end: Instant, run: &RunState) -> Verdict {
         if self.key_space.is_none() && self.last_writes.is_empty() {
             return Verdict::Vacuous("no node ever owned a key".into());

@@ -225,6 +225,10 @@ impl BuiltInChecker for AtomicCommitment {
         }
     }
 
+    fn needs_quiet(&self, _: When, now: Instant, run: &RunState) -> bool {
+        self.find_undecided(run.horizon(now), run).is_some()
+    }
+
     fn finish(&mut self, end: Instant, run: &RunState) -> Verdict {
         if let Some(violation) = self.find_undecided(end, run) {
             return Verdict::Violation(violation.with_kind(ViolationKind::Liveness));

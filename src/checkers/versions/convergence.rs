@@ -161,6 +161,10 @@ impl BuiltInChecker for Convergence {
         }
     }
 
+    fn needs_quiet(&self, _: When, _: Instant, _: &RunState) -> bool {
+        !self.objects.is_empty()
+    }
+
     fn finish(&mut self, end: Instant, run: &RunState) -> Verdict {
         let mut checked = false;
         for (id, object) in &self.objects {

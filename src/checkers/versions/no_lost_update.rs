@@ -231,6 +231,11 @@ impl BuiltInChecker for NoLostUpdate {
         }
     }
 
+    /// Only late reads can show a loss.
+    fn needs_quiet(&self, _: When, _: Instant, _: &RunState) -> bool {
+        !self.frontier.is_empty()
+    }
+
     fn finish(&mut self, _: Instant, _: &RunState) -> Verdict {
         let reason = "no read was answered long enough after an acknowledged write of its object";
         Verdict::ok_if(self.has_compared, reason)

@@ -105,6 +105,10 @@ impl Checker for WellFormed {
         true
     }
 
+    fn needs_quiet(&self) -> bool {
+        !self.unanswered.is_empty()
+    }
+
     fn finish(&mut self, end: Instant) -> Verdict {
         // A program may need its disk or its peers for the answer, so only time without faults counts.
         let is_late = |since: Instant, limit: Duration| {

@@ -52,7 +52,7 @@ const REDUCTIONS: [(&str, Change); 9] = [
 
 /// Makes the scenario as small as this seed says. Returns a phrase for each change.
 pub(super) fn draw(scenario: &mut Scenario, seed: u64) -> Vec<String> {
-    if depends_on_its_size(scenario) || stream_of(seed, "the size").below(WHOLE_SIZE_EVERY) == 0 {
+    if is_whole(scenario, seed) {
         return Vec::new();
     }
     let mut changes: Vec<String> = REDUCTIONS
@@ -63,6 +63,11 @@ pub(super) fn draw(scenario: &mut Scenario, seed: u64) -> Vec<String> {
         changes.push("no required coverage".to_owned());
     }
     changes
+}
+
+/// Whether this seed runs the scenario as large as it is stated.
+pub(super) fn is_whole(scenario: &Scenario, seed: u64) -> bool {
+    depends_on_its_size(scenario) || stream_of(seed, "the size").below(WHOLE_SIZE_EVERY) == 0
 }
 
 /// Whether the scenario names times, clients or rates that a smaller run may not have.

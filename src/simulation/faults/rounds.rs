@@ -6,7 +6,9 @@
 use std::time::Duration;
 
 use elara_base::history::{EndedBy, HistoryEvent, Phase};
+use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::time::Instant;
+use elara_checkers::STEADY;
 
 use crate::faults::{ScheduleIndex, only_undoes_faults};
 use crate::options::ADMINISTRATORS_MAX;
@@ -20,9 +22,10 @@ const _: () = assert!(ANNOUNCED_FAULTS >= ADMINISTRATORS_MAX, "rounds add no adm
 /// The time between two looks while there are no rounds.
 const IDLE_INTERVAL: Duration = Duration::from_nanos(50_000_017);
 
-/// Servers must have run for this long before a quiet phase ends early: one that cannot use its
+/// Nodes must have run for this long before a quiet phase ends early: one that cannot use its
 /// files mostly ends right after its start.
 const STABLE_MIN: Duration = Duration::from_secs(1);
+const _: () = assert!(STEADY.as_nanos() < STABLE_MIN.as_nanos(), "stuck work has time to show");
 
 /// The same for one that has ended by itself. It may take a while to fail again.
 const STABLE_AFTER_EXIT: Duration = Duration::from_secs(6);
@@ -74,8 +77,12 @@ impl Simulation {
     pub(crate) fn look_at_cluster(&mut self) {
         let ends_on_evidence = self.options.swarm.as_ref().is_some_and(|it| it.ends_on_evidence);
         let quiet = Instant::ZERO + self.options.duration;
+        let is_shown = ends_on_evidence
+            && self.phase == SimulationPhase::Quiet
+            && self.has_recovered_since(quiet)
+            && self.are_checkers_content(quiet);
         let next = match self.phase {
-            SimulationPhase::Quiet if ends_on_evidence && self.has_recovered_since(quiet) => {
+            SimulationPhase::Quiet if is_shown => {
                 let end = self.now + Duration::from_nanos(1);
                 self.options.quiet = end.since(quiet);
                 self.observer.outcome.played.quiet = Some(self.options.quiet);
@@ -150,16 +157,35 @@ impl Simulation {
         }
     }
 
-    /// Whether all servers run steadily, each client has had an answer, and an update has succeeded.
-    /// A function that has never succeeded gets more time, or the run would be *unknown*.
+    /// Whether all healed nodes run steadily, each client has had an answer, and an update has
+    /// succeeded. A function that has never succeeded gets more time, or the run would be *unknown*.
     fn has_recovered_since(&self, quiet: Instant) -> bool {
         let is_stable = |it: &Downtime| {
             it.to + if it.reason == "exit" { STABLE_AFTER_EXIT } else { STABLE_MIN } <= self.now
         };
-        self.machines.iter().all(|machine| machine.is_up)
-            && self.observer.outcome.downtimes.iter().all(is_stable)
+        let stays_faulty = |node: NodeId| {
+            let is_outside = |core: &Vec<NodeId>| !core.contains(&node);
+            node.index() < self.options.cluster.size()
+                && self.faults.core.as_ref().is_some_and(is_outside)
+        };
+        let downtimes = &self.observer.outcome.downtimes;
+        self.machines.iter().all(|machine| machine.is_up || stays_faulty(machine.id))
+            && downtimes.iter().all(|down| is_stable(down) || stays_faulty(down.node))
             && self.invocations().all(|it| it.answered >= Some(quiet))
             && self.invocations().any(|it| it.updated >= Some(quiet))
             && self.faults.has_succeeded.values().all(|it| *it)
+    }
+
+    /// Whether the checkers have seen enough of the quiet phase. Those of real servers wait by
+    /// repeating the final reads instead, which is cheaper.
+    fn are_checkers_content(&mut self, quiet: Instant) -> bool {
+        if self.options.deployment.is_some() {
+            return true;
+        }
+        // A longer backlog would prolong a quiet phase that is so short.
+        let backlog = self.faults.backlog_end.since(quiet);
+        quiet + (4 * backlog).max(backlog + STABLE_MIN) <= self.now
+            && self.quiet_end_after_backlog().is_none()
+            && !self.observer.checkers.needs_quiet(self.now)
     }
 }

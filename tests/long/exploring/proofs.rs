@@ -46,7 +46,7 @@ fn a_loss_that_only_changes_the_timing_is_not_blamed() {
     for (system, off, seed, is_blamed) in [
         ("paxos-kv", "adopt", 2, false),
         ("raft-kv", "idempotent-receiver", 2, false),
-        ("paxos-kv", "write-ahead-log", 1, true),
+        ("paxos-kv", "write-ahead-log", 3, true),
     ] {
         let (scenario, run, mut story) = failure(system, off, seed, &settings);
         let system = elara_run::systems::shipped(&scenario.system).expect("it is shipped");

@@ -215,6 +215,43 @@ fn the_schedule_that_was_played_is_valid_and_is_the_same_run() {
 }
 
 #[test]
+fn most_quiet_phases_end_on_evidence_unless_a_checker_needs_late_reads() {
+    for (system, early) in [
+        ("raft-kv", 12..20),
+        ("paxos-kv", 12..20),
+        ("txn-kv", 8..20),
+        ("lsm-store", 12..20),
+        ("quorum-kv", 0..1),
+    ] {
+        let scenario = cheap(system, &["quiet=20s"]);
+        let ends_early = |seed: &u64| {
+            let played = common::run(&scenario, *seed, &[]);
+            assert_eq!(played.verdict, RunVerdict::Ok, "{system}, seed {seed}: {played}");
+            let listed = expand(&scenario, &played);
+            let again = common::run(&reread(&listed), *seed, &[]);
+            assert_eq!((played.digest, played.events), (again.digest, again.events));
+            listed.quiet < 10 * SECOND
+        };
+        let count = (1..=20).filter(ends_early).count();
+        assert!(early.contains(&count), "{system}: {count}");
+    }
+}
+
+#[test]
+fn some_seeds_begin_a_round_before_the_last_one_has_ended() {
+    let scenario = cheap("raft-kv", &[r#"nemesis={"swarm":["slow-cpu"]}"#]);
+    let runs = (1..=40).map(|seed| common::run(&scenario, seed, &[]));
+    let independent: Vec<_> = runs
+        .filter(|run| run.overview.drawn.iter().any(|line| line.contains("any order")))
+        .collect();
+    assert!((5..=15).contains(&independent.len()), "{}", independent.len());
+    for run in independent {
+        assert!(run.overview.drawn.iter().all(|line| !line.contains(';')), "a round has one fault");
+        assert!(run.overview.faults.windows(2).any(|pair| pair[1].from < pair[0].to), "{run}");
+    }
+}
+
+#[test]
 fn even_the_shortest_windows_give_valid_schedules() {
     for duration in ["duration=1ns", "duration=30us", "duration=5ms"] {
         let scenario = cheap("raft-kv", &["calm=0s", duration]);

@@ -153,7 +153,7 @@ pub struct Swarm {
     pace: Pace,
     /// The longest rest after a round, in quarters of the cluster's reaction time.
     rest: u32,
-    /// Whether the quiet phase ends as soon as the clients are served.
+    /// Whether the quiet phase ends as soon as the cluster has shown that it has recovered.
     pub ends_on_evidence: bool,
     /// The nodes that the quiet phase heals.
     pub tail: HealScope,
@@ -174,7 +174,6 @@ impl Swarm {
     /// Draws a swarm of these kinds, and of the stated faults. `None` if none of them can happen.
     #[must_use]
     pub fn draw(seed: u64, scope: SwarmScope, named: &[&str]) -> Option<Self> {
-        let has_servers = scope.servers.is_some();
         let choices = choices(&scope, named);
         if choices.is_empty() {
             return None;
