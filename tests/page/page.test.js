@@ -31,7 +31,7 @@ const PAGES = {
   check: ["check", "docs/examples/histories/register.edn", "--model", "register"],
   sweep: ["sweep", "west-coast-partition", "--without", "majority-quorum", "--seeds", "1"],
   causes: [
-    ...["sweep", "raft-kv/swarm", "--without", "idempotent-receiver", "--without", "majority-quorum", "--seeds", "6..=7"],
+    ...["sweep", "raft-kv/swarm", "--without", "idempotent-receiver", "--without", "majority-quorum", "--seeds", "1..=2"],
     ...["--set", "duration=6s", "--set", "quiet=6s"],
   ],
   settings: ["sweep", "measurements/placement", "--seeds", "2", "--vary", "disk.sync=2ms,20ms"],
