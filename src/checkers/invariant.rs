@@ -188,7 +188,7 @@ pub(super) struct InvariantChecker {
     /// The last time at which a client began or ended an operation, before the audit.
     last_operation: Option<Instant>,
     is_audit: bool,
-    /// Whether it was true when the audit began: steadily, or after its deadline.
+    /// Whether it was true when the audit began, and its deadline had passed by then.
     was_settled: bool,
 }
 
@@ -206,10 +206,6 @@ impl InvariantChecker {
         self.true_since = self.true_since.or(Some(at)).filter(|_| problem.is_none());
         let since = self.false_since.as_ref().map_or(at, |(since, _)| *since);
         self.false_since = problem.map(|problem| (since, problem));
-    }
-
-    fn is_steady(&self, now: Instant) -> bool {
-        self.true_since.is_some_and(|since| since + STEADY <= now)
     }
 
     /// An eventual invariant must be true once the system has had its time to recover, and stay so.
@@ -269,8 +265,7 @@ impl BuiltInChecker for InvariantChecker {
             Fact::PhaseBegan("audit") => {
                 self.check_deadline(event.at, run);
                 self.is_audit = true;
-                self.was_settled =
-                    self.is_steady(event.at) || self.false_since.is_none() && is_due(event.at, run);
+                self.was_settled = self.false_since.is_none() && is_due(event.at, run);
             }
             // A node that comes back moves the deadline.
             _ => self.check_deadline(event.at, run),
@@ -310,7 +305,7 @@ impl BuiltInChecker for InvariantChecker {
     }
 
     fn needs_quiet(&self, when: When, now: Instant, _: &RunState) -> bool {
-        when == When::Eventually && !self.is_steady(now)
+        when == When::Eventually && self.true_since.is_none_or(|since| now < since + STEADY)
     }
 
     fn finish(&mut self, end: Instant, run: &RunState) -> Verdict {
