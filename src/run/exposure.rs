@@ -12,7 +12,8 @@ use crate::report::Overview;
 pub struct Exposure {
     /// The number of faults of each kind; 0 for a kind that the nemesis could have drawn.
     pub faults: SortedMap<String, u64>,
-    /// How often another node became the leader of a group; `None` if no node ever led, or if there is only one.
+    /// How often another node became the leader of a group; `None` if no node ever led, or if the
+    /// cluster has only one node.
     pub leader_changes: Option<u64>,
     /// The number of operations that overlapped a fault.
     pub operations_in_faults: u64,

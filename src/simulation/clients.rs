@@ -164,11 +164,12 @@ impl Simulation {
         }
         let reads = self.all_final_reads(count);
         let homes: Vec<_> = self.clients[..count].iter().map(|slot| slot.client.home()).collect();
-        // A node that is gone for good must not leave more reads unanswered than it has to.
-        let nowhere = vec![None; count];
+        // The client of a node that is down gets only the share of an unbound client: each read
+        // that stays unanswered makes the run *unknown*.
+        let unbound = vec![None; count];
         for index in 0..count {
             let is_down = homes[index].is_some_and(|home| !self.machines[home.index()].is_up);
-            let share = share_of(&reads, index, if is_down { &nowhere } else { &homes });
+            let share = share_of(&reads, index, if is_down { &unbound } else { &homes });
             self.with_client(index, 0, |client, now, actions| {
                 client.start_final_reads(share, now + pause, actions);
             });

@@ -77,12 +77,12 @@ impl Simulation {
     pub(crate) fn look_at_cluster(&mut self) {
         let ends_on_evidence = self.options.swarm.as_ref().is_some_and(|it| it.ends_on_evidence);
         let quiet = Instant::ZERO + self.options.duration;
-        let is_shown = ends_on_evidence
+        let ends_now = ends_on_evidence
             && self.phase == SimulationPhase::Quiet
             && self.has_recovered_since(quiet)
-            && self.are_checkers_content(quiet);
+            && self.have_checkers_seen_enough(quiet);
         let next = match self.phase {
-            SimulationPhase::Quiet if is_shown => {
+            SimulationPhase::Quiet if ends_now => {
                 let end = self.now + Duration::from_nanos(1);
                 self.options.quiet = end.since(quiet);
                 self.observer.outcome.played.quiet = Some(self.options.quiet);
@@ -178,11 +178,11 @@ impl Simulation {
 
     /// Whether the checkers have seen enough of the quiet phase. Those of real servers wait by
     /// repeating the final reads instead, which is cheaper.
-    fn are_checkers_content(&mut self, quiet: Instant) -> bool {
+    fn have_checkers_seen_enough(&mut self, quiet: Instant) -> bool {
         if self.options.deployment.is_some() {
             return true;
         }
-        // A longer backlog would prolong a quiet phase that is so short.
+        // A backlog of over a quarter of the quiet phase postpones its end, also in a replay.
         let backlog = self.faults.backlog_end.since(quiet);
         quiet + (4 * backlog).max(backlog + STABLE_MIN) <= self.now
             && self.quiet_end_after_backlog().is_none()
