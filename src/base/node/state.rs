@@ -49,6 +49,13 @@ pub enum ShownState {
         /// The latest possible time.
         latest: WallTime,
     },
+    /// Its latest write to the disk has filled a sorted file of an LSM tree.
+    WroteSorted {
+        /// The level of the file. A flush writes to level 0.
+        level: u8,
+        /// The first records, each in a few characters.
+        records: Vec<String>,
+    },
 }
 
 /// A key, with its versions.

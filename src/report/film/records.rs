@@ -1,55 +1,36 @@
 //! The view of files in a lesson: the records in each file that it has a label for.
 //!
-//! Their contents are from [`ShownState::Wrote`]. If the run has no such notes, they are the indexes
-//! of the entries and snapshots that the node claims.
+//! Their contents are from [`ShownState::Wrote`] and [`ShownState::WroteSorted`]. If the run has no
+//! such notes, they are the indexes of the entries and snapshots that the node claims.
+
+mod file;
+mod layout;
 
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::sorted::SortedMap;
 use elara_run::report::{Claim, DiskAction, DiskError, DiskFile, Event, Fact, ShownState};
 
-use crate::diagram::canvas::{Canvas, width};
+use crate::diagram::canvas::Canvas;
 use crate::film::keys::shown_state;
 use crate::film::lesson::Labels;
+use crate::film::records::file::{FilePresence, RecordFile, RecordState};
+use crate::film::records::layout::{LEFT, RIGHT, ROW};
 use crate::film::{Painter, Script, TITLE_HEIGHT, WIDTH, scaled};
 
-const ROW: i32 = 23;
-/// The records of a file are between its label and a remark.
-const LEFT: i32 = 92;
-const RIGHT: i32 = WIDTH - 54;
-
-struct FileRecord {
-    text: String,
-    /// The lengths of its file before and after it was written.
-    start: u64,
-    end: u64,
-    is_lost: bool,
-}
-
-#[derive(Default)]
-struct RecordFile {
-    label: Option<String>,
-    records: Vec<FileRecord>,
-    /// Its length, and the length that is durable, in bytes.
-    bytes: u64,
-    durable: u64,
-    /// These two are shown until the next request.
-    is_read: bool,
-    is_deleted: bool,
-}
-
-impl RecordFile {
-    fn add(&mut self, texts: &[String]) {
-        let start = self.records.iter().rfind(|it| it.end < self.bytes).map_or(0, |it| it.end);
-        let record = |text| FileRecord { text, start, end: self.bytes, is_lost: false };
-        self.records.extend(texts.iter().cloned().map(record));
-    }
-}
+/// The room above each level, for the name of the step that fills it.
+const LEVEL_GAP: i32 = 15;
 
 pub(super) struct FileRecords {
     node: NodeId,
     name: String,
     labels: Labels,
     files: SortedMap<String, RecordFile>,
+    /// The labels of the levels that the run ever fills.
+    levels: SortedMap<u8, String>,
+    /// The level of the latest sorted file, until the next request.
+    filled_level: Option<u8>,
+    /// Whether only one file of the run has a label, which leaves room for a close-up.
+    has_one_file: bool,
     /// The path of the latest write.
     written: String,
     /// The claimed entries that are not written yet; `None` if notes show the records.
@@ -65,21 +46,33 @@ impl FileRecords {
     /// The files of the first node that uses its disk.
     pub fn new(script: &Script<'_>) -> Option<Self> {
         let lesson = script.lesson()?;
-        let mut states = script.trace().iter().filter_map(shown_state);
-        let has_notes = states.any(|(_, state)| matches!(state, ShownState::Wrote { .. }));
-        let node = script.trace().iter().find(|it| matches!(it.fact, Fact::Disk { .. }))?.node?;
-        let empty = |height| Self {
+        let has_notes = script.trace().iter().filter_map(shown_state).any(|(_, state)| {
+            matches!(state, ShownState::Wrote { .. } | ShownState::WroteSorted { .. })
+        });
+        let node =
+            script.trace().iter().find(|event| matches!(event.fact, Fact::Disk { .. }))?.node?;
+        let blank = || Self {
             node,
             name: script.words.node(node),
             labels: Labels::new(&lesson.variables),
             files: SortedMap::new(),
+            levels: SortedMap::new(),
+            filled_level: None,
+            has_one_file: false,
             written: String::new(),
             claimed: (!has_notes).then(Vec::new),
             is_serving: false,
             capacity: script.run.overview.disk_capacity,
             is_full: false,
-            height,
+            height: 0,
         };
+        // One pass over the trace chooses the layout, and a second one measures it.
+        let mut last = blank();
+        for event in script.trace() {
+            last.observe(event);
+        }
+        let has_one_file = last.files.values().filter(|file| file.label.is_some()).count() == 1;
+        let empty = |height| Self { levels: last.levels.clone(), has_one_file, height, ..blank() };
         let (mut trial, mut height) = (empty(0), 0);
         for event in script.trace() {
             if trial.observe(event) {
@@ -95,20 +88,24 @@ impl FileRecords {
         let mut file = self.files.remove(path).unwrap_or_default();
         match (action, *length) {
             (DiskAction::Write | DiskAction::SetLength, Some(bytes)) => {
-                file.records.retain(|it| !it.is_lost && it.end <= bytes);
                 // The first write to a log is its header.
                 let has_entries = (1..bytes).contains(&file.bytes);
-                (file.bytes, file.durable) = (bytes, file.durable.min(bytes));
-                (file.is_deleted, self.is_full) = (false, false);
+                file.resize(bytes);
+                self.is_full = false;
                 self.written.clone_from(path);
                 if let Some(claimed) = self.claimed.as_mut().filter(|_| has_entries) {
-                    file.add(&std::mem::take(claimed));
+                    file.add(&std::mem::take(claimed), RecordState::Unsynced);
                 }
             }
-            (DiskAction::Sync, Some(bytes)) => file.durable = bytes,
-            (DiskAction::Read, _) => file.is_read |= self.is_serving,
+            (DiskAction::Sync, Some(bytes)) => file.sync(bytes),
+            (DiskAction::Read, bytes) => {
+                file.is_read |= self.is_serving;
+                // A power failure may have changed the length, or undone a deletion.
+                file.bytes = bytes.unwrap_or(file.bytes);
+                file.presence = FilePresence::Present;
+            }
             (DiskAction::Rename, _) => self.written = new_path.clone().unwrap_or_default(),
-            (DiskAction::Remove, _) => (file.is_deleted, file.bytes) = (true, 0),
+            (DiskAction::Remove, _) => file.delete(),
             _ => {}
         }
         let path = new_path.as_ref().unwrap_or(path);
@@ -118,38 +115,47 @@ impl FileRecords {
         is_drawn
     }
 
+    /// Adds the records of a note to the file of the latest write; `None` if it shows none.
+    fn add_shown(&mut self, event: &Event) -> Option<()> {
+        let (level, records) = match shown_state(event)?.1 {
+            ShownState::Wrote { records } => (None, records),
+            ShownState::WroteSorted { level, records } => (Some(*level), records),
+            _ => return None,
+        };
+        let file = self.files.get_mut(&self.written)?;
+        file.add(records, RecordState::Unsynced);
+        if let Some(level) = level
+            && let Some(label) = self.labels.of(&format!("{}: level {level}", self.name))
+        {
+            self.levels.insert(level, label);
+            (file.level, self.filled_level) = (Some(level), Some(level));
+        }
+        Some(())
+    }
+
+    /// The files to draw in a level, or outside all levels.
+    fn files_in(&self, level: Option<u8>) -> impl Iterator<Item = &RecordFile> {
+        self.files.values().filter(move |file| {
+            file.level == level && file.label.is_some() && file.presence != FilePresence::Hidden
+        })
+    }
+
     /// Draws the files from `y` downwards, and returns where they end.
     fn draw_files(&self, canvas: &mut Canvas, mut y: i32) -> i32 {
-        for file in self.files.values() {
-            let Some(label) = &file.label else { continue };
-            let ink = if file.is_deleted { "small dim" } else { "small" };
-            canvas.clipped((8, y + 14), ink, label, LEFT);
-            let mut x = LEFT;
-            for FileRecord { text, end, is_lost, .. } in &file.records {
-                let wide = (width(text, 10) + 12).min(RIGHT - LEFT);
-                if x + wide > RIGHT {
-                    (x, y) = (LEFT, y + ROW - 2);
-                }
-                let class = match (file.is_deleted, *is_lost) {
-                    (true, _) => "region",
-                    (_, true) => "lost",
-                    _ if *end > file.durable => "info",
-                    _ => "ok",
-                };
-                canvas.rect([x, y, wide, ROW - 4], class, text);
-                canvas.fitted((x + wide / 2, y + 14), ink, text, wide);
-                x += wide + 2;
+        let draw_file = if self.has_one_file { layout::draw_close_up } else { layout::draw_row };
+        for file in self.files_in(None) {
+            // An empty file may be a sorted one whose level is not known yet.
+            if self.levels.is_empty() || !file.records.is_empty() {
+                y = draw_file(canvas, file, y);
             }
-            let remarks = [
-                (file.is_deleted, "deleted"),
-                (file.records.is_empty(), "empty"),
-                (file.records.iter().any(|it| it.is_lost), "lost"),
-                (file.is_read, "\u{2190} read"),
-            ];
-            if let Some((_, remark)) = remarks.iter().find(|(applies, _)| *applies) {
-                canvas.label((x + 4, y + 14), "small warm", remark);
+        }
+        for (&level, label) in &self.levels {
+            if self.filled_level == Some(level) {
+                let step = if level == 0 { "\u{2193} flush" } else { "\u{2193} compaction" };
+                canvas.centred((WIDTH / 2, y + 11), "small warm", step);
             }
-            y += ROW;
+            let files: Vec<&RecordFile> = self.files_in(Some(level)).collect();
+            y = layout::draw_level(canvas, label, &files, y + LEVEL_GAP);
         }
         y
     }
@@ -157,8 +163,8 @@ impl FileRecords {
     /// Draws how much the files with labels use of the room that the others leave.
     fn draw_usage(&self, canvas: &mut Canvas, capacity: u64) {
         let [used, hidden] = [true, false].map(|is_drawn| {
-            let files = self.files.values().filter(|it| it.label.is_some() == is_drawn);
-            files.map(|it| it.bytes).sum::<u64>()
+            let files = self.files.values().filter(|file| file.label.is_some() == is_drawn);
+            files.map(|file| file.bytes).sum::<u64>()
         });
         let (y, wide) = (TITLE_HEIGHT, scaled(used, capacity.saturating_sub(hidden), RIGHT - LEFT));
         canvas.label((8, y + 11), "small", "disk space");
@@ -182,8 +188,12 @@ impl Painter for FileRecords {
             _ if event.node != Some(self.node) => return false,
             Fact::Requested(_) | Fact::Claimed(Claim::Recovering) => {
                 self.is_serving = true;
-                self.files.retain(|_, file| !file.is_deleted);
-                self.files.values_mut().for_each(|file| file.is_read = false);
+                self.filled_level = None;
+                self.files.values_mut().for_each(RecordFile::clear_remarks);
+            }
+            Fact::Marked("wal.torn-tail-cut") => {
+                let read = self.files.values_mut().filter(|file| file.is_read);
+                read.for_each(RecordFile::reject_torn);
             }
             Fact::TimerFired { .. } => {
                 self.is_serving = false;
@@ -202,27 +212,19 @@ impl Painter for FileRecords {
                     (Claim::Snapshot { index, .. }, Some(_), Some(file))
                         if file.records.is_empty() =>
                     {
-                        file.add(&[format!("the state after #{}", index.0)]);
+                        file.add(&[format!("the state after #{}", index.0)], RecordState::Synced);
                     }
                     _ => return false,
                 }
             }
             Fact::DiskLost { details, .. } => {
-                for loss in details.get().into_iter().flat_map(|it| &it.losses) {
-                    let Some(file) = self.files.get_mut(&loss.path) else { continue };
-                    let lost = loss.part.bytes().unwrap_or(0..u64::MAX);
-                    for it in &mut file.records {
-                        it.is_lost |= lost.start.max(file.durable) < it.end && it.start < lost.end;
+                for loss in details.get().into_iter().flat_map(|details| &details.losses) {
+                    if let Some(file) = self.files.get_mut(&loss.path) {
+                        file.lose(&loss.part);
                     }
                 }
             }
-            _ => {
-                let Some((_, ShownState::Wrote { records })) = shown_state(event) else {
-                    return false;
-                };
-                let Some(file) = self.files.get_mut(&self.written) else { return false };
-                file.add(records);
-            }
+            _ => return self.add_shown(event).is_some(),
         }
         true
     }

@@ -41,11 +41,18 @@ pub(super) fn format_change(key: &[u8], value: Option<&[u8]>) -> String {
     value.map_or_else(|| format!("k{key} tombstone"), |it| format!("k{key}={}", decode(it)))
 }
 
-/// Shows the records of the latest write to the disk.
+/// Shows the records of the latest append to the log.
 pub(super) fn wrote(records: impl Iterator<Item = String>) -> Note {
     let records: Vec<String> = records.take(SHOWN_KEYS_MAX).collect();
     let text = Text::from("writes records, starting with ").quote(records.join(", "));
     Note::from(text).showing(ShownState::Wrote { records })
+}
+
+/// Shows the level and the records of the run that was just written.
+pub(super) fn wrote_run(level: u8, records: impl Iterator<Item = String>) -> Note {
+    let records: Vec<String> = records.take(SHOWN_KEYS_MAX).collect();
+    let text = Text::from(format!("writes a run in level {level}, starting with "));
+    Note::from(text.quote(records.join(", "))).showing(ShownState::WroteSorted { level, records })
 }
 
 /// A note about a key. `contradicted_by` is shown only if there are `files` that contradict the decision.

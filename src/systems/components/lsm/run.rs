@@ -317,7 +317,9 @@ impl RunBuilder {
         disk.note(|| {
             let block = &bytes[..index.blocks[0].end as usize - CHECKSUM_BYTES];
             let versions = std::iter::successors(decode(block, 0), |(_, at)| decode(block, *at));
-            notes::wrote(versions.map(|(it, _)| notes::format_change(it.key, it.value)))
+            let records =
+                versions.map(|(version, _)| notes::format_change(version.key, version.value));
+            notes::wrote_run(level, records)
         });
         disk.sync(file)?;
         Ok(Run { number, file, index })
