@@ -16,6 +16,9 @@ const NODE: (i32, i32) = (27, 12);
 /// The numbers of nodes, and of clients on each side, that have room.
 const NODES_MAX: usize = 10;
 const CLIENTS_MAX: usize = 4;
+/// The room for each client in a strip, and for the notes below them.
+const STRIP_ROW: i32 = 32;
+const STRIP_NOTES: i32 = 10;
 
 /// The position of a node or a client.
 #[derive(Clone, Debug, Serialize)]
@@ -29,6 +32,14 @@ pub(super) struct Place {
     region: Option<String>,
     x: i32,
     y: i32,
+}
+
+/// The height of the panel if it is only a strip: a lesson about one node needs the room for its
+/// storage.
+fn strip_height(script: &Script<'_>) -> Option<i32> {
+    let is_strip = script.lesson().is_some() && script.run.overview.cluster.size() == 1;
+    let clients = script.scene.lanes.len().saturating_sub(1);
+    is_strip.then(|| STRIP_ROW * clients.clamp(2, CLIENTS_MAX) as i32 + STRIP_NOTES)
 }
 
 /// The places of the first nodes and clients. Two or three small regions are columns; otherwise the nodes form a ring.
@@ -54,7 +65,11 @@ pub(super) fn places(script: &Script<'_>) -> Vec<Place> {
         y,
     };
     let mut places = Vec::new();
-    if has_columns {
+    let (mut clients_middle, mut clients_step) = (MIDDLE + 8, 22);
+    if let Some(height) = strip_height(script) {
+        (clients_middle, clients_step) = (TITLE_HEIGHT + (height - STRIP_NOTES) / 2, STRIP_ROW / 2);
+        places.push(place(0, None, (WIDTH * 3 / 4, clients_middle)));
+    } else if has_columns {
         let last = columns.len() as i32 - 1;
         for (column, (region, nodes)) in (0..).zip(&columns) {
             for (row, node) in (0..).zip(nodes) {
@@ -79,11 +94,9 @@ pub(super) fn places(script: &Script<'_>) -> Vec<Place> {
         clients.partition(|lane| Some(&script.scene.lanes[*lane].group) == last_region);
     for (x, lanes) in [(20, left), (WIDTH - 20, right)] {
         let count = lanes.len().min(CLIENTS_MAX) as i32;
-        places.extend(
-            (0..count)
-                .zip(lanes)
-                .map(|(row, lane)| place(lane, None, (x, MIDDLE + 8 + 22 * (2 * row + 1 - count)))),
-        );
+        places.extend((0..count).zip(lanes).map(|(row, lane)| {
+            place(lane, None, (x, clients_middle + clients_step * (2 * row + 1 - count)))
+        }));
     }
     places
 }
@@ -133,6 +146,10 @@ impl<'a> Cluster<'a> {
             shows_roles: !views.iter().any(is_above),
             clients: SortedMap::new(),
         }
+    }
+
+    fn height(&self) -> i32 {
+        strip_height(self.script).unwrap_or(HEIGHT)
     }
 
     fn nodes(&self) -> impl Iterator<Item = &Place> + Clone {
@@ -265,7 +282,7 @@ impl Painter for Cluster<'_> {
             (false, true) => "Clients and nodes (!: mistake)",
             (false, false) => "Clients and nodes",
         };
-        ("cluster", title, HEIGHT)
+        ("cluster", title, self.height())
     }
 
     fn observe(&mut self, event: &Event) -> bool {
@@ -307,7 +324,7 @@ impl Painter for Cluster<'_> {
         let hidden = self.script.scene.lanes.len() - self.places.len();
         notes.extend((hidden > 0).then(|| format!("{hidden} more clients or nodes are not drawn")));
         canvas.fitted(
-            (WIDTH / 2, TITLE_HEIGHT + HEIGHT - 1),
+            (WIDTH / 2, TITLE_HEIGHT + self.height() - 1),
             "small dim",
             &notes.join("; "),
             WIDTH - 16,

@@ -202,7 +202,12 @@ export function player(films, options, signal) {
     const [cluster, ...others] = panels;
     dots.setAttribute("viewBox", `0 0 ${PANEL_WIDTH} ${film.panels[0].height}`);
     cluster.append(dots, ...(options.onMischief ? targets(film.panels[0].height) : []));
-    const isLeft = (/** @type {HTMLElement} */ panel) => panel.dataset.name === "messages";
+    // The storage of a single node has the right column to itself.
+    const isSingle = film.places.filter((place) => place["is-node"]).length === 1;
+    const hasFiles = film.panels.some(({ name }) => name === "files");
+    const left = isSingle && hasFiles ? ["messages", "answers"] : ["messages"];
+    const isLeft = (/** @type {HTMLElement} */ panel) => left.includes(panel.dataset.name ?? "");
+    element.classList.toggle("single-node", isSingle);
     columns[0].replaceChildren(cluster, opened, ...others.filter(isLeft));
     columns[1].replaceChildren(...others.filter((panel) => !isLeft(panel)));
     lever.ariaChecked = String(side === 0);
