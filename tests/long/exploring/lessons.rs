@@ -48,6 +48,47 @@ fn a_read_is_dirty_only_once_its_write_is_gone() {
     assert!(!has(answered, "dirty read") && has(film.frames.len(), "dirty read: 20"));
 }
 
+/// The film of a lesson with its pattern on.
+fn film_with_pattern(name: &str) -> Film {
+    film(&lesson(name).set("without=[]").expect("it is valid"), RunOptions::default())
+}
+
+/// The texts in the view of files, in drawing order, at the step whose caption has these words.
+fn file_texts(film: &Film, words: &str) -> String {
+    let step = film.captions.iter().find(|caption| caption.text.contains(words)).expect("a step");
+    let files = film.panels.iter().find(|panel| panel.name == "files").expect("the files");
+    let texts =
+        files.at(step.frame).filter_map(|shape| shape.strip_suffix("</text>")?.rsplit('>').next());
+    texts.collect::<Vec<_>>().join(", ")
+}
+
+#[test]
+fn a_torn_record_is_drawn_until_recovery_truncates_it() {
+    let film = film_with_pattern("write-ahead-log");
+    for (words, state) in [
+        ("appends entry #3", "not synced"),
+        ("a torn write", "torn"),
+        ("verifies each entry", "bad checksum"),
+        ("truncates the log", "truncated"),
+    ] {
+        let texts = file_texts(&film, words);
+        assert!(texts.ends_with(&format!("#2 k2=20, synced, #3 k3=30, {state}")), "{texts}");
+    }
+}
+
+#[test]
+fn compaction_moves_records_down_the_levels() {
+    let film = film_with_pattern("lsm-tree");
+    for (words, end) in [
+        ("adds a file to level 0", "SSTable 4, k3=31, k4=41, level 1, level 2"),
+        ("deletes the old ones", "level 1, SSTable 5, k1=11, k3=31, SSTable 6, k4=41, level 2"),
+        ("goes down", "level 0, level 1, SSTable 6, k4=41, level 2, SSTable 7, k1=11, k3=31, read"),
+    ] {
+        let texts = file_texts(&film, words);
+        assert!(texts.ends_with(end), "{texts}");
+    }
+}
+
 #[test]
 fn another_run_has_no_captions_of_the_lesson() {
     let scenario = lesson("heartbeat");
