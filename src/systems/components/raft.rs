@@ -328,12 +328,13 @@ impl<C: Command> Engine for Raft<C> {
         let matched = followers().map(|(node, it)| format!("{node} has {}", it.matched.0).into());
         let in_flight = followers().take(1).flat_map(|(_, it)| it.pipeline.in_flight());
         let votes = self.votes.iter().filter(|(_, vote)| **vote == VoteReply::Granted);
+        let name = |node: Option<NodeId>| -> Text {
+            node.map_or_else(|| "nobody".into(), |it| it.to_string().into())
+        };
         vec![
             ("term", vec![self.generation.current().0.to_string().into()]),
-            (
-                "follows",
-                vec![self.me.leader().map_or_else(|| "nobody".into(), |it| it.to_string().into())],
-            ),
+            ("follows", vec![name(self.me.leader())]),
+            ("voted-for", vec![name(self.voted_for)]),
             ("votes", votes.map(|(node, _)| node.to_string().into()).collect()),
             ("matched", matched.collect()),
             ("committed", vec![format!("index {}", self.commit.get().0).into()]),
