@@ -22,10 +22,16 @@ fn film(scenario: &Scenario, options: RunOptions) -> Film {
 }
 
 #[test]
-fn each_pattern_of_the_book_has_a_lesson_whose_captions_fit_both_runs() {
-    let patterns = elara_patterns::PATTERNS[..30].iter().map(|it| it.name);
-    for name in patterns.chain(["west-coast", "power-failure", "lsm-tree"]) {
-        let off = lesson(name);
+fn each_pattern_of_the_book_has_a_lesson() {
+    for pattern in &elara_patterns::PATTERNS[..30] {
+        assert!(lesson(pattern.name).lesson.is_some(), "{}", pattern.name);
+    }
+}
+
+#[test]
+fn the_captions_of_each_lesson_fit_both_runs() {
+    for name in common::shipped().iter().filter(|it| it.starts_with("scenarios/lessons/")) {
+        let off = common::load(name);
         let on = off.set("without=[]").expect("it is valid");
         for (scenario, verdict) in [(on, RunVerdict::Ok), (off, RunVerdict::Violation)] {
             let film = film(&scenario, RunOptions::default());
