@@ -170,7 +170,7 @@ test("a fault in the quiet phase leaves the earlier ones as long as they were", 
 
 test("the switch keeps the time, and a film that is paused stays so", async (context) => {
   for (const reducedMotion of ["reduce", "no-preference"]) {
-    const page = await open(context, "#durable-vote", 1280, { reducedMotion });
+    const page = await open(context, "#adopt", 1280, { reducedMotion });
     const seconds = async () => parseFloat(await page.locator("#stage time").innerText());
     await drag(page, 0.3);
     const before = await seconds();
