@@ -19,8 +19,15 @@ use crate::{Failure, files};
 const LESSONS: &str = "lessons";
 /// The lessons before those of the book's patterns.
 const STORIES: [&str; 2] = ["west-coast", "power-failure"];
-/// The lesson before those of the further patterns.
-const FIRST_FURTHER: &str = "lsm-tree";
+/// The first lessons after those of the book, in reading order. The other further patterns follow.
+const FIRST_FURTHER: [&str; 6] = [
+    "durable-vote",
+    "randomized-timeout",
+    "election-restriction",
+    "current-term-commit",
+    "duelling-proposers",
+    "lsm-tree",
+];
 
 /// `book.js` describes the fields.
 #[derive(Serialize)]
@@ -130,7 +137,7 @@ fn similar_lessons(name: &str, lessons: &[Entry]) -> Option<String> {
     let synonyms: Vec<Vec<&str>> = zip(lessons, &titles)
         .map(|(lesson, title)| {
             let pattern = PATTERNS.iter().filter(|it| it.name == lesson.name);
-            let words = title.split([' ', '(', ')']).filter(|word| !word.is_empty());
+            let words = title.split([' ', '(', ')', ':']).filter(|word| !word.is_empty());
             words.chain(pattern.flat_map(|it| it.synonyms).copied()).collect()
         })
         .collect();
@@ -148,10 +155,10 @@ fn system(system: &Description) -> Value {
 fn lessons(scenarios: &[(String, Scenario)]) -> Vec<Entry> {
     let (book, further): (Vec<&Pattern>, Vec<&Pattern>) =
         PATTERNS.iter().partition(|it| matches!(it.origin, PatternOrigin::Chapter(_)));
+    let others = further.iter().map(|it| it.name).filter(|name| !FIRST_FURTHER.contains(name));
     let names = (STORIES.iter().map(|name| (*name, "stories")))
         .chain(book.iter().map(|it| (it.name, "book")))
-        .chain([(FIRST_FURTHER, "further")])
-        .chain(further.iter().map(|it| (it.name, "further")));
+        .chain(FIRST_FURTHER.into_iter().chain(others).map(|name| (name, "further")));
     names.filter_map(|(name, part)| entry(name, part, scenarios)).collect()
 }
 
