@@ -2,10 +2,11 @@
 
 use elara_base::book::StateView;
 use elara_base::book::lesson::{EventPattern, LabelRules, Lesson, LessonStep};
+use elara_base::primitives::time::Instant;
 use regex_lite::Regex;
 use serde_json::Value;
 
-use crate::codec::{Codec, DURATION, TEXT, objects};
+use crate::codec::{Codec, DURATION, TEXT, TIME, objects};
 use crate::entries::{read_pairs, write_pairs};
 use crate::error::{Decoded, Problem};
 use crate::json::{Json, JsonEntry};
@@ -43,6 +44,16 @@ const EVENTS: Codec<Vec<EventPattern>> = Codec::new(
     || schema::non_empty_list(&schema::map(None, &schema::text())),
     |json, _| non_empty_list_of(read_event)(json),
     |events, _| events.iter().map(|fields| write_pairs(fields)).collect::<Value>(),
+);
+
+pub const BRANCHES: Codec<Vec<Instant>> = Codec::new(
+    || schema::list(&(TIME.schema)()),
+    |json, context| {
+        let mut times = list_of(|json| (TIME.read)(json, context))(json)?;
+        times.sort_unstable();
+        Ok(times)
+    },
+    |times, cluster| times.iter().map(|time| (TIME.write)(time, cluster)).collect(),
 );
 
 /// Whether a run with this override is still one of the two that a lesson was written for.

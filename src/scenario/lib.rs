@@ -185,6 +185,9 @@ pub struct Scenario {
     /// Captions for its animation.
     #[doc(hidden)]
     pub lesson: Option<Lesson>,
+    /// The times of the actions that were taken in the playground, in order.
+    #[doc(hidden)]
+    pub branches: Vec<Instant>,
     /// Patterns that this scenario needs, and the violations without them, for `elara ablate`.
     #[doc(hidden)]
     pub ablations: Vec<PairedRun>,
@@ -230,6 +233,7 @@ impl Scenario {
             expect: Expectation::Ok,
             known: Vec::new(),
             lesson: None,
+            branches: Vec::new(),
             ablations: Vec::new(),
             failure: None,
             inputs: None,
@@ -374,11 +378,8 @@ impl Scenario {
         keys.key("faults", "the faults at stated times").defaulted(&mut self.faults, TIMELINE);
         keys.check(|json, _| self.check_role_times(json));
         keys.key("nemesis", "the faults that the seed draws").defaulted(&mut self.nemesis, NEMESIS);
-        keys.key(
-            "calm",
-            "no random faults before this; default a tenth of the duration, 1s at most",
-        )
-        .defaulted(&mut self.calm, CALM);
+        keys.key("calm", "no random faults before this; default a tenth of `duration`, 1s at most")
+            .defaulted(&mut self.calm, CALM);
         keys.key(
             "budget",
             "whether random faults respect the system's `assumptions` (default) or are `unlimited`",
@@ -410,6 +411,8 @@ impl Scenario {
             .synonyms(&["known-failures", "known-bugs", "ignore"])
             .omit_default(&mut self.known, objects());
         keys.key("lesson", "captions for the animation").omit_none(&mut self.lesson, object());
+        keys.key("branches", "the times of actions in the playground, for the animation")
+            .omit_default(&mut self.branches, lesson::BRANCHES);
         keys.key("ablations", "what breaks without a pattern, for `elara ablate`")
             .defaulted(&mut self.ablations, objects());
         keys.key("failure", "in a recorded failure: what was found")

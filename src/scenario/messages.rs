@@ -47,6 +47,9 @@ impl Object for MessageFate {
         keys.object("the message", "The fate of one message, instead of a random one.");
         let (mut lost, mut plan) = match self.fate {
             ExplicitFate::Lost => (true, DeliveryPlan::default()),
+            ExplicitFate::LostAfter(delay) => {
+                (true, DeliveryPlan { delay: Some(delay), ..DeliveryPlan::default() })
+            }
             ExplicitFate::Delivered(plan) => (false, plan),
         };
         keys.key("from", "the sender: a node, or a client as \"client 3\"")
@@ -58,14 +61,19 @@ impl Object for MessageFate {
         )
         .required(&mut self.number, NUMBER);
         keys.key("lost", "it is lost").omit_default(&mut lost, FLAG);
-        keys.key("delay", "the time until it arrives").optional(&mut plan.delay, DURATION);
+        keys.key("delay", "the time until it arrives, or is lost")
+            .optional(&mut plan.delay, DURATION);
         keys.key("duplicate", "the time until it arrives again")
             .optional(&mut plan.duplicate, DURATION);
         keys.key("damaged", "it is damaged, and dropped by the receiver")
             .omit_default(&mut plan.damaged, FLAG);
         keys.check(|json, _| {
             let reject = |problem, hint| Err(Problem::at(json, problem).hint(hint));
-            self.fate = if lost { ExplicitFate::Lost } else { ExplicitFate::Delivered(plan) };
+            self.fate = if lost {
+                plan.delay.map_or(ExplicitFate::Lost, ExplicitFate::LostAfter)
+            } else {
+                ExplicitFate::Delivered(plan)
+            };
             match (self.from, self.to) {
                 (from, to) if from == to => reject(
                     "a message from a node to itself does not use the network",
@@ -74,7 +82,7 @@ impl Object for MessageFate {
                 (LinkEnd::Client(_), LinkEnd::Client(_)) => {
                     reject("clients do not send messages to each other", "name a client and a node")
                 }
-                _ if lost && plan != DeliveryPlan::default() => reject(
+                _ if lost && (plan.damaged || plan.duplicate.is_some()) => reject(
                     "a message that is lost does not arrive",
                     "remove `lost`, or the other keys",
                 ),

@@ -9,7 +9,7 @@ use elara_simulation::client::workload::{ClientGroup, Routing, WorkloadEnd, Work
 use elara_workloads::{Workload, resolve};
 use serde_json::{Value, json};
 
-use crate::codec::{Codec, FLAG, NUMBER, POSITIVE_DURATION, number, number32, objects, word};
+use crate::codec::{Codec, FLAG, NUMBER, POSITIVE_DURATION, TIME, number, number32, objects, word};
 use crate::distribution::DISTRIBUTION;
 use crate::entries::{entries, reject_duplicate};
 use crate::error::{Decoded, Problem};
@@ -121,6 +121,8 @@ impl Object for WorkloadOptions {
         } else {
             once.omit_default(&mut self.once, FLAG);
         }
+        keys.key("retry-forever-from", "when clients stop giving up; default: the quiet phase")
+            .omit_none(&mut self.retry_forever_from, TIME);
         keys.key("limit", "how many operations each client invokes at most; no limit if left out")
             .omit_none(&mut self.limit, NUMBER);
         keys.key(

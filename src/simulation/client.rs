@@ -305,6 +305,10 @@ impl Client {
         actions.push(Action::Wake(due));
     }
 
+    pub const fn retry_forever(&mut self) {
+        self.retries_forever = true;
+    }
+
     pub fn begin_quiet_phase(&mut self) {
         match self.options.until {
             WorkloadEnd::Audit => self.retries_forever = true,

@@ -216,8 +216,10 @@ impl Simulation {
                 ArrivalFate::Lost(reason) => return self.drop_packet(key, reason),
             }
         }
-        if self.packets[key].frame == Frame::Damaged {
-            return self.drop_at_receiver(key, LossReason::Damaged);
+        match self.packets[key].frame {
+            Frame::Intact => {}
+            Frame::Damaged => return self.drop_at_receiver(key, LossReason::Damaged),
+            Frame::Lost => return self.drop_at_receiver(key, LossReason::Loss),
         }
         let receiver = self.node_of(to);
         if let Some(node) = receiver {

@@ -132,6 +132,8 @@ enum QueuedEvent {
     Look,
     /// The set-up of real servers has had its time.
     SetupTimeout,
+    /// From now on, clients retry each operation until it is answered.
+    RetryForever,
     /// The next phase of the run begins.
     Phase(SimulationPhase),
 }
@@ -313,6 +315,9 @@ impl Simulation {
             QueuedEvent::UpgradeContinues(fault) => self.upgrade_next_node(fault),
             QueuedEvent::Backup(index) => self.make_backup(index),
             QueuedEvent::Bind(first) => self.bind_roles(first),
+            QueuedEvent::RetryForever => {
+                self.clients.iter_mut().for_each(|slot| slot.client.retry_forever());
+            }
             QueuedEvent::SetupTimeout => self.give_up_setup(" within `setup-timeout`"),
             // It only observes, so it does not count.
             QueuedEvent::BacklogEnds => {

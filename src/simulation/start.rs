@@ -52,6 +52,9 @@ impl Simulation {
         if let Some(first) = self.options.faults.iter().map(|fault| fault.at).min() {
             self.queue.push(first.max(self.now), QueuedEvent::Phase(SimulationPhase::Chaos));
         }
+        if let Some(from) = self.options.workload.retry_forever_from {
+            self.queue.push(self.now + from.since(Instant::ZERO), QueuedEvent::RetryForever);
+        }
         self.plan_last_phases();
     }
 

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use elara_base::primitives::distribution::Distribution;
 use elara_base::primitives::ids::{ClientId, NodeId};
+use elara_base::primitives::time::Instant;
 use elara_workloads::generator::{Mix, MixOptions};
 use elara_workloads::level::Level;
 use elara_workloads::{Workload, resolve};
@@ -50,6 +51,8 @@ pub struct WorkloadOptions {
     /// The time after which an unanswered request is retried at another node, with the same request id. Some updates are never
     /// retried: see [`SessionSupport`](elara_base::system::SessionSupport).
     pub retry: Duration,
+    /// The time from which clients retry as in the quiet phase, if that begins later.
+    pub retry_forever_from: Option<Instant>,
     /// The pause of a client between a refusal and its next attempt.
     pub backoff: Duration,
     /// Whether an update with an unknown outcome is never invoked again. Otherwise clients invoke it again in the quiet phase,
@@ -154,7 +157,8 @@ impl WorkloadOptions {
     }
 
     /// An entry of the script, with the definition of its function.
-    pub(crate) fn resolved(&self, entry: &ScriptedOperation) -> ScriptedOperation {
+    #[must_use]
+    pub fn resolved(&self, entry: &ScriptedOperation) -> ScriptedOperation {
         let mut entry = entry.clone();
         entry.operation.function = resolve(self.kind.as_ref(), &entry.operation.function).1;
         entry
@@ -201,6 +205,7 @@ impl Default for WorkloadOptions {
             rate: None,
             limit: None,
             until: WorkloadEnd::Audit,
+            retry_forever_from: None,
             routing: Routing::Leader,
             script: None,
         }

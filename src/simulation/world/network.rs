@@ -74,6 +74,8 @@ pub(crate) enum Frame {
     Intact,
     /// The receiver drops the message, as it would after a checksum did not match.
     Damaged,
+    /// The message never reaches the receiver: its delay is the time until it is lost.
+    Lost,
 }
 
 /// The fate of a message when it is due.

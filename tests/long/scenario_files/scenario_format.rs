@@ -459,6 +459,7 @@ fn workload() -> BoxedStrategy<WorkloadOptions> {
                 writes_per_key,
                 transaction_length,
                 once,
+                retry_forever_from: once.then_some(Instant::ZERO),
                 until: if once { WorkloadEnd::Quiet } else { WorkloadEnd::Audit },
                 think,
                 timeout,
@@ -523,6 +524,7 @@ fn judged() -> BoxedStrategy<Scenario> {
                 nodes: nodes.map(NodeId).to_vec(),
             };
             Scenario {
+                branches: Vec::new(),
                 known: Vec::new(),
                 lesson: None,
                 limits: elara_simulation::world::options::Limits::default(),

@@ -135,7 +135,7 @@ fn the_seed_decides_about_messages_that_the_scenario_does_not_name() {
     let mut fates = fates_from_trace(&drawn.recording.trace, scenario.cluster.size());
     let all = fates.len();
     fates.retain_mut(|message| match &mut message.fate {
-        ExplicitFate::Lost => true,
+        ExplicitFate::Lost | ExplicitFate::LostAfter(_) => true,
         ExplicitFate::Delivered(passage) => {
             if passage.duplicate.is_none() {
                 passage.delay = None;

@@ -39,6 +39,8 @@ pub struct MessageFate {
 pub enum ExplicitFate {
     /// It is lost.
     Lost,
+    /// It is lost after this time in flight.
+    LostAfter(Duration),
     /// It arrives.
     Delivered(DeliveryPlan),
 }

@@ -94,15 +94,17 @@ impl PlannedFate {
     }
 
     fn explicit(fate: ExplicitFate, [_, _, word, _]: Draws) -> Self {
-        let (lost, plan) = match fate {
-            ExplicitFate::Lost => (true, DeliveryPlan::default()),
-            ExplicitFate::Delivered(plan) => (false, plan),
+        let (frame, delay, duplicate) = match fate {
+            ExplicitFate::Lost => (Frame::Intact, None, None),
+            ExplicitFate::LostAfter(delay) => (Frame::Lost, Some(delay), None),
+            ExplicitFate::Delivered(DeliveryPlan { delay, duplicate, damaged }) => {
+                (if damaged { Frame::Damaged } else { Frame::Intact }, delay, duplicate)
+            }
         };
-        let DeliveryPlan { delay, duplicate, damaged } = plan;
         Self {
-            lost,
+            lost: fate == ExplicitFate::Lost,
             retransmitted: false,
-            frame: if damaged { Frame::Damaged } else { Frame::Intact },
+            frame,
             delay: delay.map_or(Delay::Random(word), Delay::Explicit),
             duplicate: duplicate.map(Delay::Explicit),
         }
