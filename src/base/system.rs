@@ -136,6 +136,9 @@ pub struct Description {
     /// beginning of the `Debug` text, such as `Core(Append(`.
     #[doc(hidden)]
     pub message_names: &'static [&'static [(&'static str, &'static str)]],
+    /// The fields that a page shows of its messages, if not all under their names in the code.
+    #[doc(hidden)]
+    pub message_fields: &'static [MessageFields],
 }
 
 /// A host that is no member of its cluster and gets no requests of the workload, such as a proxy.
@@ -152,6 +155,11 @@ pub trait OwnWorkload: Any + Sync {}
 
 /// The default description, for a custom system that has none.
 pub static DEFAULT_DESCRIPTION: Description = Description::new("own");
+
+/// The name of a type of message in its `Debug` text, and the fields that its protocol has: each
+/// with its path, such as `previous.index`, and its name in the protocol.
+#[doc(hidden)]
+pub type MessageFields = (&'static str, &'static [(&'static str, &'static str)]);
 
 impl Description {
     /// Whether the name of a message may depend on its `Debug` text.
@@ -199,6 +207,7 @@ impl Description {
             ablations: &[],
             generation_name: "generation",
             message_names: &[],
+            message_fields: &[],
         }
     }
 

@@ -223,8 +223,11 @@ fn overview(context: &RunContext<'_>, outcome: &mut Outcome) -> Overview {
     });
     let mut levels = scenario.levels();
     levels.retain(|level| !scenario.checks.removes(&level.property));
+    let end = outcome.end.min(Instant::ZERO + scenario.duration);
+    let actions = || scenario.branches.iter().copied().filter(|at| *at < end);
     Overview {
         lesson: lesson(context),
+        branches: actions().zip(actions().skip(1).chain([end])).map(|(at, to)| at..to).collect(),
         about: scenario.about.clone(),
         answer_within: scenario.service_level.map(|level| level.within),
         disk_capacity: scenario.disk.capacity,

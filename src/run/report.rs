@@ -5,6 +5,7 @@
 //!
 //! Types of other modules are re-exported because reports import run data from here only.
 
+use std::ops::Range;
 use std::time::Duration;
 
 pub use elara_base::book::StateView;
@@ -20,6 +21,7 @@ pub use elara_base::node::disk::{DiskAction, DiskError, DiskFile};
 pub use elara_base::node::incident::{Incident, IncidentKind};
 pub use elara_base::node::note::{Note, NoteKind};
 pub use elara_base::node::state::{ShownState, StoredKey, StoredVersion};
+pub use elara_base::node::unsynced::{ChangeKind, LostPart};
 pub use elara_base::node::{Reply, StackFrame, Symptoms, ThreadPlace};
 use elara_base::primitives::ids::{ClientId, NodeId};
 use elara_base::primitives::sorted::SortedMap;
@@ -297,6 +299,8 @@ pub struct Overview {
     pub views: Vec<StateView>,
     /// The lesson of the scenario, with its captions if they were written for this run.
     pub lesson: Option<Lesson>,
+    /// For each action in the playground, the time from it to the next one or to the quiet phase.
+    pub branches: Vec<Range<Instant>>,
     /// The checkers that could not decide.
     pub undecided: Vec<&'static str>,
     /// The built-in checkers that the system does not declare. Most are about other kinds of

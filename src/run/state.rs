@@ -1,5 +1,6 @@
 //! The state of the nodes at a violation, in a few lines. Long states are cut to their differences.
 
+mod message;
 mod readable;
 mod tree;
 
@@ -8,6 +9,7 @@ use elara_base::primitives::time::Instant;
 use elara_base::words::{Words, format_duration};
 use elara_checkers::invariant::StateDump;
 
+pub use crate::state::message::message_fields;
 pub use crate::state::readable::readable;
 pub use crate::state::tree::fields;
 use crate::state::tree::{Difference, SHORT, differences};

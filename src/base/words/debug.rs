@@ -19,7 +19,6 @@ impl Words<'_> {
     /// A `Debug` text in plain words. Any text that does not begin like one, such as a program's JSON, stays as it is.
     #[must_use]
     pub fn plain(&self, text: &str) -> String {
-        let is_name = |letter: char| letter.is_ascii_alphanumeric() || letter == '_';
         let first = text.split(|letter| !is_name(letter)).next().unwrap_or_default();
         let is_camel_case =
             first.starts_with(char::is_uppercase) && first.contains(char::is_lowercase);
@@ -29,9 +28,15 @@ impl Words<'_> {
         {
             return text.to_owned();
         }
+        self.plain_field("", text)
+    }
+
+    /// The `Debug` text of a field's value, in plain words.
+    #[must_use]
+    pub fn plain_field(&self, field: &str, text: &str) -> String {
         // For each open parenthesis, whether it is shown.
         let (mut plain, mut rest, mut open) = (String::new(), text, Vec::new());
-        let (mut field, mut outer) = ("", "");
+        let (mut field, mut outer) = (field, "");
         while let Some(letter) = rest.chars().next() {
             let (name, after) =
                 rest.split_at(rest.find(|letter| !is_name(letter)).unwrap_or(rest.len()));
@@ -75,6 +80,10 @@ impl Words<'_> {
         }
         plain
     }
+}
+
+const fn is_name(letter: char) -> bool {
+    letter.is_ascii_alphanumeric() || letter == '_'
 }
 
 /// The words for the sign or the quoted text at the beginning of `rest`, and its length.

@@ -7,16 +7,29 @@ impl Words<'_> {
     /// The name of the message of this kind that an event sends, delivers or loses: `AppendEntries`.
     #[must_use]
     pub fn message(&self, event: &Event, kind: &str) -> String {
-        let sent = [Some(event), self.index.event(event.cause)].into_iter().flatten();
-        let mut sent = sent.filter(|it| matches!(it.fact, Fact::Sent { .. }));
-        let content = sent.find_map(|it| self.descriptions?.get(&it.number));
-        self.message_name(kind, content.map_or("", String::as_str))
+        self.message_name(kind, self.message_content(event))
+    }
+
+    /// The same as a label: without the word "message" if the protocol has no name for it.
+    #[must_use]
+    pub fn message_type(&self, event: &Event, kind: &'static str) -> &'static str {
+        self.protocol_name(kind, self.message_content(event)).unwrap_or(kind)
     }
 
     /// The protocol's name for a message with this kind and `Debug` text, or else its kind.
     pub(super) fn message_name(&self, kind: &str, content: &str) -> String {
+        self.protocol_name(kind, content).map_or_else(|| format!("message {kind}"), str::to_owned)
+    }
+
+    fn message_content(&self, event: &Event) -> &str {
+        let events = [Some(event), self.index.event(event.cause)].into_iter().flatten();
+        let mut sent = events.filter(|event| matches!(event.fact, Fact::Sent { .. }));
+        sent.find_map(|sent| self.descriptions?.get(&sent.number)).map_or("", String::as_str)
+    }
+
+    fn protocol_name(&self, kind: &str, content: &str) -> Option<&'static str> {
         let fits = |key: &str| key == kind || key.contains('(') && content.starts_with(key);
-        let listed = self.message_names.iter().copied().flatten().find(|it| fits(it.0));
-        listed.map_or_else(|| format!("message {kind}"), |it| it.1.to_owned())
+        let mut names = self.message_names.iter().copied().flatten();
+        names.find(|(key, _)| fits(key)).map(|(_, name)| *name)
     }
 }

@@ -12,15 +12,20 @@ const DEPTH_MAX: usize = 12;
 /// Of a longer collection, [`fields`] has only the end.
 const ITEMS_MAX: usize = 100;
 
-struct Composite<'a> {
+pub(super) struct Composite<'a> {
     /// The text up to the opening bracket, such as `Leader {`.
-    head: &'a str,
+    pub head: &'a str,
     /// Each value after its part of a path: `.term`, `[3]`, or nothing inside a wrapper.
-    parts: Vec<(String, &'a str)>,
+    pub parts: Vec<(String, &'a str)>,
 }
 
 impl<'a> Composite<'a> {
-    fn parse(text: &'a str) -> Option<Self> {
+    /// The name of its type or variant; empty for a list, a set or a map.
+    pub fn name(&self) -> &'a str {
+        self.head[..self.head.len() - 1].trim_end()
+    }
+
+    pub fn parse(text: &'a str) -> Option<Self> {
         let open = text.find(['{', '[', '('])?;
         let (name, head) = (&text[..open], &text[..=open]);
         if !name.trim_end().chars().all(|letter| letter.is_alphanumeric() || letter == '_') {
@@ -126,11 +131,10 @@ fn flatten(path: &str, value: &str, depth: usize, found: &mut Vec<(String, Strin
         path.contains('[') && value.bytes().all(|byte| b"[], 0123456789".contains(&byte));
     let is_leaf = depth == DEPTH_MAX || (depth > 0 && value.len() <= SHORT) || is_payload;
     let parsed = (!is_leaf).then(|| Composite::parse(value)).flatten();
-    let Some(Composite { head, parts }) = parsed.filter(|parsed| !parsed.parts.is_empty()) else {
+    let Some(composite) = parsed.filter(|parsed| !parsed.parts.is_empty()) else {
         return found.push((shown_path(path), value.to_owned()));
     };
-    // The name may be that of a variant.
-    let name = head[..head.len() - 1].trim_end();
+    let (name, parts) = (composite.name(), composite.parts);
     let summary = if name.is_empty() { format!("{} items", parts.len()) } else { name.to_owned() };
     found.push((shown_path(path), summary));
     for (label, part) in &parts[parts.len().saturating_sub(ITEMS_MAX)..] {

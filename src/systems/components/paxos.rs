@@ -50,6 +50,7 @@ use elara_base::node::disk::{DiskError, DiskResult, DiskTicket};
 use elara_base::primitives::ids::{Generation, LogIndex, NodeId};
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::text::Text;
+use elara_base::system::MessageFields;
 use elara_patterns::high_water_mark::HighWaterMark;
 use elara_patterns::majority_quorum::{Voters, majority};
 use elara_patterns::paxos::BallotNumber;
@@ -80,6 +81,21 @@ pub const MESSAGE_NAMES: &[(&str, &str)] = &[
     ("install-snapshot", "InstallSnapshot"),
     ("read-index", "ReadIndex"),
     ("read-index-reply", "ReadIndexReply"),
+];
+
+/// The fields of the messages, without those that only reads and heartbeats need.
+pub const MESSAGE_FIELDS: &[MessageFields] = &[
+    ("Prepare", &[("ballot", "ballot"), ("first", "first slot")]),
+    (
+        "AcceptRequest",
+        &[
+            ("ballot", "ballot"),
+            ("first", "first slot"),
+            ("values", "values"),
+            ("chosen", "chosen through"),
+        ],
+    ),
+    ("AcceptResponse", &[("ballot", "ballot"), ("through", "accepted through")]),
 ];
 
 /// The coverage marks of Paxos.

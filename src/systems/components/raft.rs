@@ -63,6 +63,7 @@ use elara_base::node::disk::{DiskError, DiskResult, DiskTicket};
 use elara_base::primitives::ids::{Generation, LogIndex, NodeId};
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::text::Text;
+use elara_base::system::MessageFields;
 use elara_patterns::generation_clock::GenerationClock;
 use elara_patterns::heartbeat::HeartbeatMonitor;
 use elara_patterns::high_water_mark::HighWaterMark;
@@ -96,6 +97,41 @@ pub const MESSAGE_NAMES: &[(&str, &str)] = &[
     ("read-index", "ReadIndex"),
     ("read-index-reply", "ReadIndexReply"),
 ];
+
+/// The fields of the messages, as in figures 2 and 13 of the paper.
+pub const MESSAGE_FIELDS: &[MessageFields] = &[
+    (
+        "VoteRequest",
+        &[
+            ("generation", "term"),
+            ("last.index", "lastLogIndex"),
+            ("last.generation", "lastLogTerm"),
+        ],
+    ),
+    ("VoteResponse", &[("generation", "term"), ("vote", "vote")]),
+    (
+        "AppendRequest",
+        &[
+            ("generation", "term"),
+            ("previous.index", "prevLogIndex"),
+            ("previous.generation", "prevLogTerm"),
+            ("entries", "entries"),
+            ("commit", "leaderCommit"),
+        ],
+    ),
+    ("AppendResponse", &[("generation", "term"), ("result", "result")]),
+    (
+        "SnapshotRequest",
+        &[
+            ("generation", "term"),
+            ("position.index", "lastIncludedIndex"),
+            ("position.generation", "lastIncludedTerm"),
+        ],
+    ),
+];
+
+/// The number of log entries that a page shows in the state of a node.
+const ENTRIES_SHOWN: u64 = 8;
 
 /// The coverage marks of Raft.
 pub const MARKS: &[&str] = &[
@@ -328,6 +364,10 @@ impl<C: Command> Engine for Raft<C> {
         let matched = followers().map(|(node, it)| format!("{node} has {}", it.matched.0).into());
         let in_flight = followers().take(1).flat_map(|(_, it)| it.pipeline.in_flight());
         let votes = self.votes.iter().filter(|(_, vote)| **vote == VoteReply::Granted);
+        let last = self.log.last_index().0;
+        let log = (last.saturating_sub(ENTRIES_SHOWN) + 1..=last).filter_map(|index| {
+            Some(format!("#{index} (term {})", self.log.get(LogIndex(index))?.generation.0).into())
+        });
         let name = |node: Option<NodeId>| -> Text {
             node.map_or_else(|| "nobody".into(), |it| it.to_string().into())
         };
@@ -335,6 +375,7 @@ impl<C: Command> Engine for Raft<C> {
             ("term", vec![self.generation.current().0.to_string().into()]),
             ("follows", vec![name(self.me.leader())]),
             ("voted-for", vec![name(self.voted_for)]),
+            ("last-entries", log.collect()),
             ("votes", votes.map(|(node, _)| node.to_string().into()).collect()),
             ("matched", matched.collect()),
             ("committed", vec![format!("index {}", self.commit.get().0).into()]),

@@ -67,6 +67,7 @@ pub static DESCRIPTION: Description = Description {
         ("Core(AppendResponse(", "AppendEntriesReply"),
         ("Core(Snapshot(", "InstallSnapshot"),
     ]],
+    message_fields: raft::MESSAGE_FIELDS,
     marks: &[storage::MARKS, raft::MARKS, core_state::MARKS, fenced_store::MARKS, data_node::MARKS],
     standard_functions: &functions::OF_KEYS,
     update_time: LatencyBounds::replicated_update,

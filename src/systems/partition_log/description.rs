@@ -88,6 +88,7 @@ pub static DESCRIPTION: Description = Description {
         staleness: 2 * config.duration("heartbeat") + latencies.round_trip,
     },
     message_names: &[raft::MESSAGE_NAMES, &[("frame", "a replication batch")]],
+    message_fields: raft::MESSAGE_FIELDS,
     marks: &[storage::MARKS, raft::MARKS, MARKS],
     standard_functions: &[],
     update_time: LatencyBounds::replicated_update,

@@ -56,6 +56,7 @@ pub static DESCRIPTION: Description = Description {
         staleness: config.duration("staleness-bound"),
     },
     message_names: &[paxos::MESSAGE_NAMES],
+    message_fields: paxos::MESSAGE_FIELDS,
     marks: &[storage::MARKS, paxos::MARKS, replicated::MARKS, lsm::MARKS],
     standard_functions: &functions::OF_KEYS,
     update_time: LatencyBounds::replicated_update,

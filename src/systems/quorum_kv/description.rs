@@ -77,6 +77,14 @@ pub static DESCRIPTION: Description = Description {
     update_time: LatencyBounds::replicated_update,
     ablations: &Ablation::list(&ablations::TABLE),
     nodes_min: Some(3),
+    message_fields: &[
+        ("Read", &[("0", "request"), ("1", "key")]),
+        ("Found", &[("0", "request"), ("1", "object")]),
+        ("Write", &[("0", "request"), ("1", "key"), ("2", "object")]),
+        ("Written", &[("0", "request")]),
+        ("Compare", &[("0", "digests")]),
+        ("Differs", &[("0", "key"), ("1", "object")]),
+    ],
     ..Description::new("quorum-kv")
 };
 

@@ -62,6 +62,7 @@ pub static DESCRIPTION: Description = Description {
         staleness: config.duration("staleness-bound"),
     },
     message_names: &[raft::MESSAGE_NAMES],
+    message_fields: raft::MESSAGE_FIELDS,
     marks: &[storage::MARKS, raft::MARKS, replicated::MARKS, lsm::MARKS],
     standard_functions: &functions::OF_KEYS,
     update_time: LatencyBounds::replicated_update,

@@ -66,6 +66,7 @@ pub static DESCRIPTION: Description = Description {
         TimeBounds { recovery: unlocked.max(lost_races), staleness: Duration::ZERO }
     },
     message_names: &[raft::MESSAGE_NAMES],
+    message_fields: raft::MESSAGE_FIELDS,
     marks: &[storage::MARKS, raft::MARKS, txn_kv::MARKS],
     // A timestamp is the latest possible time, and the answer waits until it is before the earliest possible time.
     update_time: |latencies| {

@@ -84,6 +84,9 @@ impl Store {
         match &parts[..] {
             [] => format!("no {noun}"),
             [only] if self.ownership.table.is_some() => format!("partition {only}"),
+            [_, _, _, _, _, ..] if self.ownership.table.is_some() => {
+                format!("{} {noun}", parts.len())
+            }
             _ => format!("{noun} {}", parts.join(", ")),
         }
     }
