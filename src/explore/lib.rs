@@ -15,6 +15,7 @@
 
 pub mod ablate;
 pub mod account;
+pub mod branch;
 pub mod causes;
 pub mod diagnosis;
 pub mod failure;

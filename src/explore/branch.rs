@@ -1,0 +1,274 @@
+//! Branches a run: edits its scenario so that the run stays the same up to a moment, and then takes
+//! an [`Action`]. Each click in the playground is such an edit.
+//!
+//! ```text
+//!   the run      ---- fault ------+---- fault ----| quiet phase |
+//!                                 |
+//!   its branch   ---- fault ------+ action ............| quiet phase |
+//!                    the past         the horizon
+//! ```
+//!
+//! The branch has none of the later faults, which were written for another future. The action's
+//! fault lasts until another action undoes it, or until the horizon ends.
+
+mod operations;
+mod past;
+
+use std::time::Duration;
+
+use elara_base::primitives::distribution::Distribution;
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::time::Instant;
+use elara_base::trace::{Endpoint, Event, Fact};
+use elara_run::report::{FaultSpan, RunReport};
+use elara_scenario::Scenario;
+use elara_simulation::world::fault::{
+    Fault, MachineFault, Partition, PartitionMode, PartitionShape, PowerFailure, ScheduledFault,
+    Target,
+};
+use elara_simulation::world::network::fates::{ExplicitFate, LinkEnd, MessageFate};
+use serde::{Deserialize, Serialize};
+
+/// After a total power failure, the machines boot one by one within this span.
+const POWER_RETURNS: [Duration; 2] = [Duration::from_millis(500), Duration::from_millis(1_500)];
+
+/// Something that a person does to a running cluster. Nodes and clients are given by their names.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+pub enum Action {
+    /// Kills the process of a node that is not down.
+    Crash(String),
+    /// Cuts the power of a node that is not down.
+    PowerOff(String),
+    /// Starts a node that is down.
+    Restart(String),
+    /// Pauses a running node.
+    Pause(String),
+    /// Resumes a paused node.
+    Resume(String),
+    /// Cuts the power of all nodes, for about a second.
+    PullPlug,
+    /// Cuts the links between two sets of nodes. Clients still reach both.
+    Cut([Vec<String>; 2]),
+    /// Heals the links between two sets of nodes, and no others.
+    Heal([Vec<String>; 2]),
+    /// Sends a read to a node, from the first client that is free.
+    Read(String),
+    /// Sends a write to a node, in the same way.
+    Write(String),
+    /// Drops a message that is in flight.
+    Drop {
+        /// The sender.
+        from: String,
+        /// The receiver.
+        to: String,
+        /// The message's number on that link, from 0.
+        number: u64,
+    },
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum NodeStatus {
+    Running,
+    Paused,
+    Down,
+}
+
+/// The scenario of a branch, while it is edited.
+struct Branch<'a> {
+    scenario: Scenario,
+    run: &'a RunReport,
+    /// The time of the action. All earlier events are the past.
+    at: Instant,
+}
+
+/// Returns a scenario whose run has the events of `run` before `at`, and takes the action at `at`.
+/// `run` is a run of `scenario` with its trace; it may have other patterns turned off.
+///
+/// # Errors
+/// A sentence, if the action is impossible at that time: a node that is down cannot crash.
+pub fn branch(
+    scenario: &Scenario,
+    run: &RunReport,
+    at: Instant,
+    action: &Action,
+) -> Result<Scenario, String> {
+    assert!(!run.recording.trace.is_empty(), "the run has its trace");
+    let mut branch = Branch { scenario: elara_run::expand(scenario, run), run, at };
+    if branch.has_quiet_operations() {
+        branch.script_past();
+    }
+    // The spans of the run refer to faults by index, so an action ends them before any is removed.
+    let faults = branch.take(action)?;
+    branch.keep_past()?;
+    let mut scenario = branch.scenario;
+    scenario.faults.extend(faults);
+    scenario.validate().map_err(|error| error.problem)?;
+    Ok(scenario)
+}
+
+impl<'a> Branch<'a> {
+    /// Edits the scenario for an action, and returns the faults to add.
+    fn take(&mut self, action: &Action) -> Result<Vec<ScheduledFault>, String> {
+        use NodeStatus::{Down, Paused, Running};
+        let target = |name, allowed| self.node_if(name, allowed).map(Target::Node);
+        let fault = match action {
+            Action::Crash(name) => {
+                Fault::Crash { target: target(name, &[Running, Paused])?, restart: None }
+            }
+            Action::PowerOff(name) => power_failure(target(name, &[Running, Paused])?, None),
+            Action::Restart(name) => Fault::Restart { target: target(name, &[Down])? },
+            Action::Pause(name) => MachineFault::Pause.on(target(name, &[Running])?),
+            Action::PullPlug => {
+                if self.scenario.cluster.nodes().all(|node| self.status(node) == Down) {
+                    return Err("all nodes are down".into());
+                }
+                let [min, max] = POWER_RETURNS;
+                power_failure(Target::All, Some(Distribution::Uniform(min, max)))
+            }
+            Action::Cut(sides) => {
+                let side =
+                    |nodes: Vec<_>| Target::List(nodes.into_iter().map(Target::Node).collect());
+                Fault::Partition(Partition {
+                    shape: PartitionShape::Sides(self.sides(sides)?.map(side).into()),
+                    mode: PartitionMode::Cut,
+                    flapping: None,
+                    keeps_in_flight: false,
+                })
+            }
+            Action::Heal(sides) => return self.heal(&self.sides(sides)?),
+            Action::Resume(name) => return Ok(self.resume(self.node_if(name, &[Paused])?)),
+            Action::Read(name) | Action::Write(name) => {
+                let is_read = matches!(action, Action::Read(_));
+                let operation = if is_read { self.next_read() } else { self.next_write() };
+                self.send(operation, self.node(name)?);
+                return Ok(Vec::new());
+            }
+            Action::Drop { from, to, number } => {
+                self.drop_message([from, to], *number)?;
+                return Ok(Vec::new());
+            }
+        };
+        Ok(vec![ScheduledFault::new(self.at, fault)])
+    }
+
+    fn node(&self, name: &str) -> Result<NodeId, String> {
+        let cluster = &self.scenario.cluster;
+        let node = cluster.nodes().find(|node| cluster.name(*node) == name);
+        node.ok_or_else(|| format!("there is no node `{name}`"))
+    }
+
+    fn node_if(&self, name: &str, allowed: &[NodeStatus]) -> Result<NodeId, String> {
+        let node = self.node(name)?;
+        match self.status(node) {
+            status if allowed.contains(&status) => Ok(node),
+            NodeStatus::Running => Err(format!("{name} is running")),
+            NodeStatus::Paused => Err(format!("{name} is paused")),
+            NodeStatus::Down => Err(format!("{name} is down")),
+        }
+    }
+
+    fn sides(&self, sides: &[Vec<String>; 2]) -> Result<[Vec<NodeId>; 2], String> {
+        let nodes = |names: &[String]| -> Result<_, _> {
+            names.iter().map(|name| self.node(name)).collect()
+        };
+        Ok([nodes(&sides[0])?, nodes(&sides[1])?])
+    }
+
+    fn past(&self) -> &'a [Event] {
+        let trace = &self.run.recording.trace;
+        &trace[..trace.partition_point(|event| event.at < self.at)]
+    }
+
+    fn status(&self, node: NodeId) -> NodeStatus {
+        let mut events = self.past().iter().rev().filter(|event| event.node == Some(node));
+        let status = events.find_map(|event| match event.fact {
+            Fact::Started { .. } | Fact::Resumed => Some(NodeStatus::Running),
+            Fact::Paused => Some(NodeStatus::Paused),
+            Fact::Stopped(_) => Some(NodeStatus::Down),
+            _ => None,
+        });
+        status.unwrap_or(NodeStatus::Down)
+    }
+
+    fn active_faults(&self) -> Vec<&'a FaultSpan> {
+        let spans = self.run.overview.faults.iter();
+        spans.filter(|span| span.from < self.at && self.at <= span.to).collect()
+    }
+
+    /// Ends an active fault now. Returns the faults in `rest`, which last as long as it would have.
+    fn replace(&mut self, span: &FaultSpan, rest: Vec<Fault>) -> Vec<ScheduledFault> {
+        let elapsed = self.at.since(span.from);
+        let lasts = self.scenario.faults[span.index as usize].lasts.replace(elapsed);
+        let left = lasts.map(|lasts| lasts.saturating_sub(elapsed));
+        let rest = rest.into_iter().filter(|_| left != Some(Duration::ZERO));
+        rest.map(|fault| ScheduledFault::new(self.at, fault).lasting(left)).collect()
+    }
+
+    fn resume(&mut self, node: NodeId) -> Vec<ScheduledFault> {
+        let mut faults = Vec::new();
+        for span in self.active_faults().into_iter().filter(|span| span.nodes.contains(&node)) {
+            if let Fault::Machine { effect: MachineFault::Pause | MachineFault::Freeze, .. } =
+                span.fault
+            {
+                let others = span.nodes.iter().copied().filter(|other| *other != node);
+                let paused = others.filter(|other| self.status(*other) == NodeStatus::Paused);
+                let rest = paused.map(|other| MachineFault::Pause.on(Target::Node(other)));
+                faults.extend(self.replace(span, rest.collect()));
+            }
+        }
+        faults
+    }
+
+    /// Ends each partition that cuts one of these links, and cuts its other links again.
+    fn heal(&mut self, [one, other]: &[Vec<NodeId>; 2]) -> Result<Vec<ScheduledFault>, String> {
+        let crosses = |from, to| one.contains(&from) && other.contains(&to);
+        let nodes: Vec<NodeId> = self.scenario.cluster.nodes().collect();
+        let mut faults: Option<Vec<_>> = None;
+        for span in self.active_faults() {
+            let Fault::Partition(partition) = &span.fault else { continue };
+            let links = self.run.overview.cut_pairs(span, &nodes).into_iter();
+            let (healed, still_cut): (Vec<_>, Vec<_>) =
+                links.partition(|&(from, to)| crosses(from, to) || crosses(to, from));
+            if healed.is_empty() {
+                continue;
+            }
+            let one_way = |(from, to)| PartitionShape::OneWay(Target::Node(from), Target::Node(to));
+            let shapes = match partition.shape {
+                _ if still_cut.is_empty() => Vec::new(),
+                PartitionShape::OneWay(..) => still_cut.into_iter().map(one_way).collect(),
+                _ => vec![PartitionShape::Pairs(still_cut)],
+            };
+            let cut = |shape| Fault::Partition(Partition { shape, ..*partition });
+            let rest = shapes.into_iter().map(cut).collect();
+            faults.get_or_insert_default().extend(self.replace(span, rest));
+        }
+        faults.ok_or_else(|| "no link between these nodes is cut".into())
+    }
+
+    fn drop_message(&mut self, names: [&String; 2], number: u64) -> Result<(), String> {
+        let has_names = |ends: [Endpoint; 2]| {
+            ends.map(|end| self.run.overview.endpoint_name(end)).each_ref() == names
+        };
+        let sent = self.past().iter().rev().find_map(|event| match event.fact {
+            Fact::Sent { from, to, number: own, .. } if own == number && has_names([from, to]) => {
+                Some((event, [from, to]))
+            }
+            _ => None,
+        });
+        let is_in_flight = |sent: &Event| self.past().iter().all(|end| end.cause != sent.number);
+        let Some((sent, ends)) = sent.filter(|(sent, _)| is_in_flight(sent)) else {
+            return Err("this message is not in flight".into());
+        };
+        let [from, to] = ends.map(|end| LinkEnd::from_endpoint(end, self.scenario.cluster.size()));
+        let fate = ExplicitFate::LostAfter(self.at.since(sent.at));
+        let fates = &mut self.scenario.network.fates;
+        fates.retain(|other| (other.from, other.to, other.number) != (from, to, number));
+        fates.push(MessageFate { from, to, number, fate });
+        Ok(())
+    }
+}
+
+fn power_failure(target: Target, restart: Option<Distribution>) -> Fault {
+    Fault::PowerFailure(PowerFailure { restart, ..PowerFailure::of(target, Duration::ZERO) })
+}

@@ -1,0 +1,87 @@
+//! The reads and writes of actions. They imitate the run's own operations, so they fit any system:
+//! a write is an increment of a counter, a message for a log, or a transfer in a bank.
+
+use elara_base::history::{HistoryEvent, Operation, Phase, Value, functions};
+use elara_base::primitives::ids::NodeId;
+use elara_base::trace::Fact;
+use elara_simulation::client::script::{ScriptedOperation, script_from_trace};
+use elara_simulation::client::workload::ClientGroup;
+use elara_simulation::world::cluster::NodeName;
+
+use crate::branch::Branch;
+
+impl Branch<'_> {
+    pub(super) fn client_count(&self) -> u32 {
+        self.scenario.workload.groups().count() as u32
+    }
+
+    /// The operations of the run, the nearest to the action first.
+    fn examples(&self) -> Vec<Operation> {
+        let trace = &self.run.recording.trace;
+        let mut script = script_from_trace(trace, self.client_count(), self.run.audit());
+        let workload = &self.scenario.workload;
+        script.extend(workload.script.iter().flatten().map(|entry| workload.resolved(entry)));
+        script.sort_by_key(|entry| entry.at.as_nanos().abs_diff(self.at.as_nanos()));
+        script.into_iter().map(|entry| entry.operation).collect()
+    }
+
+    /// A write like the nearest one. If that has a number, this has a new one.
+    pub(super) fn next_write(&self) -> Operation {
+        let mut writes = self.examples();
+        writes.retain(|operation| !operation.is_read());
+        let highest = writes.iter().filter_map(|write| write.value.as_int()).max().unwrap_or(0);
+        let value = Value::Int((highest / 10 + 1).saturating_mul(10));
+        match (writes.iter().find(|write| write.value.as_int().is_some()), writes.first()) {
+            (Some(write), _) => Operation { value, ..write.clone() },
+            (None, Some(write)) => write.clone(),
+            (None, None) => Operation::new(functions::WRITE, Value::Int(0), value),
+        }
+    }
+
+    /// A read that would show the next write.
+    pub(super) fn next_read(&self) -> Operation {
+        let write = self.next_write();
+        let mut reads = self.examples().into_iter().filter(Operation::is_read);
+        let read = reads.find(|read| read.key == write.key);
+        read.or_else(|| write.final_reads().into_iter().next())
+            .unwrap_or_else(|| Operation::new(functions::READ, write.key, Value::Nil))
+    }
+
+    /// Replaces the workload by a script of the operations that were invoked before the action.
+    pub(super) fn script_past(&mut self) {
+        let script = script_from_trace(self.past(), self.client_count(), self.at);
+        self.scenario.workload.script = Some(script);
+    }
+
+    pub(super) fn send(&mut self, operation: Operation, to: NodeId) {
+        if self.scenario.workload.script.is_none() {
+            self.script_past();
+        }
+        if self.client_count() == 0 {
+            let group = ClientGroup { count: 1, near: None, operations: Vec::new(), routing: None };
+            self.scenario.workload.clients = vec![group];
+        }
+        let (client, at) = (self.best_client(to), self.at);
+        let script = self.scenario.workload.script.get_or_insert_default();
+        script.push(ScriptedOperation { client, at, to: Some(NodeName::Fixed(to)), operation });
+        script.sort_by_key(|entry| entry.at);
+    }
+
+    /// A client that waits for no answer, if there is one; among those, one near the node.
+    fn best_client(&self, node: NodeId) -> u32 {
+        let is_busy = |client| {
+            let mut history = self.past().iter().rev().filter_map(|event| match &event.fact {
+                Fact::History(line) => Some(&**line),
+                _ => None,
+            });
+            let latest = history.find(|line| line.client.0 == client);
+            matches!(latest, Some(HistoryEvent { phase: Phase::Invoke, .. }))
+        };
+        let (workload, regions) = (&self.scenario.workload, &self.scenario.cluster.regions);
+        let region = regions.iter().position(|region| region.nodes.contains(&node));
+        let cost = |&(client, group): &(u32, usize)| {
+            (is_busy(client), workload.clients[group].near != region)
+        };
+        (0..).zip(workload.groups()).min_by_key(cost).expect("there is a client").0
+    }
+}
