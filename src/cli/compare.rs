@@ -15,7 +15,7 @@ use elara_story::{Story, side_by_side};
 use crate::arguments::TextOrJson;
 use crate::arguments::compare::CompareArguments;
 use crate::program::Program;
-use crate::run::{whole, write_page};
+use crate::run::{SceneOf, whole, write_page};
 use crate::terminal::Terminal;
 use crate::trust::CommandSource;
 use crate::{Failure, files, interrupt, progress};
@@ -46,7 +46,7 @@ pub fn compare(arguments: &CompareArguments, program: &Program<'_>) -> Result<Ex
     let pair = Pair::run(select_variants(arguments, text, program)?, program)?;
     let comparison = pair.comparison();
     if let Some(path) = &arguments.report {
-        pair.with_page(&comparison, |page| write_page(path, page))?;
+        pair.with_page(&comparison, Scene::of, |page| write_page(path, page))?;
     }
     let detail = if arguments.quiet { Detail::Quiet } else { Detail::Normal };
     Terminal::print(&match arguments.format {
@@ -61,12 +61,13 @@ pub fn page_data(
     name: &str,
     text: &[u8],
     set: &[String],
+    scene_of: SceneOf,
     program: &Program<'_>,
 ) -> Result<String, Failure> {
     let (first, set) = (name.to_owned(), set.to_vec());
     let arguments = CompareArguments { first, set, ..CompareArguments::default() };
     let pair = Pair::run(select_variants(&arguments, text.to_vec(), program)?, program)?;
-    Ok(pair.with_page(&pair.comparison(), |content| page::data(content)))
+    Ok(pair.with_page(&pair.comparison(), scene_of, |content| page::data(content)))
 }
 
 /// Both runs, after they were made.
@@ -95,12 +96,17 @@ impl Pair {
         }))
     }
 
-    fn with_page<T>(&self, compare: &Comparison<'_>, then: impl Fn(&ComparePage<'_>) -> T) -> T {
+    fn with_page<T>(
+        &self,
+        compare: &Comparison<'_>,
+        scene_of: SceneOf,
+        then: impl Fn(&ComparePage<'_>) -> T,
+    ) -> T {
         let runs = self.runs.each_ref().map(|(_, run)| run);
         let scenes = [0, 1].map(|side| Scene {
             title: self.variants[side].label.clone(),
             views: [&runs[0].overview.views[..], &runs[1].overview.views].concat(),
-            ..Scene::of(runs[side], Some(&self.stories[side]))
+            ..scene_of(runs[side], Some(&self.stories[side]))
         });
         let texts = self.runs.each_ref().map(|(scenario, _)| scenario.to_json());
         let page =
@@ -186,7 +192,7 @@ fn run_variant(
         seed: *seed,
         without: without.clone(),
         keep_trace: true,
-        ..RunOptions::default()
+        ..RunOptions::default().explained()
     };
     let result = progress::with_bar(&scenario.name, scenario.length(), &options.progress, || {
         run_until(system, &scenario, &options, &interrupt::is_interrupted)

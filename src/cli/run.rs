@@ -383,11 +383,15 @@ fn move_states_to_focus(
     Ok(())
 }
 
+/// [`Scene::of`] or [`Scene::outline`].
+pub type SceneOf = fn(&RunReport, Option<&Story>) -> Scene;
+
 /// The data of the page of a run, as `--report` writes it.
 pub fn page_data(
     name: &str,
     (scenario, system): (Scenario, &dyn System),
     set: &[String],
+    scene_of: SceneOf,
     program: &Program<'_>,
 ) -> Result<String, Failure> {
     let job = Job {
@@ -402,6 +406,6 @@ pub fn page_data(
     };
     let mut run = RunReport { replay: job.command.clone(), ..run_job(&job, &job.options)? };
     let story = build_story(&job, &mut run, program);
-    let scene = Scene::of(&run, story.as_ref());
+    let scene = scene_of(&run, story.as_ref());
     Ok(page::data(&RunPage { run: &run, scene: &scene, scenario: &job.scenario.to_json() }))
 }

@@ -16,17 +16,20 @@ mod cluster;
 mod files;
 mod flights;
 mod keys;
+mod landmarks;
 mod latency;
 mod lesson;
 mod logs;
 mod memory;
 mod messages;
+mod narration;
 mod owners;
 mod pace;
 mod records;
 
 use elara_base::primitives::ids::{GroupId, RequestId};
 use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::time::Instant;
 use elara_base::words::Words;
 use elara_run::report::{Event, Lesson, RunReport, RunVerdict, StateView};
 use serde::Serialize;
@@ -34,8 +37,9 @@ use serde::Serialize;
 use crate::diagram::canvas::Canvas;
 use crate::film::cluster::{Cluster, Place};
 use crate::film::flights::Flight;
+use crate::film::narration::Narration;
 pub use crate::film::pace::FilmFrame;
-use crate::scene::{Harm, Scene};
+use crate::scene::{Absence, Harm, Scene, SceneRole, StateChange, states};
 
 /// The width of each panel, and the height of its title, in pixels.
 const WIDTH: i32 = 400;
@@ -63,6 +67,23 @@ pub struct Film {
     places: Vec<Place>,
     /// A sample of the messages, in the order of their departures.
     flights: Vec<Flight>,
+    /// The changes of the nodes' states. In place of an event, each has the position of its frame.
+    states: Vec<StateChange>,
+    /// The time from which the states are unknown, if they were too large to keep them all.
+    states_end_ns: Option<u64>,
+    /// The roles of the nodes, the times when they do not run, and the times when links are cut.
+    roles: Vec<SceneRole>,
+    absences: Vec<Absence>,
+    cuts: Vec<CutLinks>,
+}
+
+/// The links that a partition cuts, as pairs of lanes.
+#[derive(Clone, Debug, Serialize)]
+#[serde(rename_all = "kebab-case")]
+struct CutLinks {
+    links: Vec<[usize; 2]>,
+    from_ns: u64,
+    to_ns: u64,
 }
 
 /// A picture that changes from frame to frame.
@@ -88,6 +109,8 @@ pub struct Caption {
     pub text: String,
     /// Whether it is the first mistake or the violation.
     pub is_wrong: bool,
+    /// Whether it is the first step of a lesson, which is shown before its frame too.
+    pub sets_scene: bool,
 }
 
 /// The data that all panels of a film share.
@@ -101,6 +124,8 @@ struct Script<'a> {
     harms: SortedMap<RequestId, (Harm, u64)>,
     /// The labels of a lesson's messages, by the events in which they are sent.
     labels: SortedMap<u64, String>,
+    /// No later event is shown.
+    end: Instant,
 }
 
 /// The painter of a panel. It sees each event of the trace once, in order.
@@ -118,8 +143,18 @@ impl Script<'_> {
         &self.run.recording.trace
     }
 
+    /// The events up to the end of the film, if that is known. No panel needs room for later ones.
+    fn shown(&self) -> &[Event] {
+        &self.trace()[..self.trace().partition_point(|event| event.at <= self.end)]
+    }
+
     const fn lesson(&self) -> Option<&Lesson> {
         self.run.overview.lesson.as_ref()
+    }
+
+    /// The time of the first action in the playground. A lesson says nothing about later events.
+    fn first_action(&self) -> Option<Instant> {
+        self.run.overview.branches.first().map(|branch| branch.start)
     }
 
     /// The harm to an operation, if it can be seen by now.
@@ -191,25 +226,42 @@ impl Film {
         let words = run.words();
         let group = logs::main_group(&run.recording.trace);
         let harms = logs::dated_harms(run, words.index(), group);
-        let mut script = Script { run, scene, words, group, harms, labels: SortedMap::new() };
-        script.labels = script.lesson().map(|it| messages::labels(&script, it)).unwrap_or_default();
+        let mut script =
+            Script { run, scene, words, group, harms, labels: SortedMap::new(), end: Instant::MAX };
         let views = script.views();
         let places = cluster::places(&script);
         let traffic = flights::Traffic::new(&script, &views);
         let steps = script.lesson().map_or(Ok(Vec::new()), |it| lesson::captions(&script, it));
         let (misfit, steps) = (steps.clone().err(), steps.unwrap_or_default());
-        let is_lesson = !steps.is_empty();
-        let (frames, mut captions) = pace::plan(&script, script.painters(&views), &traffic, steps);
-        captions.splice(..0, misfit.map(|text| Caption { frame: 0, text, is_wrong: true }));
+        let has_steps = !steps.is_empty();
+        let narration = Narration::of(&script, steps);
+        script.end = narration.end.map_or(Instant::MAX, |(_, ns)| Instant::from_nanos(ns));
+        if let Some(lesson) = script.lesson() {
+            script.labels = messages::labels(&script, lesson, &traffic);
+        }
+        let is_lesson = narration.end.is_some() && script.lesson().is_some();
+        let (frames, mut captions) =
+            pace::plan(&script, script.painters(&views), &traffic, narration);
+        captions[0].sets_scene = has_steps;
+        captions.splice(
+            ..0,
+            misfit.map(|text| Caption { frame: 0, text, is_wrong: true, sets_scene: false }),
+        );
         let faults = scene
             .faults
             .iter()
+            .filter(|fault| frames.last().is_some_and(|last| fault.from_ns <= last.ns))
             .map(|it| (pace::ms(&frames, it.from_ns), pace::ms(&frames, it.to_ns), it.kind));
         Self {
             verdict: run.verdict,
             panels: shoot(run, script.painters(&views), &frames),
             flights: traffic.flights(&script, &places, &frames),
             faults: faults.collect(),
+            states: states::of_frames(run, &script.words, &frames),
+            states_end_ns: scene.states_end_ns,
+            roles: scene.roles.clone(),
+            absences: scene.absences.clone(),
+            cuts: cut_links(run),
             captions,
             is_lesson,
             places,
@@ -224,6 +276,16 @@ impl Panel {
         let changes = &self.changes[..self.changes.partition_point(|(from, _)| *from <= frame)];
         changes.last().into_iter().flat_map(|(_, shapes)| shapes).map(|shape| &*self.shapes[*shape])
     }
+}
+
+fn cut_links(run: &RunReport) -> Vec<CutLinks> {
+    let nodes: Vec<_> = run.overview.cluster.nodes().take(cluster::NODES_MAX).collect();
+    let cuts = run.overview.faults.iter().map(|span| {
+        let pairs = run.overview.cut_pairs(span, &nodes).into_iter();
+        let links = pairs.map(|(from, to)| [from.index(), to.index()]).collect();
+        CutLinks { links, from_ns: span.from.as_nanos(), to_ns: span.to.as_nanos() }
+    });
+    cuts.filter(|cut| !cut.links.is_empty()).collect()
 }
 
 /// Draws each panel in each frame. A shape is stored once, however many frames have it.

@@ -23,7 +23,7 @@ const TEMPLATE: &str = include_str!("page/page.html");
 pub(crate) const STYLE: &str = include_str!("page/style.css");
 
 /// The modules of the script, each after those that it imports.
-pub(crate) const MODULES: [&str; 18] = [
+pub(crate) const MODULES: [&str; 20] = [
     include_str!("page/dom.js"),
     include_str!("page/data.js"),
     include_str!("page/layout.js"),
@@ -33,6 +33,8 @@ pub(crate) const MODULES: [&str; 18] = [
     include_str!("page/state.js"),
     include_str!("page/search.js"),
     include_str!("page/details.js"),
+    include_str!("page/dots.js"),
+    include_str!("page/inspector.js"),
     include_str!("page/player.js"),
     include_str!("page/history.js"),
     include_str!("page/head.js"),

@@ -8,7 +8,7 @@ mod operations;
 mod relevance;
 mod selection;
 mod spans;
-mod states;
+pub(crate) mod states;
 mod window;
 
 use elara_base::primitives::ids::NodeId;
@@ -139,6 +139,26 @@ impl Scene {
     /// Like [`Scene::of`], but shows all events around `at`, if given, instead of those around the focus.
     #[must_use]
     pub fn around(run: &RunReport, story: Option<&Story>, at: Option<Instant>) -> Self {
+        let words = run.words();
+        let mut scene = Self::outline_with(run, &words, story);
+        scene.around_ns = at.map_or(scene.focus_ns, Instant::as_nanos);
+        let window = Window::around(words.index(), scene.around_ns, story);
+        let (events, missing) = window.events(words.index());
+        scene.missing = missing;
+        scene.events = events::in_words((run, &words), &events, &scene);
+        events::rank(&mut scene);
+        scene.states = states::of_events(run, &words, &scene.events);
+        scene.plot = (!run.recording.history.is_empty()).then(|| crate::plot::of_run(run));
+        scene
+    }
+
+    /// The scene without its events, which cost most of the time. An animation needs none.
+    #[must_use]
+    pub fn outline(run: &RunReport, story: Option<&Story>) -> Self {
+        Self::outline_with(run, &run.words(), story)
+    }
+
+    fn outline_with(run: &RunReport, words: &Words<'_>, story: Option<&Story>) -> Self {
         let overview = &run.overview;
         let nodes = overview
             .cluster
@@ -151,10 +171,7 @@ impl Scene {
         });
         let first_fault = overview.faults.first().map(|fault| fault.from.as_nanos());
         let focus = story.map(|story| story.at.as_nanos()).or(first_fault).unwrap_or(0);
-        let around = at.map_or(focus, Instant::as_nanos);
-        let words = run.words();
         let index = words.index();
-        let (events, missing) = Window::around(index, around, story).events(index);
         let steps = story.iter().flat_map(|story| &story.steps).map(|step| SceneStep {
             at_ns: step.at.as_nanos(),
             text: step.sentence(),
@@ -173,7 +190,7 @@ impl Scene {
         };
         let mistake = story.and_then(Story::first_mistake);
         let select = |class| index.select(Interest::FAULTS.and(class), u64::MAX);
-        let mut scene = Self {
+        Self {
             title: format!("{}{without}", run.scenario),
             lanes: nodes.chain(clients).collect(),
             length_ns: run.virtual_ns,
@@ -195,9 +212,9 @@ impl Scene {
             has_partial_roles: run.overview.has_servers,
             roles: spans::roles(&select(Interest::ELECTIONS), run),
             operations: operations::operations(run, index, focus, violation),
-            around_ns: around,
-            missing,
-            evidence: violation.map_or_else(Vec::new, |violation| evidence(&words, violation)),
+            around_ns: focus,
+            missing: Vec::new(),
+            evidence: violation.map_or_else(Vec::new, |violation| evidence(words, violation)),
             also_violated: others
                 .map(|it| {
                     (it.at_ns, format!("{}: {}", it.checker, words.resolve(&it.found.message)))
@@ -206,13 +223,9 @@ impl Scene {
             events: Vec::new(),
             states: Vec::new(),
             states_end_ns: run.recording.snapshots_end.map(Instant::as_nanos),
-            plot: (!run.recording.history.is_empty()).then(|| crate::plot::of_run(run)),
+            plot: None,
             activity: operations::activity(run, index),
-        };
-        scene.events = events::in_words((run, &words), &events, &scene);
-        events::rank(&mut scene);
-        scene.states = states::changes(run, &words, &scene.events);
-        scene
+        }
     }
 
     /// The event with this number, if the scene has it.

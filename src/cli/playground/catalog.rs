@@ -85,7 +85,7 @@ impl Catalog {
     pub fn prepare_first_lesson(&mut self, program: &Program<'_>) -> Result<(), Failure> {
         if let Some(lesson) = self.lessons.iter().find(|it| it.name == self.first) {
             let (want, name) = (Wanted::Comparison, lesson.scenario.clone());
-            let request = PageRequest { want, name, text: None, set: Vec::new() };
+            let request = PageRequest { want, name, text: None, set: Vec::new(), outline: true };
             self.prepared = Some(request.answer(program)?);
         }
         Ok(())

@@ -5,9 +5,12 @@
 
 use std::io::{self, Write, stdin, stdout};
 
+use elara_base::primitives::time::Instant;
+use elara_explore::branch::{Action, branch};
 use elara_report::page;
+use elara_report::scene::Scene;
 use elara_run::options::RunOptions;
-use elara_run::run_until;
+use elara_run::run_on;
 use elara_scenario::Scenario;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -25,9 +28,12 @@ pub struct PageRequest {
     /// Overrides, as for `--set`.
     #[serde(default)]
     pub set: Vec<String>,
+    /// Whether to leave out the events, which only the list below the animation needs.
+    #[serde(default)]
+    pub outline: bool,
 }
 
-#[derive(Clone, Copy, Deserialize, Serialize)]
+#[derive(Deserialize, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Wanted {
     /// The data of the page of `run`.
@@ -36,24 +42,39 @@ pub enum Wanted {
     Comparison,
     /// Only the verdict and the digest, which need no trace.
     Verdict,
+    /// The text of the scenario after an action in its run. `set` only selects that run: the text
+    /// has the same patterns turned off as before.
+    Branch { ns: u64, action: Action },
 }
 
 impl PageRequest {
     /// The answer, as one line of JSON.
     pub fn answer(&self, program: &Program<'_>) -> Result<String, Failure> {
-        let Self { want, name, text, set } = self;
+        let Self { want, name, text, set, outline } = self;
         let Some(text) = text.as_deref().or_else(|| program.shipped.text(name)) else {
             return Err(Failure::Other(format!("there is no shipped scenario `{name}`")));
         };
-        let scenario = Scenario::parse_with(&program.descriptions(), name, text.as_bytes(), set)?;
+        let parse = |set| Scenario::parse_with(&program.descriptions(), name, text.as_bytes(), set);
+        let scenario = parse(set)?;
         let system = program.admit_simulated(name, &scenario)?;
+        let scene_of = if *outline { Scene::outline } else { Scene::of };
+        let run = |options| {
+            run_on(system, &scenario, &options).map_err(|error| Failure::cannot_run(name, &error))
+        };
         match want {
-            Wanted::Run => run::page_data(name, (scenario, system), set, program),
-            Wanted::Comparison => compare::page_data(name, text.as_bytes(), set, program),
+            Wanted::Run => run::page_data(name, (scenario, system), set, scene_of, program),
+            Wanted::Comparison => compare::page_data(name, text.as_bytes(), set, scene_of, program),
             Wanted::Verdict => {
-                let run = run_until(system, &scenario, &RunOptions::default(), &|| false)
-                    .map_err(|error| Failure::cannot_run(name, &error))?;
+                let run = run(RunOptions::default())?;
                 Ok(page::data(&json!({ "verdict": run.verdict, "digest": run.digest })))
+            }
+            Wanted::Branch { ns, action } => {
+                let run = run(RunOptions { keep_events: true, ..RunOptions::default() })?;
+                let Scenario { without, failure, .. } = parse(&[])?;
+                let scenario = Scenario { without, failure, ..scenario };
+                let branched = branch(&scenario, &run, Instant::from_nanos(*ns), action)
+                    .map_err(|reason| Failure::Other(format!("That is not possible: {reason}.")))?;
+                Ok(json!({ "text": branched.to_json() }).to_string())
             }
         }
     }

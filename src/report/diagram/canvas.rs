@@ -72,6 +72,21 @@ impl Canvas {
         self.label(position, class, &truncate_to(text, SMALL - 1, width_max));
     }
 
+    /// Like [`clipped`](Self::clipped), but a longer text gets two lines of tiny letters first.
+    pub fn two_lines(&mut self, (x, y): (i32, i32), class: &str, text: &str, width_max: i32) {
+        let mut spaces = text.match_indices(' ').map(|(index, _)| index);
+        let middle = spaces.find(|index| *index >= text.len() / 2);
+        match middle.filter(|_| width(text, SMALL - 1) > width_max) {
+            Some(middle) => {
+                let class = class.replace("small", "tiny");
+                for (y, line) in [(y - 7, &text[..middle]), (y + 2, &text[middle + 1..])] {
+                    self.label((x, y), &class, &truncate_to(line, SMALL - 2, width_max));
+                }
+            }
+            None => self.label((x, y), class, &truncate_to(text, SMALL - 1, width_max)),
+        }
+    }
+
     /// Writes a small text around this position, unless it is empty.
     pub fn centred(&mut self, position: (i32, i32), class: &str, text: &str) {
         if !text.is_empty() {

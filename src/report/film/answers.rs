@@ -35,6 +35,7 @@ impl<'a> Answers<'a> {
         let from = timed.map_or(0, |lesson| nanos(lesson.from));
         let all =
             script.words.index().operations().iter().filter(|it| it.begin.at.as_nanos() >= from);
+        let all = all.filter(|it| script.first_action().is_none() || it.begin.at <= script.end);
         let all: Vec<_> =
             all.filter_map(|it| Some((*groups.get(it.invoked.client.index())?, it))).collect();
         let is_charted = all.len() > LISTED_MAX && views.contains(&StateView::Latency);
@@ -84,7 +85,7 @@ impl<'a> Answers<'a> {
             canvas.rect([8, y + 17, length, 3], "warm", "the time that the client has waited");
         }
         let size = if width(&asked, 10) > 234 { "tiny" } else { "small" };
-        canvas.clipped((8, y + 14), size, &asked, 248);
+        canvas.two_lines((8, y + 14), size, &asked, 248);
         canvas.rect([242, y, WIDTH - 250, ROW - 4], class, &format!("{asked}: {result}"));
         let is_unknown = harm.is_none() && self.outcome(it) == Some(Phase::Info);
         canvas.fitted(

@@ -179,7 +179,7 @@ impl<'a> Clocks<'a> {
             let asked = it.operation.map(|it| operations::short_request(&it.invoked.operation));
             let text =
                 format!("{} {}", it.stamp, asked.map(|it| format!("({it})")).unwrap_or_default());
-            canvas.clipped(
+            canvas.two_lines(
                 (218, y(rank) + 4),
                 if is_wrong { "small bad" } else { "small" },
                 text.trim_end(),

@@ -14,7 +14,7 @@ const MIDDLE: i32 = TITLE_HEIGHT + HEIGHT / 2 - 6;
 /// Half the width and half the height of a node.
 const NODE: (i32, i32) = (27, 12);
 /// The numbers of nodes, and of clients on each side, that have room.
-const NODES_MAX: usize = 10;
+pub(super) const NODES_MAX: usize = 10;
 const CLIENTS_MAX: usize = 4;
 /// The room for each client in a strip, and for the notes below them.
 const STRIP_ROW: i32 = 32;
@@ -24,7 +24,6 @@ const STRIP_NOTES: i32 = 10;
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub(super) struct Place {
-    #[serde(skip)]
     pub lane: usize,
     name: String,
     is_node: bool,

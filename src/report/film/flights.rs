@@ -6,6 +6,7 @@
 
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_run::report::{Claim, Endpoint, Event, Fact, LossReason, Phase, StateView};
+use elara_run::state::message_fields;
 use serde::Serialize;
 
 use crate::film::cluster::Place;
@@ -17,9 +18,6 @@ const FLIGHT_MIN_MS: u32 = 280;
 const INTERVAL_MIN_MS: u32 = 330;
 /// In a run with at most this many operations, each hop of a request has a frame.
 const OPERATIONS_MAX: usize = 12;
-
-/// The length of a message's description, at most.
-const DESCRIPTION_MAX: usize = 400;
 
 /// A dot.
 #[derive(Clone, Debug, Serialize)]
@@ -34,7 +32,14 @@ pub(super) struct Flight {
     ns: Option<[u64; 2]>,
     is_lost: bool,
     label: String,
-    description: String,
+    /// The event in which it is sent, and its number on its link.
+    event: u64,
+    number: u64,
+    /// The times of the run between which it can be dropped.
+    in_flight_ns: [u64; 2],
+    /// Its type, and the names and values of its fields.
+    name: String,
+    fields: Vec<(String, String)>,
 }
 
 /// The messages that are worth showing.
@@ -79,6 +84,10 @@ impl Traffic {
         Self { hidden, of_requests }
     }
 
+    pub fn hides(&self, kind: &str) -> bool {
+        self.hidden.contains(kind)
+    }
+
     /// Whether the event ends the flight of a message that the film follows hop by hop.
     pub fn is_hop(&self, event: &Event) -> bool {
         matches!(event.fact, Fact::Delivered { kind, .. } | Fact::Lost { kind, .. } if !self.hidden.contains(kind))
@@ -95,7 +104,13 @@ impl Traffic {
             |endpoint: Endpoint| places.iter().position(|place| place.lane == endpoint.0 as usize);
         let times = frames[0].ns..frames[frames.len() - 1].ns;
         let (mut flights, mut departures) = (Vec::new(), SortedMap::new());
+        let mut first_ends = SortedMap::new();
         for end in script.trace() {
+            if !matches!(end.fact, Fact::Delivered { .. } | Fact::Lost { .. } | Fact::Held { .. }) {
+                continue;
+            }
+            // A message may be held before it arrives, or arrive twice.
+            let first_end: &Event = first_ends.entry(end.cause).or_insert(end);
             let (is_lost, is_rare) = match end.fact {
                 Fact::Delivered { .. } => (false, false),
                 Fact::Lost { reason, .. } => {
@@ -110,17 +125,26 @@ impl Traffic {
                 _ => continue,
             };
             let Some(sent) = script.words.index().event(end.cause) else { continue };
-            let Fact::Sent { from, to, kind, .. } = sent.fact else { continue };
+            let Fact::Sent { from, to, kind, number, .. } = sent.fact else { continue };
             let (Some(from), Some(to)) = (place(from), place(to)) else { continue };
-            let flight = |ms, ns, label: &str| {
-                let description =
-                    messages::describe(script, sent).chars().take(DESCRIPTION_MAX).collect();
-                Flight { from, to, ms, ns, is_lost, label: label.to_owned(), description }
+            let flight = |ms, ns, label: &str| Flight {
+                from,
+                to,
+                ms,
+                ns,
+                is_lost,
+                label: label.to_owned(),
+                event: sent.number,
+                number,
+                in_flight_ns: [sent, first_end].map(|event| event.at.as_nanos()),
+                name: messages::name(script, sent),
+                fields: fields(script, sent),
             };
             if script.lesson().is_some() {
-                let (ms, ns) = true_times(script, frames, [sent, end]);
-                let label = script.labels.get(&sent.number).filter(|_| ms[0] < ms[1]);
-                flights.extend(label.map(|label| flight(ms, ns, label)));
+                if let Some(label) = script.labels.get(&sent.number) {
+                    let (ms, ns) = true_times(script, frames, [sent, end]);
+                    flights.push(flight(ms, ns, label));
+                }
                 continue;
             }
             let departure = ms(frames, sent.at.as_nanos());
@@ -138,13 +162,19 @@ impl Traffic {
                 flights.push(flight(
                     [departure, arrival.max(departure + FLIGHT_MIN_MS)],
                     None,
-                    kind,
+                    &messages::name(script, sent),
                 ));
             }
         }
         flights.sort_by_key(|flight| flight.ms[0]);
         flights
     }
+}
+
+fn fields(script: &Script<'_>, sent: &Event) -> Vec<(String, String)> {
+    let content = script.run.recording.texts.get(&sent.number).map_or("", String::as_str);
+    let protocol = script.run.overview.system.map_or(&[][..], |system| system.message_fields);
+    message_fields(content, protocol, &script.words)
 }
 
 /// The times of a [`Flight`] that is in the air exactly between two events. A message that a cut link

@@ -17,6 +17,11 @@ impl Labels {
         Self(rules.iter().map(|(pattern, label)| (compile(pattern), label.clone())).collect())
     }
 
+    /// Whether a rule labels the text, or hides it.
+    pub fn has_rule_for(&self, text: &str) -> bool {
+        self.0.iter().any(|(pattern, _)| pattern.is_match(text))
+    }
+
     /// The label of a text; `None` if it is not to be drawn.
     pub fn of(&self, text: &str) -> Option<String> {
         let (groups, template) =
@@ -30,7 +35,9 @@ impl Labels {
 /// The captions of the lesson for this run, or a sentence about the first one that does not fit it.
 pub(super) fn captions(script: &Script<'_>, lesson: &Lesson) -> Result<Vec<TimedCaption>, String> {
     let steps = if script.run.without.is_empty() { &lesson.with } else { &lesson.without };
-    let (trace, mut seen) = (script.trace(), 0);
+    let action = script.first_action().unwrap_or(Instant::MAX);
+    let trace = &script.trace()[..script.trace().partition_point(|event| event.at < action)];
+    let mut seen = 0;
     let mut captions: Vec<TimedCaption> = Vec::new();
     for (number, step) in (1..).zip(steps) {
         seen = trace
@@ -38,6 +45,9 @@ pub(super) fn captions(script: &Script<'_>, lesson: &Lesson) -> Result<Vec<Timed
             .max(seen);
         for pattern in &step.events {
             let found = trace[seen..].iter().position(|event| matches(script, pattern, event));
+            if found.is_none() && script.first_action().is_some() {
+                return Ok(captions);
+            }
             seen += 1 + found.ok_or_else(|| {
                 let fields: serde_json::Value = pattern.iter().cloned().collect();
                 format!("Step {number} of the lesson does not fit this run: no event has {fields}")

@@ -178,8 +178,7 @@ impl<'a> Logs<'a> {
         for run in entries.chunk_by(are_joined) {
             let ((first, digest, class), last) = (&run[0], run[run.len() - 1].0);
             let (from, to) = (self.x(first.saturating_sub(1)), self.x(last));
-            let gap =
-                if self.length <= LABELLED_MAX { 3 } else { i32::from(self.length <= CELLS_MAX) };
+            let gap = if self.is_labelled() { 3 } else { i32::from(self.length <= CELLS_MAX) };
             let title = match self.length {
                 ..=CELLS_MAX => {
                     format!("{owner}, index {first}: {}", self.script.words.content(*digest))
@@ -187,7 +186,7 @@ impl<'a> Logs<'a> {
                 _ => format!("{owner}, index {first} to {last}"),
             };
             canvas.rect([from, y, (to - from - gap).max(1), ROW - 8], class, &title);
-            if self.length <= LABELLED_MAX {
+            if self.is_labelled() {
                 let content = &self.label(*digest, to - from);
                 canvas.fitted(
                     (i32::midpoint(from, to - gap), y + 13),
@@ -199,12 +198,17 @@ impl<'a> Logs<'a> {
         }
     }
 
+    /// The writes of a visitor must not take the labels from the entries of a lesson.
+    fn is_labelled(&self) -> bool {
+        self.length <= if self.script.first_action().is_some() { 2 } else { 1 } * LABELLED_MAX
+    }
+
     /// The content of an entry for a cell of this width. In a narrow one, the value says more than the function.
     fn label(&self, digest: u64, room: i32) -> String {
         let words = &self.script.words;
         let content = words.short_content(digest);
         let Some(EntryOrigin::Request(request)) = words.index().origin_of(digest) else {
-            return content;
+            return if room < width("no-op", 10) { String::new() } else { content };
         };
         match words.index().operation(request).map(|it| &it.invoked.operation.value) {
             Some(Value::Int(value)) if width(&content, 10) >= room => value.to_string(),
@@ -218,7 +222,9 @@ impl<'a> Logs<'a> {
                     .and_then(|it| words.index().event(it.cause));
                 match delivery.map(|it| &it.fact) {
                     Some(Fact::Delivered { from, .. }) => {
-                        format!("{} {content}", words.endpoint(*from))
+                        let client = words.endpoint(*from);
+                        let labels = [format!("{client} {content}"), content];
+                        labels.into_iter().find(|label| width(label, 10) < room).unwrap_or(client)
                     }
                     _ => content,
                 }
@@ -245,7 +251,7 @@ impl<'a> Logs<'a> {
                     .filter(|it| it.is_applied)
             };
             let agreeing = || applied().filter(|it| it.digest == entry.digest).count();
-            entry.is_applied && self.length <= LABELLED_MAX && 2 * agreeing() <= applied().count()
+            entry.is_applied && self.is_labelled() && 2 * agreeing() <= applied().count()
         };
         // A pixel of a long log stands for many entries, so a sample of them is enough.
         let stride = log.entries.len().div_ceil(4 * WIDTH as usize).max(1);
@@ -260,7 +266,7 @@ impl<'a> Logs<'a> {
                     self.generations.partition_point(|it| *it <= entry.generation) % COLOURS;
                 let look =
                     if entry.is_wrong || is_contradicted(index, entry) { " edge-bad" } else { "" };
-                let fill = match (entry.is_synced, self.length <= LABELLED_MAX) {
+                let fill = match (entry.is_synced, self.is_labelled()) {
                     (false, _) => "info".to_owned(),
                     (true, true) if log.remark == DOWN => "box".to_owned(),
                     (true, true) => format!("g{colour} f"),
@@ -276,7 +282,7 @@ impl<'a> Logs<'a> {
             canvas.path(&mark, "badge", &format!("{name}: committed through index {}", log.commit));
         }
         let end = self.x(log.last()) + 4;
-        if self.length > LABELLED_MAX || end + width(log.remark, 10) <= WIDTH {
+        if !self.is_labelled() || end + width(log.remark, 10) <= WIDTH {
             canvas.label((end.min(WIDTH - width(log.remark, 11)), y + 13), "halo warm", log.remark);
         }
     }
@@ -308,7 +314,7 @@ impl Painter for Logs<'_> {
         }
         let lost =
             self.lost.iter().filter(|(request, _)| self.script.harm(**request, now).is_some());
-        let class = if self.length <= LABELLED_MAX { "lost" } else { "lost solid" };
+        let class = if self.is_labelled() { "lost" } else { "lost solid" };
         let mut lost: Vec<_> =
             lost.map(|(_, (index, digest))| (*index, *digest, class.to_owned())).collect();
         lost.sort();
@@ -322,7 +328,7 @@ impl Painter for Logs<'_> {
                     &count_of(lost.len() as u64, "write"),
                 );
             }
-        } else if self.length <= LABELLED_MAX {
+        } else if self.is_labelled() {
             canvas.label((8, y + 8), "tiny dim", "index");
             for index in self.skipped + 1..=self.skipped + self.length {
                 let middle = i32::midpoint(self.x(index - 1), self.x(index));

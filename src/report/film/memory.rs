@@ -55,7 +55,7 @@ impl<'a> Memory<'a> {
         let labels = [&lesson.variables, &lesson.timers].map(Labels::new);
         let mut memory = Self { script, rows: Vec::new(), seen: 0 };
         let mut snapshots = script.run.recording.snapshots.iter().peekable();
-        for event in script.trace() {
+        for event in script.shown() {
             if let (Fact::Stopped(_), Some(node)) = (&event.fact, event.node) {
                 memory.update(node, (event.number, event.at.as_nanos()), &[]);
             }

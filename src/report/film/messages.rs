@@ -1,11 +1,12 @@
 //! The panel of a lesson's latest messages, as a sequence diagram: time runs downwards.
 
-use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_base::primitives::time::Instant;
 use elara_run::report::{Endpoint, Event, Fact, Lesson, Value};
 
 use crate::diagram::canvas::{Canvas, width};
 use crate::film::cluster::places;
+use crate::film::flights::Traffic;
 use crate::film::lesson::Labels;
 use crate::film::{Painter, Script, TITLE_HEIGHT, WIDTH};
 
@@ -23,16 +24,28 @@ const OF_CLIENTS: [(&str, &str); 6] = [
 ];
 
 /// The label of each message that a lesson draws, by the event in which it is sent.
-pub(super) fn labels(script: &Script<'_>, lesson: &Lesson) -> SortedMap<u64, String> {
+pub(super) fn labels(
+    script: &Script<'_>,
+    lesson: &Lesson,
+    traffic: &Traffic,
+) -> SortedMap<u64, String> {
     let defaults = OF_CLIENTS.map(|(pattern, label)| (pattern.to_owned(), label.to_owned()));
     let mut rules = [&lesson.messages[..], &defaults].concat();
     rules.extend(lesson.messages.is_empty().then(|| (": ([^:]*):".to_owned(), "$1".to_owned())));
     let labels = Labels::new(&rules);
-    let label = |event: &Event| match event.fact {
-        Fact::Sent { from, to, .. } if from != to && event.at >= Instant::ZERO + lesson.from => {
-            Some((event.number, labels.of(&describe(script, event))?))
+    let shown = Instant::ZERO + lesson.from..=script.end;
+    let notable = notable_messages(script);
+    let label = |event: &Event| {
+        let Fact::Sent { from, to, kind, .. } = event.fact else { return None };
+        if from == to || !shown.contains(&event.at) {
+            return None;
         }
-        _ => None,
+        let text = describe(script, event);
+        let is_extra = notable.contains(&event.number) && !traffic.hides(kind);
+        if is_extra && !labels.has_rule_for(&text) {
+            return Some((event.number, name(script, event)));
+        }
+        Some((event.number, labels.of(&text)?))
     };
     let mut labels: SortedMap<u64, String> = script.trace().iter().filter_map(label).collect();
     // The reply to a read that finds nothing looks like that to a write.
@@ -47,8 +60,30 @@ pub(super) fn labels(script: &Script<'_>, lesson: &Lesson) -> SortedMap<u64, Str
     labels
 }
 
-/// The sender, the receiver, the type and the content of a message.
-pub(super) fn describe(script: &Script<'_>, sent: &Event) -> String {
+/// The lesson's author chose no messages for the time after an action. There, a message is drawn if
+/// its sender or its receiver makes a claim in the same handler, which a mere heartbeat does not.
+fn notable_messages(script: &Script<'_>) -> SortedSet<u64> {
+    let Some(action) = script.first_action() else { return SortedSet::new() };
+    let later = || script.trace().iter().filter(|event| event.at >= action);
+    let claims = later().filter(|event| event.claim().is_some());
+    let handlers: SortedSet<u64> = claims.map(|claim| claim.cause).collect();
+    let first = later().next().map_or(0, |event| event.number);
+    let sent = later().filter_map(|event| match event.fact {
+        Fact::Sent { .. } if handlers.contains(&event.cause) => Some(event.number),
+        Fact::Delivered { .. } if handlers.contains(&event.number) => Some(event.cause),
+        _ => None,
+    });
+    sent.filter(|number| *number >= first).collect()
+}
+
+/// The name of a message's type in its protocol.
+pub(super) fn name(script: &Script<'_>, sent: &Event) -> String {
+    let Fact::Sent { kind, .. } = sent.fact else { unreachable!("it is a message") };
+    script.words.message_type(sent, kind).to_owned()
+}
+
+/// The sender, the receiver, the type and the content of a message, for the rules of a lesson.
+fn describe(script: &Script<'_>, sent: &Event) -> String {
     let Fact::Sent { from, to, kind, .. } = sent.fact else { unreachable!("it is a message") };
     let [from, to] = [from, to].map(|it| script.words.endpoint(it));
     let content = script.run.recording.texts.get(&sent.number).map(|it| script.words.plain(it));
@@ -128,7 +163,7 @@ impl<'a> Messages<'a> {
             let line = if state == ArrowState::InFlight { "arrow gap" } else { "arrow" };
             canvas.path(&format!("M{from} {y}H{end}"), line, "");
             if state == ArrowState::Lost {
-                canvas.path(&format!("M{} {}l8 8m0 -8l-8 8", end - 4, y - 4), "wall thick", "");
+                canvas.path(&format!("M{} {}l6 6m0 -6l-6 6", end - 3, y - 3), "wall thick", "");
             } else {
                 canvas.path(&format!("M{end} {y}l{back} -3v6z"), "dim", "");
             }
@@ -138,8 +173,10 @@ impl<'a> Messages<'a> {
         let half = (width(label, 11) / 2).min(WIDTH / 2);
         let middle = i32::midpoint(left, right).clamp(half, WIDTH - half);
         canvas.fitted((middle, y - 5), "small", label, WIDTH);
-        let area = [left, y - ROW + 4, right - left, ROW];
-        canvas.rect(area, "packet", &describe(self.script, first));
+        // A click opens the flight with this event.
+        let (event, top, length) = (first.number, y - ROW + 4, right - left);
+        let area = format!(r#"x="{left}" y="{top}" width="{length}" height="{ROW}""#);
+        canvas.push(format_args!(r#"<rect {area} class="packet" data-event="{event}"/>"#));
     }
 }
 

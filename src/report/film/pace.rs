@@ -6,16 +6,16 @@
 
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::nanos;
-use elara_run::report::{Claim, Event, Fact, Role, RunVerdict};
+use elara_run::report::{Claim, Event, RunVerdict};
 use serde::Serialize;
 
 use crate::film::flights::Traffic;
+use crate::film::narration::Narration;
 use crate::film::{Caption, Painter, Script};
 
 /// The number of frames that changes get, at most.
 const CHANGES_MAX: usize = 240;
-/// The number of captions, and of replays of a log, that the film rests on, at most.
-const CAPTIONS_MAX: usize = 14;
+/// The number of replays of a log that the film rests on, at most.
 const REPLAYS_MAX: usize = 10;
 /// The frames of the replay of a log.
 const REPLAY_FRAMES: usize = 4;
@@ -52,26 +52,28 @@ pub(super) struct TimedCaption {
 }
 
 /// The moment at which all events of this time have happened.
-fn moment(trace: &[Event], ns: u64) -> Moment {
+pub(super) fn moment(trace: &[Event], ns: u64) -> Moment {
     (trace.partition_point(|event| event.at.as_nanos() <= ns), ns)
 }
 
-/// Chooses the frames, and puts the captions on them: the steps of a lesson, if there are any.
+/// Chooses the frames, and puts the captions on them.
 pub(super) fn plan(
     script: &Script<'_>,
     mut painters: Vec<Box<dyn Painter + '_>>,
     traffic: &Traffic,
-    lesson: Vec<TimedCaption>,
+    narration: Narration,
 ) -> (Vec<FilmFrame>, Vec<Caption>) {
     let (trace, scene) = (script.trace(), script.scene);
-    let end_of_lesson = lesson.last().map(|it| it.moment);
-    let sentences = if lesson.is_empty() { sentences(script) } else { lesson };
+    let sentences = narration.captions;
+    let actions: Vec<u64> =
+        script.run.overview.branches.iter().map(|branch| branch.start.as_nanos()).collect();
     let operation = script.words.index().operations().first().map(|it| it.begin.at.as_nanos());
     let starts = scene.faults.iter().map(|fault| fault.from_ns).chain(operation);
     let first = starts.chain(sentences.iter().map(|it| it.moment.1)).min().unwrap_or(0);
     let begin = script.lesson().map_or(first.saturating_sub(LEAD_IN_NS), |it| nanos(it.from));
+    let begin = actions.iter().copied().fold(begin, u64::min);
     let mut changes: Vec<u64> = Vec::new();
-    for event in trace {
+    for event in &trace[..narration.end.map_or(trace.len(), |(events, _)| events)] {
         let is_change = painters.iter_mut().fold(false, |any, it| it.observe(event) | any);
         if (is_change || traffic.is_hop(event)) && event.at.as_nanos() >= begin {
             changes.push(event.at.as_nanos());
@@ -90,7 +92,7 @@ pub(super) fn plan(
     // Replicas that differ become a violation only at a deadline, after all steps.
     let deadline = (scene.checker == "convergence").then_some(scene.focus_ns);
     let end = steps.chain(deadline).chain(harm.or(changes.last().copied())).fold(begin, u64::max);
-    let last = end_of_lesson.unwrap_or_else(|| moment(trace, end));
+    let last = narration.end.unwrap_or_else(|| moment(trace, end));
     let end = last.1;
     changes.retain(|at| *at < end);
     let faults = scene
@@ -99,11 +101,14 @@ pub(super) fn plan(
         .take(CHANGES_MAX)
         .flat_map(|it| [it.from_ns, it.to_ns])
         .filter(|at| (begin..end).contains(at));
-    let sample = changes.iter().copied().step_by(changes.len().div_ceil(CHANGES_MAX).max(1));
+    let parts = changes.chunk_by(|one, next| part(&actions, *one) == part(&actions, *next));
+    let sample =
+        parts.flat_map(|part| part.iter().copied().step_by(part.len().div_ceil(CHANGES_MAX)));
     // Each moment, with the rest after it.
     let mut rests: SortedMap<Moment, u64> = sample
         .chain(faults)
         .chain([begin, end])
+        .chain(actions.iter().copied())
         .map(|ns| (moment(trace, ns).min(last), 0))
         .collect();
     if painters.iter().any(|painter| painter.format().0 == "logs") {
@@ -114,24 +119,30 @@ pub(super) fn plan(
                 .map(|moment| (moment, REPLAY_MS)),
         );
     }
-    let letter_ms = if end_of_lesson.is_some() { LETTER_MS } else { 0 };
+    let letter_ms = if narration.end.is_some() { LETTER_MS } else { 0 };
     rests.extend(
         sentences.iter().map(|it| (it.moment, CAPTION_MS + letter_ms * it.text.len() as u64)),
     );
-    let frames = timed(&rests);
+    let frames = timed(&rests, &actions);
     let captions = sentences.into_iter().map(|TimedCaption { moment, text, is_wrong }| Caption {
         frame: frames.partition_point(|it| (it.events, it.ns) < moment),
         text,
-        is_wrong: is_wrong
-            || end_of_lesson == Some(moment) && script.run.verdict == RunVerdict::Violation,
+        is_wrong,
+        sets_scene: false,
     });
     let mut captions: Vec<Caption> = captions.collect();
-    if end_of_lesson.is_none() {
+    if !narration.has_conclusion {
         let verdict = verdict(script, frames.len() - 1);
         captions.retain(|it| it.text != verdict.text);
         captions.push(verdict);
     }
     (frames, captions)
+}
+
+/// The number of actions up to a time. Each part of a film between two actions has its own limits
+/// of frames and length, so that a later action does not speed it up.
+fn part(actions: &[u64], ns: u64) -> usize {
+    actions.partition_point(|action| *action <= ns)
 }
 
 fn verdict(script: &Script<'_>, frame: usize) -> Caption {
@@ -142,28 +153,7 @@ fn verdict(script: &Script<'_>, frame: usize) -> Caption {
         (RunVerdict::Violation, violation) => violation,
     };
     let is_wrong = script.run.verdict == RunVerdict::Violation;
-    Caption { frame, text: verdict.to_owned(), is_wrong }
-}
-
-/// The steps of the story, or else the first faults and elections.
-fn sentences(script: &Script<'_>) -> Vec<TimedCaption> {
-    let story =
-        script.scene.story.iter().map(|step| (step.at_ns, step.text.clone(), step.is_wrong));
-    let mut sentences: Vec<_> = story.collect();
-    if sentences.is_empty() {
-        let is_landmark = |event: &&Event| {
-            let is_election =
-                matches!(event.claim(), Some((_, Claim::Role { role: Role::Leader, .. })));
-            is_election || matches!(event.fact, Fact::FaultBegan { .. } | Fact::FaultEnded { .. })
-        };
-        let landmarks =
-            script.scene.events.iter().filter(|it| is_landmark(&&it.event)).take(CAPTIONS_MAX);
-        sentences.extend(landmarks.map(|it| (it.at_ns(), it.sentence.to_string(), false)));
-    }
-    sentences.sort_by_key(|(ns, ..)| *ns);
-    let timed =
-        |(ns, text, is_wrong)| TimedCaption { moment: moment(script.trace(), ns), text, is_wrong };
-    sentences.into_iter().map(timed).collect()
+    Caption { frame, text: verdict.to_owned(), is_wrong, sets_scene: false }
 }
 
 /// Moments within the first replays of logs after restarts. A replay takes almost no virtual time, so it would have no frame.
@@ -194,11 +184,14 @@ fn replays(script: &Script<'_>) -> Vec<Moment> {
 }
 
 /// Gives each moment its time in the film. A moment with a rest has two frames, and so has the last one.
-fn timed(rests: &SortedMap<Moment, u64>) -> Vec<FilmFrame> {
+fn timed(rests: &SortedMap<Moment, u64>, actions: &[u64]) -> Vec<FilmFrame> {
     let times: Vec<u64> = rests.keys().map(|(_, ns)| *ns).collect();
     let gaps: Vec<u64> =
         times.windows(2).map(|pair| 10 * (pair[1] - pair[0]).isqrt().isqrt()).collect();
-    let length = gaps.iter().sum::<u64>().max(LENGTH_MAX_MS);
+    let mut lengths = vec![0; actions.len() + 1];
+    for (ns, gap) in times.iter().zip(&gaps) {
+        lengths[part(actions, *ns)] += gap;
+    }
     let (mut frames, mut ms) = (Vec::new(), 0);
     for (number, (&(events, ns), &rest)) in rests.iter().enumerate() {
         frames.push(FilmFrame { ms: ms as u32, ns, events });
@@ -207,6 +200,7 @@ fn timed(rests: &SortedMap<Moment, u64>) -> Vec<FilmFrame> {
             ms += rest.max(1);
             frames.push(FilmFrame { ms: ms as u32, ns, events });
         }
+        let length = LENGTH_MAX_MS.max(lengths[part(actions, ns)]);
         ms += gap.map_or(0, |gap| (gap * LENGTH_MAX_MS / length).max(1));
     }
     assert!(frames.is_sorted_by(|one, next| one.ms < next.ms), "the time of a film advances");

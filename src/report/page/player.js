@@ -2,32 +2,78 @@
 // With two films it has a switch, which keeps the time of the run.
 
 import { draw, firstWhere, make, moment, sentence } from "./dom.js";
+import { PANEL_WIDTH, drawDots } from "./dots.js";
+import { clusterButtons, inspect } from "./inspector.js";
 
 /**
- * @typedef {{ name: string, "is-node": boolean, region: string | null, x: number, y: number }} Spot
+ * @typedef {{ lane: number, name: string, "is-node": boolean, region: string | null, x: number,
+ *   y: number }} Spot
  * @typedef {{ name: string, height: number, shapes: string[], changes: [number, number[]][] }} Panel
- * @typedef {{ verdict: string, frames: { ms: number, ns: number }[], panels: Panel[], faults: [number, number, string][],
- *   captions: { frame: number, text: string, "is-wrong": boolean }[], places: Spot[],
- *   flights: Flight[], "is-lesson": boolean }} Film
- * @typedef {{ from: number, to: number, ms: number[], ns: number[] | null, "is-lost": boolean, label: string,
- *   description: string }} Flight
- * @typedef {{ crash: string } | { nodes: string[] } | { regions: string[] } | { power: true }} Mischief
+ * @typedef {{ "from-ns": number, "to-ns": number }} TimeSpan
+ * @typedef {{ verdict: string, frames: { ms: number, ns: number }[], panels: Panel[],
+ *   faults: [number, number, string][], places: Spot[], flights: Flight[], "is-lesson": boolean,
+ *   captions: { frame: number, text: string, "is-wrong": boolean, "sets-scene": boolean }[],
+ *   states: import("./data.js").StateChange[], "states-end-ns": number | null,
+ *   roles: (TimeSpan & { lane: number, text: string })[],
+ *   absences: (TimeSpan & { lane: number, text: string, "is-pause": boolean })[],
+ *   cuts: (TimeSpan & { links: number[][] })[] }} Film
+ * @typedef {{ from: number, to: number, ms: number[], ns: number[] | null, "is-lost": boolean,
+ *   label: string, event: number, number: number, "in-flight-ns": number[], name: string,
+ *   fields: [string, string][] }} Flight
+ * @typedef {{ speed: number, selected: import("./inspector.js").Selected }} Choices
  * @typedef {object} PlayerOptions
  * @property {[string, string]} [labels] the names of two films
  * @property {number} [side] the film that is shown first
- * @property {number} [from] the time of the run at which it begins to play; without it, the last frame is shown
+ * @property {number} [from] the time of the run at which it begins to play; without it, the last
+ *   frame is shown
+ * @property {Choices} [choices] those of the reader, which the next player can take over
+ * @property {() => boolean} [hasKeyboard] whether it also gets the keys when it has no focus
  * @property {(side: number) => void} [onSwitch]
  * @property {(ns: number) => void} [onSeek] the reader has chosen a moment
- * @property {(mischief: Mischief, ns: number) => void} [onMischief] makes nodes, links and the plug into buttons
+ * @property {(action: import("./inspector.js").Action, ns: number) => void} [onAction] the reader
+ *   acts, after all events up to this time
+ * @property {HTMLElement} [exit] a button beside the caption
  */
 
-const PANEL_WIDTH = 400;
-/** With more dots in the air, their labels would hide each other. */
-const LABELS_MAX = 8;
-/** The room for one letter of a label, in pixels. */
-const LETTER_WIDTH = 5.8;
-/** The distance between the middle of a node and a dot that leaves or reaches it, in pixels. */
-const NODE_RADIUS = 38;
+const SPEEDS = [0.25, 0.5, 1, 2, 4];
+
+/** The shapes of a panel in a frame. @param {Panel} panel @param {number} frame */
+function shapesAt({ shapes, changes }, frame) {
+  const latest = firstWhere(changes.length, (index) => changes[index][0] > frame) - 1;
+  return changes[latest][1].map((index) => shapes[index]);
+}
+
+/**
+ * For each shape, whether it is new. One that has only moved, as in a list that scrolls, is not.
+ * @param {string[]} shapes
+ * @param {string[]} earlier
+ */
+function areNew(shapes, earlier) {
+  const look = (/** @type {string} */ shape) => shape.replace(/ (c?x|c?y|d|width|rx)="[^"]*"/g, "");
+  const [now, before] = [new Set(shapes), new Set(earlier)];
+  const moved = earlier.filter((shape) => !now.has(shape)).map(look);
+  return shapes.map((shape) => {
+    if (before.has(shape)) return false;
+    const index = moved.indexOf(look(shape));
+    if (index >= 0) moved.splice(index, 1);
+    return index < 0;
+  });
+}
+
+/**
+ * Replaces the children of an element if they differ. A button that is replaced in each frame could
+ * not be clicked.
+ * @param {Element} parent
+ * @param {Element[]} children
+ */
+function updateChildren(parent, children) {
+  const old = [...parent.children];
+  const isSame = (/** @type {Element} */ child, index = 0) => child.isEqualNode(old[index]);
+  if (old.length === children.length && children.every(isSame)) return;
+  const focused = old.findIndex((child) => child === document.activeElement);
+  parent.replaceChildren(...children);
+  /** @type {HTMLElement | undefined} */ (children[focused])?.focus();
+}
 
 /**
  * @param {Film[]} films one, or the two of a comparison
@@ -38,8 +84,14 @@ export function player(films, options, signal) {
   const start = matchMedia("(prefers-reduced-motion: reduce)").matches ? undefined : options.from;
   let side = options.side ?? films.length - 1;
   let [film, at, isPlaying, request] = [films[side], 0, false, 0];
-  /** The drawing of each panel, and the position of the change that it shows. @type {{ svg: Element, shown: number }[]} */
+  const choices = options.choices ?? { speed: 1, selected: {} };
+  /** The drawing of each panel. @type {SVGSVGElement[]} */
   let views = [];
+  /** The frames at which a step ends, in order. @type {number[]} */
+  let stops = [];
+  let drawnFrame = -1;
+  /** The parts of the cluster that no label may hide. @type {import("./dots.js").Box[]} */
+  let obstacles = [];
   const length = () => film.frames[film.frames.length - 1].ms;
   const frame = () => Math.max(0, firstWhere(film.frames.length, (it) => film.frames[it].ms > at) - 1);
   /** Converts between the film's time and the run's. @param {"ms" | "ns"} from @param {"ms" | "ns"} to @param {number} time */
@@ -52,7 +104,16 @@ export function player(films, options, signal) {
 
   const dots = draw("svg", { class: "dots", "aria-hidden": true });
   const caption = make("p", { class: "caption", role: "status" });
-  const opened = make("p", { class: "opened", role: "status" });
+  const targets = make("div");
+  const sections = ["title", "actions", "content"].map((name) => make("div", { class: name }));
+  const inspector = make("section", { class: "inspector", "aria-label": "Selection" }, ...sections);
+  const hint = "Click a node or a message. ← → step, space plays.";
+  const speed = make(
+    "select",
+    { "aria-label": "Speed", change: () => (choices.speed = Number(speed.value)) },
+    ...SPEEDS.map((value) =>
+      make("option", { value, selected: value === choices.speed }, `${value}×`)),
+  );
   const sequel = make("button", { type: "button", class: "sequel", click: () => flip() });
   const counter = make("b");
   const [clock, marks, columns] = [make("time"), make("div", { class: "marks" }), [make("div"), make("div")]];
@@ -64,18 +125,55 @@ export function player(films, options, signal) {
   const toggle = button("Play", "", () => play(!isPlaying));
   const slider = make("input", { type: "range", step: "any", "aria-label": "Time", input: () => seek(Number(slider.value)) });
 
-  /** The first step of a lesson sets the scene, so it is there from the beginning. */
-  const captionNow = () => film.captions.findLast((it, index) => it.frame <= frame() || (film["is-lesson"] && index === 0));
+  const captionNow = () =>
+    film.captions.findLast((caption) => caption.frame <= frame() || caption["sets-scene"]);
+
+  /** The end of the previous step. The film rests on a caption for two frames. */
+  const stepStart = () => {
+    const isResting = film.captions.some((caption) => caption.frame === frame() - 1);
+    return stops.findLast((stop) => stop < frame() - Number(isResting)) ?? 0;
+  };
+
+  function paintPanels() {
+    drawnFrame = frame();
+    for (const [index, panel] of film.panels.entries()) {
+      const shapes = shapesAt(panel, drawnFrame);
+      views[index].innerHTML = shapes.join("");
+      areNew(shapes, shapesAt(panel, stepStart())).forEach((isNew, position) =>
+        views[index].children[position]?.classList.toggle("changed", isNew));
+    }
+    /** @type {NodeListOf<SVGGraphicsElement>} */
+    const solid = views[0].querySelectorAll(":scope > :not(.region, .grid, .gap)");
+    obstacles = [...solid].map((shape) => shape.getBBox());
+  }
+
+  function paintSelection() {
+    const [{ onAction }, { selected }, now] = [options, choices, () => converted("ms", "ns", at)];
+    /** @type {import("./inspector.js").Inspection} */
+    const inspection = { film, ns: now(), frame: frame(), since: stepStart(), selected, select };
+    inspection.act = onAction && ((action) => {
+      play(false);
+      onAction(action, now());
+    });
+    updateChildren(targets, clusterButtons(inspection));
+    inspect(inspection).forEach((content, index) => updateChildren(sections[index], content));
+    inspector.hidden = !sections[0].hasChildNodes();
+  }
+
+  /** @param {import("./inspector.js").Selected} selected */
+  function select(selected) {
+    choices.selected = selected;
+    // The buttons of another node look the same.
+    for (const section of sections) section.replaceChildren();
+    play(false);
+    paintSelection();
+  }
 
   function paint() {
-    const now = frame();
-    film.panels.forEach(({ shapes, changes }, index) => {
-      const shown = firstWhere(changes.length, (it) => changes[it][0] > now) - 1;
-      if (views[index].shown !== shown) views[index].svg.innerHTML = changes[shown][1].map((it) => shapes[it]).join("");
-      views[index].shown = shown;
-    });
+    if (drawnFrame !== frame()) paintPanels();
+    paintSelection();
     const latest = captionNow();
-    const said = film.captions.filter((it) => it.frame === latest?.frame).slice(-2);
+    const said = film.captions.filter((it) => it.frame === latest?.frame).slice(-3);
     const text = said.map((it) => sentence(it.text).replace(/[^?]$/, "$&.")).join(" ");
     if (caption.textContent !== text) caption.textContent = text;
     caption.classList.toggle("is-wrong", said.some((it) => it["is-wrong"]));
@@ -84,54 +182,43 @@ export function player(films, options, signal) {
     const number = film["is-lesson"] && latest ? film.captions.indexOf(latest) + 1 : 0;
     counter.textContent = number > 0 ? `${number} / ${film.captions.length}` : "";
     sequel.hidden = !(options.labels && side === 0 && number === film.captions.length);
-    const flying = film.flights.filter(({ ms }) => ms[0] <= at && at < Math.min(ms[1], length()));
-    /** @type {{ x: number, y: number, half: number }[]} */
-    const labels = [];
-    dots.replaceChildren(...flying.map((flight) => dot(flight, flying.length <= LABELS_MAX ? labels : undefined)));
+    const now = { ms: at, ns: converted("ms", "ns", at) };
+    dots.replaceChildren(...(at < length() ? drawDots(film, now, obstacles) : []));
   }
 
-  /**
-   * A lost message gets half the way.
-   *
-   * @param {Flight} flight
-   * @param {{ x: number, y: number, half: number }[]} [labels] the places of those that are drawn already; without it, no label
-   */
-  function dot({ from, to, ms, ns, label, description, "is-lost": isLost }, labels) {
-    const [one, other] = [film.places[from], film.places[to]];
-    const done = ns ? (converted("ms", "ns", at) - ns[0]) / (ns[1] - ns[0]) : (at - ms[0]) / (ms[1] - ms[0]);
-    const [dx, dy] = [other.x - one.x, other.y - one.y];
-    const edge = Math.min(0.4, NODE_RADIUS / Math.hypot(dx, dy));
-    const isGone = isLost && done > 0.6;
-    const share = edge + (1 - 2 * edge) * Math.min(isLost ? 0.6 : 1, done);
-    const [x, y] = [one.x + dx * share, one.y + dy * share];
-    const kind = isGone ? "is-lost" : one["is-node"] && other["is-node"] ? "" : "of-client";
-    const heading = `translate(${x} ${y}) rotate(${(Math.atan2(dy, dx) * 180) / Math.PI})`;
-    /** @type {Element[]} */
-    const parts = [draw("circle", { cx: x, cy: y, r: 4 }), draw("path", { d: "M2 -3.5L10 0L2 3.5z", transform: heading })];
-    const half = (label.length * LETTER_WIDTH) / 2;
-    // The label leans towards the middle of the link, where it hides no node.
-    const lean = Math.max(-half, Math.min(half, dx * (0.5 - share)));
-    const place = { x: Math.max(half, Math.min(PANEL_WIDTH - half, x + lean)), y: y + (dy * (0.5 - share) > 0 ? 19 : -11), half };
-    if (labels?.every((it) => Math.abs(it.y - place.y) > 11 || Math.abs(it.x - place.x) > it.half + half)) {
-      labels.push(place);
-      parts.push(draw("text", { x: place.x, y: place.y }, label));
-    }
-    return draw("g", { class: `packet ${kind}` }, draw("title", {}, description), ...parts);
+  /** A moving dot is replaced before a click on it could end. @param {Event} event */
+  function onPointerDown({ target }) {
+    const packet = target instanceof Element && target.closest(".packet");
+    if (packet) select({ message: Number(packet.getAttribute("data-event")) });
   }
 
-  /** Shows the content of a message. A moving dot is replaced before a click could end. @param {Event} event */
-  function open({ target }) {
-    const description = target instanceof Element && target.closest(".packet")?.querySelector("title")?.textContent;
-    if (!description) return;
-    play(false);
-    opened.textContent = description;
+  /** @param {KeyboardEvent} event */
+  function onKey(event) {
+    const { target, key } = event;
+    if (!(target instanceof Element) || event.ctrlKey || event.metaKey || event.altKey) return;
+    const isOwn = element.contains(target) || options.hasKeyboard?.();
+    const isTyping = target.closest("input:not([type=range]), textarea, select");
+    const presses = key === " " && target.closest("button, summary");
+    const command = {
+      ArrowRight: () => step(1),
+      ArrowLeft: () => step(-1),
+      " ": () => play(!isPlaying),
+      Escape: () => select({}),
+    }[key];
+    if (!isOwn || isTyping || presses || !command) return;
+    event.preventDefault();
+    command();
+  }
+
+  /** After a click of the mouse, space must play, and not press that button again. @param {MouseEvent} click */
+  function onClick({ detail, target }) {
+    if (detail > 0 && target !== speed) element.focus({ preventScroll: true });
   }
 
   /** @param {boolean} is */
   function play(is) {
     cancelAnimationFrame(request);
     isPlaying = is;
-    opened.textContent = "";
     toggle.title = toggle.ariaLabel = is ? "Pause" : "Play";
     toggle.querySelector("path")?.setAttribute("d", is ? "M3 2h4v12H3zM9 2h4v12H9z" : "M4 2l10 6-10 6z");
     // A screen reader cannot keep up with the captions of a running film.
@@ -140,7 +227,7 @@ export function player(films, options, signal) {
     let before = performance.now();
     const tick = () => {
       // A page in the background gets no frames, and goes on where it was.
-      at = Math.min(length(), at + Math.min(100, performance.now() - before));
+      at = Math.min(length(), at + choices.speed * Math.min(100, performance.now() - before));
       before = performance.now();
       paint();
       if (at < length()) request = requestAnimationFrame(tick);
@@ -157,58 +244,35 @@ export function player(films, options, signal) {
     options.onSeek?.(converted("ms", "ns", at));
   }
 
-  /** Goes to the next or the previous step of a lesson, or frame in which something changes. @param {1 | -1} by */
-  function step(by) {
-    const changes = film["is-lesson"] ? [] : film.panels.flatMap((panel) => panel.changes.map(([it]) => it));
-    const all = [...changes, ...film.captions.map((it) => it.frame)].filter((it) => (it - frame()) * by > 0);
-    seek(film.frames[all.length > 0 ? by * Math.min(...all.map((it) => it * by)) : frame()].ms);
-  }
-
-  /** The buttons on the cluster: nodes, links within a region or between regions, and the plug. @param {number} height */
-  function targets(height) {
-    const nodes = film.places.filter((it) => it["is-node"]);
-    /** @param {Spot[]} spots @param {string} kind @param {string} label @param {Mischief} mischief @param {string[]} text */
-    const target = (spots, kind, label, mischief, ...text) => {
-      const mean = (/** @type {"x" | "y"} */ axis) => spots.reduce((sum, it) => sum + it[axis], 0) / spots.length;
-      const [x, y] = [mean("x"), mean("y")];
-      const style = spots.length > 0 ? `left: ${(x / PANEL_WIDTH) * 100}%; top: ${(y / height) * 100}%` : undefined;
-      // After the end of the film, the fault goes into its first part, where something has happened and more will.
-      const click = () => options.onMischief?.(mischief, converted("ms", "ns", at < length() ? at : length() / 3));
-      const look = { class: `target ${kind}`, style, title: label, "aria-label": label };
-      return make("button", { type: "button", ...look, click }, ...text);
-    };
-    const regions = [...new Set(nodes.flatMap((it) => it.region ?? []))];
-    const links = nodes.flatMap((one, index) =>
-      nodes.slice(index + 1).flatMap((other) => {
-        if (regions.length === 2 && one.region && other.region && one.region !== other.region) return [];
-        return [target([one, other], "cut", `Cut the link ${one.name} – ${other.name}`, { nodes: [one.name, other.name] }, "✂")];
-      }),
-    );
-    // Under the links between the regions, where it hides no message.
-    const gap = [{ ...nodes[0], x: PANEL_WIDTH / 2, y: height - 18 }];
-    return [
-      ...(regions.length === 2 ? [target(gap, "regions", `Cut the link ${regions.join(" – ")}`, { regions }, "✂ Cut")] : []),
-      ...nodes.map((it) => target([it], "crash", `Crash ${it.name}`, { crash: it.name })),
-      ...links,
-      target([], "plug", "Take the power from all nodes", { power: true }, "Pull the plug"),
-    ];
+  /** @param {1 | -1} direction */
+  function step(direction) {
+    const next = stops.find((stop) => stop > frame()) ?? frame();
+    seek(film.frames[direction > 0 ? next : stepStart()].ms);
   }
 
   /** Shows the film of the current side. @param {number | undefined} ns the time of the run; without it, the end */
   function load(ns, plays = true) {
     film = films[side];
-    views = film.panels.map(({ height }) => ({ svg: draw("svg", { viewBox: `0 0 ${PANEL_WIDTH} ${height}` }), shown: -1 }));
-    const panels = film.panels.map(({ name }, index) => make("div", { class: "panel", "data-name": name }, views[index].svg));
+    // A step of a lesson is a caption. Otherwise each change is one too.
+    const changes = film["is-lesson"] ? [] : film.panels.flatMap((panel) => panel.changes);
+    stops = [...changes.map(([frame]) => frame), ...film.captions.map(({ frame }) => frame)];
+    stops.sort((one, other) => one - other);
+    drawnFrame = -1;
+    // Another run numbers its events differently.
+    delete choices.selected.message;
+    views = film.panels.map(({ height }) => draw("svg", { viewBox: `0 0 ${PANEL_WIDTH} ${height}` }));
+    const panels = film.panels.map(({ name }, index) =>
+      make("div", { class: "panel", "data-name": name }, views[index]));
     const [cluster, ...others] = panels;
     dots.setAttribute("viewBox", `0 0 ${PANEL_WIDTH} ${film.panels[0].height}`);
-    cluster.append(dots, ...(options.onMischief ? targets(film.panels[0].height) : []));
+    cluster.append(dots, targets);
     // The storage of a single node has the right column to itself.
     const isSingle = film.places.filter((place) => place["is-node"]).length === 1;
     const hasFiles = film.panels.some(({ name }) => name === "files");
     const left = isSingle && hasFiles ? ["messages", "answers"] : ["messages"];
     const isLeft = (/** @type {HTMLElement} */ panel) => left.includes(panel.dataset.name ?? "");
     element.classList.toggle("single-node", isSingle);
-    columns[0].replaceChildren(cluster, opened, ...others.filter(isLeft));
+    columns[0].replaceChildren(cluster, inspector, make("p", { class: "hint" }, hint), ...others.filter(isLeft));
     columns[1].replaceChildren(...others.filter((panel) => !isLeft(panel)));
     lever.ariaChecked = String(side === 0);
     lever.textContent = sentence(options.labels?.[side] ?? "");
@@ -247,16 +311,23 @@ export function player(films, options, signal) {
     button("The next step", "M11 2h2v12h-2zM2 2l8 6-8 6z", () => step(1)),
     make("div", { class: "track" }, marks, slider),
     clock,
+    speed,
   );
   const element = make(
     "section",
-    { class: "player", "aria-label": "The run as an animation" },
+    { class: "player", "aria-label": "The run as an animation", tabindex: -1, click: onClick },
     make("div", { class: "console" }, ...(options.labels ? [lever] : []), transport),
-    make("div", { class: "narration" }, counter, caption, sequel),
-    make("div", { class: "panels", pointerdown: open }, ...columns),
+    make("div", { class: "narration" }, counter, caption, sequel, options.exit ?? ""),
+    make("div", { class: "panels", pointerdown: onPointerDown }, ...columns),
   );
   signal.addEventListener("abort", () => play(false));
+  document.addEventListener("keydown", onKey, { signal, capture: true });
   // A lesson is read from its beginning.
-  load(start ?? (film["is-lesson"] ? 0 : undefined), start !== undefined);
+  load(options.from || (start ?? (film["is-lesson"] ? 0 : undefined)), start !== undefined);
+  // Shapes can be measured only when the caller has put them into the page.
+  queueMicrotask(() => {
+    paintPanels();
+    paint();
+  });
   return element;
 }

@@ -165,7 +165,7 @@ export function runPage(element, page, hooks, signal) {
       const isTyping =
         event.target instanceof Element &&
         event.target.closest("input:not([type=range], [type=checkbox]), textarea, select, dialog, .history, .player");
-      if (isTyping || event.ctrlKey || event.metaKey || event.altKey || !keys[event.key]) return;
+      if (isTyping || event.defaultPrevented || event.ctrlKey || event.metaKey || event.altKey || !keys[event.key]) return;
       event.preventDefault();
       keys[event.key]();
     },

@@ -3,21 +3,23 @@
 import { make } from "./dom.js";
 
 /**
- * The fields of a node after an event, and the earlier values of those that it has changed.
+ * The fields of a node after an event, and the earlier values of those that have changed.
  * @param {import("./data.js").StateChange[]} changes those of the node
  * @param {number} event
+ * @param {number} [since] only changes after this event count
  */
-function fieldsAfter(changes, event) {
+export function fieldsAfter(changes, event, since = event - 1) {
   /** @type {Map<string, string | null>} */
   const values = new Map();
   /** @type {Map<string, string | null>} */
   const earlier = new Map();
   for (const change of changes.filter((it) => it.event <= event)) {
     for (const [path, value] of change.fields) {
-      if (change.event === event) earlier.set(path, values.get(path) ?? null);
+      if (change.event > since && !earlier.has(path)) earlier.set(path, values.get(path) ?? null);
       values.set(path, value);
     }
   }
+  for (const [path, value] of earlier) if (values.get(path) === value) earlier.delete(path);
   // Fields keep the order of their declaration, and new items go to their collections.
   const top = (/** @type {string} */ path) => path.split(/[.[]/)[0];
   const tops = [...new Set([...values.keys()].map(top))];
@@ -25,6 +27,18 @@ function fieldsAfter(changes, event) {
   const rows = [...values].filter(([path, value]) => value !== null || earlier.has(path));
   rows.sort(([one], [other]) => tops.indexOf(top(one)) - tops.indexOf(top(other)) || compare(one, other));
   return { rows, earlier };
+}
+
+/** @param {ReturnType<typeof fieldsAfter>} fields */
+export function fieldTable({ rows, earlier }) {
+  /** @param {[string, string | null]} field */
+  const row = ([path, value]) => {
+    const text = value === "" ? "–" : (value ?? "");
+    const change = [make("del", {}, earlier.get(path) ?? ""), " ", make("ins", {}, text)];
+    const content = earlier.has(path) ? change : [text];
+    return make("tr", {}, make("th", {}, path), make("td", {}, ...content));
+  };
+  return make("table", { class: "fields" }, ...rows.map(row));
 }
 
 /**
@@ -44,18 +58,12 @@ export function stateView({ scene, events, lanes, violation }, view, actions) {
   const latest = nodes[states.findLast((it) => it.event <= event.event)?.lane ?? 0];
   const node = [view.node, event.on ?? ""].find((name) => nodes.includes(name)) ?? latest;
   const own = states.filter(({ lane }) => lane === lanes.get(node));
-  const { rows, earlier } = fieldsAfter(own, event.event);
-  /** @param {[string, string | null]} field */
-  const row = ([path, value]) => {
-    const change = [make("del", {}, earlier.get(path) ?? ""), " ", make("ins", {}, value ?? "")];
-    const content = earlier.has(path) ? change : [value ?? ""];
-    return make("tr", {}, make("th", {}, path), make("td", {}, ...content));
-  };
+  const fields = fieldsAfter(own, event.event);
   /** @param {string} name */
   const button = (name) => make("button", { "aria-pressed": String(name === node), click: () => actions.node(name) }, name);
   return [
     make("h4", {}, `The state of ${node}`),
     make("p", { class: "nodes" }, ...nodes.map(button)),
-    rows.length > 0 ? make("table", { class: "fields" }, ...rows.map(row)) : make("p", {}, "It is down, or shows no state."),
+    fields.rows.length > 0 ? fieldTable(fields) : make("p", {}, "It is down, or shows no state."),
   ];
 }

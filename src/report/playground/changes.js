@@ -2,6 +2,7 @@
 // checked as strictly as a file, and nothing here has to know the format but for the fields that it changes.
 
 /** @typedef {import("../page/data.js").Event} Event */
+/** @typedef {import("../page/inspector.js").Action} Action */
 /**
  * @typedef {{ from: string, to: string, number: number, lost?: boolean, damaged?: boolean, delay?: string,
  *   duplicate?: string }} Message
@@ -11,9 +12,9 @@
 /**
  * A scenario, as elara writes it: with everything that has a default spelled out.
  *
- * @typedef {{ about: string, duration: string, quiet: string, system: { kind: string }, without: string[], faults: Fault[],
+ * @typedef {{ about: string, system: { kind: string }, without: string[], faults: Fault[],
  *   nemesis: unknown[] | string, network: { messages?: Message[] }, ablations: { off: string[] }[], failure?: object,
- *   lesson?: object, workload: { script?: { at: string }[] } }} Scenario
+ *   lesson?: object }} Scenario
  */
 
 /** @param {string} path @param {unknown} value */
@@ -25,15 +26,14 @@ export function switched({ without }, pattern) {
 }
 
 /**
- * What can be done about an event: a label, and the options that do it.
+ * What can be done about an event: a label, and the options or the action that do it.
  *
  * @param {Scenario} scenario
  * @param {Event} event
  * @param {string[]} nodes
- * @returns {{ label: string, set: string[] }[]}
+ * @returns {{ label: string, set?: string[], action?: Action }[]}
  */
 export function changesAt(scenario, event, nodes) {
-  const fault = (/** @type {object} */ what) => withFault(scenario, event["at-ns"], what);
   const changes = [];
   const [sender, receiver] = ends(event);
   if (sender && receiver) {
@@ -44,59 +44,14 @@ export function changesAt(scenario, event, nodes) {
     if (event.kind !== "lost") changes.push({ label: "Lose this message", set: fate({ lost: true }) });
     changes.push({ label: "Deliver it a second late", set: fate({ delay: "1s" }) });
     if (nodes.includes(from) && nodes.includes(to)) {
-      const cut = fault({ partition: { pairs: [[from, to]] } });
-      changes.push({ label: `Cut the link ${from} – ${to} from here on`, set: cut });
+      const action = { cut: [[from], [to]] };
+      changes.push({ label: `Cut the link ${from} – ${to} from here on`, action });
     }
   }
   if (event.on && nodes.includes(event.on)) {
-    changes.push({ label: `Crash ${event.on} here`, set: fault({ crash: event.on, restart: "1s" }) });
+    changes.push({ label: `Crash ${event.on} here`, action: { crash: event.on } });
   }
   return changes;
-}
-
-/**
- * The fault that a click into the film stands for: its words, and the options that add it.
- *
- * @param {Scenario} scenario
- * @param {import("../page/player.js").Mischief} mischief
- * @param {number} ns the time of the click
- */
-export function mischiefAt(scenario, mischief, ns) {
-  /** @type {[string, object]} */
-  const [words, fault] =
-    "crash" in mischief ? [`${mischief.crash} crashes`, { crash: mischief.crash, restart: "1s" }]
-    : "power" in mischief ? ["All nodes lose power", { "power-failure": "all", restart: { uniform: ["500ms", "1500ms"] } }]
-    : "nodes" in mischief ? [`The link ${mischief.nodes.join(" – ")} is cut`, { partition: { pairs: [mischief.nodes] }, for: "2s" }]
-    : [`The link ${mischief.regions.join(" – ")} is cut`, { partition: mischief.regions, for: "2s" }];
-  return { words, set: withFault(scenario, ns, fault) };
-}
-
-/**
- * The options that add a fault. Faults end with the duration, so one in the quiet phase needs a longer duration. Then the other
- * faults still end when they did. A script repeats its last operation, so that the new quiet phase has one to check.
- *
- * @param {Scenario} scenario
- * @param {number} ns
- * @param {object} fault
- */
-function withFault({ duration, quiet, faults, workload: { script } }, ns, fault) {
-  const [added, end] = [{ at: `${ns}ns`, ...fault }, nanosOf(duration)];
-  if (ns < end) return set(`faults[${faults.length}]`, added);
-  const longer = Math.ceil(ns / 1e6) * 1e6 + 2e9;
-  const heal = faults.length > 0 ? [{ at: duration, heal: "all" }] : [];
-  const again = script?.slice(-1).map((last) => ({ ...last, at: `${Math.max(longer, nanosOf(last.at))}ns` })) ?? [];
-  return [
-    ...set("duration", `${longer / 1e6}ms`),
-    ...set("quiet", nanosOf(quiet) < 1e9 ? "1s" : quiet),
-    ...set("faults", [...faults, ...heal, added]),
-    ...(script ? set("workload.script", [...script, ...again]) : []),
-  ];
-}
-
-/** @param {string} time a time as elara writes it; any other counts as long */
-function nanosOf(time) {
-  const [, digits, unit] = /^([\d.]+)(ns|us|ms|s)$/.exec(time) ?? [];
-  return digits ? Math.round(Number(digits) * ({ ns: 1, us: 1e3, ms: 1e6 }[unit] ?? 1e9)) : Infinity;
 }
 
 /** Sender and receiver, if the event is about a message. @param {Event} event */

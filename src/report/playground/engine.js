@@ -3,7 +3,8 @@
 /**
  * `src/cli/playground/request.rs` describes it. The answer is what it wants, or `{ error }`.
  *
- * @typedef {{ want: "run" | "comparison" | "verdict", name: string, text?: string, set?: string[] }} PageRequest
+ * @typedef {{ want: "run" | "comparison" | "verdict" | { branch: object }, name: string,
+ *   text?: string, set?: string[], outline?: boolean }} PageRequest
  */
 
 export class Engine {

@@ -3,11 +3,11 @@
 // The address holds the scenario. So the browser's way back undoes a change, and a copied address shows the same run. If it names
 // a lesson, the same scenario runs with the pattern and without it, and the switch chooses between the two films.
 
-import { make, moment } from "../page/dom.js";
+import { make } from "../page/dom.js";
 import { show } from "../page/main.js";
 import { player } from "../page/player.js";
 import { addressOf, placeAt } from "./address.js";
-import { changesAt, mischiefAt, switched, troubles } from "./changes.js";
+import { changesAt, switched, troubles } from "./changes.js";
 import { Editor } from "./editor.js";
 import { Engine, unpacked } from "./engine.js";
 import { contents, introduce } from "./book.js";
@@ -34,13 +34,16 @@ const editor = new Editor(byId("json"), byId("mistake"), (text) => go({ ...curre
 
 /** @typedef {import("../page/data.js").RunPage} RunPage */
 /**
- * What the visitor sees: the run, which in a lesson is the one without the pattern, and all that is shown.
+ * What the visitor sees: the run, which in a lesson is the one without the pattern, and, once
+ * the visitor has opened the list of events, the data with those.
  * @type {Place & { data?: RunPage, runs?: RunPage[], shown?: import("../page/data.js").Page, scenario?: Scenario }}
  */
 let current = { name: catalog.first };
 /** The patterns that were off since this scenario was chosen: their switches stay where they are. @type {Set<string>} */
 const touched = new Set();
 let running = new AbortController();
+/** @type {import("../page/player.js").Choices} */
+const choices = { speed: 1, selected: {} };
 /** The timer that removes the notice. */
 let notice = 0;
 /** The films on the stage: the digests of their runs, and what stops them. */
@@ -50,10 +53,10 @@ let staged = { digests: "", ends: new AbortController() };
  * Runs a scenario and shows what happened.
  *
  * @param {Place} place
- * @param {{ set?: string[], keep?: boolean, from?: number, deed?: string }} [how] options that change the scenario; whether the
- *   address follows; the time from which the film plays; the change in words
+ * @param {{ set?: string[], keep?: boolean, from?: number }} [how] options that change the scenario; whether the
+ *   address follows; the time from which the film plays
  */
-async function go({ name, text, side }, { set = [], keep = true, from = 0, deed = "" } = {}) {
+async function go({ name, text, side }, { set = [], keep = true, from = 0 } = {}) {
   running.abort();
   const { signal } = (running = new AbortController());
   document.body.classList.add("running");
@@ -65,26 +68,29 @@ async function go({ name, text, side }, { set = [], keep = true, from = 0, deed 
   const lesson = hasAll ? undefined : lessons.get(name);
   const prepared = name === catalog.first && text === undefined && set.length === 0 && catalog.prepared;
   const want = lesson ? "comparison" : "run";
-  const shown = prepared ? JSON.parse(prepared) : await engine.ask({ want, ...sourceOf({ name, text }), set }, signal);
+  const outline = Boolean(prepared) || !byId("details").open;
+  const shown = prepared
+    ? JSON.parse(prepared)
+    : await engine.ask({ want, ...sourceOf({ name, text }), set, outline }, signal);
   if (shown.error) return refuse(shown.error, text);
   /** @type {RunPage[]} */
   const runs = lesson ? shown.runs : [shown];
   const data = runs[runs.length - 1];
   if (set.length > 0) text = data.scenario;
-  if (text !== undefined) for (const { run } of runs) run.replay = `${catalog.program} run ${fileOf(name)}`;
   const before = selected()?.run.verdict ?? "";
   if (name !== current.name) touched.clear();
   // The switch may have moved while the simulator ran.
   if (name === current.name && keep) side = current.side;
-  current = { name, text, side: lesson && side, data, runs, shown, scenario: JSON.parse(data.scenario ?? "") };
+  current = { name, text, side: lesson && side, data, runs, scenario: JSON.parse(data.scenario ?? "") };
+  if (!outline) current.shown = shown;
   if (keep) await remember(signal);
   if (signal.aborted) return;
   editor.show(text ?? data.scenario ?? "");
   introduce(lesson, catalog);
-  stage(runs.map(({ film }) => film), runs.map(({ run }) => run.digest + JSON.stringify(current.scenario?.lesson)), from);
+  stage(runs.map(({ film }) => film), runs.map(({ run }) => run.digest + text), from);
   controls();
   redraw();
-  tell(set.length > 0 ? [deed, ...difference(before, selected()?.run.verdict ?? "")] : "");
+  tell(set.length > 0 ? difference(before, selected()?.run.verdict ?? "") : "");
   settle();
 }
 
@@ -109,7 +115,7 @@ const selected = () => current.runs?.[current.runs.length > 1 ? sideNow() : 0];
  * Plays films, unless they are playing already.
  *
  * @param {import("../page/player.js").Film[]} films
- * @param {string[]} digests those of the runs, with their lesson
+ * @param {string[]} digests those of the runs, with the text of their scenario
  * @param {number} from
  */
 function stage(films, digests, from) {
@@ -128,23 +134,43 @@ function stage(films, digests, from) {
     history.replaceState(history.state, "", await addressOf(current));
   };
   /** @type {import("../page/player.js").PlayerOptions} */
-  const options = { from, onMischief, onSwitch };
+  const options = { from, choices, onAction, onSwitch, hasKeyboard: () => !byId("details").open };
+  if (current.text !== undefined) {
+    const label = `Back to the ${subject ? "lesson" : "scenario"}`;
+    options.exit = make("button", { type: "button", click: startOver }, label);
+  }
   if (films.length > 1) Object.assign(options, { labels: [`with ${subject}`, `without ${subject}`], side: sideNow() });
-  // The keyboard stays on the button that has made the change.
-  const focused = byId("stage").contains(document.activeElement) && document.activeElement?.ariaLabel;
+  // The keyboard stays on the button that has made the change, or on the one in its place.
+  const focusable = () => [...byId("stage").querySelectorAll(".player, .panels button")];
+  const focused = focusable().indexOf(document.activeElement);
   byId("stage").replaceChildren(player(films, options, staged.ends.signal));
-  [...byId("stage").querySelectorAll("button")].find((it) => it.ariaLabel === focused)?.focus();
+  if (focused >= 0) (focusable()[focused] ?? focusable()[0]).focus({ preventScroll: true });
   mark();
 }
 
-/** @param {import("../page/player.js").Mischief} mischief @param {number} ns */
-async function onMischief(mischief, ns) {
-  // A second fault would replace the first one, whose run is not there yet.
+/**
+ * Branches the run that is shown. `src/explore/branch.rs` edits the scenario.
+ *
+ * @param {import("../page/inspector.js").Action} action
+ * @param {number} seen the visitor has seen all events up to this time, so the action comes after
+ */
+async function onAction(action, seen) {
+  // A second action would replace the first one, whose run is not there yet.
   if (document.body.classList.contains("changing")) return;
+  running.abort();
+  const { signal } = (running = new AbortController());
+  document.body.classList.add("running", "changing");
   tell(WAITING);
-  if (!current.scenario) return;
-  const { words, set } = mischiefAt(current.scenario, mischief, ns);
-  await change(set, { from: ns, deed: `${words} at ${moment(ns)} s. ` });
+  const branch = { ns: seen + 1, action };
+  const set = selected() === current.data ? [] : ["without=[]", "expect=ok"];
+  const { text, error } = await engine.ask({ want: { branch }, ...sourceOf(current), set }, signal);
+  if (error) return refuse(error);
+  await go({ ...current, text }, { from: branch.ns });
+}
+
+function startOver() {
+  choices.selected = {};
+  return go({ name: current.name, side: current.side });
 }
 
 /** @param {string} text */
@@ -228,12 +254,21 @@ async function remember(signal) {
 }
 
 /** The page of the run, if the visitor has opened it. */
-function redraw() {
-  const { data, shown, scenario } = current;
-  if (!data || !shown || !scenario || !byId("details").open) return byId("page").replaceChildren();
+async function redraw() {
+  const place = current;
+  const { name, text, data, runs, scenario } = place;
+  if (!data || !scenario || !byId("details").open) return byId("page").replaceChildren();
+  const want = runs?.length === 2 ? "comparison" : "run";
+  const shown = place.shown ?? await engine.ask({ want, ...sourceOf(place) });
+  if (place !== current) return;
+  if (shown.error) return tell(shown.error, true);
+  place.shown = shown;
+  const replay = `${catalog.program} run ${fileOf(name)}`;
+  if (text !== undefined) for (const { run } of shown.runs ?? [shown]) run.replay = replay;
   const nodes = data.scene.lanes.filter((lane) => !lane.group).map((lane) => lane.name);
   /** @param {import("../page/data.js").Event} event */
-  const onEvent = (event) => changesAt(scenario, event, nodes).map(({ label, set }) => ({ label, act: () => change(set) }));
+  const onEvent = (event) => changesAt(scenario, event, nodes).map(({ label, set = [], action }) =>
+    ({ label, act: () => (action ? onAction(action, event["at-ns"]) : change(set)) }));
   show(byId("page"), shown, { onEvent, hasPlayer: true, side: sideNow() });
 }
 
@@ -256,7 +291,7 @@ function controls() {
   byId("troubles").replaceChildren(
     ...troubles(scenario).map(({ text, omit }) =>
       make("button", { type: "button", class: "trouble", title: "Leave it out", click: () => change(omit) }, text)),
-    make("small", {}, "Click a node, a link or the plug in the animation. To lose one message, select it among the steps below."));
+    make("small", {}, "To add one, click a node, a link, a message or the plug in the animation."));
   const buttons = [...(group?.querySelectorAll("button") ?? [])];
   if (group) (buttons.find((it) => it.textContent === focused?.textContent) ?? buttons[0] ?? byId("undo")).focus();
 }
@@ -294,14 +329,13 @@ function patterns(scenario) {
  * Changes the scenario that is shown. Then nobody expects its old verdict, nor does the story of a recorded failure hold.
  *
  * @param {string[]} set
- * @param {{ from?: number, deed?: string }} [how]
  */
-function change(set, how = {}) {
-  return go(current, { ...how, set: [...set, "expect=ok", ...(current.scenario?.failure ? ['about=""'] : [])] });
+function change(set) {
+  return go(current, { set: [...set, "expect=ok", ...(current.scenario?.failure ? ['about=""'] : [])] });
 }
 
 /** The scenarios, folder by folder. */
-function choices() {
+function scenarioOptions() {
   /** @type {Record<string, HTMLElement[]>} */
   const folders = { "": [] };
   for (const { name, about } of catalog.scenarios) {
@@ -324,6 +358,7 @@ async function visit() {
   if (place && (place.name !== current.name || !current.data)) {
     // The text of a lesson can be read while the simulator runs.
     current = { name: place.name };
+    choices.selected = {};
     introduce(lessons.get(place.name), catalog);
     stage([], [], 0);
   }
@@ -350,7 +385,7 @@ async function share() {
 const move = (by) => change([`seed=${BigInt(byId("seed").value) + by}`]);
 
 byId("scenario").onchange = () => go({ name: byId("scenario").value });
-byId("reset").onclick = () => go({ name: current.name, side: current.side });
+byId("reset").onclick = startOver;
 byId("seed").onchange = () => change([`seed=${byId("seed").value.trim()}`]);
 byId("earlier").onclick = () => move(-1n);
 byId("later").onclick = () => move(1n);
@@ -364,5 +399,5 @@ window.onpopstate = visit;
 Object.assign(window, { simulate: engine.ask.bind(engine) });
 
 contents(catalog.lessons);
-byId("scenario").replaceChildren(...choices());
+byId("scenario").replaceChildren(...scenarioOptions());
 await visit();

@@ -1,4 +1,4 @@
-//! The state of each node at each event of a scene, as the changes since the event before.
+//! The state of each node at each event of a scene or frame of a film, as a list of changes.
 
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::printable::printable_line;
@@ -8,6 +8,7 @@ use elara_run::report::{Fact, NodeSnapshot, RunReport};
 use elara_run::state::{fields, readable};
 use serde::Serialize;
 
+use crate::film::FilmFrame;
 use crate::scene::SceneEvent;
 
 /// The number of characters of a value.
@@ -24,28 +25,57 @@ pub struct StateChange {
     pub fields: Vec<(String, Option<String>)>,
 }
 
-pub(super) fn changes(
+/// A moment at which the states are shown.
+struct Sample {
+    /// Its number in a [`StateChange`].
+    id: u64,
+    /// The number of events that have happened.
+    events: usize,
+    /// A handler that ends after this time, because it waits for its disk, has changed nothing yet.
+    ns: u64,
+}
+
+pub(super) fn of_events(
     run: &RunReport,
     words: &Words<'_>,
-    shown: &[SceneEvent],
+    events: &[SceneEvent],
 ) -> Vec<StateChange> {
-    let recording = &run.recording;
-    let mut snapshots = recording.snapshots.iter().peekable();
-    let mut shown = shown.iter().map(SceneEvent::number).peekable();
-    let mut latest: SortedMap<NodeId, Option<&NodeSnapshot>> = SortedMap::new();
+    let sample =
+        |id| Sample { id, events: run.recording.events_before(id + 1).len(), ns: u64::MAX };
+    changes(run, words, events.iter().map(SceneEvent::number).map(sample).collect())
+}
+
+pub(crate) fn of_frames(
+    run: &RunReport,
+    words: &Words<'_>,
+    frames: &[FilmFrame],
+) -> Vec<StateChange> {
+    let samples =
+        (0..).zip(frames).map(|(id, &FilmFrame { events, ns, .. })| Sample { id, events, ns });
+    changes(run, words, samples.collect())
+}
+
+fn changes(run: &RunReport, words: &Words<'_>, samples: Vec<Sample>) -> Vec<StateChange> {
+    let mut snapshots = run.recording.snapshots.iter().peekable();
+    // For each node, its states since the last sample. `None`: it has stopped.
+    let mut unseen: SortedMap<NodeId, Vec<Option<&NodeSnapshot>>> = SortedMap::new();
     let mut known: SortedMap<NodeId, SortedMap<String, String>> = SortedMap::new();
-    let mut changes = Vec::new();
-    for event in &recording.trace {
-        if let (Fact::Stopped(_), Some(node)) = (&event.fact, event.node) {
-            latest.insert(node, None);
+    let (mut changes, mut seen) = (Vec::new(), 0);
+    for sample in samples {
+        for event in run.recording.trace.iter().take(sample.events).skip(seen) {
+            if let (Fact::Stopped(_), Some(node)) = (&event.fact, event.node) {
+                unseen.insert(node, vec![None]);
+            }
+            while let Some(snapshot) = snapshots.next_if(|next| next.after <= event.number) {
+                unseen.entry(snapshot.node).or_default().push(Some(snapshot));
+            }
         }
-        while let Some(snapshot) = snapshots.next_if(|snapshot| snapshot.after <= event.number) {
-            latest.insert(snapshot.node, Some(snapshot));
-        }
-        if shown.next_if_eq(&event.number).is_none() {
-            continue;
-        }
-        for (node, snapshot) in std::mem::take(&mut latest) {
+        seen = sample.events;
+        for (&node, states) in unseen.iter_mut() {
+            let reached = states.partition_point(|state| {
+                state.is_none_or(|state| state.at.as_nanos() <= sample.ns)
+            });
+            let Some(snapshot) = states.drain(..reached).next_back() else { continue };
             let new = snapshot.map(|snapshot| fields_of(snapshot, words)).unwrap_or_default();
             let mut old = known.insert(node, new.iter().cloned().collect()).unwrap_or_default();
             let changed =
@@ -55,7 +85,7 @@ pub(super) fn changes(
                 .collect();
             fields.extend(old.into_iter().map(|(path, _)| (path, None)));
             if !fields.is_empty() {
-                changes.push(StateChange { event: event.number, lane: node.index(), fields });
+                changes.push(StateChange { event: sample.id, lane: node.index(), fields });
             }
         }
     }
