@@ -326,8 +326,8 @@ test("a lesson goes step by step, names and opens its messages, and then goes on
   assert.equal(await counter.innerText(), `1 / ${captions.length}`);
   const prepare = page.locator(".dots .packet", { has: page.locator("text", { hasText: /prepare/i }) });
   for (let step = 0; step < captions.length && (await prepare.count()) === 0; step += 1) await next();
-  await prepare.first().locator("circle").click();
-  assert.match(await page.locator(".opened").innerText(), /^n\d to n\d: prepare: .*round \d/);
+  await prepare.first().locator("circle").last().click();
+  assert.match(await page.locator(".inspector").innerText(), /^Prepare from n\d to n\d[^]*round \d/);
   for (let step = 0; step < captions.length; step += 1) await next();
   await page.getByRole("button", { name: "Now without paxos" }).click();
   assert.equal(await counter.innerText(), `1 / ${other.captions.length}`);

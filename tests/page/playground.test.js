@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
-import { copyFileSync, mkdtempSync, rmSync, statSync } from "node:fs";
+import { copyFileSync, mkdtempSync, readdirSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { after, before, test } from "node:test";
 import { pathToFileURL } from "node:url";
@@ -132,40 +132,152 @@ test("without the pattern the West gets a leader too, and the lost writes turn r
   assert.match(await page.locator("[data-name=answers]").textContent(), /writes 20 to key 0: acknowledged, but lost/);
 });
 
-test("a click on a link, a node or the plug is a fault of the scenario, and the film shows it", async (context) => {
-  const page = await open(context, "", 1280, { reducedMotion: "no-preference" });
-  const clicks = [
-    ["Cut the link west – east", /partition/, /is cut/],
-    ["Crash e1", /crash e1/, /e1: crash/],
-    ["Take the power from all nodes", /power-failure all/, /replays its log/],
-  ];
-  for (const [name, fault, shown] of clicks) {
-    const before = new URL(page.url()).hash;
-    await drag(page, 0.12);
-    await page.getByRole("button", { name }).click();
-    await page.waitForFunction((before) => location.hash !== before, before);
-    await settled(page);
-    assert.match(await page.locator(".trouble").last().innerText(), fault);
-    assert.match(await page.locator("#notice").innerText(), / at \d\.\d+ s\. In the end all checks passed/);
-    const seen = await page.getByRole("button", { name: "The next step" }).evaluate((next, shown) => {
-      const text = () => document.querySelector("#stage .panels").textContent;
-      for (let steps = 0; !shown.test(text()) && steps < 80; steps++) next.click();
-      return text();
-    }, shown);
-    assert.match(seen, shown);
+const button = (page, name) => page.getByRole("button", { name, exact: true });
+const caption = (page) => page.locator("#stage .caption").innerText();
+const panelText = (page, name) => page.locator(`#stage [data-name=${name}]`).textContent();
+const fieldNames = (page) => page.locator(".inspector th").allInnerTexts();
+
+async function press(page, key, times = 1) {
+  for (let count = 0; count < times; count++) await page.keyboard.press(key);
+}
+
+/** Clicks a button that changes the run, and waits for the new one. */
+async function act(page, target) {
+  const before = page.url();
+  await target.click();
+  await settled(page);
+  assert.equal(await page.locator("#notice").innerText(), "");
+  assert.notEqual(page.url(), before);
+}
+
+/** The labels that overlap another one, leave their panel or end in an ellipsis, in any step. */
+const badLabels = (page) => page.evaluate(() => {
+  const [next, slider] = ["[title='The next step']", ".track input"].map((selector) =>
+    document.querySelector(`#stage ${selector}`));
+  const overlap = (one, other) =>
+    Math.min(one.right, other.right) - Math.max(one.left, other.left) > 1
+    && Math.min(one.bottom, other.bottom) - Math.max(one.top, other.top) > one.height / 3;
+  const bad = new Set();
+  for (let before = ""; slider.value !== before; next.click()) {
+    before = slider.value;
+    for (const panel of document.querySelectorAll("#stage .panel")) {
+      const frame = panel.getBoundingClientRect();
+      const labels = [...panel.querySelectorAll("text, .plug, .regions")]
+        .map((label) => ({ text: label.textContent, box: label.getBoundingClientRect() }));
+      for (const [index, { text, box }] of labels.entries()) {
+        const other = labels.slice(0, index).find((label) => overlap(box, label.box));
+        if (other) bad.add(`"${text}" overlaps "${other.text}"`);
+        const isOutside = box.left < frame.left - 1 || box.right > frame.right + 1;
+        if (isOutside || /\S…$/.test(text)) bad.add(`"${text}" is cut off`);
+      }
+    }
+  }
+  return [...bad];
+});
+
+test("a visitor inspects the leader, crashes it, restarts it, and returns", async (context) => {
+  const page = await open(context, "#replicated-log");
+  await press(page, "ArrowRight", 3);
+  const step = await caption(page);
+  assert.match(await page.locator("[data-name=memory] rect.changed").textContent(), /k0=10/);
+  await button(page, "Select n1").click();
+  assert.match(await page.locator(".inspector").innerText(), /n1: leader[^]*index 2 index 3/);
+  assert.equal(new URL(page.url()).hash, "#replicated-log", "looking changes nothing");
+
+  await act(page, button(page, "Crash"));
+  assert.equal(await caption(page), "n1 crashes.");
+  assert.match(await panelText(page, "messages"), /AppendEntries \[10\] after #2/);
+  await press(page, "ArrowLeft");
+  assert.equal(await caption(page), step);
+  assert.match(await panelText(page, "logs"), /n1: committed through index 3/);
+  await drag(page, 1);
+  assert.match(await panelText(page, "cluster"), /n[23]: leader/);
+  await act(page, button(page, "Restart"));
+  assert.deepEqual([await caption(page), await verdict(page)], ["n1 restarts.", "ok"]);
+
+  const download = page.waitForEvent("download");
+  await button(page, "Save scenario").click();
+  const request = { want: "verdict", name: "x", text: await page.locator("textarea").inputValue() };
+  const shown = await page.evaluate((request) => simulate({ ...request, set: ["without=[]"] }), request);
+  assert.deepEqual(natively([[await (await download).path()]]), [shown.digest]);
+  await act(page, button(page, "Back to the lesson"));
+  assert.equal(await page.locator(".narration b").innerText(), "1 / 8");
+});
+
+test("a message opens as a table of Raft's fields, and can be dropped in flight", async (context) => {
+  const page = await open(context, "#replicated-log");
+  await press(page, "ArrowRight", 2);
+  await page.locator(".dots .reach").first().click({ force: true });
+  const fields = ["term", "prevLogIndex", "prevLogTerm", "entries", "leaderCommit"];
+  assert.deepEqual(await fieldNames(page), fields);
+  await act(page, button(page, "Drop"));
+  assert.equal(await caption(page), "AppendEntries from n1 to n2 is lost.");
+  await page.locator("[data-name=messages] .packet").first().click();
+  assert.deepEqual(await fieldNames(page), ["term", "lastLogIndex", "lastLogTerm"]);
+  assert.equal(await button(page, "Drop").count(), 0);
+});
+
+test("each other action is a click, and the caption says what it did", async (context) => {
+  const page = await open(context, "#west-coast", 400);
+  await button(page, "Select e1").click();
+  for (const [name, expected] of [
+    ["Cut the link west – east", /^The links e1–w1, .* are cut/],
+    ["Heal the link west – east", /are healed/],
+    ["Send a write", /^c0 writes \d+/],
+    ["Send a read", /^c1 reads/],
+    ["Pause", /^e1 is paused/],
+    ["Resume", /^e1 resumes/],
+    ["Isolate", /e1–e2, .* are cut/],
+    ["Heal the link w1 – e1", /^The link e1–w1 is healed/],
+    ["Reconnect", /are healed/],
+    ["Cut power", /^e1 loses power/],
+    ["Pull the plug of all nodes", /lose power/],
+  ]) {
+    await act(page, button(page, name));
+    assert.match(await caption(page), expected);
+    assert.equal(await verdict(page), "ok");
   }
 });
 
-test("a fault in the quiet phase leaves the earlier ones as long as they were", async (context) => {
-  const page = await open(context, "#without/heartbeat");
-  await drag(page, 0.9);
-  await page.getByRole("button", { name: "Crash n1" }).click();
-  await page.waitForFunction(() => location.hash.includes("="));
-  await settled(page);
-  assert.match((await page.locator(".trouble").allInnerTexts()).join("; "), /; 1s: heal all; [\d.]+s: crash n1$/);
-  await page.getByRole("switch", { name: "heartbeat" }).click();
-  await settled(page);
-  assert.equal(await verdict(page), "ok");
+test("space plays, also after a click on a button, and at the chosen speed", async (context) => {
+  const page = await open(context, "#paxos");
+  await page.clock.install({ time: 0 });
+  await page.clock.pauseAt(60_000);
+  await page.getByLabel("Speed").selectOption("4");
+  await button(page, "Select n1").click();
+  await press(page, "Space");
+  await page.clock.runFor(500);
+  await press(page, "Space");
+  await page.clock.runFor(500);
+  const played = Number(await page.locator("#stage .track input").inputValue());
+  assert.ok(Math.abs(played - 4 * 500) < 200, `${played} ms`);
+});
+
+// `tests/long/exploring/branches.rs` has 500 such sequences, without a browser.
+test("labels have room in each lesson, and random clicks give no error", async (context) => {
+  const page = await open(context, "#read-index");
+  const names = readdirSync("../../scenarios/lessons").map((name) => name.replace(".json", ""));
+  let state = 1;
+  const below = (limit) => (state = (state * 48271) % 2147483647) % limit;
+  const anyOf = async (all) => all.nth(below(await all.count()));
+  const problems = [];
+  for (const [index, name] of names.entries()) {
+    await page.setViewportSize({ width: index % 2 === 0 ? 1280 : 390, height: 800 });
+    await page.goto(`${address}#${name}~off`);
+    await page.waitForSelector(`[aria-current][href="#${name}"]`, { state: "attached" });
+    await settled(page);
+    const labels = await badLabels(page);
+    await lever(page).click();
+    problems.push(...[...labels, ...(await badLabels(page))].map((label) => `${name}: ${label}`));
+    for (let count = index % 3 === 0 ? 1 + below(5) : 0; count > 0; count--) {
+      await drag(page, below(101) / 100);
+      await press(page, "Escape");
+      await (await anyOf(page.locator(".target.node"))).click();
+      await act(page, await anyOf(page.locator(".inspector .actions button, .plug:enabled")));
+      assert.notEqual(await verdict(page), "violation", name);
+    }
+  }
+  assert.deepEqual(problems, []);
 });
 
 test("the switch keeps the time, and a film that is paused stays so", async (context) => {

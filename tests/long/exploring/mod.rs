@@ -1,5 +1,6 @@
 //! Sweeps, and the failures that they find: shrunk, grouped by cause, and explained.
 
+mod branches;
 mod causes;
 mod chains;
 mod crash_points;

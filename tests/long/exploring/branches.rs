@@ -1,0 +1,250 @@
+//! Visitors of the playground click on everything. No action may fail, change the past, or break a
+//! system whose patterns are on.
+
+use elara_base::primitives::random::{Purpose, Stream};
+use elara_base::primitives::time::Instant;
+use elara_explore::branch::{Action, branch};
+use elara_report::film::Film;
+use elara_report::scene::Scene;
+use elara_run::options::RunOptions;
+use elara_run::report::{Event, Fact, Phase, RunReport, RunVerdict};
+use elara_scenario::Scenario;
+use elara_story::Story;
+
+use crate::common;
+
+const SEQUENCES: u64 = 500;
+const ACTIONS_MAX: u64 = 5;
+/// The number of variants of [`Action`].
+const KINDS: usize = 11;
+
+/// The files of all lessons. A pattern without a written one has its counterexample.
+fn lessons() -> Vec<String> {
+    let shipped = common::shipped();
+    let is_lesson = |file: &&String| match file.replace("/without/", "/lessons/") {
+        written if written == **file => file.contains("/lessons/"),
+        written => !shipped.contains(&written),
+    };
+    shipped.iter().filter(is_lesson).cloned().collect()
+}
+
+/// A run on a visitor's screen.
+struct Visit {
+    scenario: Scenario,
+    run: RunReport,
+    film: Film,
+    /// The lesson and the actions so far, for the message of a failure.
+    path: String,
+}
+
+impl Visit {
+    fn with_pattern(file: &str) -> Self {
+        let scenario = common::load(file).set("without=[]").expect("it is valid");
+        Self::of(scenario, file.to_owned())
+    }
+
+    fn of(scenario: Scenario, path: String) -> Self {
+        let options = RunOptions { keep_trace: true, ..RunOptions::default() };
+        let run = elara_run::run(&scenario, &options).unwrap_or_else(|why| panic!("{path}: {why}"));
+        let film = Film::of(&run, &Scene::outline(&run, Story::of_first(&scenario, &run).as_ref()));
+        Self { scenario, run, film, path }
+    }
+
+    /// The time of an action in this frame.
+    fn time(&self, frame: usize) -> Instant {
+        Instant::from_nanos(self.film.frames[frame].ns + 1)
+    }
+
+    /// All that nodes, clients and the network did before a time.
+    fn past(&self, at: Instant) -> impl Iterator<Item = &Event> {
+        let events = self.run.recording.trace.iter().take_while(move |event| event.at < at);
+        events.filter(|event| {
+            event.node.is_some()
+                || matches!(
+                    event.fact,
+                    Fact::History(_)
+                        | Fact::Sent { .. }
+                        | Fact::Delivered { .. }
+                        | Fact::Lost { .. }
+                )
+        })
+    }
+
+    /// The actions that the page offers at a time, by kind.
+    fn offers(&self, at: Instant) -> [Vec<Action>; KINDS] {
+        let overview = &self.run.overview;
+        let nodes: Vec<_> = overview.cluster.nodes().collect();
+        let is_now = |from, to| from < at && at <= to;
+        let with_status = |wanted: &[Option<bool>], action: fn(String) -> Action| -> Vec<Action> {
+            let has_status = |node: &&_| {
+                let mut own = overview.downtimes.iter().filter(|down| down.node == **node);
+                let downtime = own.find(|down| is_now(down.from, down.to));
+                wanted.contains(&downtime.map(|down| down.reason == "pause"))
+            };
+            nodes.iter().filter(has_status).map(|node| action(overview.name(*node))).collect()
+        };
+        let (running, paused, down) = (None, Some(true), Some(false));
+        let names = &overview.cluster.names;
+        let cuts = names.iter().filter(|_| names.len() > 1).flat_map(|name| {
+            let others: Vec<_> = names.iter().filter(|other| *other != name).cloned().collect();
+            [others[..1].to_vec(), others].map(|side| Action::Cut([vec![name.clone()], side]))
+        });
+        let active = overview.faults.iter().filter(|span| is_now(span.from, span.to));
+        let heals = (active.flat_map(|span| overview.cut_pairs(span, &nodes)))
+            .map(|(from, to)| Action::Heal([from, to].map(|node| vec![overview.name(node)])));
+        let mut in_flight: Vec<(u64, Action)> = Vec::new();
+        for event in self.past(at) {
+            in_flight.retain(|(sent, _)| *sent != event.cause);
+            if let Fact::Sent { from, to, number, .. } = event.fact {
+                let [from, to] = [from, to].map(|end| overview.endpoint_name(end));
+                in_flight.push((event.number, Action::Drop { from, to, number }));
+            }
+        }
+        [
+            with_status(&[running, paused], Action::Crash),
+            with_status(&[down], Action::Restart),
+            with_status(&[running], Action::Pause),
+            with_status(&[paused], Action::Resume),
+            cuts.collect(),
+            heals.collect(),
+            with_status(&[running, paused], Action::PowerOff),
+            with_status(&[running, paused], |_| Action::PullPlug),
+            with_status(&[running, paused, down], Action::Read),
+            with_status(&[running, paused, down], Action::Write),
+            in_flight.into_iter().map(|(_, drop)| drop).collect(),
+        ]
+    }
+
+    /// Takes an action, by way of a file, and checks the result.
+    fn act(&self, at: Instant, action: &Action) -> Self {
+        let path = format!("{}, {action:?} at {} ns", self.path, at.as_nanos());
+        let edited = branch(&self.scenario, &self.run, at, action);
+        let file = edited.unwrap_or_else(|why| panic!("{path}: {why}")).to_json();
+        let next = Self::of(Scenario::parse(&path, file.as_bytes(), &[]).expect(&path), path);
+        let Self { run, film, path, .. } = &next;
+
+        let [before, after] = [self, &next].map(|visit| {
+            let events = visit.past(at).map(|event| Some((event.at, event.node, &event.fact)));
+            events.chain([None])
+        });
+        assert_eq!(before.zip(after).find(|(old, new)| old != new), None, "{path}");
+        if self.film.is_lesson && self.scenario.branches.is_empty() {
+            assert_eq!(self.captions_before(at), next.captions_before(at), "{path}");
+        }
+        assert!(next.has_effect(at, action), "{path}: nothing happens");
+        assert!(film.frames.last().is_some_and(|last| last.ns > at.as_nanos()), "{path}");
+        // Two lessons have a disk with room for a few writes only. The verdict must say so.
+        let is_full = run.unknown_because.iter().any(|why| why.ends_with("the disk is full"));
+        if run.without.is_empty() && !(is_full && run.verdict == RunVerdict::Unknown) {
+            assert_eq!(
+                run.verdict,
+                RunVerdict::Ok,
+                "{path}: {:?} {:?}",
+                run.unknown_because,
+                run.violations.first().map(|found| &found.message)
+            );
+        }
+        next
+    }
+
+    fn captions_before(&self, at: Instant) -> Vec<&str> {
+        let captions = self.film.captions.iter().filter(|caption| self.time(caption.frame) <= at);
+        captions.map(|caption| &*caption.text).collect()
+    }
+
+    fn has_effect(&self, at: Instant, action: &Action) -> bool {
+        let mut later = self.run.recording.trace.iter().filter(|event| event.at >= at);
+        later.any(|event| match (action, &event.fact) {
+            (Action::Read(_) | Action::Write(_), Fact::History(line)) => {
+                line.phase == Phase::Invoke
+                    && line.operation.is_read() == matches!(action, Action::Read(_))
+                    && event.at < self.run.audit()
+            }
+            (Action::Crash(_) | Action::PowerOff(_) | Action::PullPlug, Fact::Stopped(_))
+            | (Action::Restart(_), Fact::Started { .. })
+            | (Action::Pause(_), Fact::Paused)
+            | (Action::Resume(_), Fact::Resumed)
+            | (Action::Cut(_), Fact::FaultBegan { .. })
+            | (Action::Heal(_), Fact::FaultEnded { .. })
+            | (Action::Drop { .. }, Fact::Lost { .. }) => event.at == at,
+            _ => false,
+        })
+    }
+}
+
+/// Runs all cases, so that one failure does not hide the others.
+fn check_all<T>(cases: impl Iterator<Item = T>, check: impl Fn(T)) {
+    let fails = |case| std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| check(case)));
+    assert_eq!(cases.map(fails).filter(Result::is_err).count(), 0, "cases have failed");
+}
+
+#[test]
+fn every_action_works_in_every_lesson() {
+    check_all(lessons().iter(), |file| {
+        let lesson = Visit::with_pattern(file);
+        let mut latest: Option<Visit> = None;
+        for kind in 0..KINDS {
+            // A restart, say, is possible only after the action before it.
+            let offer = [Some(&lesson), latest.as_ref()].into_iter().flatten().find_map(|visit| {
+                let count = visit.film.frames.len();
+                let mut times = (count / 2..count).chain(0..count / 2).map(|n| visit.time(n));
+                times.find_map(|at| Some((visit, at, visit.offers(at)[kind].first()?.clone())))
+            });
+            match offer {
+                Some((visit, at, action)) => latest = Some(visit.act(at, &action)),
+                None => assert_eq!(lesson.scenario.cluster.size(), 1, "{file}: kind {kind}"),
+            }
+        }
+    });
+}
+
+fn visit_at_random(mut visit: Visit, seed: u64) {
+    let mut random = Stream::new(seed, Purpose::Nemesis, 0, 0);
+    for _ in 0..=random.below(ACTIONS_MAX) {
+        // Most visitors go on from their last action. Some rewind.
+        let last = visit.scenario.branches.last().filter(|_| random.below(5) > 0);
+        let times = (0..visit.film.frames.len()).map(|frame| visit.time(frame));
+        let times: Vec<Instant> = times.filter(|at| last.is_none_or(|last| at > last)).collect();
+        let at = *random.pick(&times).expect("the film goes on");
+        let kinds: Vec<_> = visit.offers(at).into_iter().filter(|kind| !kind.is_empty()).collect();
+        let kind = random.pick(&kinds).expect("a read is always possible");
+        visit = visit.act(at, random.pick(kind).expect("it is not empty"));
+    }
+}
+
+#[test]
+fn random_sequences_of_actions_keep_the_past_and_break_nothing() {
+    check_all((0..SEQUENCES).zip(lessons().iter().cycle()), |(seed, file)| {
+        visit_at_random(Visit::with_pattern(file), seed);
+    });
+}
+
+#[test]
+fn actions_keep_the_past_without_the_pattern_too() {
+    check_all((0..).zip(lessons()), |(seed, file)| {
+        visit_at_random(Visit::of(common::load(&file), file + " (off)"), seed);
+    });
+}
+
+#[test]
+fn a_crash_of_the_leader_shows_a_failover_and_the_lessons_own_crash_is_gone() {
+    for name in ["heartbeat", "paxos"] {
+        let lesson = Visit::with_pattern(&format!("scenarios/lessons/{name}.json"));
+        let crashed = lesson.act(lesson.time(0), &Action::Crash("n1".into()));
+        let captions = crashed.captions_before(Instant::MAX).join(". ");
+        assert!(captions.contains("n1 crashes. ") && captions.contains("becomes leader"), "{name}");
+        assert_eq!(crashed.scenario.faults.len(), 1, "{name}");
+    }
+}
+
+#[test]
+fn healing_one_link_of_a_partition_leaves_the_others_cut() {
+    let lesson = Visit::with_pattern("scenarios/lessons/west-coast.json");
+    let [at, later] = [2, 3].map(|seconds| Instant::from_nanos(seconds * 1_000_000_000));
+    let heal = Action::Heal([vec!["e1".into()], vec!["w1".into()]]);
+    let healed = lesson.act(at, &heal);
+    assert!(healed.captions_before(later).contains(&"the link e1\u{2013}w1 is healed"));
+    let offers = healed.offers(later).concat();
+    assert_eq!(offers.iter().filter(|offer| matches!(offer, Action::Heal(_))).count(), 3 * 2 - 1);
+    assert!(branch(&healed.scenario, &healed.run, later, &heal).is_err());
+}
