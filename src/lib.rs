@@ -220,10 +220,10 @@ pub mod testing {
 #[cfg(feature = "programs")]
 pub mod crash_test {
     pub use elara_base::node::unsynced::FileSystem;
-    pub use elara_crash::CrashFaults;
-    pub use elara_crash::closures::{ClosureResult, CrashTest};
-    pub use elara_crash::report::CrashReport;
-    pub use elara_crash::store::{KeyValueStore, StoreEntries, StoreResult, StoreWorkload};
+    pub use elara_crash_test::CrashFaults;
+    pub use elara_crash_test::closures::{ClosureResult, CrashTest};
+    pub use elara_crash_test::report::CrashReport;
+    pub use elara_crash_test::store::{KeyValueStore, StoreEntries, StoreResult, StoreWorkload};
 }
 
 /// The systems and the scenarios that come with elara.

@@ -5,8 +5,8 @@
 use std::time::{Duration, Instant as WallClock};
 
 use elara_base::primitives::time::nanos;
-use elara_check::recorded::RecordedError;
-use elara_check::{Assumed, CheckReport, History, Recording, model_named};
+use elara_history_check::recorded::RecordedError;
+use elara_history_check::{Assumed, CheckReport, History, Recording, model_named};
 use elara_report::Exit;
 use elara_report::page::CheckPage;
 use elara_report::text::Detail;
@@ -49,13 +49,17 @@ pub fn check(arguments: &CheckArguments, program: &Program<'_>) -> Result<Exit, 
     for name in &arguments.histories {
         let start = WallClock::now();
         let input = files::open_history(name)?;
-        let (mut report, recording) =
-            match elara_check::read(name, input, (model, arguments.objects.into()), &known)? {
-                History::Recording(recording) => {
-                    (check_within_budget(&recording, arguments)?, Some(recording))
-                }
-                History::Decided(report) => (*report, None),
-            };
+        let (mut report, recording) = match elara_history_check::read(
+            name,
+            input,
+            (model, arguments.objects.into()),
+            &known,
+        )? {
+            History::Recording(recording) => {
+                (check_within_budget(&recording, arguments)?, Some(recording))
+            }
+            History::Decided(report) => (*report, None),
+        };
         report.wall_ns = nanos(start.elapsed());
         if let Some(path) = &arguments.report {
             let operations = recording.map(|it| it.operations()).unwrap_or_default();

@@ -9,9 +9,9 @@ use std::time::Instant as WallClock;
 
 use elara_base::command_line::quoted;
 use elara_base::node::unsynced::FileSystem;
-use elara_crash::report::{CrashCase, CrashReport};
-use elara_crash::search::{self as engine, CrashOptions};
-use elara_crash::{Commands, CrashFaults};
+use elara_crash_test::report::{CrashCase, CrashReport};
+use elara_crash_test::search::{self as engine, CrashOptions};
+use elara_crash_test::{Commands, CrashFaults};
 use elara_report::crash_test::{self as report, CrashAdvice};
 use elara_report::{Exit, json, junit};
 use elara_run::pool::Pool;

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use elara_base::words::join_list;
-use elara_crash::export::{check_destination, export, has_files};
+use elara_crash_test::export::{check_destination, export, has_files};
 use elara_run::disks_of;
 use elara_run::report::RunReport;
 use elara_run::systems::System;

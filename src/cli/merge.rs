@@ -3,7 +3,7 @@
 use std::fmt::Display;
 use std::path::Path;
 
-use elara_crash::report::CrashReport;
+use elara_crash_test::report::CrashReport;
 use elara_explore::merge::{self, ShardReport};
 use elara_report::Exit;
 use elara_report::crash_test::CrashAdvice;

@@ -8,7 +8,7 @@ use std::thread;
 use std::time::{Duration, Instant as WallClock};
 
 use elara_base::primitives::time::nanos;
-use elara_crash::search::CrashProgress;
+use elara_crash_test::search::CrashProgress;
 use elara_explore::shrink::ShrinkProgress;
 use elara_run::options::Progress;
 use indicatif::{HumanDuration, ProgressBar, ProgressStyle};

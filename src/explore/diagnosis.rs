@@ -1,7 +1,7 @@
 //! Names the loss that a violation needs, and the sync that is missing, for programs and Rust nodes alike.
 //!
 //! ```text
-//!   failing run --> its losses, as lists --> the fewest that still fail --> a node that has one --> elara_crash::diagnosis
+//!   failing run --> its losses, as lists --> the fewest that still fail --> a node that has one --> elara_crash_test::diagnosis
 //! ```
 //!
 //! No loss of the reduced list can be left out. So if several nodes must lose something, the sync of any one of them is missing.
@@ -20,11 +20,11 @@ use elara_base::primitives::distribution::Distribution;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::time::Instant;
 use elara_base::words::losses::loss_clauses;
-use elara_crash::diagnosis::{CrashDiagnosis, diagnose};
-use elara_crash::finding::{CrashFinding, Mistake};
-use elara_crash::reduction::{ListedLoss, are_too_many_for_servers, reduce};
-use elara_crash::step::DiskStep;
-use elara_crash::subject::{CrashPoint, StateVerdict, Subject};
+use elara_crash_test::diagnosis::{CrashDiagnosis, diagnose};
+use elara_crash_test::finding::{CrashFinding, Mistake};
+use elara_crash_test::reduction::{ListedLoss, are_too_many_for_servers, reduce};
+use elara_crash_test::step::DiskStep;
+use elara_crash_test::subject::{CrashPoint, StateVerdict, Subject};
 use elara_run::expand;
 use elara_run::options::RunOptions;
 use elara_run::report::{Fact, RunReport};

@@ -1,7 +1,7 @@
 //! The losses of power failures as lists in a scenario.
 
 use elara_base::primitives::ids::NodeId;
-use elara_crash::reduction::ListedLoss;
+use elara_crash_test::reduction::ListedLoss;
 use elara_run::report::{NodePowerLoss, RunReport};
 use elara_scenario::Scenario;
 use elara_simulation::world::fault::{Fault, PowerFailure};

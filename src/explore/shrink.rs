@@ -45,7 +45,7 @@ pub mod explained;
 use std::time::Duration;
 
 use elara_base::primitives::time::Instant;
-use elara_crash::finding::CrashFinding;
+use elara_crash_test::finding::CrashFinding;
 use elara_run::inputs::record_inputs;
 use elara_run::minimize;
 use elara_run::options::RunOptions;

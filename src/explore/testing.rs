@@ -14,7 +14,7 @@ use std::{env, fs};
 
 use elara_base::system::Description;
 use elara_checkers::When;
-pub use elara_crash::this_test::command_of_this_test;
+pub use elara_crash_test::this_test::command_of_this_test;
 use elara_run::options::RunOptions;
 use elara_run::repeat::{Repeater, difference_notice};
 use elara_run::report::{RunReport, RunVerdict};

@@ -47,7 +47,7 @@ impl Errno {
     }
 }
 
-/// The errors of `elara-net`.
+/// The errors of `elara-tcp`.
 impl From<io::ErrorKind> for Errno {
     fn from(kind: io::ErrorKind) -> Self {
         match kind {

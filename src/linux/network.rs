@@ -30,8 +30,8 @@ use std::rc::Rc;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::random::Stream;
 use elara_base::primitives::time::LocalTime;
-use elara_net::packet::IpPayload;
-pub use elara_net::packet::Packet;
+use elara_tcp::packet::IpPayload;
+pub use elara_tcp::packet::Packet;
 use nix::libc::{self, AF_INET, AF_INET6, AF_NETLINK, AF_UNIX};
 use nix::libc::{SOCK_DGRAM, SOCK_RAW, SOCK_SEQPACKET, SOCK_STREAM};
 

@@ -1,6 +1,6 @@
 //! Claims and coverage marks of programs: messages to `elara`.
 //!
-//! With them, elara's checkers of elections and logs check programs too. The crate `elara-claims` writes these messages for
+//! With them, elara's checkers of elections and logs check programs too. The crate `elara-sdk` writes these messages for
 //! services in Rust.
 
 use elara_base::claim::{Claim, Role};

@@ -74,7 +74,7 @@ pub(crate) fn launch_node(
     Launch {
         arguments: in_shell(&format!("exec env {command}")),
         plain_words: without_shell(&command),
-        // `elara-claims` does nothing without this variable, and `elara-tokio` sets it to the name of a service.
+        // `elara-sdk` does nothing without this variable, and `elara-tokio` sets it to the name of a service.
         environment: search_path().into_iter().chain(["ELARA_NODE=".to_owned()]).collect(),
         host_names,
         aliases: Vec::new(),

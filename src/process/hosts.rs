@@ -10,7 +10,7 @@ use elara_base::system::{
 use elara_checkers::Checker;
 use elara_checkers::exit::Exit;
 use elara_checkers::histories::availability::EachFunctionSucceeds;
-use elara_net::packet::PACKET_NAMES;
+use elara_tcp::packet::PACKET_NAMES;
 use elara_workloads::commands::COMMANDS;
 use elara_workloads::set::BROADCAST;
 

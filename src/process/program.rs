@@ -200,7 +200,7 @@ impl Program {
         for (stream, line) in step.in_order() {
             match stream {
                 OutputStream::Errors => ctx.log(line),
-                // `elara-claims` and `elara-tokio` write an empty line before each of their own.
+                // `elara-sdk` and `elara-tokio` write an empty line before each of their own.
                 OutputStream::Output if line.trim().is_empty() => {}
                 OutputStream::Output => result = result.and_then(|()| self.handle_line(line, ctx)),
             }

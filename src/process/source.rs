@@ -140,7 +140,7 @@ fn own_functions(backtrace: &[StackFrame]) -> Vec<String> {
             let begins = |names: &[&str]| names.iter().any(|it| name.starts_with(it));
             let source = line.as_deref().and_then(|it| it.rsplit_once(':')).map_or("", |it| it.0);
             let is_starter = name == "_start" || STARTERS.iter().any(|it| name.contains(it));
-            if is_starter || begins(&NODE_JS) || name.starts_with("elara_crash::") {
+            if is_starter || begins(&NODE_JS) || name.starts_with("elara_crash_test::") {
                 return functions;
             }
             // With Rust's v0 mangling, the shim that calls a function begins with its type.

@@ -1,6 +1,6 @@
 //! The result of a check as text: the answer in the first line, then what was checked, and the evidence.
 
-use elara_check::{AnomalyReport, CheckReport};
+use elara_history_check::{AnomalyReport, CheckReport};
 use elara_run::report::RunVerdict;
 
 use crate::text::{Style, TextColor, count_of, span, with_thousands_separators, wrapped};

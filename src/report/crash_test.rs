@@ -4,7 +4,7 @@
 pub mod page;
 
 use elara_base::primitives::printable::printable_line;
-use elara_crash::report::{CrashReport, FailureGroup};
+use elara_crash_test::report::{CrashReport, FailureGroup};
 use elara_run::report::RunVerdict;
 
 use crate::text::{Detail, Page, Style, TextColor, count_of, one_line};

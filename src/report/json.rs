@@ -1,8 +1,8 @@
 //! Reports as JSON documents.
 
-use elara_check::CheckReport;
-use elara_crash::report::CrashReport;
+use elara_crash_test::report::CrashReport;
 use elara_explore::ablate::AblationReport;
+use elara_history_check::CheckReport;
 use elara_run::report::{RunReport, RunVerdict};
 use serde::Serialize;
 

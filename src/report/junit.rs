@@ -7,7 +7,7 @@
 //! Readers of this format differ. GitLab shows the text of a failure but not its `message`, so the text repeats it. It also keeps
 //! only one case of each name, so names are unique. Jenkins takes the part before the last dot of a class for its package.
 
-use elara_crash::report::CrashReport;
+use elara_crash_test::report::CrashReport;
 use elara_explore::ablate::{AblationReport, RunWithoutPattern};
 use elara_explore::account::Account;
 use elara_explore::causes::CauseReport;

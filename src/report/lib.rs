@@ -38,9 +38,9 @@ mod timeline;
 pub mod trace;
 mod xml;
 
-use elara_check::CheckReport;
 use elara_explore::ablate::{AblationReport, AblationRow};
 use elara_explore::summary::SweepReport;
+use elara_history_check::CheckReport;
 use elara_run::report::{RunReport, RunVerdict};
 
 /// The exit codes of the command line.

@@ -6,8 +6,8 @@
 use base64::prelude::{BASE64_STANDARD, Engine};
 use elara_base::primitives::sorted::SortedSet;
 use elara_base::words::Sentence;
-use elara_check::{CheckReport, OperationReport};
 use elara_explore::summary::SweepReport;
+use elara_history_check::{CheckReport, OperationReport};
 use elara_run::report::RunReport;
 use miniz_oxide::deflate::compress_to_vec_zlib;
 use serde::{Serialize, Serializer};
@@ -243,8 +243,8 @@ fn strip_module_syntax(line: &str) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use elara_check::{AnomalyReport, Phase};
     use elara_explore::failure::Failure;
+    use elara_history_check::{AnomalyReport, Phase};
 
     use super::*;
 

@@ -16,7 +16,7 @@ use elara_base::node::host::{Host, Nodes};
 use elara_base::system::OtherHost;
 use elara_checkers::exit::Exit;
 use elara_checkers::invariant::{Invariant, StateFormat, debug_format};
-use elara_net::packet::PACKET_NAMES;
+use elara_tcp::packet::PACKET_NAMES;
 use serde_json::{Value as Json, json};
 use tracing_core::{Dispatch, Level, LevelFilter, dispatcher};
 

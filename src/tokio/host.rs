@@ -14,7 +14,7 @@ use elara_base::node::Reply;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::names::interned;
 use elara_base::system::SystemConfig;
-use elara_net::address::address_of;
+use elara_tcp::address::address_of;
 use tokio::sync::SetOnce;
 
 use crate::process::Process;
@@ -45,7 +45,7 @@ pub(crate) fn main_of<S: 'static>(
             match start(host.clone()).await {
                 Ok(state) => {
                     assert!(slot.set(Box::new(state)).is_ok(), "a process starts once");
-                    elara_claims::mark(RETURNED);
+                    elara_sdk::mark(RETURNED);
                 }
                 Err(error) => host.exit(error),
             }

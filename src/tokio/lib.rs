@@ -36,7 +36,7 @@
 //!
 //! Build your tests with `--cfg tokio_unstable`. Without it, `tokio::select!` cannot be seeded.
 
-pub use elara_claims as claims;
+pub use elara_sdk as claims;
 
 #[cfg(not(feature = "simulation"))]
 mod production;

@@ -7,7 +7,7 @@ use elara_base::claim::{Claim, Role};
 use elara_base::node::context::Machine;
 use elara_base::primitives::ids::{Generation, LogIndex};
 use elara_base::primitives::names::interned;
-use elara_claims::ServiceClaim;
+use elara_sdk::ServiceClaim;
 use tracing_core::span::{Attributes, Id, Record};
 use tracing_core::{Dispatch, Event, Field, Interest, LevelFilter, Metadata, Subscriber};
 
@@ -19,9 +19,9 @@ thread_local! {
 /// Runs code whose claims and log lines go to this machine. It must not panic.
 pub(crate) fn capture<R>(machine: &mut Machine<'_>, run: impl FnOnce() -> R) -> R {
     IS_READ.set(machine.is_log_read());
-    elara_claims::RECEIVER.set(Some(pass_on));
+    elara_sdk::RECEIVER.set(Some(pass_on));
     let result = machine.enter(run);
-    elara_claims::RECEIVER.set(None);
+    elara_sdk::RECEIVER.set(None);
     IS_READ.set(false);
     result
 }

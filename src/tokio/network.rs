@@ -15,8 +15,8 @@ use std::task::{Context, Poll, Waker, ready};
 
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::time::LocalTime;
-use elara_net::address::IpHost;
-use elara_net::packet::{IpPayload, Packet};
+use elara_tcp::address::IpHost;
+use elara_tcp::packet::{IpPayload, Packet};
 
 use self::connections::{Connections, Listener};
 use self::ports::Ports;

@@ -24,8 +24,8 @@ use elara_base::node::hosted::panic_text;
 use elara_base::node::{Node, Reply, Request};
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::time::{LocalTime, WallTime};
-use elara_net::address::IpHost;
-use elara_net::packet::Packet;
+use elara_tcp::address::IpHost;
+use elara_tcp::packet::Packet;
 use tokio::task::spawn_local;
 
 use crate::host::{Execute, HostContext, Main, StateSlot};

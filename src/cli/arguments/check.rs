@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 use elara_base::history::Value;
-use elara_check::Objects;
-use elara_check::recorded::Reader;
+use elara_history_check::Objects;
+use elara_history_check::recorded::Reader;
 use elara_scenario::parse_duration;
 
 use crate::arguments::{LIMITS, OUTPUT, TextOrJson};

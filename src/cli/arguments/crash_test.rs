@@ -8,9 +8,9 @@ use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{ArgGroup, Args};
 use elara_base::command_line::quoted;
 use elara_base::node::unsynced::{FileSystem, Loss};
-use elara_crash::CrashFaults;
-use elara_crash::report::{ChosenCrash, CrashCase, InjectedError, SecondStart};
-use elara_crash::search::KnownMistake;
+use elara_crash_test::CrashFaults;
+use elara_crash_test::report::{ChosenCrash, CrashCase, InjectedError, SecondStart};
+use elara_crash_test::search::KnownMistake;
 
 use crate::arguments::sweep::{SweepOutput, parse_jobs, parse_time};
 use crate::arguments::{LIMITS, OUTPUT, parse_seed};

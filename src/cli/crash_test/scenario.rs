@@ -3,8 +3,8 @@
 use std::path::Path;
 
 use elara_base::command_line::quoted;
-use elara_crash::report::CrashReport;
-use elara_crash::search::CrashOptions;
+use elara_crash_test::report::CrashReport;
+use elara_crash_test::search::CrashOptions;
 use elara_explore::diagnosis::crash_points::{ScenarioCrashReport, crash_test_scenario};
 use elara_report::crash_test::CrashAdvice;
 

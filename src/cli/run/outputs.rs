@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use elara_check::remarks_of;
+use elara_history_check::remarks_of;
 use elara_report::page::RunPage;
 use elara_report::scene::Scene;
 use elara_report::{history, page};

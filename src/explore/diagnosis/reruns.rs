@@ -7,7 +7,7 @@ use elara_base::node::unsynced::AddedSync;
 use elara_base::primitives::digest::Digest;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::sorted::SortedMap;
-use elara_crash::subject::{Complaint, StateVerdict, Tested};
+use elara_crash_test::subject::{Complaint, StateVerdict, Tested};
 use elara_run::options::RunOptions;
 use elara_run::report::{NodePowerLoss, RunReport, ViolationReport};
 use elara_run::run_valid;

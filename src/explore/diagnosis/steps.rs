@@ -9,7 +9,7 @@ use elara_base::primitives::time::{Instant, nanos};
 use elara_base::trace::index::TracedOperation;
 use elara_base::trace::{Endpoint, Event, Fact};
 use elara_base::words::{Words, operations};
-use elara_crash::step::{DiskStep, DiskStepKind};
+use elara_crash_test::step::{DiskStep, DiskStepKind};
 use elara_run::report::{Claim, Reply, RunReport};
 use elara_simulation::world::fault::Trigger;
 use elara_story::servers::sent_answer;

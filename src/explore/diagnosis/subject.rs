@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use elara_base::node::unsynced::{Loss, Unsynced};
 use elara_base::primitives::time::Instant;
-use elara_crash::step::DiskStep;
-use elara_crash::subject::{CrashPoint, StateVerdict, Subject, Tested};
+use elara_crash_test::step::DiskStep;
+use elara_crash_test::subject::{CrashPoint, StateVerdict, Subject, Tested};
 use elara_run::options::RunOptions;
 use elara_run::programs::place_of_disk_call;
 use elara_scenario::Scenario;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use elara_base::primitives::distribution::Distribution;
 use elara_base::primitives::ids::NodeId;
-use elara_crash::reduction::reduce;
+use elara_crash_test::reduction::reduce;
 use elara_run::options::RunOptions;
 use elara_run::report::FaultSpan;
 use elara_run::run_valid;

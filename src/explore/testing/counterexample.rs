@@ -9,7 +9,7 @@ use std::{env, fs, io, process, thread};
 
 use elara_base::command_line::quoted;
 use elara_base::words::count_of;
-use elara_crash::this_test::{command_of_this_test, test_name};
+use elara_crash_test::this_test::{command_of_this_test, test_name};
 use elara_run::report::{NodeSymptoms, RunReport};
 use elara_run::systems::System;
 use elara_scenario::Scenario;

@@ -5,7 +5,7 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
-pub use elara_net::address::{IpHost, Route, address_of};
+pub use elara_tcp::address::{IpHost, Route, address_of};
 use nix::libc::{self, AF_INET, AF_INET6};
 
 use super::common::Common;

@@ -6,7 +6,7 @@
 use std::net::IpAddr;
 
 use elara_base::primitives::ids::NodeId;
-use elara_net::packet::{IpPayload, Packet};
+use elara_tcp::packet::{IpPayload, Packet};
 use etherparse::{
     Icmpv4Type, Icmpv6Type, IpHeaders, PacketBuilder, PacketBuilderStep, icmpv4, icmpv6,
 };

@@ -19,9 +19,9 @@ use std::rc::Rc;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::random::Stream;
 use elara_base::primitives::time::LocalTime;
-use elara_net::connection::Phase;
-use elara_net::packet::{IpPayload, Packet};
-use elara_net::segment::{Content, TcpSegment};
+use elara_tcp::connection::Phase;
+use elara_tcp::packet::{IpPayload, Packet};
+use elara_tcp::segment::{Content, TcpSegment};
 
 use self::endpoint::{Endpoint, Owner};
 pub(super) use self::socket::TcpSocket;

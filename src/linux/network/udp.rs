@@ -11,7 +11,7 @@ use std::rc::Rc;
 
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::random::Stream;
-use elara_net::packet::{Datagram, IpPayload, Packet};
+use elara_tcp::packet::{Datagram, IpPayload, Packet};
 use nix::libc;
 
 pub(super) use self::socket::UdpSocket;

@@ -3,7 +3,7 @@
 use std::io::{self, ErrorKind};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV4, SocketAddrV6};
 
-use elara_net::address::address_of;
+use elara_tcp::address::address_of;
 
 use crate::NodeId;
 use crate::process::Process;

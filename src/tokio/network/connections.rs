@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::time::LocalTime;
-use elara_net::address::Route;
-use elara_net::connection::{Connection, Phase, RECEIVE_BUFFER, SEND_BUFFER, Settings};
-use elara_net::packet::{IpPayload, Packet};
-use elara_net::segment::{Content, TcpSegment};
+use elara_tcp::address::Route;
+use elara_tcp::connection::{Connection, Phase, RECEIVE_BUFFER, SEND_BUFFER, Settings};
+use elara_tcp::packet::{IpPayload, Packet};
+use elara_tcp::segment::{Content, TcpSegment};
 use slab::Slab;
 
 use super::ports::ephemeral;

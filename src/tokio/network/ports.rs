@@ -4,7 +4,7 @@ use std::io::{self, ErrorKind};
 use std::net::{IpAddr, SocketAddr};
 use std::ops::Range;
 
-use elara_net::address::IpHost;
+use elara_tcp::address::IpHost;
 
 /// Linux's `ip_local_port_range`.
 const EPHEMERAL: Range<u16> = 32_768..61_000;

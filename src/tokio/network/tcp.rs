@@ -9,8 +9,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, ready};
 
-use elara_net::address::Route;
-use elara_net::connection::{Connection, Phase, SEND_BUFFER};
+use elara_tcp::address::Route;
+use elara_tcp::connection::{Connection, Phase, SEND_BUFFER};
 use tokio::io::ReadBuf;
 
 use super::connections::Owner;

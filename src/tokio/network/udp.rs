@@ -9,8 +9,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
-use elara_net::address::Route;
-use elara_net::packet::{Datagram, Header, IpPayload};
+use elara_tcp::address::Route;
+use elara_tcp::packet::{Datagram, Header, IpPayload};
 use tokio::io::ReadBuf;
 
 use super::{Network, Waiters, canonical, shown};

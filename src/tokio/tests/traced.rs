@@ -27,7 +27,7 @@ use crate::{MILLISECOND, failure_of, run};
 fn cluster(check: impl AsyncFn(HostContext) -> io::Result<()> + Send + Sync + 'static) -> Cluster {
     let serve = async move |node| {
         check(node).await?;
-        elara_claims::mark("done");
+        elara_sdk::mark("done");
         Ok(())
     };
     let cluster = service(serve).client(&["read"], async |_, _| Value::Nil).nodes(2).traced();

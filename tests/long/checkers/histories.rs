@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use elara_base::history::Phase;
-use elara_check::{Assumed, CheckReport, History, Objects, read, remarks_of};
+use elara_history_check::{Assumed, CheckReport, History, Objects, read, remarks_of};
 use elara_report::history::{edn, json_lines};
 use elara_run::options::RunOptions;
 use elara_run::report::{RunReport, RunVerdict};

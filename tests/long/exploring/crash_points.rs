@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use elara::crash_test::FileSystem;
-use elara_crash::search::CrashOptions;
+use elara_crash_test::search::CrashOptions;
 use elara_explore::diagnosis::crash_points::{ScenarioCrashReport, crash_test_scenario};
 use elara_run::report::RunVerdict;
 use elara_run::systems::shipped;

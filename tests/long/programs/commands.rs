@@ -13,7 +13,7 @@ use elara_base::node::effects::{Effect, Effects};
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::random::{Probability, Purpose, Stream};
 use elara_base::primitives::time::{ClockLine, Instant};
-use elara_crash::export::export;
+use elara_crash_test::export::export;
 use elara_process::source::place_of_disk_call;
 use elara_process::{Kernel, command};
 use elara_simulation::world::disk::SimulatedDisk;

@@ -3,9 +3,9 @@
 use std::sync::Once;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use elara_crash::Commands;
-use elara_crash::report::{CrashCase, CrashReport};
-use elara_crash::search::{CrashOptions, crash_test, replay_case};
+use elara_crash_test::Commands;
+use elara_crash_test::report::{CrashCase, CrashReport};
+use elara_crash_test::search::{CrashOptions, crash_test, replay_case};
 use elara_run::report::RunVerdict;
 
 use crate::common::crash_test::CrashFolder;

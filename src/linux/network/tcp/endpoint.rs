@@ -6,7 +6,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use elara_base::primitives::time::LocalTime;
-use elara_net::connection::{
+use elara_tcp::connection::{
     Connection, Keepalive, PACKET_BYTES, Phase, RECEIVE_BUFFER, SEND_BUFFER, Settings,
 };
 use nix::libc::{self, IPPROTO_TCP, SOL_SOCKET};

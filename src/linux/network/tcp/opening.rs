@@ -5,8 +5,8 @@
 use std::collections::VecDeque;
 use std::net::SocketAddr;
 
-use elara_net::connection::Connection;
-use elara_net::segment::{Content, TcpSegment};
+use elara_tcp::connection::Connection;
+use elara_tcp::segment::{Content, TcpSegment};
 
 use super::Tcp;
 use super::endpoint::{Backlog, Owner};

@@ -3,7 +3,7 @@
 use std::cell::{RefCell, RefMut};
 use std::rc::Rc;
 
-use elara_net::connection::Phase;
+use elara_tcp::connection::Phase;
 use nix::libc;
 
 use super::Tcp;

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use elara_base::primitives::random::Purpose;
-use elara_net::connection;
+use elara_tcp::connection;
 use nix::libc::{self, IPPROTO_TCP, SOL_SOCKET};
 
 use super::*;

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use elara_base::primitives::digest::Digest;
-use elara_net::segment::{Content, TcpSegment};
+use elara_tcp::segment::{Content, TcpSegment};
 use etherparse::TcpHeader;
 use etherparse::TcpOptionElement::{MaximumSegmentSize, Noop, WindowScale};
 

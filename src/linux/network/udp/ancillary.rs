@@ -4,7 +4,7 @@
 
 use std::net::IpAddr;
 
-use elara_net::packet::{Datagram, Header};
+use elara_tcp::packet::{Datagram, Header};
 use nix::libc::{self, IPPROTO_IP, IPPROTO_IPV6};
 
 use crate::errno::{EINVAL, Result, ensure};

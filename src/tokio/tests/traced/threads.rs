@@ -93,8 +93,8 @@ fn the_seed_decides_the_order_of_threads_and_hash_maps() {
             });
         });
         threads.await?;
-        elara_claims::mark(&format!("threads {:?}", order.lock().expect("no thread panics")));
-        elara_claims::mark(&format!("set {:?}", (0..20).collect::<HashSet<u32>>()));
+        elara_sdk::mark(&format!("threads {:?}", order.lock().expect("no thread panics")));
+        elara_sdk::mark(&format!("set {:?}", (0..20).collect::<HashSet<u32>>()));
         Ok(())
     };
     let cluster = cluster(check).nodes(1);

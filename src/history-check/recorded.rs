@@ -142,11 +142,11 @@ enum Syntax {
 /// Reads a history, entry by entry. The first error ends the iteration.
 ///
 /// ```
-/// # use elara_check::recorded::Reader;
+/// # use elara_history_check::recorded::Reader;
 /// let text = "{:process 0, :type :invoke, :f :read}\n{:process 0, :type :ok, :f :read, :value 3}";
 /// let entries: Vec<_> = Reader::new("my.edn", text.as_bytes()).collect::<Result<_, _>>()?;
 /// assert_eq!(entries[1].value, 3.into());
-/// # Ok::<(), elara_check::recorded::RecordedError>(())
+/// # Ok::<(), elara_history_check::recorded::RecordedError>(())
 /// ```
 #[derive(Debug)]
 pub struct Reader<R> {
