@@ -146,7 +146,7 @@ impl Violation {
         self.evidence.iter().map(ToString::to_string).collect()
     }
 
-    /// Adds a client request that the proof needs. The story has a step for each.
+    /// Adds a client request that the proof needs. The explanation has a step for each.
     #[must_use]
     pub fn about(mut self, request: RequestId) -> Self {
         self.requests.push(request);

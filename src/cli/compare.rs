@@ -1,5 +1,6 @@
 //! `elara compare`: shows where two runs diverge, and what happened in each of them.
 
+use elara_explanation::{Explanation, side_by_side};
 use elara_report::compare::{ComparedRun, Comparison, text};
 use elara_report::page::{ComparePage, RunPage};
 use elara_report::scene::Scene;
@@ -10,7 +11,6 @@ use elara_run::report::RunReport;
 use elara_run::run_until;
 use elara_run::systems::System;
 use elara_scenario::Scenario;
-use elara_story::{Story, side_by_side};
 
 use crate::arguments::TextOrJson;
 use crate::arguments::compare::CompareArguments;
@@ -74,7 +74,7 @@ pub fn page_data(
 struct Pair {
     variants: [Variant; 2],
     runs: [(Scenario, RunReport); 2],
-    stories: [Story; 2],
+    explanations: [Explanation; 2],
 }
 
 impl Pair {
@@ -84,15 +84,15 @@ impl Pair {
         let (one, other) = (load_variant(first, program)?, load_variant(second, program)?);
         interrupt::catch_interrupts();
         let runs = [run_variant(first, one, program)?, run_variant(second, other, program)?];
-        let stories = side_by_side(runs.each_ref().map(|(scenario, run)| (scenario, run)));
-        Ok(Self { variants, runs, stories })
+        let explanations = side_by_side(runs.each_ref().map(|(scenario, run)| (scenario, run)));
+        Ok(Self { variants, runs, explanations })
     }
 
     fn comparison(&self) -> Comparison<'_> {
         Comparison::of([0, 1].map(|side| ComparedRun {
             label: &self.variants[side].label,
             run: &self.runs[side].1,
-            story: &self.stories[side],
+            explanation: &self.explanations[side],
         }))
     }
 
@@ -106,7 +106,7 @@ impl Pair {
         let scenes = [0, 1].map(|side| Scene {
             title: self.variants[side].label.clone(),
             views: [&runs[0].overview.views[..], &runs[1].overview.views].concat(),
-            ..scene_of(runs[side], Some(&self.stories[side]))
+            ..scene_of(runs[side], Some(&self.explanations[side]))
         });
         let texts = self.runs.each_ref().map(|(scenario, _)| scenario.to_json());
         let page =

@@ -52,7 +52,7 @@ fn entry_json(entry: &ListEntry, program: &Program<'_>, scenarios: &[(String, Sc
         record["rule"] = patterns::part(pattern, "Rule").into();
         record["effect"] = pattern.effect.into();
         record["file"] = patterns::file(pattern).into();
-        record["story"] = patterns::story(pattern, scenarios).into();
+        record["explanation"] = patterns::explanation(pattern, scenarios).into();
     }
     if entry.kind == EntryKind::Systems {
         let ablation =

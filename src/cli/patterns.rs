@@ -10,7 +10,7 @@ use elara_explore::shrink::explained::explain;
 use elara_report::diagram;
 use elara_report::markdown::plain;
 use elara_report::scene::Scene;
-use elara_report::shrink::story_text;
+use elara_report::shrink::explanation_text;
 use elara_run::systems::{self, System};
 use elara_scenario::Scenario;
 use elara_scenario::book::PATTERNS;
@@ -102,7 +102,7 @@ fn section(
     }
     let facts = facts(pattern, systems, scenarios);
     let (ablations, picture) = ablation_paragraphs(pattern, systems, scenarios);
-    paragraphs.splice(0..0, [pattern.about, story(pattern, scenarios)]);
+    paragraphs.splice(0..0, [pattern.about, explanation(pattern, scenarios)]);
     paragraphs.push(&facts);
     paragraphs.extend(ablations.iter().map(String::as_str));
     paragraphs.extend(sources);
@@ -132,8 +132,8 @@ pub(super) fn file(pattern: &Pattern) -> Option<String> {
         .then(|| format!("src/patterns/{}.rs", pattern.name.replace('-', "_")))
 }
 
-/// The story of a pattern: the description of the scenario that was written for it; empty if there is none.
-pub(super) fn story<'a>(pattern: &Pattern, scenarios: &'a [(String, Scenario)]) -> &'a str {
+/// The explanation of a pattern: the description of the scenario that was written for it; empty if there is none.
+pub(super) fn explanation<'a>(pattern: &Pattern, scenarios: &'a [(String, Scenario)]) -> &'a str {
     let is_off =
         |scenario: &Scenario| scenario.ablations.iter().any(|pair| pair.off == [pattern.name]);
     let candidates = scenarios.iter().filter(|(_, scenario)| is_off(scenario));
@@ -205,13 +205,15 @@ fn ablation_paragraphs(
     let system = systems.find(|system| system.description() == record.system.description);
     if let Some(run) = system.and_then(|system| explain(*system, record, &failure.checker).ok()) {
         let replay = format!("elara replay {}", command_line::quoted(&name));
-        let (story, origin) = (story_text(&run.story.lines(), 78), &failure.command);
+        let (explanation, origin) =
+            (explanation_text(&run.explanation.lines(), 78), &failure.command);
         let name = pattern.name;
         paragraphs.push(format!("![The end of a run without {name}](pictures/{name}.svg)"));
-        paragraphs.push(format!("```text\n{story}```"));
+        paragraphs.push(format!("```text\n{explanation}```"));
         paragraphs.push(format!("**With it**: {}", pattern.effect));
         paragraphs.push(format!("- This run: `{replay}`\n- In the full scenario: `{origin}`"));
-        picture = Some(diagram::still(&run.report, &Scene::of(&run.report, Some(&run.story))));
+        picture =
+            Some(diagram::still(&run.report, &Scene::of(&run.report, Some(&run.explanation))));
     }
     (paragraphs, picture)
 }

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::Instant as WallClock;
 
 use elara_base::primitives::time::{Instant, nanos};
+use elara_explanation::Explanation;
 use elara_explore::diagnosis::{DiagnosisEffort, add_diagnosis};
 use elara_report::page::RunPage;
 use elara_report::scene::Scene;
@@ -23,7 +24,6 @@ use elara_run::{expand, run_explained, run_until};
 use elara_scenario::Scenario;
 use elara_scenario::systems::is_built_in;
 use elara_simulation::world::fault::Fault;
-use elara_story::Story;
 
 use crate::arguments::program::LogArguments;
 use crate::arguments::{Format, OutputArguments, RunArguments, TraceFile, TraceFormat};
@@ -63,8 +63,8 @@ impl Job<'_> {
     }
 }
 
-/// A run, and the story of its violation.
-type Explained = (RunReport, Option<Story>);
+/// A run, and the explanation of its violation.
+type Explained = (RunReport, Option<Explanation>);
 
 /// Runs scenarios. All of them are read before the first one runs.
 pub fn run(arguments: &RunArguments, program: &Program<'_>) -> Result<Exit, Failure> {
@@ -238,12 +238,12 @@ fn report_run(
     let is_identical = job.check_determinism
         && matches!(repeat_job(job, &mut report, &job.options)?, Repetition::Same(_));
     log.lines(&report).for_each(|line| program.terminal.notice(&line));
-    let story = build_story(job, &mut report, program);
-    move_states_to_focus(job, &mut report, story.as_ref(), output.at)?;
+    let explanation = build_explanation(job, &mut report, program);
+    move_states_to_focus(job, &mut report, explanation.as_ref(), output.at)?;
     if report.verdict != RunVerdict::Ok || output.verbosity.verbose {
         debugging::name_functions(&mut report);
     }
-    written = written.and(write_files(job, &report, story.as_ref(), output));
+    written = written.and(write_files(job, &report, explanation.as_ref(), output));
     if let Some(folder) = &output.export {
         let run = (job.system, &job.scenario);
         written = written.and(export::write_disks(run, &report, folder, &program.terminal));
@@ -253,7 +253,7 @@ fn report_run(
         let next = next::command(job.origin, &job.scenario, &report, program);
         Terminal::print(&elara_report::text::render(
             &report,
-            story.as_ref(),
+            explanation.as_ref(),
             next.as_deref(),
             style,
         ))?;
@@ -266,7 +266,7 @@ fn report_run(
     } else if job.check_determinism {
         exit = exit.more_severe(Exit::Unknown);
     }
-    Ok(((report, story), written.map(|()| exit)))
+    Ok(((report, explanation), written.map(|()| exit)))
 }
 
 fn run_job(job: &Job<'_>, options: &RunOptions) -> Result<RunReport, Failure> {
@@ -316,10 +316,14 @@ fn traced_options(job: &Job<'_>) -> RunOptions {
     RunOptions { keep_trace: true, ..job.options.clone() }
 }
 
-/// The story of the first violation, or of one that a broken assumption explains. It needs the trace, so the run is repeated if
+/// The explanation of the first violation, or of one that a broken assumption explains. It needs the trace, so the run is repeated if
 /// it has none.
-fn build_story(job: &Job<'_>, report: &mut RunReport, program: &Program<'_>) -> Option<Story> {
-    // If variations have decided the verdict, a known or excused violation needs no story.
+fn build_explanation(
+    job: &Job<'_>,
+    report: &mut RunReport,
+    program: &Program<'_>,
+) -> Option<Explanation> {
+    // If variations have decided the verdict, a known or excused violation needs no explanation.
     if report.violations.is_empty() || (report.variations.is_some() && !report.fails()) {
         return None;
     }
@@ -343,12 +347,12 @@ fn build_story(job: &Job<'_>, report: &mut RunReport, program: &Program<'_>) -> 
             Err(failure) => return cannot_explain(&failure),
         }
     }
-    let Some(mut story) = Story::of_first(&job.scenario, report) else {
-        return Story::of_excused(&job.scenario, report);
+    let Some(mut explanation) = Explanation::of_first(&job.scenario, report) else {
+        return Explanation::of_excused(&job.scenario, report);
     };
     // A diagnosis compares runs, so it proves nothing about nodes that are not deterministic.
     if report.difference.is_some() || job.is_single_run() {
-        return Some(story);
+        return Some(explanation);
     }
     // Losses are listed in the records of `shrink` and `crash-test`, which are short.
     let is_reduced =
@@ -360,20 +364,20 @@ fn build_story(job: &Job<'_>, report: &mut RunReport, program: &Program<'_>) -> 
         job.system,
         &job.scenario,
         report,
-        &mut story,
+        &mut explanation,
         (effort, &interrupt::is_interrupted),
     );
-    Some(story)
+    Some(explanation)
 }
 
 /// Repeats a run whose states have filled their room before the moment that its page is about.
 fn move_states_to_focus(
     job: &Job<'_>,
     run: &mut RunReport,
-    story: Option<&Story>,
+    explanation: Option<&Explanation>,
     at: Option<Instant>,
 ) -> Result<(), Failure> {
-    let Some(focus) = at.or(story.map(|story| story.at)) else { return Ok(()) };
+    let Some(focus) = at.or(explanation.map(|explanation| explanation.at)) else { return Ok(()) };
     if run.recording.snapshots_end.is_some_and(|end| end <= focus) {
         let options = job.options.clone().showing(run, focus.as_nanos());
         if let Repetition::Same(again) = repeat_job(job, run, &options)? {
@@ -384,7 +388,7 @@ fn move_states_to_focus(
 }
 
 /// [`Scene::of`] or [`Scene::outline`].
-pub type SceneOf = fn(&RunReport, Option<&Story>) -> Scene;
+pub type SceneOf = fn(&RunReport, Option<&Explanation>) -> Scene;
 
 /// The data of the page of a run, as `--report` writes it.
 pub fn page_data(
@@ -405,7 +409,7 @@ pub fn page_data(
         is_replay: false,
     };
     let mut run = RunReport { replay: job.command.clone(), ..run_job(&job, &job.options)? };
-    let story = build_story(&job, &mut run, program);
-    let scene = scene_of(&run, story.as_ref());
+    let explanation = build_explanation(&job, &mut run, program);
+    let scene = scene_of(&run, explanation.as_ref());
     Ok(page::data(&RunPage { run: &run, scene: &scene, scenario: &job.scenario.to_json() }))
 }

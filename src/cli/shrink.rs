@@ -31,7 +31,7 @@ use crate::run::write_page;
 use crate::terminal::Terminal;
 use crate::{Failure, files, interrupt, other_program};
 
-/// Shrinks a failure, writes it to a file, and prints its story.
+/// Shrinks a failure, writes it to a file, and prints its explanation.
 pub fn shrink(arguments: &ShrinkArguments, program: &Program<'_>) -> Result<Exit, Failure> {
     let name = &arguments.file;
     let (mut scenario, system) = program.load_scenario(name, &arguments.set)?;
@@ -58,12 +58,13 @@ pub fn shrink(arguments: &ShrinkArguments, program: &Program<'_>) -> Result<Exit
 }
 
 fn write_failure_page(
-    Shrunk { scenario, story, report, .. }: &Shrunk,
+    Shrunk { scenario, explanation, report, .. }: &Shrunk,
     replay: &str,
     page: &Path,
 ) -> Result<(), Failure> {
     let run = &RunReport { replay: replay.to_owned(), ..report.clone() };
-    let scene = &Scene { diagnosis: story.experiments.clone(), ..Scene::of(run, Some(story)) };
+    let scene =
+        &Scene { diagnosis: explanation.experiments.clone(), ..Scene::of(run, Some(explanation)) };
     let scenario = &scenario.to_json();
     write_page(page, &RunPage { run, scene, scenario })
 }

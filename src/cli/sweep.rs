@@ -12,6 +12,7 @@ use std::time::{Duration, Instant as WallClock};
 use elara_base::command_line::quoted;
 use elara_base::primitives::sorted::SortedSet;
 use elara_base::primitives::time::nanos;
+use elara_explanation::Explanation;
 use elara_explore::failure::{failure_scenario, file_name, sanitize_file_name};
 use elara_explore::seeds::Seeds;
 use elara_explore::summary::{Stopped, SweepReport};
@@ -26,7 +27,6 @@ use elara_run::report::{RunRecording, RunReport};
 use elara_run::run_on;
 use elara_run::systems::System;
 use elara_scenario::Scenario;
-use elara_story::Story;
 
 use crate::arguments::Format;
 use crate::arguments::sweep::{MetricsOutput, SweepArguments, SweepOutput};
@@ -145,12 +145,12 @@ fn trace_examples(
             Ok(Repetition::Different) => report.add_difference(&run),
             Err(error) => program.terminal.notice(&format!("the page lacks events: {error}")),
         }
-        let story = match &reduced {
+        let explanation = match &reduced {
             _ if run.recording.trace.is_empty() => None,
-            Some(reduced) => reduced.story(&run),
-            None => Story::of_first(scenario, &run),
+            Some(reduced) => reduced.explanation(&run),
+            None => Explanation::of_first(scenario, &run),
         };
-        let scene = Scene::of(&run, story.as_ref());
+        let scene = Scene::of(&run, explanation.as_ref());
         // The scene has what the page shows. The whole traces of many causes may not fit in memory.
         let run = RunReport { recording: RunRecording::default(), ..run };
         traced.push(TracedFailure { scenario_json: scenario.to_json(), run, scene });

@@ -36,12 +36,12 @@ pub struct CrashDiagnosis {
     pub point: CrashPoint,
     /// The losses that it needs there: usually one, or none.
     pub losses: Vec<Loss>,
-    /// The indices of the steps that the story names.
+    /// The indices of the steps that the explanation names.
     pub steps: Vec<usize>,
 }
 
 impl CrashDiagnosis {
-    /// Adds the places in the source at which the subject takes the steps of the story.
+    /// Adds the places in the source at which the subject takes the steps of the explanation.
     #[must_use]
     pub fn with_places(mut self, subject: &dyn Subject) -> Self {
         let mut stacks = Vec::new();
@@ -166,7 +166,7 @@ impl Failing<'_> {
             mistake,
             signature: evidence.signature(),
             likeness: evidence.likeness(&self.complaint),
-            story: evidence.story(),
+            explanation: evidence.explanation(),
             complaint: self.complaint.clone(),
             conclusion: evidence.conclusion(),
             places: Vec::new(),

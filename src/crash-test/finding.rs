@@ -53,9 +53,9 @@ impl Mistake {
 pub struct Likeness {
     /// The file that the failure is about, if it is about one.
     pub file: Option<String>,
-    /// The kinds of the steps of the story, and which of them are on the same file.
+    /// The kinds of the steps of the explanation, and which of them are on the same file.
     pub shape: String,
-    /// The complaint, without numbers and without the names of the story's files.
+    /// The complaint, without numbers and without the names of the explanation's files.
     pub symptom: String,
     /// The call stacks of those steps, if they are known.
     pub stacks: Vec<String>,
@@ -73,7 +73,7 @@ pub struct CrashFinding {
     #[serde(default)]
     pub likeness: Likeness,
     /// The steps that matter, and what the power failure has left: one sentence each.
-    pub story: Vec<String>,
+    pub explanation: Vec<String>,
     /// The objection to that state.
     pub complaint: Complaint,
     /// "Missing fsync of ...", or the rule that was broken.
@@ -85,7 +85,7 @@ pub struct CrashFinding {
     /// Whether the rules of ext4 forbid the state. A try that has passed there does not show that.
     #[serde(default)]
     pub is_forbidden_on_ext4: bool,
-    /// The steps of the story, the lost ones, and the last few before the power failure, in order.
+    /// The steps of the explanation, the lost ones, and the last few before the power failure, in order.
     pub steps: Vec<ShownStep>,
 }
 
@@ -121,7 +121,7 @@ impl CrashFinding {
     /// All of it as sentences, with or without the complaint.
     #[must_use]
     pub fn lines(&self, has_complaint: bool) -> Vec<String> {
-        let mut lines = self.story.clone();
+        let mut lines = self.explanation.clone();
         lines.extend(has_complaint.then(|| self.complaint.message.clone()));
         lines.push(self.conclusion.clone());
         lines.extend(self.places.iter().cloned());

@@ -8,7 +8,7 @@ use crate::finding::{Likeness, Mistake, ShownStep};
 use crate::step::{DiskStep, DiskStepKind, directory_name, masked};
 use crate::subject::Complaint;
 
-/// The number of losses that a story names.
+/// The number of losses that an explanation names.
 pub(crate) const LOSSES_MAX: usize = 3;
 
 /// The number of the last steps before a power failure that a finding lists, and the most that it lists in all.
@@ -66,7 +66,7 @@ pub(crate) fn acknowledged_write(steps: &[DiskStep]) -> Option<usize> {
 }
 
 impl Evidence<'_> {
-    /// The indices of the steps in the story, in order.
+    /// The indices of the steps in the explanation, in order.
     pub fn named_steps(&self) -> Vec<usize> {
         let origins =
             self.losses.iter().take(LOSSES_MAX).filter_map(|it| self.origins(it).last().copied());
@@ -102,7 +102,7 @@ impl Evidence<'_> {
         })
     }
 
-    /// The steps of the story, and the latest of those that are lost or directly before the power failure.
+    /// The steps of the explanation, and the latest of those that are lost or directly before the power failure.
     pub fn shown_steps(&self) -> Vec<ShownStep> {
         let (named, count) = (self.named_steps(), self.steps.len());
         let losses = self.view.effective(self.losses);
@@ -188,7 +188,7 @@ impl Evidence<'_> {
         }
     }
 
-    pub fn story(&self) -> Vec<String> {
+    pub fn explanation(&self) -> Vec<String> {
         let Some(last) = self.steps.last() else {
             return vec!["Power failed before the first step.".to_owned()];
         };

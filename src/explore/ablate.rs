@@ -12,6 +12,7 @@
 use std::ops::ControlFlow::{Break, Continue};
 
 use elara_base::primitives::sorted::SortedSet;
+use elara_explanation::Explanation;
 use elara_run::options::RunOptions;
 use elara_run::pool::Pool;
 use elara_run::report::{RunReport, ViolationReport};
@@ -19,7 +20,6 @@ use elara_run::systems::System;
 use elara_run::{RunError, run_until};
 use elara_scenario::Scenario;
 use elara_scenario::expectations::{Expectation, PairedRun};
-use elara_story::Story;
 use serde::Serialize;
 
 use crate::account::traced;
@@ -263,11 +263,12 @@ fn describe(
     let traced = traced(system, scenario, run);
     let violation = expected_violation(traced.as_ref().unwrap_or(run), pair)
         .expect("the run was chosen for it");
-    let from_story = traced.as_ref().map(|run| match Story::of(scenario, run, violation) {
-        story if story.checker == violation.checker => story.violation,
-        // The story is about a worse violation.
-        _ => run.words().resolve(&violation.found.message),
-    });
+    let from_explanation =
+        traced.as_ref().map(|run| match Explanation::of(scenario, run, violation) {
+            explanation if explanation.checker == violation.checker => explanation.violation,
+            // The explanation is about a worse violation.
+            _ => run.words().resolve(&violation.found.message),
+        });
     let off = pair.off.join(" --without ");
     let replay = format!("{command} --without {off} --seed {}", run.seed);
     RunWithoutPattern {
@@ -275,7 +276,7 @@ fn describe(
         runs_to_find: run.seed,
         seed: run.seed,
         checker: violation.checker.clone(),
-        message: from_story.unwrap_or_else(|| violation.message.clone()),
+        message: from_explanation.unwrap_or_else(|| violation.message.clone()),
         replay: if command.is_empty() { String::new() } else { replay },
         difference: run.difference_notice(),
     }

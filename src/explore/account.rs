@@ -1,14 +1,14 @@
-//! A failure in the words of its story.
+//! A failure in the words of its explanation.
 //!
 //! Checkers name requests and entries by their ids. Only the trace says whose write an id is, and a search keeps no traces. So
 //! the few runs that a report shows are repeated with one.
 
+use elara_explanation::Explanation;
 use elara_run::options::RunOptions;
 use elara_run::repeat::{Repeater, Repetition};
 use elara_run::report::{RunReport, ViolationReport};
 use elara_run::systems::System;
 use elara_scenario::Scenario;
-use elara_story::Story;
 
 use crate::diagnosis::{DiagnosisEffort, add_diagnosis};
 use crate::failure::{first_broken, violations_by_harm};
@@ -24,8 +24,8 @@ pub struct Account {
     pub message: String,
     /// The first broken rule after the name of its checker, if that is another violation.
     pub first_broken: Option<String>,
-    /// The sentences of the story, then the other checkers that found violations, and why the run was stopped, if it was.
-    pub story: Vec<String>,
+    /// The sentences of the explanation, then the other checkers that found violations, and why the run was stopped, if it was.
+    pub explanation: Vec<String>,
     /// Those among them that rest on further runs.
     pub diagnosis: Vec<String>,
 }
@@ -48,27 +48,33 @@ impl Account {
             traced(system, scenario, run)
         };
         let Some(traced) = traced else { return Self::of(run, None) };
-        let (scenario, mut story) = match reduced {
-            Some(reduced) => (&reduced.scenario, reduced.story(&traced)),
-            None => (scenario, Story::of_first(scenario, &traced)),
+        let (scenario, mut explanation) = match reduced {
+            Some(reduced) => (&reduced.scenario, reduced.explanation(&traced)),
+            None => (scenario, Explanation::of_first(scenario, &traced)),
         };
-        if let Some(story) = &mut story {
-            add_diagnosis(system, scenario, &traced, story, (DiagnosisEffort::Brief, &|| false));
+        if let Some(explanation) = &mut explanation {
+            add_diagnosis(
+                system,
+                scenario,
+                &traced,
+                explanation,
+                (DiagnosisEffort::Brief, &|| false),
+            );
         }
-        Self::of(&traced, story.as_ref())
+        Self::of(&traced, explanation.as_ref())
     }
 
-    /// The account of a run with its trace and its story. Without a story, it has the checkers' own words.
+    /// The account of a run with its trace and its explanation. Without an explanation, it has the checkers' own words.
     #[must_use]
-    pub fn of(run: &RunReport, story: Option<&Story>) -> Self {
+    pub fn of(run: &RunReport, explanation: Option<&Explanation>) -> Self {
         let violations = violations_by_harm(run);
         let Some((worst, first)) = violations.first().zip(first_broken(run)) else {
-            let story = vec![NOT_FOUND.to_owned()];
-            return Self { message: NOT_FOUND.to_owned(), story, ..Self::default() };
+            let explanation = vec![NOT_FOUND.to_owned()];
+            return Self { message: NOT_FOUND.to_owned(), explanation, ..Self::default() };
         };
         let words = |violation: &ViolationReport| violation.message.clone();
-        let (checker, message, mut lines) = if let Some(story) = story {
-            (&story.checker, story.violation.clone(), story.lines())
+        let (checker, message, mut lines) = if let Some(explanation) = explanation {
+            (&explanation.checker, explanation.violation.clone(), explanation.lines())
         } else {
             let head = format!("{}: {}", worst.checker, words(worst));
             let facts = worst.evidence.iter().map(|fact| format!("  {fact}"));
@@ -79,8 +85,9 @@ impl Account {
         lines.extend(run.stopped.as_ref().map(|stop| format!("Note: {stop}.")));
         let first_broken =
             (first.checker != *checker).then(|| format!("{}: {}", first.checker, words(first)));
-        let diagnosis = story.map(|story| story.experiments.clone()).unwrap_or_default();
-        Self { message, first_broken, story: lines, diagnosis }
+        let diagnosis =
+            explanation.map(|explanation| explanation.experiments.clone()).unwrap_or_default();
+        Self { message, first_broken, explanation: lines, diagnosis }
     }
 }
 

@@ -57,7 +57,7 @@ pub struct CauseReport {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub first_broken: Option<String>,
     /// The explanation of the example, one sentence each; that of its reduced run, if there is one.
-    pub story: Vec<String>,
+    pub explanation: Vec<String>,
     /// Those among them that rest on further runs: about the faults, and a missing fsync.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub diagnosis: Vec<String>,
@@ -68,14 +68,14 @@ impl CauseReport {
     #[must_use]
     #[doc(hidden)]
     pub fn new(runs: u64, example: Failure, account: Account) -> Self {
-        let Account { message, first_broken, story, diagnosis } = account;
+        let Account { message, first_broken, explanation, diagnosis } = account;
         Self {
             cause: example.cause.clone(),
             runs,
             example,
             message,
             first_broken,
-            story,
+            explanation,
             diagnosis,
         }
     }

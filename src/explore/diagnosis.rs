@@ -5,7 +5,7 @@
 //! ```
 //!
 //! No loss of the reduced list can be left out. So if several nodes must lose something, the sync of any one of them is missing.
-//! The story is about the one that has answered a client.
+//! The explanation is about the one that has answered a client.
 
 pub mod crash_points;
 mod reruns;
@@ -25,13 +25,13 @@ use elara_crash_test::finding::{CrashFinding, Mistake};
 use elara_crash_test::reduction::{ListedLoss, are_too_many_for_servers, reduce};
 use elara_crash_test::step::DiskStep;
 use elara_crash_test::subject::{CrashPoint, StateVerdict, Subject};
+use elara_explanation::Explanation;
 use elara_run::expand;
 use elara_run::options::RunOptions;
 use elara_run::report::{Fact, RunReport};
 use elara_run::systems::System;
 use elara_scenario::Scenario;
 use elara_simulation::world::fault::Target;
-use elara_story::Story;
 
 use crate::diagnosis::reruns::Reruns;
 use crate::diagnosis::steps::StepMoment;
@@ -69,16 +69,16 @@ pub(crate) fn event_cost(system: &dyn System) -> u64 {
     if system.runs_programs() { 20 } else { 1 }
 }
 
-/// Adds [`Story::experiments`] to the story of a run of this scenario, if its violation needs a
+/// Adds [`Explanation::experiments`] to the explanation of a run of this scenario, if its violation needs a
 /// loss. Returns the finding, if a mistake was found.
 pub fn add_diagnosis(
     system: &dyn System,
     scenario: &Scenario,
     run: &RunReport,
-    story: &mut Story,
+    explanation: &mut Explanation,
     (effort, stop): (DiagnosisEffort, &(dyn Fn() -> bool + Sync)),
 ) -> Option<CrashFinding> {
-    let failure = run.conclusive_violations().find(|it| it.checker == story.checker)?;
+    let failure = run.conclusive_violations().find(|it| it.checker == explanation.checker)?;
     let has_servers = run.overview.has_servers;
     let runs_max = match effort {
         DiagnosisEffort::Whole if has_servers => SERVER_RUNS_MAX,
@@ -92,19 +92,24 @@ pub fn add_diagnosis(
     };
     let expanded = expand(scenario, run);
     let scenario = Scenario { seed: run.seed, without: run.without.clone(), ..expanded };
-    // A later power failure may cause the same failure again, but the story is not about that one.
+    // A later power failure may cause the same failure again, but the explanation is not about that one.
     let all = &run.overview.power_losses;
     let mut lost = losses::of_run(&scenario, run);
     lost.retain(|it| {
-        listed_outage(all, it.fault, it.node).is_some_and(|it| all[it].at <= story.at)
+        listed_outage(all, it.fault, it.node).is_some_and(|it| all[it].at <= explanation.at)
     });
     let mut reruns = Reruns::new(system, Some(failure), runs_max, stop);
     if has_servers {
-        story.experiments.extend(unwritten::next_durable_file(&reruns, &scenario, run, story));
+        explanation.experiments.extend(unwritten::next_durable_file(
+            &reruns,
+            &scenario,
+            run,
+            explanation,
+        ));
     }
     // A rule that is broken before any loss points to another bug.
-    let first_mistake = story.first_mistake().map_or(story.at, |step| step.at);
-    if !may_explain(story, run, &lost, first_mistake)
+    let first_mistake = explanation.first_mistake().map_or(explanation.at, |step| step.at);
+    if !may_explain(explanation, run, &lost, first_mistake)
         || (has_servers && are_too_many_for_servers(&lost))
     {
         return None;
@@ -113,7 +118,7 @@ pub fn add_diagnosis(
     reruns.events_max =
         (effort == DiagnosisEffort::Brief).then(|| 3 * BRIEF_EVENTS / event_cost(system));
     let cause = LossCause::reduced(&reruns, &scenario, lost.clone())?;
-    if !may_explain(story, run, &cause.losses, story.at)
+    if !may_explain(explanation, run, &cause.losses, explanation.at)
         || cause.has_faulty_disk()
         || cause.is_chance()
     {
@@ -136,19 +141,25 @@ pub fn add_diagnosis(
     let finding = diagnosis.map(|it| it.finding);
     let lines =
         finding.as_ref().map_or_else(|| Vec::from_iter(cause.needs(None)), |it| it.lines(false));
-    story.experiments.extend(preface.map(str::to_owned).into_iter().chain(lines));
+    explanation.experiments.extend(preface.map(str::to_owned).into_iter().chain(lines));
     finding
 }
 
 /// Whether any of these losses can be the cause. If a rule was broken, the loss must come by
-/// `until`, and hit its node or follow a claim of the story: only the past can be forgotten.
-fn may_explain(story: &Story, run: &RunReport, lost: &[ListedLoss], until: Instant) -> bool {
-    let shown = story.steps.iter().filter_map(|step| run.recording.event(*step.events.first()?));
+/// `until`, and hit its node or follow a claim of the explanation: only the past can be forgotten.
+fn may_explain(
+    explanation: &Explanation,
+    run: &RunReport,
+    lost: &[ListedLoss],
+    until: Instant,
+) -> bool {
+    let shown =
+        explanation.steps.iter().filter_map(|step| run.recording.event(*step.events.first()?));
     let first_claim = shown.filter(|event| event.claim().is_some()).map(|event| event.at).min();
     let all = &run.overview.power_losses;
     let mut outages = lost.iter().filter_map(|it| all.get(listed_outage(all, it.fault, it.node)?));
     outages.any(|outage| {
-        story.first_mistake().is_none_or(|mistake| {
+        explanation.first_mistake().is_none_or(|mistake| {
             let may_forget = first_claim.is_none_or(|claimed| claimed <= outage.at);
             outage.at <= until && (may_forget || mistake.node == Some(outage.node))
         })
@@ -279,7 +290,7 @@ impl<'a> LossCause<'a> {
         if effort == DiagnosisEffort::Whole {
             diagnosis = diagnosis.with_places(&subject);
         }
-        diagnosis.finding.story.extend(self.needs(Some(outage)));
+        diagnosis.finding.explanation.extend(self.needs(Some(outage)));
         let scenario = subject.scenario_at(&diagnosis.point, &diagnosis.losses);
         Some((diagnosis, scenario))
     }

@@ -41,8 +41,9 @@ pub fn merge(reports: &[ShardReport]) -> Result<SweepReport, String> {
         let mut groups = reports.iter().flat_map(|shard| &shard.report.causes);
         // Only a report that was edited lacks it.
         let own = groups.find(|group| group.example.seed == example.seed).cloned();
-        let CauseReport { message, first_broken, story, diagnosis, .. } = own.unwrap_or_default();
-        Account { message, first_broken, story, diagnosis }
+        let CauseReport { message, first_broken, explanation, diagnosis, .. } =
+            own.unwrap_or_default();
+        Account { message, first_broken, explanation, diagnosis }
     });
     Ok(merged)
 }

@@ -11,6 +11,8 @@
 
 use elara_base::primitives::sorted::SortedSet;
 use elara_base::words::count_of;
+use elara_explanation::Explanation;
+use elara_explanation::faults::why_no_effect;
 use elara_run::minimize::minimize;
 use elara_run::options::RunOptions;
 use elara_run::report::{FaultSpan, RunReport, ViolationReport};
@@ -18,8 +20,6 @@ use elara_run::systems::System;
 use elara_run::{expand, run_valid};
 use elara_scenario::Scenario;
 use elara_simulation::world::fault::{Fault, MachineFault};
-use elara_story::Story;
-use elara_story::faults::why_no_effect;
 
 use crate::diagnosis::event_cost;
 use crate::failure::{Failure, violations_by_harm};
@@ -124,12 +124,12 @@ impl ReducedRun {
         (reducer.best.reruns > 0).then_some(reducer.best)
     }
 
-    /// Its story, from a repetition with a trace.
+    /// Its explanation, from a repetition with a trace.
     #[must_use]
-    pub fn story(&self, traced: &RunReport) -> Option<Story> {
-        let story =
-            Story::of_reduced(&self.scenario, traced, traced.conclusive_violations().next()?);
-        Some(Story { experiments: vec![self.sentence()], ..story })
+    pub fn explanation(&self, traced: &RunReport) -> Option<Explanation> {
+        let explanation =
+            Explanation::of_reduced(&self.scenario, traced, traced.conclusive_violations().next()?);
+        Some(Explanation { experiments: vec![self.sentence()], ..explanation })
     }
 
     /// The experiment and its result.

@@ -10,7 +10,7 @@
 //!        ^                                                                            |
 //!        +------------------------- until nothing changes any more -------------------+
 //!                                                     |
-//!       fix lost data, lost messages and targets, round times, remove faults and operations once more -> record, story
+//!       fix lost data, lost messages and targets, round times, remove faults and operations once more -> record, explanation
 //! ```
 //!
 //! All simplifications work the same way: make a simpler candidate, run it, and keep it if the same checker finds a violation
@@ -46,6 +46,7 @@ use std::time::Duration;
 
 use elara_base::primitives::time::Instant;
 use elara_crash_test::finding::CrashFinding;
+use elara_explanation::Explanation;
 use elara_run::inputs::record_inputs;
 use elara_run::minimize;
 use elara_run::options::RunOptions;
@@ -56,7 +57,6 @@ use elara_run::systems::System;
 use elara_run::{expand, run_valid};
 use elara_scenario::Scenario;
 use elara_scenario::expectations::{Expectation, RecordedFailure};
-use elara_story::Story;
 pub use error::ShrinkError;
 pub use size::Size;
 
@@ -124,14 +124,14 @@ pub struct ShrinkProgress<'a> {
 /// A shrunk failure.
 #[derive(Clone, Debug)]
 pub struct Shrunk {
-    /// The record: an explicit scenario with the failure, and with the story's summary as `about`.
+    /// The record: an explicit scenario with the failure, and with the explanation's summary as `about`.
     pub scenario: Scenario,
     /// Its run.
     pub report: RunReport,
-    /// The story of the run.
+    /// The explanation of the run.
     #[doc(hidden)]
-    pub story: Story,
-    /// The mistake behind the loss of data that the violation needs, if it needs one. The story has its sentences.
+    pub explanation: Explanation,
+    /// The mistake behind the loss of data that the violation needs, if it needs one. The explanation has its sentences.
     #[doc(hidden)]
     pub finding: Option<CrashFinding>,
     /// The seed of the original run. The shrunk run may have another.
@@ -158,7 +158,7 @@ impl Shrunk {
     /// The violation and the steps that led to it, one sentence each.
     #[must_use]
     pub fn explanation(&self) -> Vec<String> {
-        self.story.lines()
+        self.explanation.lines()
     }
 }
 
@@ -405,10 +405,11 @@ impl Shrinker<'_> {
                 .then(|| failure_rate(system, &scenario, &checker, pool, stop))
                 .flatten(),
         });
-        let ExplainedRun { report, mut story } = explain_run(&scenario, report, &checker)?;
+        let ExplainedRun { report, mut explanation } = explain_run(&scenario, report, &checker)?;
         let effort = (DiagnosisEffort::Whole, self.options.stop);
-        let finding = add_diagnosis(system, &scenario, &report, &mut story, effort);
-        scenario.about = [story.summary(), story.experiments.clone()].concat().join(" ");
+        let finding = add_diagnosis(system, &scenario, &report, &mut explanation, effort);
+        scenario.about =
+            [explanation.summary(), explanation.experiments.clone()].concat().join(" ");
         scenario.inputs = record_inputs(&report);
         let after = Size::of(&scenario, &report);
         let also = violated.iter().filter(|name| **name != checker).cloned().collect();
@@ -418,7 +419,7 @@ impl Shrinker<'_> {
         Ok(Shrunk {
             scenario,
             report,
-            story,
+            explanation,
             finding,
             seed: self.original.seed,
             checker,

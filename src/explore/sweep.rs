@@ -4,7 +4,7 @@
 //! limit, interruption, enough failures) cuts that order at one point.
 //!
 //! About one seed in twenty is run twice, to check that runs are deterministic. The choice depends on the seed only, so every
-//! shard and every repetition chooses the same seeds. At the end, the example of each cause is run again for its story.
+//! shard and every repetition chooses the same seeds. At the end, the example of each cause is run again for its explanation.
 
 use std::num::NonZeroU64;
 use std::ops::ControlFlow;

@@ -27,7 +27,7 @@ use elara_scenario::{Scenario, seed};
 use crate::seeds::Seeds;
 use crate::sweep::{SweepOptions, is_run_twice, sweep};
 pub use crate::testing::counterexample::ShrinkBudget;
-use crate::testing::counterexample::explanation;
+use crate::testing::counterexample::explain_run;
 pub use crate::testing::regressions::{expect_fixed, record_files};
 
 /// The environment variable with the only seed that tests run.
@@ -208,7 +208,7 @@ pub fn replay_on(system: &dyn System, file: &str) -> RunReport {
     let (mut run, mismatch) = replayed.unwrap_or_else(|error| panic!("cannot run {file}: {error}"));
     if let Some(reason) = mismatch {
         let mut now = match run.verdict {
-            RunVerdict::Violation => explanation(system, &scenario, &mut run, None),
+            RunVerdict::Violation => explain_run(system, &scenario, &mut run, None),
             RunVerdict::Ok | RunVerdict::Unknown => vec![run.to_string()],
         };
         now.extend(run.difference_notice());

@@ -5,8 +5,8 @@
 mod divergence;
 pub mod text;
 
+use elara_explanation::Explanation;
 use elara_run::report::{RunReport, RunVerdict};
-use elara_story::Story;
 use serde::Serialize;
 
 pub use crate::compare::divergence::Divergence;
@@ -18,8 +18,8 @@ pub struct ComparedRun<'a> {
     pub label: &'a str,
     /// The run.
     pub run: &'a RunReport,
-    /// Its story ([`side_by_side`](elara_story::side_by_side)).
-    pub story: &'a Story,
+    /// Its explanation ([`side_by_side`](elara_explanation::side_by_side)).
+    pub explanation: &'an Explanation,
 }
 
 /// Two runs, compared: the JSON document of `elara compare`.
@@ -89,22 +89,24 @@ impl<'a> Comparison<'a> {
     }
 }
 
-fn summary(ComparedRun { label, run, story }: ComparedRun<'_>) -> RunSummary<'_> {
+fn summary(ComparedRun { label, run, explanation }: ComparedRun<'_>) -> RunSummary<'_> {
     let result = match run.verdict {
-        _ if !story.violation.is_empty() => format!("{} ({})", story.violation, story.checker),
+        _ if !explanation.violation.is_empty() => {
+            format!("{} ({})", explanation.violation, explanation.checker)
+        }
         RunVerdict::Ok => "all checks passed".to_owned(),
         _ => match run.unknown_because.first() {
             Some(why) => format!("unknown: {why}"),
             None => "unknown".to_owned(),
         },
     };
-    RunSummary { label: label.to_owned(), result, off: story.off.clone(), report: run }
+    RunSummary { label: label.to_owned(), result, off: explanation.off.clone(), report: run }
 }
 
-/// The steps of two stories, in order of time. A step that both runs have is there once.
+/// The steps of two explanations, in order of time. A step that both runs have is there once.
 fn steps(runs: [ComparedRun<'_>; 2]) -> Vec<ComparedStep> {
     let of = |side: usize| {
-        let steps = runs[side].story.steps.iter().map(|step| ComparedStep {
+        let steps = runs[side].explanation.steps.iter().map(|step| ComparedStep {
             at_ns: step.at.as_nanos(),
             text: step.sentence(),
             run: [Side::First, Side::Second][side],
@@ -133,14 +135,15 @@ mod tests {
 
     #[test]
     fn a_step_that_both_runs_have_is_there_once() {
-        let story = |steps: &[(u64, &str)]| Story {
+        let explanation = |steps: &[(u64, &str)]| Explanation {
             steps: steps.iter().map(|(at, text)| crate::sample::step(*at, text)).collect(),
-            ..Story::default()
+            ..Explanation::default()
         };
-        let first = story(&[(1, "n1 leads"), (5, "n1 steps down")]);
-        let second = story(&[(1, "n1 leads"), (3, "n2 leads too"), (6, "n1 steps down")]);
+        let first = explanation(&[(1, "n1 leads"), (5, "n1 steps down")]);
+        let second = explanation(&[(1, "n1 leads"), (3, "n2 leads too"), (6, "n1 steps down")]);
         let run = crate::sample::split_brain();
-        let compared = [&first, &second].map(|story| ComparedRun { label: "", run: &run, story });
+        let compared =
+            [&first, &second].map(|explanation| ComparedRun { label: "", run: &run, explanation });
         let found: Vec<_> =
             steps(compared).into_iter().map(|step| (step.at_ns, step.run, step.text)).collect();
         let expected = [

@@ -1,4 +1,4 @@
-//! The report of a crash test as text. The first line has the verdict and the coverage. Each mistake follows, with the story of
+//! The report of a crash test as text. The first line has the verdict and the coverage. Each mistake follows, with the explanation of
 //! one state that shows it, and the command that replays that state.
 
 pub mod page;
@@ -125,7 +125,7 @@ pub(crate) fn known(report: &CrashReport) -> Vec<String> {
 pub(crate) fn sentences(group: &FailureGroup) -> (Vec<String>, Vec<String>) {
     let mut before: Vec<String> = group.finding.lines(true).iter().map(|it| safe(it)).collect();
     before.extend(group.spread().map(|it| safe(&it)));
-    let after = before.split_off(group.finding.story.len() + 1);
+    let after = before.split_off(group.finding.explanation.len() + 1);
     (before, after)
 }
 

@@ -1,6 +1,6 @@
-//! The picture of a run for a file: what went wrong, above the steps of its story.
+//! The picture of a run for a file: what went wrong, above the steps of its explanation.
 //!
-//! A short run is shown by the last frame of its [film](crate::film), so a file and a page have one layout. A long run is drawn
+//! A short run is shown by the last frame of its [animation](crate::animation), so a file and a page have one layout. A long run is drawn
 //! as an overview of its leaders and of the clients' operations (`overview`). The same run always gives the same bytes.
 
 pub(crate) mod canvas;
@@ -10,9 +10,9 @@ pub(crate) mod style;
 
 use elara_run::report::{RunReport, RunVerdict};
 
+use crate::animation::Animation;
 use crate::diagram::canvas::{Anchor, Canvas, wrapped};
 use crate::diagram::style::{DEFINITIONS, STYLE};
-use crate::film::Film;
 use crate::scene::Scene;
 use crate::xml::escaped;
 
@@ -35,7 +35,7 @@ pub fn render(run: &RunReport, scene: &Scene) -> String {
     framed(scene, (canvas, width, bottom.max(height)))
 }
 
-/// The last frame of the film of a run, however long the run is, and without its story.
+/// The last frame of the animation of a run, however long the run is, and without its explanation.
 #[must_use]
 pub fn still(run: &RunReport, scene: &Scene) -> String {
     framed(scene, last_frame(run, scene))
@@ -43,13 +43,13 @@ pub fn still(run: &RunReport, scene: &Scene) -> String {
 
 /// Draws the cluster and the answers on the left, and the views on the right. Returns the canvas, its width and its height.
 fn last_frame(run: &RunReport, scene: &Scene) -> (Canvas, i32, i32) {
-    let film = Film::of(run, scene);
-    let (mut canvas, width) = (Canvas::default(), 2 * (Film::WIDTH + EDGE));
+    let animation = Animation::of(run, scene);
+    let (mut canvas, width) = (Canvas::default(), 2 * (Animation::WIDTH + EDGE));
     let mut bottoms = [heading(scene, &mut canvas, width) + 10; 2];
-    for panel in &film.panels {
+    for panel in &animation.panels {
         let column = usize::from(!["cluster", "answers"].contains(&panel.name));
-        let (x, y) = (10 + (Film::WIDTH + EDGE) * column as i32, bottoms[column]);
-        let shapes: Vec<&str> = panel.at(film.frames.len()).collect();
+        let (x, y) = (10 + (Animation::WIDTH + EDGE) * column as i32, bottoms[column]);
+        let shapes: Vec<&str> = panel.at(animation.frames.len()).collect();
         canvas.push(format_args!(
             "<g transform=\"translate({x} {y})\">\n{}\n</g>",
             shapes.join("\n")
@@ -59,11 +59,11 @@ fn last_frame(run: &RunReport, scene: &Scene) -> (Canvas, i32, i32) {
     (canvas, width, bottoms[0].max(bottoms[1]) + 10)
 }
 
-/// Writes the steps of the story in two columns, from `top` on. Returns the position below them.
+/// Writes the steps of the explanation in two columns, from `top` on. Returns the position below them.
 fn steps(scene: &Scene, canvas: &mut Canvas, (width, top): (i32, i32)) -> i32 {
     let (half, mut ends) = ((width - 2 * EDGE) / 2, [top, top]);
-    for (number, step) in scene.story.iter().enumerate() {
-        let column = usize::from(number >= scene.story.len().div_ceil(2));
+    for (number, step) in scene.explanation.iter().enumerate() {
+        let column = usize::from(number >= scene.explanation.len().div_ceil(2));
         let (x, y) = (EDGE + 9 + half * column as i32, ends[column]);
         badge(canvas, (x, y), number + 1, step.is_wrong);
         let (class, prefix) = if step.is_wrong { ("step bad", "MISTAKE: ") } else { ("step", "") };

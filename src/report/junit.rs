@@ -8,6 +8,7 @@
 //! only one case of each name, so names are unique. Jenkins takes the part before the last dot of a class for its package.
 
 use elara_crash_test::report::CrashReport;
+use elara_explanation::Explanation;
 use elara_explore::ablate::{AblationReport, RunWithoutPattern};
 use elara_explore::account::Account;
 use elara_explore::causes::CauseReport;
@@ -15,16 +16,15 @@ use elara_explore::failure::Failure;
 use elara_explore::summary::SweepReport;
 use elara_run::report::{RunReport, RunVerdict};
 use elara_run::variations::VariationReport;
-use elara_story::Story;
 
 use crate::crash_test::{check_output, conditions, safe, sentences, subject};
 use crate::xml::escaped;
 
 const HEAD: &str = "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n";
 
-/// The test suite of these runs, each with the story of its violation if there is one.
+/// The test suite of these runs, each with the explanation of its violation if there is one.
 #[must_use]
-pub fn render(runs: &[(RunReport, Option<Story>)]) -> String {
+pub fn render(runs: &[(RunReport, Option<Explanation>)]) -> String {
     let reports: Vec<&RunReport> = runs.iter().map(|(run, _)| run).collect();
     let count =
         |verdict| reports.iter().filter(|run| outcome(run).is_some_and(|it| it == verdict)).count();
@@ -34,8 +34,8 @@ pub fn render(runs: &[(RunReport, Option<Story>)]) -> String {
     let totals = format!("tests=\"{}\" failures=\"{failures}\" errors=\"{errors}\"", reports.len());
     xml += &format!("<testsuites {totals} time=\"{}\">\n", in_seconds(wall_ns));
     xml += &format!("  <testsuite name=\"elara\" {totals} time=\"{}\">\n", in_seconds(wall_ns));
-    for (run, story) in runs {
-        case(run, story.as_ref(), &mut xml);
+    for (run, explanation) in runs {
+        case(run, explanation.as_ref(), &mut xml);
     }
     xml + "  </testsuite>\n</testsuites>\n"
 }
@@ -175,13 +175,15 @@ fn sweep_cases(sweep: &SweepReport, xml: &mut String) {
             problem((tag, "sweep"), &message, &message, xml);
         }
     }
-    for group @ CauseReport { runs, example, message, first_broken, story, .. } in &sweep.causes {
+    for group @ CauseReport { runs, example, message, first_broken, explanation, .. } in
+        &sweep.causes
+    {
         let is_split = sweep.causes.iter().filter(|other| other.cause == group.cause).count() > 1;
         let cause = &if is_split { group.name() } else { group.cause.clone() };
         *xml += &format!("{}>\n", head(cause));
         let rule = first_broken.as_ref().map(|rule| format!("\nbroken rule: {rule}"));
-        let (story, rule) = (story.join("\n"), rule.unwrap_or_default());
-        let text = format!("{story}{rule}\nruns: {runs}\nreplay: {}", example.replay);
+        let (explanation, rule) = (explanation.join("\n"), rule.unwrap_or_default());
+        let text = format!("{explanation}{rule}\nruns: {runs}\nreplay: {}", example.replay);
         problem(("failure", &example.checker), message, &text, xml);
     }
     for (reason, occurrences) in sweep.doubts() {
@@ -213,7 +215,7 @@ fn outcome(run: &RunReport) -> Option<Outcome> {
     (!run.as_expected || run.difference.is_some()).then_some(Outcome::Error)
 }
 
-fn case(run: &RunReport, story: Option<&Story>, xml: &mut String) {
+fn case(run: &RunReport, explanation: Option<&Explanation>, xml: &mut String) {
     let name = escaped(&format!("{} seed {}", title(&run.scenario, &run.without), run.seed));
     let head = format!(
         "    <testcase classname=\"{}\" name=\"{name}\" time=\"{}\"",
@@ -229,12 +231,12 @@ fn case(run: &RunReport, story: Option<&Story>, xml: &mut String) {
         ("not-deterministic".to_owned(), "two runs differ".to_owned(), Vec::new())
     } else if run.verdict == RunVerdict::Unknown {
         let reasons = run.unknown_because.join("; ");
-        let story = story.map(Story::lines).unwrap_or_default();
-        ("unknown".to_owned(), reasons.clone(), [vec![reasons], story].concat())
+        let explanation = explanation.map(Explanation::lines).unwrap_or_default();
+        ("unknown".to_owned(), reasons.clone(), [vec![reasons], explanation].concat())
     } else {
-        let Account { message, story, .. } = Account::of(run, story);
+        let Account { message, explanation, .. } = Account::of(run, explanation);
         let found = Failure::of(run).filter(|_| run.verdict == RunVerdict::Violation);
-        (found.map_or_else(|| "missing-violation".into(), |it| it.checker), message, story)
+        (found.map_or_else(|| "missing-violation".into(), |it| it.checker), message, explanation)
     };
     lines.extend(run.difference_notice());
     lines.extend(run.variations.iter().flat_map(VariationReport::lines));

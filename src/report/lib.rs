@@ -13,7 +13,7 @@ pub mod check;
 pub mod compare;
 pub mod crash_test;
 pub mod diagram;
-pub mod film;
+pub mod animation;
 pub mod history;
 pub mod json;
 pub mod junit;

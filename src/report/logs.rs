@@ -6,8 +6,8 @@
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::Instant;
 use elara_base::words::Words;
+use elara_explanation::faults;
 use elara_run::report::{Endpoint, Event, Fact, FaultSpan, IncidentKind, NoteKind, RunReport};
-use elara_story::faults;
 
 /// It has another ending than the logs of machines, so that `*.log` names no line twice.
 const MERGED: &str = "merged.txt";

@@ -12,8 +12,8 @@ use elara_run::report::RunReport;
 use miniz_oxide::deflate::compress_to_vec_zlib;
 use serde::{Serialize, Serializer};
 
+use crate::animation::Animation;
 use crate::compare::Comparison;
-use crate::film::Film;
 use crate::scene::{Rank, Scene, SceneEvent};
 use crate::sweep::distributions::{all_metrics, cells};
 use crate::trace::{EXACT_INTEGER_MAX, Record};
@@ -77,7 +77,7 @@ impl Serialize for RunPage<'_> {
         struct Data<'a> {
             run: &'a RunReport,
             scene: SceneData<'a>,
-            film: Film,
+            animation: Animation,
             metrics: Vec<Vec<String>>,
             scenario: &'a str,
         }
@@ -87,8 +87,8 @@ impl Serialize for RunPage<'_> {
         if !scene.violation.is_empty() {
             events.insert(violation_position(scene), violation_record(scene));
         }
-        let (film, scene) = (Film::of(run, scene), SceneData { scene, events });
-        Data { run, scene, film, metrics: metrics::cells(&run.metrics), scenario }
+        let (animation, scene) = (Animation::of(run, scene), SceneData { scene, events });
+        Data { run, scene, animation, metrics: metrics::cells(&run.metrics), scenario }
             .serialize(serializer)
     }
 }
@@ -221,7 +221,7 @@ pub(crate) fn fill(template: &str, parts: &[(&str, String)]) -> String {
     parts.iter().fold(template.to_owned(), |page, (name, part)| page.replace(name, part))
 }
 
-/// The style of a page. The shapes of a film have that of diagrams.
+/// The style of a page. The shapes of an animation have that of diagrams.
 pub(crate) fn style() -> String {
     format!("{STYLE}.elara .panel svg {{\n{}}}\n", diagram::style::STYLE)
 }

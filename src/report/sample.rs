@@ -103,7 +103,7 @@ pub fn sweep() -> SweepReport {
     let account = Account {
         message: "c0's write of <7> is lost".into(),
         first_broken: Some("election-safety: e1 and w1 both lead generation 2".into()),
-        story: vec!["Violation: c0's write of <7> is lost (durability).".into()],
+        explanation: vec!["Violation: c0's write of <7> is lost (durability).".into()],
         diagnosis: Vec::new(),
     };
     let held = CheckerRuns { held: 80, ..CheckerRuns::default() };
@@ -340,7 +340,7 @@ pub fn with_trace(facts: impl IntoIterator<Item = (u64, u64, Fact)>) -> RunRepor
 }
 
 /// A step with a checker's remark at this nanosecond.
-pub fn step(at_ns: u64, remark: &str) -> elara_story::StoryStep {
+pub fn step(at_ns: u64, remark: &str) -> elara_explanation::ExplanationStep {
     let (words, at) = (elara_run::report::Words::default(), Instant::from_nanos(at_ns));
-    elara_story::StoryStep::of_evidence(&words, &remark.to_owned().into(), at)
+    elara_explanation::ExplanationStep::of_evidence(&words, &remark.to_owned().into(), at)
 }

@@ -14,8 +14,8 @@ mod window;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::time::Instant;
 use elara_base::words::Words;
+use elara_explanation::Explanation;
 use elara_run::report::{Interest, Phase, RunReport, RunVerdict, StateView, ViolationReport};
-use elara_story::Story;
 use serde::Serialize;
 
 pub use crate::scene::events::{Rank, SceneEvent};
@@ -37,16 +37,16 @@ pub struct Scene {
     pub lanes: Vec<Lane>,
     /// The length of the run.
     pub length_ns: u64,
-    /// The time of the violation that the story explains, or of the first fault.
+    /// The time of the violation that the explanation explains, or of the first fault.
     pub focus_ns: u64,
-    /// The time of the first mistake, if the story has one.
+    /// The time of the first mistake, if the explanation has one.
     pub mistake_ns: Option<u64>,
     /// The verdict.
     pub verdict: RunVerdict,
     /// Whether the verdict was expected, in a few words.
     pub expectation: String,
     /// The steps that led to the violation, if there was one.
-    pub story: Vec<SceneStep>,
+    pub explanation: Vec<SceneStep>,
     /// The steps that contradict each other, and the faults that are left out; may be empty.
     pub contradiction: String,
     /// The sentences about the loss of data that the violation needs, if it needs one.
@@ -57,7 +57,7 @@ pub struct Scene {
     pub checker: String,
     /// Whether clients see the violation in their answers.
     pub is_seen: bool,
-    /// The numbers of the events of the first mistake, the latest one first; empty if the story has
+    /// The numbers of the events of the first mistake, the latest one first; empty if the explanation has
     /// none.
     pub causes: Vec<u64>,
     /// The patterns that were off, each with its naive replacement.
@@ -66,7 +66,7 @@ pub struct Scene {
     pub faults: Vec<SceneFault>,
     /// The times when nodes did not run.
     pub absences: Vec<Absence>,
-    /// The views of the film. Without any, it chooses one.
+    /// The views of the animation. Without any, it chooses one.
     #[serde(skip)]
     pub views: Vec<StateView>,
     /// The roles of nodes over time, if nodes claim any.
@@ -78,7 +78,7 @@ pub struct Scene {
     pub operations: Vec<SceneOperation>,
     /// The time around which all events are shown.
     pub around_ns: u64,
-    /// All events around that time and around the steps of the story, in order. The rest of the run is reduced to faults,
+    /// All events around that time and around the steps of the explanation, in order. The rest of the run is reduced to faults,
     /// elections, and the latest claims of each node before the next complete part. A page writes them with their fields.
     #[serde(skip)]
     pub events: Vec<SceneEvent>,
@@ -112,7 +112,7 @@ pub struct Lane {
     pub group: String,
 }
 
-/// One step of the story.
+/// One step of the explanation.
 #[derive(Clone, Debug, Default, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct SceneStep {
@@ -132,17 +132,17 @@ pub struct SceneStep {
 impl Scene {
     /// The scene of a run, which must have its trace and its history.
     #[must_use]
-    pub fn of(run: &RunReport, story: Option<&Story>) -> Self {
-        Self::around(run, story, None)
+    pub fn of(run: &RunReport, explanation: Option<&Explanation>) -> Self {
+        Self::around(run, explanation, None)
     }
 
     /// Like [`Scene::of`], but shows all events around `at`, if given, instead of those around the focus.
     #[must_use]
-    pub fn around(run: &RunReport, story: Option<&Story>, at: Option<Instant>) -> Self {
+    pub fn around(run: &RunReport, explanation: Option<&Explanation>, at: Option<Instant>) -> Self {
         let words = run.words();
-        let mut scene = Self::outline_with(run, &words, story);
+        let mut scene = Self::outline_with(run, &words, explanation);
         scene.around_ns = at.map_or(scene.focus_ns, Instant::as_nanos);
-        let window = Window::around(words.index(), scene.around_ns, story);
+        let window = Window::around(words.index(), scene.around_ns, explanation);
         let (events, missing) = window.events(words.index());
         scene.missing = missing;
         scene.events = events::in_words((run, &words), &events, &scene);
@@ -154,11 +154,11 @@ impl Scene {
 
     /// The scene without its events, which cost most of the time. An animation needs none.
     #[must_use]
-    pub fn outline(run: &RunReport, story: Option<&Story>) -> Self {
-        Self::outline_with(run, &run.words(), story)
+    pub fn outline(run: &RunReport, explanation: Option<&Explanation>) -> Self {
+        Self::outline_with(run, &run.words(), explanation)
     }
 
-    fn outline_with(run: &RunReport, words: &Words<'_>, story: Option<&Story>) -> Self {
+    fn outline_with(run: &RunReport, words: &Words<'_>, explanation: Option<&Explanation>) -> Self {
         let overview = &run.overview;
         let nodes = overview
             .cluster
@@ -170,16 +170,18 @@ impl Scene {
             group: overview.groups[group].clone(),
         });
         let first_fault = overview.faults.first().map(|fault| fault.from.as_nanos());
-        let focus = story.map(|story| story.at.as_nanos()).or(first_fault).unwrap_or(0);
+        let focus =
+            explanation.map(|explanation| explanation.at.as_nanos()).or(first_fault).unwrap_or(0);
         let index = words.index();
-        let steps = story.iter().flat_map(|story| &story.steps).map(|step| SceneStep {
-            at_ns: step.at.as_nanos(),
-            text: step.sentence(),
-            events: step.events.clone(),
-            lane: step.node.map(NodeId::index),
-            is_wrong: step.is_wrong(),
-        });
-        let violation = explained_violation(run, story);
+        let steps =
+            explanation.iter().flat_map(|explanation| &explanation.steps).map(|step| SceneStep {
+                at_ns: step.at.as_nanos(),
+                text: step.sentence(),
+                events: step.events.clone(),
+                lane: step.node.map(NodeId::index),
+                is_wrong: step.is_wrong(),
+            });
+        let violation = explained_violation(run, explanation);
         let others =
             run.violations.iter().filter(|it| violation.is_none_or(|of| of.checker != it.checker));
         // The name of a recorded failure often contains the patterns that were off.
@@ -188,7 +190,7 @@ impl Scene {
             [] => String::new(),
             off => format!(" without {}", off.join(" and ")),
         };
-        let mistake = story.and_then(Story::first_mistake);
+        let mistake = explanation.and_then(Explanation::first_mistake);
         let select = |class| index.select(Interest::FAULTS.and(class), u64::MAX);
         Self {
             title: format!("{}{without}", run.scenario),
@@ -198,14 +200,18 @@ impl Scene {
             mistake_ns: mistake.map(|step| step.at.as_nanos()),
             verdict: run.verdict,
             expectation: expectation(run),
-            story: steps.collect(),
-            contradiction: story.and_then(Story::remarks).unwrap_or_default(),
-            diagnosis: story.map(|story| story.experiments.clone()).unwrap_or_default(),
-            violation: story.map(|story| story.violation.clone()).unwrap_or_default(),
-            checker: story.map(|story| story.checker.clone()).unwrap_or_default(),
-            is_seen: story.is_some_and(|story| story.is_seen),
+            explanation: steps.collect(),
+            contradiction: explanation.and_then(Explanation::remarks).unwrap_or_default(),
+            diagnosis: explanation
+                .map(|explanation| explanation.experiments.clone())
+                .unwrap_or_default(),
+            violation: explanation
+                .map(|explanation| explanation.violation.clone())
+                .unwrap_or_default(),
+            checker: explanation.map(|explanation| explanation.checker.clone()).unwrap_or_default(),
+            is_seen: explanation.is_some_and(|explanation| explanation.is_seen),
             causes: mistake.iter().flat_map(|step| step.events.iter().rev()).copied().collect(),
-            off: story.map(|story| story.off.clone()).unwrap_or_default(),
+            off: explanation.map(|explanation| explanation.off.clone()).unwrap_or_default(),
             faults: spans::faults(run),
             absences: spans::absences(run),
             views: overview.views.clone(),
@@ -246,13 +252,14 @@ impl Scene {
     }
 }
 
-/// The violation that the story is about.
+/// The violation that the explanation is about.
 fn explained_violation<'a>(
     run: &'a RunReport,
-    story: Option<&Story>,
+    explanation: Option<&Explanation>,
 ) -> Option<&'a ViolationReport> {
     let mut violations = run.conclusive_violations().chain(&run.violations);
-    violations.find(|found| story.is_some_and(|story| story.checker == found.checker))
+    violations
+        .find(|found| explanation.is_some_and(|explanation| explanation.checker == found.checker))
 }
 
 /// The evidence of a violation, each fact with its event. For an operation, that is its last event.

@@ -1,4 +1,4 @@
-//! The report of a shrunk failure: its size before and after, its story, and how to replay it.
+//! The report of a shrunk failure: its size before and after, its explanation, and how to replay it.
 
 use elara_explore::shrink::{Shrunk, Size};
 use serde_json::{Value, json};
@@ -24,10 +24,11 @@ pub fn text(shrunk: &Shrunk, saved: &SavedRecord, style: Style) -> String {
     if style.detail != Detail::Quiet {
         text += &table(shrunk, colors);
         text += &format!("\n{}\n", colors.paint(TextColor::Bold, "What happens"));
-        let story = &shrunk.story;
-        let paragraphs = [&[story.summary(), story.step_lines()].concat(), &story.experiments];
+        let explanation = &shrunk.explanation;
+        let paragraphs =
+            [&[explanation.summary(), explanation.step_lines()].concat(), &explanation.experiments];
         for paragraph in paragraphs.into_iter().filter(|it| !it.is_empty()) {
-            for line in story_text(paragraph, style.width - 2).lines() {
+            for line in explanation_text(paragraph, style.width - 2).lines() {
                 text += &format!("  {line}\n");
             }
             text.push('\n');
@@ -36,13 +37,13 @@ pub fn text(shrunk: &Shrunk, saved: &SavedRecord, style: Style) -> String {
     }
     if !shrunk.harsher.is_empty() {
         text += &format!("{}\n", colors.paint(TextColor::Bold, "Harsher than the original"));
-        for line in story_text(&shrunk.harsher, style.width - 2).lines() {
+        for line in explanation_text(&shrunk.harsher, style.width - 2).lines() {
             text += &format!("  {line}\n");
         }
         text.push('\n');
     }
     if let Some(stop) = &shrunk.report.stopped {
-        text += &story_text(&[stop.to_string()], style.width);
+        text += &explanation_text(&[stop.to_string()], style.width);
     }
     let runs = shrunk.runs;
     let is_random = shrunk.scenario.workload.script.is_none() && shrunk.after.operations > 0;
@@ -65,11 +66,11 @@ pub fn text(shrunk: &Shrunk, saved: &SavedRecord, style: Style) -> String {
     text
 }
 
-/// Wraps a story into lines of at most `width` columns. Each sentence begins a new line.
+/// Wraps an explanation into lines of at most `width` columns. Each sentence begins a new line.
 #[must_use]
-pub fn story_text(story: &[String], width: usize) -> String {
+pub fn explanation_text(explanation: &[String], width: usize) -> String {
     let mut text = String::new();
-    for sentence in story {
+    for sentence in explanation {
         for (index, line) in wrapped(sentence, width - 2).iter().enumerate() {
             text += &format!("{}{line}\n", if index == 0 { "" } else { "  " });
         }
@@ -132,7 +133,7 @@ pub fn json(shrunk: &Shrunk, saved: &SavedRecord) -> String {
         "runs": shrunk.runs,
         "complete": shrunk.complete,
         "digest": shrunk.report.digest,
-        "story": shrunk.story.lines(),
+        "explanation": shrunk.explanation.lines(),
         "finding": shrunk.finding,
         "file": saved.file,
         "wall-ns": saved.wall_ns,
@@ -156,10 +157,10 @@ fn size(size: &Size) -> Value {
 
 #[cfg(test)]
 mod tests {
+    use elara_explanation::Explanation;
     use elara_scenario::Scenario;
     use elara_scenario::systems::SystemChoice;
     use elara_simulation::world::cluster::Cluster;
-    use elara_story::Story;
 
     use super::*;
     use crate::sample;
@@ -177,11 +178,11 @@ mod tests {
         Shrunk {
             scenario: Scenario::new("coast", SystemChoice::named("raft-kv"), cluster),
             report: sample::split_brain(),
-            story: Story {
+            explanation: Explanation {
                 violation: "c0's write of 7 to key 0 was acknowledged, and is lost".into(),
                 checker: "durability".into(),
                 steps: vec![sample::step(1_000_000_000, "n1 is paused for 2s")],
-                ..Story::default()
+                ..Explanation::default()
             },
             finding: None,
             seed: 57,
@@ -197,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn the_report_has_the_sizes_the_story_and_the_replay() {
+    fn the_report_has_the_sizes_the_explanation_and_the_replay() {
         let saved = SavedRecord {
             file: "short.json".into(),
             replay: "elara replay short.json".into(),

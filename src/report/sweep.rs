@@ -1,5 +1,5 @@
 //! The report of a sweep as text: a summary of all runs, and for each cause of failures an example with the command that replays
-//! it. The first line is the verdict. The worst few groups have the steps of their stories.
+//! it. The first line is the verdict. The worst few groups have the steps of their explanations.
 
 pub(crate) mod distributions;
 
@@ -10,7 +10,7 @@ use elara_explore::causes::{CauseReport, SAMPLE_SIZE, group_of, may_belong};
 use elara_explore::failure::Failure;
 use elara_explore::summary::{Stopped, SweepReport};
 
-use crate::shrink::story_text;
+use crate::shrink::explanation_text;
 use crate::text::{
     Detail, Page, Style, TextColor, comma_list, count_of, notices, numbers, one_line, span,
     with_thousands_separators, wrapped,
@@ -215,11 +215,11 @@ fn failures(sweep: &SweepReport, style: Style, page: &mut Page) {
         let such_as = if *runs == 1 { "" } else { "; for example" };
         let (count, needs) = (count_of(*runs, "run"), group.needs());
         page.wrapped_field(name, &format!("{count}{such_as}{needs}: {}", group.headline()));
-        if let [_headline, story @ ..] = &group.story[..]
-            && !story.is_empty()
+        if let [_headline, explanation @ ..] = &group.explanation[..]
+            && !explanation.is_empty()
             && (index < EXPLAINED_MAX || style.detail == Detail::Verbose)
         {
-            for line in story_text(story, page.value_width() - 2).lines() {
+            for line in explanation_text(explanation, page.value_width() - 2).lines() {
                 page.line(&format!("  {line}"));
             }
         } else {

@@ -1,4 +1,4 @@
-//! The report of a run as text, in reading order: the verdict in one sentence, the story, the timeline, and the next command. A
+//! The report of a run as text, in reading order: the verdict in one sentence, the explanation, the timeline, and the next command. A
 //! verbose report also has the scenario, the phases, all counts, and the checkers' own evidence.
 
 mod course;
@@ -11,11 +11,11 @@ mod steps;
 use elara_base::primitives::time::Instant;
 pub(super) use elara_base::words::count_of;
 pub(super) use elara_base::words::with_thousands_separators;
+use elara_explanation::Explanation;
 use elara_explore::account::also_violated;
 use elara_run::report::{Expectation, RunReport, RunVerdict, ViolationReport, ViolationStatus};
-use elara_story::Story;
 
-use crate::shrink::story_text;
+use crate::shrink::explanation_text;
 use crate::{chaos, metrics, timeline};
 
 /// The level of detail.
@@ -23,10 +23,10 @@ use crate::{chaos, metrics, timeline};
 pub enum Detail {
     /// The verdict in one line, and the replay command if it is not as expected.
     Quiet,
-    /// The story.
+    /// The explanation.
     #[default]
     Normal,
-    /// The story, with all events, evidence and counts.
+    /// The explanation, with all events, evidence and counts.
     Verbose,
 }
 
@@ -97,33 +97,43 @@ const NAME_COLUMNS: usize = 12;
 /// The number of rows of a terminal in which a report should fit, unless it is verbose.
 pub const ROWS_MAX: usize = 35;
 
-/// The report of one run, with the story of its violation and the next command if there are any. The first line is the verdict.
+/// The report of one run, with the explanation of its violation and the next command if there are any. The first line is the verdict.
 /// It is not wrapped, so that scripts get all of it.
 #[must_use]
-pub fn render(run: &RunReport, story: Option<&Story>, next: Option<&str>, style: Style) -> String {
-    let Some(variations) = &run.variations else { return of_run(run, story, next, style) };
+pub fn render(
+    run: &RunReport,
+    explanation: Option<&Explanation>,
+    next: Option<&str>,
+    style: Style,
+) -> String {
+    let Some(variations) = &run.variations else { return of_run(run, explanation, next, style) };
     let mut lines = variations.lines();
     lines[0] = style.colors.paint(color(run), &lines[0]);
     let text = lines.join("\n") + "\n";
     if run.as_expected && style.detail != Detail::Verbose {
         return text;
     }
-    text + &of_run(run, story, next, style)
+    text + &of_run(run, explanation, next, style)
 }
 
-fn of_run(run: &RunReport, story: Option<&Story>, next: Option<&str>, style: Style) -> String {
+fn of_run(
+    run: &RunReport,
+    explanation: Option<&Explanation>,
+    next: Option<&str>,
+    style: Style,
+) -> String {
     if style.detail == Detail::Quiet {
-        return quiet(run, story, style.colors);
+        return quiet(run, explanation, style.colors);
     }
-    let head = head(run, story, style);
-    let diagnosis = story.filter(|it| !it.experiments.is_empty());
-    let diagnosis = diagnosis.map(|it| story_text(&it.experiments, style.width) + "\n");
+    let head = head(run, explanation, style);
+    let diagnosis = explanation.filter(|it| !it.experiments.is_empty());
+    let diagnosis = diagnosis.map(|it| explanation_text(&it.experiments, style.width) + "\n");
     let tail = diagnosis.unwrap_or_default() + &tail(run, next, style);
-    let middle = match story {
-        _ if style.detail == Detail::Verbose => everything(run, story, style),
-        Some(story) => {
+    let middle = match explanation {
+        _ if style.detail == Detail::Verbose => everything(run, explanation, style),
+        Some(explanation) => {
             let used = rows(&head, style.width) + rows(&tail, style.width);
-            steps::render(story, ROWS_MAX.saturating_sub(used), style.width)
+            steps::render(explanation, ROWS_MAX.saturating_sub(used), style.width)
         }
         None => course::render(run, style.width),
     };
@@ -148,9 +158,9 @@ pub fn rows(text: &str, width: usize) -> usize {
     text.lines().map(|line| columns(line).div_ceil(width).max(1)).sum()
 }
 
-fn quiet(run: &RunReport, story: Option<&Story>, colors: ColorMode) -> String {
+fn quiet(run: &RunReport, explanation: Option<&Explanation>, colors: ColorMode) -> String {
     let expected = expectation(run);
-    let outcome = match (run.verdict, violation(run, story)) {
+    let outcome = match (run.verdict, violation(run, explanation)) {
         (RunVerdict::Violation, Some((checker, problem))) => {
             format!("violation of {checker}, {expected}: {problem}")
         }
@@ -169,10 +179,14 @@ fn quiet(run: &RunReport, story: Option<&Story>, colors: ColorMode) -> String {
 }
 
 /// The checker and the problem of the violation that the report is about.
-fn violation<'a>(run: &'a RunReport, story: Option<&'a Story>) -> Option<(&'a str, String)> {
-    let from_story = story.map(|story| (&*story.checker, story.violation.clone()));
+fn violation<'a>(
+    run: &'a RunReport,
+    explanation: Option<&'an Explanation>,
+) -> Option<(&'a str, String)> {
+    let from_explanation =
+        explanation.map(|explanation| (&*explanation.checker, explanation.violation.clone()));
     let first = run.conclusive_violations().next();
-    from_story.or_else(|| first.map(|found| (&*found.checker, found.message.clone())))
+    from_explanation.or_else(|| first.map(|found| (&*found.checker, found.message.clone())))
 }
 
 fn first_doubt(run: &RunReport) -> String {
@@ -180,7 +194,7 @@ fn first_doubt(run: &RunReport) -> String {
 }
 
 /// The verdict in one sentence.
-fn answer(run: &RunReport, story: Option<&Story>) -> String {
+fn answer(run: &RunReport, explanation: Option<&Explanation>) -> String {
     let checked = || {
         let operations = match run.operations.total() {
             0 => String::new(),
@@ -188,10 +202,11 @@ fn answer(run: &RunReport, story: Option<&Story>) -> String {
         };
         format!("{} held{operations}", count_of(run.held.len() as u64, "check"))
     };
-    one_line(&match (run.verdict, violation(run, story), &run.overview.expect) {
+    one_line(&match (run.verdict, violation(run, explanation), &run.overview.expect) {
         (RunVerdict::Violation, Some((checker, problem)), _) => {
-            let from_story = story.and_then(|story| story.summary().into_iter().next());
-            from_story.unwrap_or_else(|| format!("Violation: {problem} ({checker})."))
+            let from_explanation =
+                explanation.and_then(|explanation| explanation.summary().into_iter().next());
+            from_explanation.unwrap_or_else(|| format!("Violation: {problem} ({checker})."))
         }
         (RunVerdict::Ok, _, Expectation::Violation(checker)) => {
             format!("Not as expected: no violation of {checker} was found; {}.", checked())
@@ -206,7 +221,7 @@ fn answer(run: &RunReport, story: Option<&Story>) -> String {
 }
 
 /// The verdict, which run it was, and what the first line has no room for.
-fn head(run: &RunReport, story: Option<&Story>, style: Style) -> String {
+fn head(run: &RunReport, explanation: Option<&Explanation>, style: Style) -> String {
     let cluster = &run.overview.cluster;
     let noun = if run.overview.has_servers { "server" } else { "node" };
     let mut parts = vec![run.system.clone(), count_of(cluster.size() as u64, noun)];
@@ -214,8 +229,8 @@ fn head(run: &RunReport, story: Option<&Story>, style: Style) -> String {
     // Reports count from the first start, and the scenario from this time.
     parts.extend(run.setup_ns.map(|end| format!("set-up {}", span(end))));
     parts.extend(run.roles.iter().map(|(role, nodes)| format!("{role} is {}", nodes.join(", "))));
-    // A story names the patterns that were off.
-    if !run.without.is_empty() && story.is_none() {
+    // An explanation names the patterns that were off.
+    if !run.without.is_empty() && explanation.is_none() {
         parts.push(format!("without {}", run.without.join(", ")));
     }
     if run.verdict != RunVerdict::Ok && (run.overview.expect != Expectation::Ok || run.as_expected)
@@ -231,10 +246,13 @@ fn head(run: &RunReport, story: Option<&Story>, style: Style) -> String {
     } else if let Some(stop) = &run.stopped {
         notes.push(format!("Note: {stop}."));
     }
-    if let Some(story) = story {
+    if let Some(explanation) = explanation {
         // The answer has the violation already, unless the run is unknown.
         notes.extend(
-            story.summary().into_iter().skip(usize::from(run.verdict == RunVerdict::Violation)),
+            explanation
+                .summary()
+                .into_iter()
+                .skip(usize::from(run.verdict == RunVerdict::Violation)),
         );
     }
     if run.verdict == RunVerdict::Unknown {
@@ -254,13 +272,13 @@ fn head(run: &RunReport, story: Option<&Story>, style: Style) -> String {
             }
         }
     }
-    notes.extend(violation(run, story).and_then(|(checker, _)| also_violated(run, checker)));
+    notes.extend(violation(run, explanation).and_then(|(checker, _)| also_violated(run, checker)));
     format!(
         "{}\n{}  {}\n{}\n",
-        style.colors.paint(color(run), &answer(run, story)),
+        style.colors.paint(color(run), &answer(run, explanation)),
         style.colors.paint(TextColor::Bold, &run.scenario),
         parts.join(" · "),
-        story_text(&notes, style.width)
+        explanation_text(&notes, style.width)
     )
 }
 
@@ -296,9 +314,10 @@ fn tail(run: &RunReport, next: Option<&str>, style: Style) -> String {
     page.text
 }
 
-/// The whole story, the scenario, and all that happened in each phase.
-fn everything(run: &RunReport, story: Option<&Story>, style: Style) -> String {
-    let mut text = story.map_or_else(String::new, |it| steps::render(it, usize::MAX, style.width));
+/// The whole explanation, the scenario, and all that happened in each phase.
+fn everything(run: &RunReport, explanation: Option<&Explanation>, style: Style) -> String {
+    let mut text =
+        explanation.map_or_else(String::new, |it| steps::render(it, usize::MAX, style.width));
     // A scenario describes the run that it expects, which is not this one.
     let is_ablated = !run.without.is_empty() && !run.as_expected;
     let label = if is_ablated { "The scenario expects this: " } else { "" };

@@ -20,7 +20,7 @@ pub struct RunOptions {
     /// Whether the report keeps the trace. Memory grows with the length of the run.
     pub keep_trace: bool,
     /// Whether the report keeps the trace without the contents of messages and timers. That is faster, and enough
-    /// for a story.
+    /// for an explanation.
     pub keep_events: bool,
     /// Whether the report keeps the operations of the clients.
     pub keep_history: bool,

@@ -3,12 +3,12 @@
 
 use std::time::Duration;
 
+use elara_explanation::Story;
 use elara_report::page::{self, RunPage};
 use elara_report::scene::Scene;
 use elara_run::options::RunOptions;
 use elara_run::report::RunReport;
 use elara_scenario::Scenario;
-use elara_story::Story;
 
 /// The calm part of R1: five nodes, eight clients that ask without a pause, for this many virtual seconds.
 const R1: &str = r#"{

@@ -72,7 +72,7 @@ fn the_same_run_twice_does_not_part() {
 }
 
 #[test]
-fn the_page_has_both_runs_and_their_films() {
+fn the_page_has_both_runs_and_their_animations() {
     let folder = temp_dir::TempDir::new().expect("there is room");
     let path = folder.path().join("page.json");
     let file = path.to_str().expect("it is text");
@@ -81,7 +81,9 @@ fn the_page_has_both_runs_and_their_films() {
         .expect("it is JSON");
     for side in 0..2 {
         assert!(
-            page["runs"][side]["film"]["frames"].as_array().is_some_and(|frames| frames.len() > 1)
+            page["runs"][side]["animation"]["frames"]
+                .as_array()
+                .is_some_and(|frames| frames.len() > 1)
         );
         let digest = &page["runs"][side]["run"]["digest"];
         assert_eq!(digest, &page["compare"]["runs"][side]["report"]["digest"]);

@@ -150,7 +150,7 @@ fn the_commands_of_faults_and_versions_need_trust_and_must_exist() {
 }
 
 #[test]
-fn a_story_names_the_damage_and_shrinking_keeps_the_upgrade_that_matters() {
+fn an_explanation_names_the_damage_and_shrinking_keeps_the_upgrade_that_matters() {
     let upon = json!({ "log": "^bye$", "of": "db2" });
     let place = servers(&json!([
         { "at": "200ms", "damage": { "nodes": "db2", "file": "wal", "how": "zero", "offset": 1 }, "restart": "10ms" },
@@ -163,22 +163,22 @@ fn a_story_names_the_damage_and_shrinking_keeps_the_upgrade_that_matters() {
         !stdout(&place.elara("run s.json --trust")).contains("Not shown"),
         "five faults are few"
     );
-    // The story of a shrunk record has all its faults.
+    // The explanation of a shrunk record has all its faults.
     let digest = &place.document("run s.json --trust --format json").0["digest"];
     let failure = json!({ "checker": "exit", "digest": digest, "elara": "0", "command": "x", "shrunk": true });
     place.write(
         "r.json",
         &place.read("s.json").replacen('{', &format!("{{\"failure\": {failure},"), 1),
     );
-    let story = stdout(&place.elara("replay r.json --trust -v"));
+    let explanation = stdout(&place.elara("replay r.json --trust -v"));
     for sentence in [
         "db2 has 3 bytes of `wal` zeroed, at offset 1",
         "this is right after db2 writes 4 bytes to its disk (wal)",
         "an administrator runs `false` against db1; the administrator's command fails",
         "a restart of db1 in the version `bad` begins; this is right after db2 logs: bye",
     ] {
-        let words = story.split_whitespace().collect::<Vec<_>>().join(" ");
-        assert!(words.contains(sentence), "{sentence}\n{story}");
+        let words = explanation.split_whitespace().collect::<Vec<_>>().join(" ");
+        assert!(words.contains(sentence), "{sentence}\n{explanation}");
     }
     place.elara("shrink s.json --trust --jobs 1 --runs 8 --output small.json");
     assert!(place.read("small.json").contains(r#""version": "bad""#));
@@ -239,12 +239,12 @@ fn a_restored_disk_breaks_an_assumption_of_raft_but_one_damaged_disk_does_not() 
 }
 
 #[test]
-fn the_story_of_a_trigger_on_a_rename_has_both_names() {
+fn the_explanation_of_a_trigger_on_a_rename_has_both_names() {
     let upon = json!({ "file": "state", "operation": "rename", "of": "db1" });
     let place =
         servers(&json!([{ "at": "100ms", "upon": upon, "upgrade": "db1", "version": "bad" }]));
     place.write("db.sh", "sleep 0.5; echo a > draft; mv draft state; exec sleep 100\n");
-    let story = stdout(&place.elara("run s.json --trust -v"));
-    let words = story.split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(words.contains("db1 renames a file (draft to state)"), "{story}");
+    let explanation = stdout(&place.elara("run s.json --trust -v"));
+    let words = explanation.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(words.contains("db1 renames a file (draft to state)"), "{explanation}");
 }

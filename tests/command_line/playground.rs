@@ -23,7 +23,7 @@ fn it_answers_with_the_pages_of_run_and_compare() {
         let response = expect_response(playground.post(&request), "200 OK");
         let pages = [response.lines().last().expect("a body"), &place.read("page.json")]
             .map(|text| text.parse::<Value>().expect("it is JSON"));
-        for part in ["run/digest", "run/replay", "scene", "film", "scenario"] {
+        for part in ["run/digest", "run/replay", "scene", "animation", "scenario"] {
             let [served, written] = pages.each_ref().map(|it| it.pointer(&format!("{run}/{part}")));
             assert!(served.is_some() && served == written, "{want}: {part}");
         }

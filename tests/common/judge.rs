@@ -1,6 +1,6 @@
-//! Checks a story against its trace, as a reader would: it takes the finished sentences, and looks up what they say.
+//! Checks an explanation against its trace, as a reader would: it takes the finished sentences, and looks up what they say.
 //!
-//! It shares no code with the stories. Its searches are slow and plain.
+//! It shares no code with the explanations. Its searches are slow and plain.
 
 mod sentences;
 
@@ -12,8 +12,8 @@ use elara_base::claim::{Claim, Role};
 use elara_base::history::Phase;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::time::Instant;
+use elara_explanation::{Explanation, ExplanationStep, StepSource};
 use elara_run::report::{Event, Fact, NoteKind, RunReport};
-use elara_story::{StepSource, Story, StoryStep};
 
 type Check = Result<(), String>;
 
@@ -21,22 +21,22 @@ fn require(holds: bool, problem: &str) -> Check {
     if holds { Ok(()) } else { Err(problem.to_owned()) }
 }
 
-/// All that is false in a story, or has no proof.
-pub fn problems(story: &Story, run: &RunReport) -> Vec<String> {
-    let steps = story.steps.iter().filter_map(|step| {
+/// All that is false in an explanation, or has no proof.
+pub fn problems(explanation: &Explanation, run: &RunReport) -> Vec<String> {
+    let steps = explanation.steps.iter().filter_map(|step| {
         check_step(step, &step.sentence(), run)
             .err()
             .map(|problem| format!("{problem}: {}", step.sentence()))
     });
-    check_whole(story, run).err().into_iter().chain(steps).collect()
+    check_whole(explanation, run).err().into_iter().chain(steps).collect()
 }
 
-fn check_whole(story: &Story, run: &RunReport) -> Check {
-    require(story.steps.is_sorted_by_key(|step| step.at), "the steps are not in order")?;
-    let Some(violation) = run.violations.iter().find(|it| it.checker == story.checker) else {
-        return require(story.first_mistake().is_none(), "a run that passed has a mistake");
+fn check_whole(explanation: &Explanation, run: &RunReport) -> Check {
+    require(explanation.steps.is_sorted_by_key(|step| step.at), "the steps are not in order")?;
+    let Some(violation) = run.violations.iter().find(|it| it.checker == explanation.checker) else {
+        return require(explanation.first_mistake().is_none(), "a run that passed has a mistake");
     };
-    let text = story.lines().join("\n");
+    let text = explanation.lines().join("\n");
     let is_raw = |word: &str| word.contains("node#") || word.starts_with("0x") && word.len() >= 18;
     require(
         !text.split([' ', '(']).any(is_raw) && !text.contains("request s"),
@@ -47,15 +47,15 @@ fn check_whole(story: &Story, run: &RunReport) -> Check {
         _ => false,
     };
     let Some(named) = run.recording.trace.iter().find(is_invocation) else { return Ok(()) };
-    // Of several anomalies among transactions, the story has the earliest.
+    // Of several anomalies among transactions, the explanation has the earliest.
     let is_transaction = matches!(&named.fact, Fact::History(it) if it.operation.function == "txn");
     require(
-        is_transaction || story.steps.iter().any(|it| it.events.contains(&named.number)),
+        is_transaction || explanation.steps.iter().any(|it| it.events.contains(&named.number)),
         "the named operation is missing",
     )?;
     // "c0 reads 10 from key 0, 353 ms after c1's write of 20 was acknowledged"
     let Some((read, write)) =
-        story.violation.split_once(" after ").filter(|it| it.1.contains("'s write of "))
+        explanation.violation.split_once(" after ").filter(|it| it.1.contains("'s write of "))
     else {
         return Ok(());
     };
@@ -84,7 +84,7 @@ fn check_whole(story: &Story, run: &RunReport) -> Check {
 }
 
 /// Checks that a sentence is true of the events of a step, which must be one of this run.
-pub fn check_step(step: &StoryStep, text: &str, run: &RunReport) -> Check {
+pub fn check_step(step: &ExplanationStep, text: &str, run: &RunReport) -> Check {
     let events: Option<Vec<_>> = step.events.iter().map(|it| run.recording.event(*it)).collect();
     let events = events.ok_or("an event does not exist")?;
     require(

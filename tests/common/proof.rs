@@ -1,4 +1,4 @@
-//! Holds a story to its proof: its operations alone, with the writes that they may have read from,
+//! Holds an explanation to its proof: its operations alone, with the writes that they may have read from,
 //! fail the checker.
 
 use std::collections::BTreeMap;
@@ -7,9 +7,9 @@ use elara_base::history::{HistoryEvent, Phase};
 use elara_checkers::recorded::Settling;
 use elara_checkers::transactions::txn::simplest_anomaly;
 use elara_checkers::{Patience, Verdict};
+use elara_explanation::Explanation;
 use elara_run::report::{Fact, RunReport};
 use elara_scenario::Scenario;
-use elara_story::Story;
 use elara_workloads::STANDARD;
 use elara_workloads::level::{Conditions, Level, Method};
 
@@ -19,8 +19,8 @@ const WRITES: [&str; 9] =
 
 /// The operations of the steps. Other writes lose their answers, so they can only excuse a read.
 /// Only a sum reads from all updates, so those stay as they are.
-fn history_of(story: &Story, run: &RunReport, is_sum: bool) -> Vec<HistoryEvent> {
-    let has_step = |event| story.steps.iter().any(|step| step.events.contains(&event));
+fn history_of(explanation: &Explanation, run: &RunReport, is_sum: bool) -> Vec<HistoryEvent> {
+    let has_step = |event| explanation.steps.iter().any(|step| step.events.contains(&event));
     let lines = run.recording.trace.iter().filter_map(|event| match &event.fact {
         Fact::History(line) => Some((event.number, &**line)),
         _ => None,
@@ -46,17 +46,17 @@ fn history_of(story: &Story, run: &RunReport, is_sum: bool) -> Vec<HistoryEvent>
     history
 }
 
-/// The flaw in the proof of a story, if its checker is one of histories.
-pub fn problem(scenario: &Scenario, run: &RunReport, story: &Story) -> Option<String> {
+/// The flaw in the proof of an explanation, if its checker is one of histories.
+pub fn problem(scenario: &Scenario, run: &RunReport, explanation: &Explanation) -> Option<String> {
     // Without a level, the checker of sessions compares versions instead of values.
     let standard = STANDARD.iter().flat_map(|it| (it.levels)());
     let standard = standard.filter(|it| !matches!(it.method, Method::Session(_)));
     let standard = standard.map(|it| Level { bound: Some(run.overview.staleness), ..it });
     let mut levels = scenario.levels().into_iter().chain(standard);
-    let level = levels.find(|level| level.property.name == story.checker)?;
+    let level = levels.find(|level| level.property.name == explanation.checker)?;
 
     let is_sum = scenario.workload.kind.is_some_and(|it| it.name.ends_with("counter"));
-    let history = history_of(story, run, is_sum);
+    let history = history_of(explanation, run, is_sum);
     let fails = if let Method::Isolation(_, consistency) = level.method {
         matches!(simplest_anomaly(&history, consistency, &|_| 0), Verdict::Violation(_))
     } else {
@@ -65,7 +65,7 @@ pub fn problem(scenario: &Scenario, run: &RunReport, story: &Story) -> Option<St
         matches!(level.check(&history, &conditions)[0].1, Verdict::Violation(_))
     };
 
-    let text = story.lines().join("\n");
+    let text = explanation.lines().join("\n");
     match name_without_step(&text) {
         Some(name) => Some(format!("no step has the name {name}:\n{text}")),
         None => (!fails).then(|| format!("the operations of the steps are no proof:\n{text}")),

@@ -1,17 +1,17 @@
-//! Stories that once said something false. `tests/long/exploring/true_stories.rs` looks for more.
+//! Explanations that once said something false. `tests/long/exploring/true_explanations.rs` looks for more.
 
 use elara_base::claim::Claim;
 use elara_base::node::Node;
 use elara_base::node::context::Context;
 use elara_base::node::disk::OpenMode;
 use elara_base::primitives::ids::{Generation, NodeId};
+use elara_explanation::{Explanation, ExplanationStep, side_by_side};
 use elara_report::compare::{ComparedRun, Comparison, Side};
 use elara_run::options::RunOptions;
 use elara_run::report::RunReport;
 use elara_run::run_on;
 use elara_run::systems::OwnSystem;
 use elara_scenario::Scenario;
-use elara_story::{Story, StoryStep, side_by_side};
 
 use crate::common::judge;
 
@@ -46,10 +46,10 @@ fn runs() -> (Scenario, [RunReport; 2]) {
 #[test]
 fn a_snapshot_neither_ends_a_log_nor_syncs_it() {
     let (scenario, [_, run]) = runs();
-    let story = Story::of_first(&scenario, &run).expect("the write is lost");
-    assert_eq!(judge::problems(&story, &run), [""; 0]);
-    let text = story.lines().join("\n");
-    let mistake = story.first_mistake().map(StoryStep::sentence).unwrap_or_default();
+    let explanation = Explanation::of_first(&scenario, &run).expect("the write is lost");
+    assert_eq!(judge::problems(&explanation, &run), [""; 0]);
+    let text = explanation.lines().join("\n");
+    let mistake = explanation.first_mistake().map(ExplanationStep::sentence).unwrap_or_default();
     assert!(
         mistake.ends_with("through index 2, but had reported it as durable through index 3"),
         "{text}"
@@ -59,9 +59,12 @@ fn a_snapshot_neither_ends_a_log_nor_syncs_it() {
 #[test]
 fn different_elections_at_the_same_time_are_not_one_step() {
     let (scenario, runs) = runs();
-    let stories = side_by_side(runs.each_ref().map(|run| (&scenario, run)));
-    let compared =
-        [0, 1].map(|side| ComparedRun { label: "", run: &runs[side], story: &stories[side] });
+    let explanations = side_by_side(runs.each_ref().map(|run| (&scenario, run)));
+    let compared = [0, 1].map(|side| ComparedRun {
+        label: "",
+        run: &runs[side],
+        explanation: &explanations[side],
+    });
     let steps = Comparison::of(compared).steps;
     let elections =
         steps.iter().filter(|step| step.text.contains("becomes leader of generation 2"));
@@ -72,11 +75,11 @@ fn different_elections_at_the_same_time_are_not_one_step() {
     );
 }
 
-/// The judge of stories can fail: it objects to each of these changes.
+/// The judge of explanations can fail: it objects to each of these changes.
 #[test]
-fn a_false_word_in_a_story_is_noticed() {
+fn a_false_word_in_an_explanation_is_noticed() {
     let (scenario, [_, run]) = runs();
-    let story = Story::of_first(&scenario, &run).expect("the write is lost");
+    let explanation = Explanation::of_first(&scenario, &run).expect("the write is lost");
     let lies = [
         ("appends index 3", "appends index 4"),
         ("writes 10", "writes 20"),
@@ -86,8 +89,8 @@ fn a_false_word_in_a_story_is_noticed() {
         ("n1, n2 and n3 lose", "n1 and n2 lose"),
     ];
     for (truth, lie) in lies {
-        let step = story.steps.iter().find(|step| step.sentence().contains(truth));
-        let step = step.unwrap_or_else(|| panic!("{truth:?} is not in {:#?}", story.lines()));
+        let step = explanation.steps.iter().find(|step| step.sentence().contains(truth));
+        let step = step.unwrap_or_else(|| panic!("{truth:?} is not in {:#?}", explanation.lines()));
         assert!(
             judge::check_step(step, &step.sentence().replace(truth, lie), &run).is_err(),
             "{lie}"
@@ -129,10 +132,10 @@ fn a_vote_that_was_synced_is_not_blamed() {
     let scenario = Scenario::parse("forgetful", text.as_bytes(), &[]).expect("it is right");
     let options = RunOptions { keep_events: true, ..RunOptions::default() };
     let run = run_on(&OwnSystem::new(|_| Forgetful), &scenario, &options).expect("it runs");
-    let story = Story::of_first(&scenario, &run).expect("it votes twice");
-    let text = story.lines().join("\n");
+    let explanation = Explanation::of_first(&scenario, &run).expect("it votes twice");
+    let text = explanation.lines().join("\n");
     assert!(text.contains("n1 loses 1 sector") && !text.contains("synced its vote"), "{text}");
-    let cause = story.first_mistake().map(StoryStep::sentence).unwrap_or_default();
+    let cause = explanation.first_mistake().map(ExplanationStep::sentence).unwrap_or_default();
     assert_eq!(
         cause, "n1 votes for n3 in generation 1, though it had voted for n2 in it",
         "{text}"

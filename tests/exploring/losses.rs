@@ -41,7 +41,7 @@ fn every_command_names_the_missing_sync_and_the_record_has_the_one_loss() {
     let conclusion = format!("{MISSING} {log} before that acknowledgement.");
     assert_eq!(finding["conclusion"], conclusion, "{shrunk:#}");
     assert!(
-        finding["story"][0].to_string().contains("and acknowledged c0's write of 10"),
+        finding["explanation"][0].to_string().contains("and acknowledged c0's write of 10"),
         "{finding:#}"
     );
     assert!(finding["places"][0].to_string().contains("storage/log.rs:"), "{finding:#}");

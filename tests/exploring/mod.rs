@@ -1,4 +1,4 @@
-//! The stories of failures, and crash tests in Rust.
+//! The explanations of failures, and crash tests in Rust.
 
 mod explanations;
 #[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]

@@ -214,7 +214,7 @@ test("a click on a stretch of routine shows its events one by one", async (conte
   assert.ok((await height()) > before + 10 * many, `${many} events`);
 });
 
-test("what is wrong is said twice beside the film, and the checker's evidence only to those who ask", async (context) => {
+test("what is wrong is said twice beside the animation, and the checker's evidence only to those who ask", async (context) => {
   const page = await open(context, "vote");
   await page.keyboard.press("v");
   const count = async (place) => (await page.locator(place).innerText()).split("n1 and n2 both lead generation 1").length - 1;
@@ -227,7 +227,7 @@ test("what is wrong is said twice beside the film, and the checker's evidence on
   assert.match(await current(page), /n3 votes for n1/);
 });
 
-test("what clients saw stands above the story if it proves the violation", async (context) => {
+test("what clients saw stands above the explanation if it proves the violation", async (context) => {
   const top = async (page, text) => (await page.getByRole("heading", { name: text }).boundingBox()).y;
   const reads = await open(context, "reads");
   assert.ok((await top(reads, "What clients saw")) < (await top(reads, "What happened")));
@@ -235,9 +235,9 @@ test("what clients saw stands above the story if it proves the violation", async
   assert.ok((await top(vote, "What clients saw")) > (await top(vote, "What happened")));
 });
 
-test("on a narrow screen a step of the story shows its event and the beginning of its details", async (context) => {
+test("on a narrow screen a step of the explanation shows its event and the beginning of its details", async (context) => {
   const page = await open(context, "vote", 400);
-  await page.locator(".story").getByRole("button", { name: "n3 votes for n1" }).first().click();
+  await page.locator(".explanation").getByRole("button", { name: "n3 votes for n1" }).first().click();
   for (const place of [".row.current", ".details h3"]) {
     const box = await page.locator(place).boundingBox();
     assert.ok(box.y >= 0 && box.y + box.height <= 900, `${place} at ${box.y}`);
@@ -298,7 +298,7 @@ test("nodes, kinds of events and types of messages can be left out", async (cont
   assert.equal(await page.locator(".row", { hasText: "n1 becomes leader" }).count(), 0);
 });
 
-test("a page begins with the film at its end, which plays from its beginning", async (context) => {
+test("a page begins with the animation at its end, which plays from its beginning", async (context) => {
   const page = await open(context, "reads");
   const { y, height } = await page.locator(".player").boundingBox();
   assert.ok(y + height <= 900, "it is on the first screen");
@@ -310,7 +310,7 @@ test("a page begins with the film at its end, which plays from its beginning", a
   assert.equal(await wrong.count(), 0);
 });
 
-test("the switch of a comparison chooses the film and the run below it", async (context) => {
+test("the switch of a comparison chooses the animation and the run below it", async (context) => {
   const page = await open(context, "compare");
   const verdicts = () => Promise.all([page.locator(".player").getAttribute("data-verdict"), page.locator(".verdict strong").innerText()]);
   assert.deepEqual(await verdicts(), ["violation", "violation"]);
@@ -320,7 +320,7 @@ test("the switch of a comparison chooses the film and the run below it", async (
 
 test("a lesson goes step by step, names and opens its messages, and then goes on without its pattern", async (context) => {
   const page = await open(context, "lesson");
-  const [{ captions }, other] = dataOf("lesson").runs.map(({ film }) => film);
+  const [{ captions }, other] = dataOf("lesson").runs.map(({ animation }) => animation);
   const counter = page.locator(".narration b");
   const next = () => page.getByRole("button", { name: "The next step" }).click();
   assert.equal(await counter.innerText(), `1 / ${captions.length}`);
@@ -334,7 +334,7 @@ test("a lesson goes step by step, names and opens its messages, and then goes on
   assert.equal(await page.locator(".player").getAttribute("data-verdict"), "violation");
 });
 
-test("the events follow the time of the film", async (context) => {
+test("the events follow the time of the animation", async (context) => {
   const page = await open(context, "power");
   await page.waitForSelector(".row.current");
   const scrolled = () => page.locator(".picture .scroller").evaluate((scroller) => scroller.scrollTop);

@@ -56,7 +56,7 @@ async function open(context, place = "", width = 1280, { site = address, ...opti
 const settled = (page) => page.waitForSelector("body:not(.running)");
 const verdict = (page) => page.locator("#stage .player").getAttribute("data-verdict");
 const lever = (page) => page.locator("#stage .lever");
-/** Drags the time to a share of the film. */
+/** Drags the time to a share of the animation. */
 const drag = (page, share) => page.locator("#stage .track input").evaluate((slider, share) => {
   slider.value = slider.max * share;
   slider.dispatchEvent(new Event("input"));
@@ -102,7 +102,7 @@ test("a message flies within a second, and the switch answers within another", a
   await page.waitForSelector(".dots circle", { state: "attached" });
   const loaded = await used();
   assert.ok(loaded < 1, `${loaded} s of the thread`);
-  // The film plays on while this test waits for the processor, so it is wound back to find its first message.
+  // The animation plays on while this test waits for the processor, so it is wound back to find its first message.
   const fliesEarly = await page.locator(".track input").evaluate((slider) => {
     for (let ms = 0; ms < 1000; ms += 20) {
       slider.value = ms;
@@ -111,7 +111,7 @@ test("a message flies within a second, and the switch answers within another", a
     }
     return false;
   });
-  assert.ok(fliesEarly, "no message flies in the first second of the film");
+  assert.ok(fliesEarly, "no message flies in the first second of the animation");
   const before = await used();
   await lever(page).evaluate((lever) => lever.click());
   const took = (await used()) - before;
@@ -280,7 +280,7 @@ test("labels have room in each lesson, and random clicks give no error", async (
   assert.deepEqual(problems, []);
 });
 
-test("the switch keeps the time, and a film that is paused stays so", async (context) => {
+test("the switch keeps the time, and an animation that is paused stays so", async (context) => {
   for (const reducedMotion of ["reduce", "no-preference"]) {
     const page = await open(context, "#adopt", 1280, { reducedMotion });
     const seconds = async () => parseFloat(await page.locator("#stage time").innerText());
@@ -331,12 +331,12 @@ test("the book has 30 patterns, and each lesson passes with its pattern and fail
   }
   // The tests in Rust run all of them natively.
   for (const { name, scenario } of file ? written : written.slice(-1)) {
-    const films = await page.evaluate(async (name) => {
+    const animations = await page.evaluate(async (name) => {
       const { runs } = await simulate({ want: "comparison", name });
-      return JSON.stringify(runs.map(({ film }) => film));
+      return JSON.stringify(runs.map(({ animation }) => animation));
     }, scenario);
-    assert.deepEqual(JSON.parse(films).map(({ verdict }) => verdict), ["ok", "violation"], name);
-    assert.doesNotMatch(films, /Some\(|None\b|\.\.=|::/, `${name} shows Rust`);
+    assert.deepEqual(JSON.parse(animations).map(({ verdict }) => verdict), ["ok", "violation"], name);
+    assert.doesNotMatch(animations, /Some\(|None\b|\.\.=|::/, `${name} shows Rust`);
   }
 });
 

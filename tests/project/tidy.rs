@@ -29,7 +29,7 @@ const IMPORTS: &[(&str, &str)] = &[
         "run",
         "primitives book claim history node system trace words world client checkers simulation",
     ),
-    ("story", "primitives claim history trace words world"),
+    ("explanation", "primitives claim history trace words world"),
     ("explore", "primitives command_line history node system trace words world client checkers"),
     ("report", "primitives words"),
 ];
@@ -504,7 +504,7 @@ fn only_ablations_build_parts_that_are_not_the_default() {
 }
 
 /// The folders that explain and show runs, and the files there that read the texts of users or of other tools.
-const EXPLAINING: &[&str] = &["story", "report", "explore/account", "explore/causes"];
+const EXPLAINING: &[&str] = &["explanation", "report", "explore/account", "explore/causes"];
 const PARSING: &[&str] = &["report/markdown", "report/page.rs"];
 
 /// Words of events that only `base/words` may have.
@@ -527,7 +527,7 @@ const EVENT_WORDS: &[&str] = &[
 fn the_selection_of_steps_has_no_words() {
     let mut problems = Vec::new();
     let selecting: Vec<_> =
-        product().into_iter().filter(|(path, _)| is_in(path, "story/selection")).collect();
+        product().into_iter().filter(|(path, _)| is_in(path, "explanation/selection")).collect();
     assert!(selecting.len() > 1, "the module has moved");
     for (path, text) in selecting {
         for (number, line) in code_lines(&text) {

@@ -310,7 +310,7 @@ fn shrinking_takes_nodes_away_that_others_still_believe_in() {
     let scenario = Scenario { checks: Checks::Default, ..believers(7) };
     let options = ShrinkOptions { checker: Some("unsociable".into()), ..ShrinkOptions::default() };
     let shrunk = shrink(&system, &scenario, &options).expect("it fails");
-    assert_eq!(shrunk.after.nodes, 2, "{:?}", shrunk.story);
+    assert_eq!(shrunk.after.nodes, 2, "{:?}", shrunk.explanation);
     assert_eq!(shrunk.report.verdict, RunVerdict::Violation);
 }
 

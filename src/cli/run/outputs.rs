@@ -2,12 +2,12 @@
 
 use std::path::{Path, PathBuf};
 
+use elara_explanation::Explanation;
 use elara_history_check::remarks_of;
 use elara_report::page::RunPage;
 use elara_report::scene::Scene;
 use elara_report::{history, page};
 use elara_run::report::RunReport;
-use elara_story::Story;
 use serde::Serialize;
 
 use crate::arguments::{Format, OutputArguments, TraceFile, TraceFormat};
@@ -43,10 +43,10 @@ pub(super) fn check_writable(
 pub(super) fn write_files(
     job: &Job<'_>,
     report: &RunReport,
-    story: Option<&Story>,
+    explanation: Option<&Explanation>,
     output: &OutputArguments,
 ) -> Result<(), Failure> {
-    write_pictures(job, report, story, output)?;
+    write_pictures(job, report, explanation, output)?;
     if let Some(TraceFile { path, format: TraceFormat::Events(render) }) = &output.trace {
         files::write_atomically(path, &render(report))?;
     }
@@ -70,13 +70,13 @@ pub(super) fn write_files(
 fn write_pictures(
     job: &Job<'_>,
     report: &RunReport,
-    story: Option<&Story>,
+    explanation: Option<&Explanation>,
     output: &OutputArguments,
 ) -> Result<(), Failure> {
     if output.diagram.is_none() && output.report.is_none() {
         return Ok(());
     }
-    let scene = Scene::around(report, story, output.at);
+    let scene = Scene::around(report, explanation, output.at);
     if let Some(path) = &output.diagram {
         files::write_atomically(path, &elara_report::diagram::render(report, &scene))?;
     }
@@ -99,7 +99,7 @@ pub fn has_extension(path: &Path, expected: &str) -> bool {
 
 /// Prints the JSON or XML document.
 pub(super) fn print_document(
-    runs: &[(RunReport, Option<Story>)],
+    runs: &[(RunReport, Option<Explanation>)],
     output: &OutputArguments,
 ) -> Result<(), Failure> {
     match output.format {

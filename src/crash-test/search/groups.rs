@@ -67,7 +67,7 @@ impl KnownMistake {
 
     fn matches(&self, finding: &CrashFinding) -> bool {
         let mut lines = finding.lines(true);
-        let after_complaint = finding.story.len() + 1;
+        let after_complaint = finding.explanation.len() + 1;
         lines.splice(after_complaint..after_complaint, finding.complaint.output.clone());
         self.0.is_match(&format!("{} {}", finding.mistake.name(), lines.join(" ")))
     }

@@ -103,7 +103,7 @@ fn test_points(
     Some((trials.len() as u64, trials.concat()))
 }
 
-/// Begins the story of a second crash with the first one.
+/// Begins the explanation of a second crash with the first one.
 pub(super) fn add_first_crash(
     run: &RecordedCommand<'_>,
     (ChosenCrash { at, loses }, start): (&ChosenCrash, SecondStart),
@@ -122,7 +122,7 @@ pub(super) fn add_first_crash(
         format!("Power failed for the first time, and {lost}")
     };
     let again = if start == SecondStart::Check { "" } else { " Then it ran again." };
-    finding.story.insert(0, format!("The program {after}. {crash}.{again}"));
+    finding.explanation.insert(0, format!("The program {after}. {crash}.{again}"));
     // A second life that repeats a mistake of the first belongs to its group.
     if start == SecondStart::Check {
         finding.signature.insert_str(0, "recovery: ");

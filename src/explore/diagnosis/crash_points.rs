@@ -15,6 +15,7 @@ use elara_crash_test::report::{CrashCase, CrashReport};
 use elara_crash_test::search::{CrashOptions, Explained, visit};
 use elara_crash_test::step::DiskStep;
 use elara_crash_test::subject::Complaint;
+use elara_explanation::Explanation;
 use elara_run::options::RunOptions;
 use elara_run::report::{RunReport, StopCause, ViolationStatus};
 use elara_run::systems::System;
@@ -22,7 +23,6 @@ use elara_run::{expand, run_until, run_valid};
 use elara_scenario::Scenario;
 use elara_simulation::world::fault::{Fault, PowerFailure, ScheduledFault, Target};
 use elara_simulation::world::nemesis::HealScope;
-use elara_story::Story;
 
 use crate::diagnosis::reruns::{Reruns, complaint};
 use crate::diagnosis::steps::{self, ARMING_UNIT, StepMoment};
@@ -251,8 +251,9 @@ fn explain(
     let traced = RunOptions { keep_events: true, ..RunOptions::default() };
     let run: RunReport = subject.reruns.report(&scenario, traced).ok()?;
     let found = run.conclusive_violations().find(|it| it.is_same_failure(failure))?;
-    let story = Story::of(&scenario, &run, found);
-    let message = if story.checker == found.checker { &story.violation } else { &found.message };
+    let explanation = Explanation::of(&scenario, &run, found);
+    let message =
+        if explanation.checker == found.checker { &explanation.violation } else { &found.message };
     diagnosis.finding.complaint = complaint(&run, found, message);
     scenario.about = diagnosis.finding.lines(true).join(" ");
     let name = file_name(&run);
@@ -293,10 +294,13 @@ fn unexplained(
     CrashFinding {
         mistake: if cause.losses.is_empty() { Mistake::NoLoss } else { Mistake::Unexplained },
         signature: format!("{checker}: {conclusion}"),
-        story: [format!("Power failed after step {number}, in which {name} {}.", step.clause())]
-            .into_iter()
-            .chain(needs)
-            .collect(),
+        explanation: [format!(
+            "Power failed after step {number}, in which {name} {}.",
+            step.clause()
+        )]
+        .into_iter()
+        .chain(needs)
+        .collect(),
         likeness: Likeness::default(),
         complaint: Complaint::default(),
         conclusion: conclusion.to_owned(),

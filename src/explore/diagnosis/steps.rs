@@ -10,9 +10,9 @@ use elara_base::trace::index::TracedOperation;
 use elara_base::trace::{Endpoint, Event, Fact};
 use elara_base::words::{Words, operations};
 use elara_crash_test::step::{DiskStep, DiskStepKind};
+use elara_explanation::servers::sent_answer;
 use elara_run::report::{Claim, Reply, RunReport};
 use elara_simulation::world::fault::Trigger;
-use elara_story::servers::sent_answer;
 
 /// A trigger counts from a round time shortly before its step, so that edits of the run before that time seldom move it.
 pub(crate) const ARMING_UNIT: Duration = Duration::from_millis(1);

@@ -9,11 +9,11 @@ use elara_base::primitives::sorted::SortedSet;
 use elara_base::trace::{Event, Fact};
 use elara_base::words::format_duration;
 use elara_base::words::losses::shown_path;
+use elara_explanation::Explanation;
+use elara_explanation::servers::sent_answer;
 use elara_run::options::RunOptions;
 use elara_run::report::RunReport;
 use elara_scenario::Scenario;
-use elara_story::Story;
-use elara_story::servers::sent_answer;
 
 use crate::diagnosis::reruns::Reruns;
 use crate::shrink::explicit::fix_stream_ids;
@@ -27,9 +27,10 @@ pub(super) fn next_durable_file(
     reruns: &Reruns<'_>,
     scenario: &Scenario,
     run: &RunReport,
-    story: &Story,
+    explanation: &Explanation,
 ) -> Option<String> {
-    let (words, missed) = (run.words(), story.missed.filter(|_| scenario.cluster.size() == 1)?);
+    let (words, missed) =
+        (run.words(), explanation.missed.filter(|_| scenario.cluster.size() == 1)?);
     let update = words.index().operation(missed)?;
     let sent = sent_answer(&words, update)?;
     let server = sent.node?;

@@ -1,22 +1,22 @@
-//! Replays a failure with its trace, which its story needs.
+//! Replays a failure with its trace, which its explanation needs.
 
+use elara_explanation::Explanation;
 use elara_run::options::RunOptions;
 use elara_run::report::{RunReport, StopCause};
 use elara_run::run_valid;
 use elara_run::systems::System;
 use elara_scenario::Scenario;
-use elara_story::Story;
 
 use crate::shrink::runner::violation_by;
 use crate::shrink::{ShrinkError, violated_checkers};
 
-/// A failing run, and its story.
+/// A failing run, and its explanation.
 #[derive(Clone, Debug)]
 pub struct ExplainedRun {
     /// The run, with its trace.
     pub report: RunReport,
-    /// Its story.
-    pub story: Story,
+    /// Its explanation.
+    pub explanation: Explanation,
 }
 
 /// Runs a scenario in which this checker finds a violation.
@@ -49,6 +49,6 @@ pub(super) fn explain_run(
             violated: violated_checkers(&report),
         });
     };
-    let story = Story::of(scenario, &report, found);
-    Ok(ExplainedRun { report, story })
+    let explanation = Explanation::of(scenario, &report, found);
+    Ok(ExplainedRun { report, explanation })
 }

@@ -10,12 +10,12 @@ use std::{env, fs, io, process, thread};
 use elara_base::command_line::quoted;
 use elara_base::words::count_of;
 use elara_crash_test::this_test::{command_of_this_test, test_name};
+use elara_explanation::Explanation;
 use elara_run::report::{NodeSymptoms, RunReport};
 use elara_run::systems::System;
 use elara_scenario::Scenario;
 use elara_scenario::fault::format_fault;
 use elara_scenario::systems::is_built_in;
-use elara_story::Story;
 
 use crate::account::{Account, also_violated};
 use crate::failure::{failure_scenario, file_name};
@@ -52,10 +52,10 @@ pub(super) fn report(
 ) -> String {
     run.replay = replay_command(run.seed);
     let (mut lines, saved) = if let Some(shrunk) = try_shrink(system, scenario, &mut run, budget) {
-        let mut story = shrunk.explanation();
-        story.extend(also_violated(&shrunk.report, &shrunk.story.checker));
+        let mut explanation = shrunk.explanation();
+        explanation.extend(also_violated(&shrunk.report, &shrunk.explanation.checker));
         let lines =
-            [shortened(story), shrunk.report.state_lines(), counterexample(&shrunk)].concat();
+            [shortened(explanation), shrunk.report.state_lines(), counterexample(&shrunk)].concat();
         (lines, save(&shrunk.scenario, &shrunk.file_name))
     } else {
         let record = failure_scenario(scenario, &run).expect("the violation was not expected");
@@ -63,7 +63,7 @@ pub(super) fn report(
         let reduced = ReducedRun::of(system, scenario, &run, &|| {
             !may_rerun || start.elapsed() >= budget.time
         });
-        (explanation(system, scenario, &mut run, reduced), save(&record, &file_name(&run)))
+        (explain_run(system, scenario, &mut run, reduced), save(&record, &file_name(&run)))
     };
     lines.extend(run.difference_notice());
     // proptest ends the message with a full stop, so the command must not come last.
@@ -104,17 +104,17 @@ fn try_shrink(
     result.ok()
 }
 
-/// The story of a run that has a violation, and the last words of a node that is broken.
-pub(super) fn explanation(
+/// The explanation of a run that has a violation, and the last words of a node that is broken.
+pub(super) fn explain_run(
     system: &dyn System,
     scenario: &Scenario,
     run: &mut RunReport,
     mut reduced: Option<ReducedRun>,
 ) -> Vec<String> {
     let mut lines = if run.recording.trace.is_empty() {
-        Account::repeating(system, scenario, run, reduced.as_mut()).story
+        Account::repeating(system, scenario, run, reduced.as_mut()).explanation
     } else {
-        Account::of(run, Story::of_first(scenario, run).as_ref()).story
+        Account::of(run, Explanation::of_first(scenario, run).as_ref()).explanation
     };
     // The nodes run the same code, so one is enough. One that has ended has the most to show.
     let shown = reduced.as_ref().map_or(&*run, |reduced| &reduced.run);

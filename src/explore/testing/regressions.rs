@@ -11,7 +11,7 @@ use elara_run::systems::System;
 use elara_run::{RunError, run_on};
 
 use crate::failure::{failure_scenario, variation_file_name};
-use crate::testing::counterexample::{explanation, replay_hint, save};
+use crate::testing::counterexample::{explain_run, replay_hint, save};
 use crate::testing::{expecting_ok, load_for};
 use crate::variations::search;
 
@@ -43,7 +43,7 @@ pub fn record_files(path: &Path) -> io::Result<Vec<PathBuf>> {
 /// run too.
 ///
 /// # Panics
-/// If a run has a violation, with its explanation; a failing variation is saved in `target/elara`.
+/// If a run has a violation, with its explain_run; a failing variation is saved in `target/elara`.
 /// Also if too few variations can be checked, if the nodes are not deterministic, if a file is no
 /// recorded failure of this system, or if the folder has none.
 #[track_caller]
@@ -74,7 +74,7 @@ fn problem(system: &dyn System, file: &str) -> Result<Vec<String>, RunError> {
         return Ok(vec![difference]);
     }
     if run.fails() {
-        let mut lines = explanation(system, scenario, &mut run, None);
+        let mut lines = explain_run(system, scenario, &mut run, None);
         lines.push(format!("Not fixed: the recorded run fails ({})", replay_hint(scenario, file)));
         return Ok(lines);
     }
@@ -86,7 +86,7 @@ fn problem(system: &dyn System, file: &str) -> Result<Vec<String>, RunError> {
         (_, Some((variation, mut run))) => {
             run.replay.clone_from(&failure.command);
             let record = failure_scenario(&variation, &run).expect("the variation has failed");
-            lines.extend(explanation(system, &variation, &mut run, None));
+            lines.extend(explain_run(system, &variation, &mut run, None));
             lines.push(save(&record, &variation_file_name(file.as_ref(), &run)));
         }
     }

@@ -290,17 +290,17 @@ impl Overview<'_> {
         self.canvas.text((x + side, top - 26), ("small bad", 11), anchor, text);
     }
 
-    /// Writes the steps of the story below the picture, and their numbers above it.
+    /// Writes the steps of the explanation below the picture, and their numbers above it.
     fn steps(&mut self, top: i32) {
         let mut free = 0;
-        for (number, step) in self.scene.story.iter().enumerate() {
+        for (number, step) in self.scene.explanation.iter().enumerate() {
             let at = self.x(step.at_ns).max(free);
             if at < WIDTH - EDGE - 8 {
                 badge(&mut self.canvas, (at, top - 12), number + 1, step.is_wrong);
                 free = at + 18;
             }
         }
-        if !self.scene.story.is_empty() {
+        if !self.scene.explanation.is_empty() {
             self.y = steps(self.scene, &mut self.canvas, (WIDTH, self.y + 22)) - 6;
         }
     }

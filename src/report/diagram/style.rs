@@ -2,7 +2,7 @@
 //!
 //! Colours are written out twice, because not every program that draws SVG supports variables.
 
-/// The style sheet. Pages use it for their films.
+/// The style sheet. Pages use it for their animations.
 pub(crate) const STYLE: &str = include_str!("style.css");
 
 /// The hatchings of pauses and of partitions.

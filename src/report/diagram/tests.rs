@@ -3,13 +3,13 @@
 use std::path::Path;
 
 use elara_base::primitives::ids::{Generation, RequestId};
+use elara_explanation::Explanation;
 use elara_explore::shrink::explained::explain;
 use elara_run::options::RunOptions;
 use elara_run::report::{Endpoint, Fact, Phase, Role, RunReport, Value};
 use elara_run::run;
 use elara_run::systems::shipped;
 use elara_scenario::Scenario;
-use elara_story::Story;
 
 use super::*;
 use crate::diagram::canvas::{overlap, width};
@@ -31,7 +31,7 @@ const FAILURES: &[&str] = &[
 /// The maximal size of a picture, in bytes.
 const BYTES_MAX: usize = 60_000;
 
-fn explained(name: &str) -> (RunReport, Story) {
+fn explained(name: &str) -> (RunReport, Explanation) {
     let file = format!("scenarios/without/{name}.json");
     let bytes = std::fs::read(Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(&file))
         .expect("shipped");
@@ -39,7 +39,7 @@ fn explained(name: &str) -> (RunReport, Story) {
     let system = shipped(&scenario.system).expect("it comes with elara");
     let checker = &scenario.failure.as_ref().expect("it records a failure").checker;
     let replay = explain(system, &scenario, checker).expect("it fails");
-    (replay.report, replay.story)
+    (replay.report, replay.explanation)
 }
 
 /// A long run with many clients, a partition, and two leaders.
@@ -95,7 +95,7 @@ fn long(events: u64) -> Scene {
         lanes: nodes.chain(clients).collect(),
         length_ns: length,
         focus_ns: length / 2,
-        story: (0..12).map(step).collect(),
+        explanation: (0..12).map(step).collect(),
         violation: "something is wrong ".repeat(20),
         faults: vec![SceneFault { kind: "partition", to_ns: length, ..SceneFault::default() }],
         roles: vec![role(0, 0), role(3, length / 3)],
@@ -125,10 +125,10 @@ fn check_overview(name: &str, scene: &Scene) {
 fn pictures_are_small_and_the_same_each_time_and_have_every_step() {
     for name in FAILURES {
         let [picture, again] = [(); 2].map(|()| {
-            let (run, story) = explained(name);
-            let picture = render(&run, &Scene::of(&run, Some(&story)));
+            let (run, explanation) = explained(name);
+            let picture = render(&run, &Scene::of(&run, Some(&explanation)));
             assert!(
-                picture.contains(&format!("\"middle\">{}</text>", story.steps.len())),
+                picture.contains(&format!("\"middle\">{}</text>", explanation.steps.len())),
                 "{name}: a step is missing"
             );
             picture
@@ -139,16 +139,16 @@ fn pictures_are_small_and_the_same_each_time_and_have_every_step() {
 }
 
 #[test]
-fn a_picture_marks_no_mistake_if_the_story_has_none() {
-    let (run, mut story) = explained("durable-vote");
-    let is_marked = |story: &Story| {
-        let scene = Scene::of(&run, Some(story));
+fn a_picture_marks_no_mistake_if_the_explanation_has_none() {
+    let (run, mut explanation) = explained("durable-vote");
+    let is_marked = |explanation: &Explanation| {
+        let scene = Scene::of(&run, Some(explanation));
         let overview = overview::draw(&scene).0.into_body();
         [render(&run, &scene).contains("the first mistake is here"), overview.contains(">mistake<")]
     };
-    assert_eq!(is_marked(&story), [true; 2]);
-    story.steps.retain(|step| !step.is_wrong());
-    assert_eq!(is_marked(&story), [false; 2]);
+    assert_eq!(is_marked(&explanation), [true; 2]);
+    explanation.steps.retain(|step| !step.is_wrong());
+    assert_eq!(is_marked(&explanation), [false; 2]);
 }
 
 #[test]

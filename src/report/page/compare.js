@@ -1,4 +1,4 @@
-// The page that compares two runs: their films with a switch, how each run ended, where they diverge, and their stories side by
+// The page that compares two runs: their animations with a switch, how each run ended, where they diverge, and their explanations side by
 // side. Below is the full page of the run that the switch selects.
 
 import { make, moment, sentence, span } from "./dom.js";
@@ -16,7 +16,7 @@ import { runPage } from "./run.js";
 export function comparePage(element, page, hooks, signal) {
   const [first, second] = page.compare.runs;
   // A lesson begins with its pattern at work.
-  const side = hooks.side ?? (page.runs[0].film["is-lesson"] ? 0 : 1);
+  const side = hooks.side ?? (page.runs[0].animation["is-lesson"] ? 0 : 1);
   const full = make("div", { class: "full" });
   let ends = new AbortController();
   signal.addEventListener("abort", () => ends.abort());
@@ -28,10 +28,10 @@ export function comparePage(element, page, hooks, signal) {
     runPage(full, page.runs[side], { ...hooks, hasPlayer: true }, ends.signal);
   };
   if (!hooks.hasPlayer) {
-    const films = page.runs.map(({ film }) => film);
+    const animations = page.runs.map(({ animation }) => animation);
     element.append(
       make("h1", {}, `${sentence(first.label)}, and ${second.label}`),
-      player(films, { labels: [first.label, second.label], side, onSwitch: open }, signal),
+      player(animations, { labels: [first.label, second.label], side, onSwitch: open }, signal),
     );
   }
   element.append(pair(page), make("h2", { class: "closer" }, "The selected run in full"), full);
@@ -56,8 +56,8 @@ function pair({ compare, runs }) {
     : [make("strong", {}, "The two runs are the same"), ": all events and their times."];
   if (divergence) about.push(divergence.cause ? `, until ${divergence.cause}.` : ".");
   const then = (divergence?.then ?? []).map((text) => make("p", { class: "then" }, `Then ${text}.`.replace("….", "…")));
-  const stories = runs.map(({ scene }) => make("ol", {}, ...scene.story.map(line)));
-  const parts = [...heads, make("p", { class: "divergence" }, ...about), ...then, ...stories];
+  const explanations = runs.map(({ scene }) => make("ol", {}, ...scene.explanation.map(line)));
+  const parts = [...heads, make("p", { class: "divergence" }, ...about), ...then, ...explanations];
   return make("section", { class: "pair", "aria-label": "Both runs" }, ...parts);
 }
 

@@ -23,7 +23,7 @@ import { firstWhere } from "./dom.js";
  *   proves?: "named" | "involved" | "evidence", harm?: "lost" | "wrong" | "unanswered" }} Operation
  * @typedef {{ "at-ns": number, text: string, events: number[], "is-wrong"?: boolean }} Step
  * @typedef {{ lanes: { name: string, group?: string }[], "length-ns": number, "focus-ns": number,
- *   "mistake-ns": number | null, expectation: string, story: Step[], contradiction?: string, violation: string,
+ *   "mistake-ns": number | null, expectation: string, explanation: Step[], contradiction?: string, violation: string,
  *   causes: number[], off: string[], faults: Fault[], absences: Absence[], roles: Role[],
  *   operations: Operation[], events: Event[], checker: string, "is-seen": boolean, "around-ns": number,
  *   missing: [number, number][], evidence: [string, number | null][], "also-violated": [number, string][],
@@ -36,7 +36,7 @@ import { firstWhere } from "./dom.js";
  *   events: number, coverage: Record<string, number>, operations: Record<string, number>, messages: Record<string, number>,
  *   notices?: { kind: string, reason: string, count: number, machines: string[] }[],
  *   replay: string }} Report
- * @typedef {{ run: Report, scene: Scene, film: import("./player.js").Film, metrics: string[][], scenario?: string }} RunPage
+ * @typedef {{ run: Report, scene: Scene, animation: import("./player.js").Animation, metrics: string[][], scenario?: string }} RunPage
  * @typedef {{ "at-ns": number, "same-events": number, cause: string, then: [string, string] }} Divergence
  * @typedef {{ label: string, result: string, off: string[], report: Report }} ComparedRun
  * @typedef {{ compare: { runs: ComparedRun[], divergence: Divergence | null }, runs: RunPage[] }} ComparePage
@@ -101,7 +101,7 @@ const SYNCS = new Set(["sync", "sync-directory"]);
  * @param {RunPage} page
  */
 export function knownOf({ run, scene }) {
-  const { events, story, evidence } = scene;
+  const { events, explanation, evidence } = scene;
   const proof = evidence.flatMap(([, event]) => event ?? []);
   const direct = [...new Set([...scene.causes, ...proof])];
   const violation = events.findIndex((event) => event.kind === "violation");
@@ -118,12 +118,12 @@ export function knownOf({ run, scene }) {
     firstWhere(events.length, (index) => events[index]["at-ns"] >= scene["around-ns"]),
   );
   const focus = violation >= 0 ? violation : around;
-  /** The last event of the first mistake, if the story has one. The page opens there. */
+  /** The last event of the first mistake, if the explanation has one. The page opens there. */
   const firstMistake = places.get(scene.causes[0]);
   const opening = scene["around-ns"] !== scene["focus-ns"] ? around : (firstMistake ?? focus);
   const lanes = new Map(scene.lanes.map(({ name }, lane) => [name, lane]));
-  /** The number of the step in the story, from 1, by the number of an event. @type {Map<number, number>} */
-  const steps = new Map(story.flatMap((step, number) => step.events.map((event) => [event, number + 1])));
+  /** The number of the step in the explanation, from 1, by the number of an event. @type {Map<number, number>} */
+  const steps = new Map(explanation.flatMap((step, number) => step.events.map((event) => [event, number + 1])));
 
   /** The indices of the direct causes of an event. @param {number} index */
   const causes = (index) => {
@@ -146,7 +146,7 @@ export function knownOf({ run, scene }) {
   return {
     run,
     scene,
-    story,
+    explanation,
     events,
     places,
     effects,

@@ -31,17 +31,17 @@ function intersect(one, other) {
 }
 
 /**
- * @param {import("./player.js").Film} film
- * @param {{ ms: number, ns: number }} now the time of the film and of the run
+ * @param {import("./player.js").Animation} animation
+ * @param {{ ms: number, ns: number }} now the time of the animation and of the run
  * @param {Box[]} obstacles the nodes and texts of the cluster
  */
-export function drawDots(film, now, obstacles) {
-  const flying = film.flights.filter(({ ms }) => ms[0] <= now.ms && now.ms < ms[1]);
-  const dots = flying.map((flight) => ({ flight, ...dotOf(film, flight, now) }));
+export function drawDots(animation, now, obstacles) {
+  const flying = animation.flights.filter(({ ms }) => ms[0] <= now.ms && now.ms < ms[1]);
+  const dots = flying.map((flight) => ({ flight, ...dotOf(animation, flight, now) }));
   const taken = [...obstacles, ...dots.map(({ x, y }) => boxAround(x, y, 16, 13))];
   const isFree = (/** @type {Box} */ box) =>
     box.x >= 0 && box.x + box.width <= PANEL_WIDTH
-    && box.y >= 0 && box.y + box.height <= film.panels[0].height
+    && box.y >= 0 && box.y + box.height <= animation.panels[0].height
     && !taken.some((other) => intersect(box, other));
   return dots.map(({ flight, x, y, degrees, kind }) => {
     const transform = `translate(${x} ${y}) rotate(${degrees})`;
@@ -70,7 +70,7 @@ function boxAround(x, y, width, height) {
 }
 
 /**
- * @param {import("./player.js").Film} film
+ * @param {import("./player.js").Animation} animation
  * @param {Flight} flight
  * @param {{ ms: number, ns: number }} now
  */

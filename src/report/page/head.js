@@ -1,4 +1,4 @@
-// The parts around the picture: the verdict, the story, the coverage, and the command that repeats the run.
+// The parts around the picture: the verdict, the explanation, the coverage, and the command that repeats the run.
 
 import { counted, grouped, make, moment, sentence, span } from "./dom.js";
 
@@ -62,8 +62,8 @@ export function runHeading({ run, scene }, known, select) {
   const about = [`, ${scene.expectation} · `, make("span", {}, `${run.scenario} · ${run.system} · seed ${run.seed}${without}`)];
   const element = heading(run.verdict, what, about, run.replay);
   if (scene.violation) element.querySelector("h1")?.append(" ", make("span", { class: "checker" }, `(${scene.checker})`));
-  // In the story, this step may be below the visible part of the page.
-  const mistake = known.story.find((step) => step["is-wrong"]);
+  // In the explanation, this step may be below the visible part of the page.
+  const mistake = known.explanation.find((step) => step["is-wrong"]);
   const click = () => select(known.firstMistake ?? known.after(mistake?.["at-ns"] ?? 0));
   const where = mistake && [
     make("strong", {}, `Mistake, at ${moment(mistake["at-ns"])} s: `),
@@ -92,17 +92,17 @@ function checked(run) {
 }
 
 /**
- * The story: numbered steps, other violations, and the evidence. A click on a line selects its event.
+ * The explanation: numbered steps, other violations, and the evidence. A click on a line selects its event.
  * @param {Known} known
  * @param {(index: number) => void} select
  */
-export function story(known, select) {
+export function explanation(known, select) {
   const { scene, run, events, places, violation } = known;
-  const element = make("section", { class: "story", "aria-label": "The story" });
+  const element = make("section", { class: "explanation", "aria-label": "The explanation" });
   /** @param {number} index @param {(string | Node)[]} content */
   const line = (index, ...content) =>
     make("li", {}, make("button", { "data-index": index, click: () => select(index) }, ...content));
-  const steps = known.story.map((step, number) => {
+  const steps = known.explanation.map((step, number) => {
     return line(
       places.get(step.events.at(-1) ?? -1) ?? known.after(step["at-ns"]),
       make("span", { class: step["is-wrong"] ? "step bad" : "step" }, String(number + 1)),

@@ -5,13 +5,13 @@ import { make } from "./dom.js";
 import { PANEL_WIDTH } from "./dots.js";
 import { fieldTable, fieldsAfter } from "./state.js";
 
-/** @typedef {import("./player.js").Film} Film */
+/** @typedef {import("./player.js").Animation} Animation */
 /** @typedef {import("./player.js").Spot} Spot */
 /** @typedef {string | Record<string, unknown>} Action as in `src/explore/branch.rs` */
 /** @typedef {{ node?: string, message?: number }} Selected a node's name, or a message's event */
 /**
  * @typedef {object} Inspection
- * @property {Film} film
+ * @property {Animation} animation
  * @property {number} ns the time of the run
  * @property {number} frame
  * @property {number} since the changes after this frame are highlighted
@@ -22,27 +22,27 @@ import { fieldTable, fieldsAfter } from "./state.js";
 
 /** @template {import("./player.js").TimeSpan} T @param {T[]} spans @param {number} ns */
 const activeAt = (spans, ns) => spans.filter((span) => span["from-ns"] <= ns && ns < span["to-ns"]);
-/** @param {Film} film */
-const nodesOf = (film) => film.places.filter((place) => place["is-node"]);
+/** @param {Animation} animation */
+const nodesOf = (animation) => animation.places.filter((place) => place["is-node"]);
 /** @param {Spot[][]} sides */
 const namesOf = (sides) => sides.map((side) => side.map(({ name }) => name));
 
 /** @param {Inspection} inspection @param {Spot} node */
-function absenceOf({ film, ns }, node) {
-  return activeAt(film.absences, ns).find(({ lane }) => lane === node.lane);
+function absenceOf({ animation, ns }, node) {
+  return activeAt(animation.absences, ns).find(({ lane }) => lane === node.lane);
 }
 
 /** For each link between two sides, whether it is cut. @param {Inspection} now @param {Spot[][]} sides */
-function linksCut({ film, ns }, [one, other]) {
-  const cut = activeAt(film.cuts, ns).flatMap(({ links }) => links);
+function linksCut({ animation, ns }, [one, other]) {
+  const cut = activeAt(animation.cuts, ns).flatMap(({ links }) => links);
   return one.flatMap((from) =>
     other.map((to) => cut.some((ends) => ends.includes(from.lane) && ends.includes(to.lane))));
 }
 
 /** The nodes, the links within a region or between regions, and the plug. @param {Inspection} now */
 export function clusterButtons(now) {
-  const { film, selected, select, act } = now;
-  const [nodes, height] = [nodesOf(film), film.panels[0].height];
+  const { animation, selected, select, act } = now;
+  const [nodes, height] = [nodesOf(animation), animation.panels[0].height];
   /** @param {number} x @param {number} y */
   const place = (x, y) => `left: ${(x / PANEL_WIDTH) * 100}%; top: ${(y / height) * 100}%`;
   /** @param {string} label @param {import("./dom.js").Attributes} attributes */
@@ -83,9 +83,9 @@ export function clusterButtons(now) {
 
 /** The heading, the actions and the fields of the selection. @param {Inspection} now */
 export function inspect(now) {
-  const { film, selected, select, act } = now;
-  const node = nodesOf(film).find(({ name }) => name === selected.node);
-  const flight = film.flights.find(({ event }) => event === selected.message);
+  const { animation, selected, select, act } = now;
+  const node = nodesOf(animation).find(({ name }) => name === selected.node);
+  const flight = animation.flights.find(({ event }) => event === selected.message);
   const view = node ? nodeView(now, node) : flight && messageView(now, flight);
   if (!view) return [[], [], []];
   const close = { type: "button", "aria-label": "Close", click: () => select({}) };
@@ -96,9 +96,9 @@ export function inspect(now) {
 
 /** @param {Inspection} now @param {Spot} node */
 function nodeView(now, node) {
-  const [{ film, ns }, { name }, absence] = [now, node, absenceOf(now, node)];
+  const [{ animation, ns }, { name }, absence] = [now, node, absenceOf(now, node)];
   const isDown = absence && !absence["is-pause"];
-  const sides = [[node], nodesOf(film).filter((other) => other !== node)];
+  const sides = [[node], nodesOf(animation).filter((other) => other !== node)];
   /** @type {Record<string, Action>} */
   const actions = isDown ? { Restart: { restart: name } } : {
     Crash: { crash: name },
@@ -109,16 +109,16 @@ function nodeView(now, node) {
   if (linksCut(now, sides).includes(true)) actions.Reconnect = { heal: namesOf(sides) };
   Object.assign(actions, { "Send a read": { read: name }, "Send a write": { write: name } });
 
-  const roles = activeAt(film.roles, ns).filter(({ lane }) => lane === node.lane);
+  const roles = activeAt(animation.roles, ns).filter(({ lane }) => lane === node.lane);
   const status = [...(absence ? ["paused"] : []), ...roles.map(({ text }) => text)].join("; ");
   const heading = `${name}: ${isDown ? `down (${absence.text})` : status || "running"}`;
-  const changes = film.states.filter(({ lane }) => lane === node.lane);
+  const changes = animation.states.filter(({ lane }) => lane === node.lane);
   const fields = fieldsAfter(changes, now.frame, now.since);
   // Many variables are of other roles, and empty.
   const used = fields.rows.filter(([path, value]) => value || fields.earlier.get(path));
   if (used.length > 0) fields.rows = used;
   const hasState = changes.some(({ event }) => event <= now.frame)
-    && ns < (film["states-end-ns"] ?? Infinity);
+    && ns < (animation["states-end-ns"] ?? Infinity);
   const content = isDown ? make("p", {}, "Its memory is gone. Only its disk is left.")
     : hasState ? fieldTable(fields)
     : make("p", {}, "No state is recorded for this moment.");
@@ -126,8 +126,8 @@ function nodeView(now, node) {
 }
 
 /** @param {Inspection} now @param {import("./player.js").Flight} flight */
-function messageView({ film, ns }, flight) {
-  const [from, to] = [film.places[flight.from].name, film.places[flight.to].name];
+function messageView({ animation, ns }, flight) {
+  const [from, to] = [animation.places[flight.from].name, animation.places[flight.to].name];
   const [sent, ended] = flight["in-flight-ns"];
   const fate = flight["is-lost"] ? "lost" : "delivered";
   const status = ns < sent ? "not sent yet" : ns < ended ? "in flight" : fate;

@@ -6,13 +6,13 @@
 //
 // - `element` gets the page as its content. Its document needs `style.css`, whose rules all apply to the class `elara`.
 //   `show` sets this class.
-// - `data` is what `page.rs` embeds: `{ run, scene, film, scenario }` for a run, `{ sweep, examples }` for a sweep with a
+// - `data` is what `page.rs` embeds: `{ run, scene, animation, scenario }` for a run, `{ sweep, examples }` for a sweep with a
 //   run of each cause, `{ compare, runs }` for two runs, `{ check, operations }` for a recorded history. Without
 //   `scenario`, the page does not show the scenario file.
 // - `hooks` is optional, and so is each hook:
 //   `onEvent(event)` returns the buttons for the details of this event, as `[{ label, act }]`. An event has its words
 //   and the fields that `--trace` writes, for example `{ event: 17, kind: "sent", from: "e1", to: "w1", number: 3, ... }`.
-//   `hasPlayer` says that the caller plays the film itself, and `side` which of two runs it has selected.
+//   `hasPlayer` says that the caller plays the animation itself, and `side` which of two runs it has selected.
 //
 // These files are ES modules, so a server and the type checker can use them directly. For a page in one file, `page.rs` joins
 // them to one script. So top-level names must be unique across all modules, and imports must not rename anything.

@@ -268,8 +268,8 @@ export function picture(known, view, actions) {
         },
         make("time", { style: `width:${shape.time - 8}px` }, time === before ? "" : time),
       );
-      const isWrong = step !== undefined && known.story[step - 1]["is-wrong"];
-      const badge = { class: isWrong ? "step bad" : "step", title: `Step ${step} of the story` };
+      const isWrong = step !== undefined && known.explanation[step - 1]["is-wrong"];
+      const badge = { class: isWrong ? "step bad" : "step", title: `Step ${step} of the explanation` };
       if (step !== undefined) row.append(make("span", badge, String(step)));
       const words = [make("b", {}, event.subject ?? event.on ?? ""), ` ${event.clause} `, make("small", {}, more)];
       row.append(make("span", { class: "words", title: more ? `${said(event)}: ${more}` : said(event) }, ...words));

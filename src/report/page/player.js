@@ -1,5 +1,5 @@
-// The player of films. `film.rs` has laid out every frame; the player exchanges the shapes, and moves the dots of messages.
-// With two films it has a switch, which keeps the time of the run.
+// The player of animations. `animation.rs` has laid out every frame; the player exchanges the shapes, and moves the dots of messages.
+// With two animations it has a switch, which keeps the time of the run.
 
 import { draw, firstWhere, make, moment, sentence } from "./dom.js";
 import { PANEL_WIDTH, drawDots } from "./dots.js";
@@ -16,14 +16,14 @@ import { clusterButtons, inspect } from "./inspector.js";
  *   states: import("./data.js").StateChange[], "states-end-ns": number | null,
  *   roles: (TimeSpan & { lane: number, text: string })[],
  *   absences: (TimeSpan & { lane: number, text: string, "is-pause": boolean })[],
- *   cuts: (TimeSpan & { links: number[][] })[] }} Film
+ *   cuts: (TimeSpan & { links: number[][] })[] }} Animation
  * @typedef {{ from: number, to: number, ms: number[], ns: number[] | null, "is-lost": boolean,
  *   label: string, event: number, number: number, "in-flight-ns": number[], name: string,
  *   fields: [string, string][] }} Flight
  * @typedef {{ speed: number, selected: import("./inspector.js").Selected }} Choices
  * @typedef {object} PlayerOptions
- * @property {[string, string]} [labels] the names of two films
- * @property {number} [side] the film that is shown first
+ * @property {[string, string]} [labels] the names of two animations
+ * @property {number} [side] the animation that is shown first
  * @property {number} [from] the time of the run at which it begins to play; without it, the last
  *   frame is shown
  * @property {Choices} [choices] those of the reader, which the next player can take over
@@ -76,14 +76,14 @@ function updateChildren(parent, children) {
 }
 
 /**
- * @param {Film[]} films one, or the two of a comparison
+ * @param {Animation[]} animations one, or the two of a comparison
  * @param {PlayerOptions} options
  * @param {AbortSignal} signal stops it
  */
-export function player(films, options, signal) {
+export function player(animations, options, signal) {
   const start = matchMedia("(prefers-reduced-motion: reduce)").matches ? undefined : options.from;
-  let side = options.side ?? films.length - 1;
-  let [film, at, isPlaying, request] = [films[side], 0, false, 0];
+  let side = options.side ?? animations.length - 1;
+  let [animation, at, isPlaying, request] = [animations[side], 0, false, 0];
   const choices = options.choices ?? { speed: 1, selected: {} };
   /** The drawing of each panel. @type {SVGSVGElement[]} */
   let views = [];
@@ -92,12 +92,12 @@ export function player(films, options, signal) {
   let drawnFrame = -1;
   /** The parts of the cluster that no label may hide. @type {import("./dots.js").Box[]} */
   let obstacles = [];
-  const length = () => film.frames[film.frames.length - 1].ms;
-  const frame = () => Math.max(0, firstWhere(film.frames.length, (it) => film.frames[it].ms > at) - 1);
-  /** Converts between the film's time and the run's. @param {"ms" | "ns"} from @param {"ms" | "ns"} to @param {number} time */
+  const length = () => animation.frames[animation.frames.length - 1].ms;
+  const frame = () => Math.max(0, firstWhere(animation.frames.length, (it) => animation.frames[it].ms > at) - 1);
+  /** Converts between the animation's time and the run's. @param {"ms" | "ns"} from @param {"ms" | "ns"} to @param {number} time */
   const converted = (from, to, time) => {
-    const index = firstWhere(film.frames.length, (it) => film.frames[it][from] >= time);
-    const [before, next] = [film.frames[index - 1], film.frames[index]];
+    const index = firstWhere(animation.frames.length, (it) => animation.frames[it][from] >= time);
+    const [before, next] = [animation.frames[index - 1], animation.frames[index]];
     if (!before || !next) return (next ?? before)[to];
     return Math.round(before[to] + ((next[to] - before[to]) * (time - before[from])) / (next[from] - before[from]));
   };
@@ -126,17 +126,17 @@ export function player(films, options, signal) {
   const slider = make("input", { type: "range", step: "any", "aria-label": "Time", input: () => seek(Number(slider.value)) });
 
   const captionNow = () =>
-    film.captions.findLast((caption) => caption.frame <= frame() || caption["sets-scene"]);
+    animation.captions.findLast((caption) => caption.frame <= frame() || caption["sets-scene"]);
 
-  /** The end of the previous step. The film rests on a caption for two frames. */
+  /** The end of the previous step. The animation rests on a caption for two frames. */
   const stepStart = () => {
-    const isResting = film.captions.some((caption) => caption.frame === frame() - 1);
+    const isResting = animation.captions.some((caption) => caption.frame === frame() - 1);
     return stops.findLast((stop) => stop < frame() - Number(isResting)) ?? 0;
   };
 
   function paintPanels() {
     drawnFrame = frame();
-    for (const [index, panel] of film.panels.entries()) {
+    for (const [index, panel] of animation.panels.entries()) {
       const shapes = shapesAt(panel, drawnFrame);
       views[index].innerHTML = shapes.join("");
       areNew(shapes, shapesAt(panel, stepStart())).forEach((isNew, position) =>
@@ -150,7 +150,7 @@ export function player(films, options, signal) {
   function paintSelection() {
     const [{ onAction }, { selected }, now] = [options, choices, () => converted("ms", "ns", at)];
     /** @type {import("./inspector.js").Inspection} */
-    const inspection = { film, ns: now(), frame: frame(), since: stepStart(), selected, select };
+    const inspection = { animation, ns: now(), frame: frame(), since: stepStart(), selected, select };
     inspection.act = onAction && ((action) => {
       play(false);
       onAction(action, now());
@@ -173,17 +173,17 @@ export function player(films, options, signal) {
     if (drawnFrame !== frame()) paintPanels();
     paintSelection();
     const latest = captionNow();
-    const said = film.captions.filter((it) => it.frame === latest?.frame).slice(-3);
+    const said = animation.captions.filter((it) => it.frame === latest?.frame).slice(-3);
     const text = said.map((it) => sentence(it.text).replace(/[^?]$/, "$&.")).join(" ");
     if (caption.textContent !== text) caption.textContent = text;
     caption.classList.toggle("is-wrong", said.some((it) => it["is-wrong"]));
     slider.value = String(at);
     slider.ariaValueText = clock.textContent = `${moment(converted("ms", "ns", at))} s`;
-    const number = film["is-lesson"] && latest ? film.captions.indexOf(latest) + 1 : 0;
-    counter.textContent = number > 0 ? `${number} / ${film.captions.length}` : "";
-    sequel.hidden = !(options.labels && side === 0 && number === film.captions.length);
+    const number = animation["is-lesson"] && latest ? animation.captions.indexOf(latest) + 1 : 0;
+    counter.textContent = number > 0 ? `${number} / ${animation.captions.length}` : "";
+    sequel.hidden = !(options.labels && side === 0 && number === animation.captions.length);
     const now = { ms: at, ns: converted("ms", "ns", at) };
-    dots.replaceChildren(...(at < length() ? drawDots(film, now, obstacles) : []));
+    dots.replaceChildren(...(at < length() ? drawDots(animation, now, obstacles) : []));
   }
 
   /** A moving dot is replaced before a click on it could end. @param {Event} event */
@@ -221,7 +221,7 @@ export function player(films, options, signal) {
     isPlaying = is;
     toggle.title = toggle.ariaLabel = is ? "Pause" : "Play";
     toggle.querySelector("path")?.setAttribute("d", is ? "M3 2h4v12H3zM9 2h4v12H9z" : "M4 2l10 6-10 6z");
-    // A screen reader cannot keep up with the captions of a running film.
+    // A screen reader cannot keep up with the captions of a running animation.
     caption.ariaLive = is ? "off" : "polite";
     if (is && at >= length()) at = 0;
     let before = performance.now();
@@ -247,28 +247,28 @@ export function player(films, options, signal) {
   /** @param {1 | -1} direction */
   function step(direction) {
     const next = stops.find((stop) => stop > frame()) ?? frame();
-    seek(film.frames[direction > 0 ? next : stepStart()].ms);
+    seek(animation.frames[direction > 0 ? next : stepStart()].ms);
   }
 
-  /** Shows the film of the current side. @param {number | undefined} ns the time of the run; without it, the end */
+  /** Shows the animation of the current side. @param {number | undefined} ns the time of the run; without it, the end */
   function load(ns, plays = true) {
-    film = films[side];
+    animation = animations[side];
     // A step of a lesson is a caption. Otherwise each change is one too.
-    const changes = film["is-lesson"] ? [] : film.panels.flatMap((panel) => panel.changes);
-    stops = [...changes.map(([frame]) => frame), ...film.captions.map(({ frame }) => frame)];
+    const changes = animation["is-lesson"] ? [] : animation.panels.flatMap((panel) => panel.changes);
+    stops = [...changes.map(([frame]) => frame), ...animation.captions.map(({ frame }) => frame)];
     stops.sort((one, other) => one - other);
     drawnFrame = -1;
     // Another run numbers its events differently.
     delete choices.selected.message;
-    views = film.panels.map(({ height }) => draw("svg", { viewBox: `0 0 ${PANEL_WIDTH} ${height}` }));
-    const panels = film.panels.map(({ name }, index) =>
+    views = animation.panels.map(({ height }) => draw("svg", { viewBox: `0 0 ${PANEL_WIDTH} ${height}` }));
+    const panels = animation.panels.map(({ name }, index) =>
       make("div", { class: "panel", "data-name": name }, views[index]));
     const [cluster, ...others] = panels;
-    dots.setAttribute("viewBox", `0 0 ${PANEL_WIDTH} ${film.panels[0].height}`);
+    dots.setAttribute("viewBox", `0 0 ${PANEL_WIDTH} ${animation.panels[0].height}`);
     cluster.append(dots, targets);
     // The storage of a single node has the right column to itself.
-    const isSingle = film.places.filter((place) => place["is-node"]).length === 1;
-    const hasFiles = film.panels.some(({ name }) => name === "files");
+    const isSingle = animation.places.filter((place) => place["is-node"]).length === 1;
+    const hasFiles = animation.panels.some(({ name }) => name === "files");
     const left = isSingle && hasFiles ? ["messages", "answers"] : ["messages"];
     const isLeft = (/** @type {HTMLElement} */ panel) => left.includes(panel.dataset.name ?? "");
     element.classList.toggle("single-node", isSingle);
@@ -281,22 +281,22 @@ export function player(films, options, signal) {
     const mark = (kind, title, from, to = from) =>
       make("i", { class: kind, title, style: `left: ${(from / length()) * 100}%; width: ${((to - from) / length()) * 100}%` });
     marks.replaceChildren(
-      ...film.faults.map(([from, to, kind]) => mark("of-fault", kind, from, to)),
-      ...film.captions.map((it) => mark(it["is-wrong"] ? "is-wrong" : "", it.text, film.frames[it.frame].ms)),
+      ...animation.faults.map(([from, to, kind]) => mark("of-fault", kind, from, to)),
+      ...animation.captions.map((it) => mark(it["is-wrong"] ? "is-wrong" : "", it.text, animation.frames[it.frame].ms)),
     );
     slider.max = String(length());
-    element.dataset.verdict = film.verdict;
+    element.dataset.verdict = animation.verdict;
     at = ns === undefined ? length() : converted("ns", "ms", ns);
     play(plays && at < length());
     paint();
   }
 
-  /** Shows the other film. */
+  /** Shows the other animation. */
   function flip() {
-    const ns = at < length() && !film["is-lesson"] ? converted("ms", "ns", at) : undefined;
+    const ns = at < length() && !animation["is-lesson"] ? converted("ms", "ns", at) : undefined;
     side = 1 - side;
-    // A lesson begins again. So does a film that has ended, if it has played by itself before.
-    if (ns === undefined) load(start === undefined && !film["is-lesson"] ? undefined : 0, start !== undefined);
+    // A lesson begins again. So does an animation that has ended, if it has played by itself before.
+    if (ns === undefined) load(start === undefined && !animation["is-lesson"] ? undefined : 0, start !== undefined);
     else load(ns, isPlaying);
     options.onSwitch?.(side);
   }
@@ -323,7 +323,7 @@ export function player(films, options, signal) {
   signal.addEventListener("abort", () => play(false));
   document.addEventListener("keydown", onKey, { signal, capture: true });
   // A lesson is read from its beginning.
-  load(options.from || (start ?? (film["is-lesson"] ? 0 : undefined)), start !== undefined);
+  load(options.from || (start ?? (animation["is-lesson"] ? 0 : undefined)), start !== undefined);
   // Shapes can be measured only when the caller has put them into the page.
   queueMicrotask(() => {
     paintPanels();

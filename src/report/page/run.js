@@ -1,11 +1,11 @@
-// The page of a run. Its film is at the top; below it, side by side, are the story, the picture, and the details of the
+// The page of a run. Its animation is at the top; below it, side by side, are the explanation, the picture, and the details of the
 // current event.
 
 import { counted, make, moment } from "./dom.js";
 import { knownOf } from "./data.js";
 import { details } from "./details.js";
 import { filter, offAtFirst } from "./filter.js";
-import { copied, coverage, metricsTable, noticed, part, plotImage, runFigures, runHeading, story } from "./head.js";
+import { copied, coverage, metricsTable, noticed, part, plotImage, runFigures, runHeading, explanation } from "./head.js";
 import { help } from "./help.js";
 import { historyView, keyWord, runBars } from "./history.js";
 import { ZOOM_MIN } from "./layout.js";
@@ -72,7 +72,7 @@ export function runPage(element, page, hooks, signal) {
     // If the details are below the picture, their beginning must be visible too.
     middle.scrollIntoView({ block: aside.offsetLeft === middle.offsetLeft ? "start" : "nearest" });
   };
-  const steps = story(known, show);
+  const steps = explanation(known, show);
   const aside = make("aside", { class: "details", "aria-label": "The current event", "aria-live": "polite" });
 
   /** Zooms until the change is visible, or to the limit. @param {number} factor */
@@ -183,7 +183,7 @@ export function runPage(element, page, hooks, signal) {
   const missing = marks.length > 0 ? [make("p", {}, `Never reached: ${marks.join(", ")}.`)] : [];
   element.append(
     runHeading(page, known, show),
-    ...(hooks.hasPlayer ? [] : [player([page.film], { onSeek }, signal)]),
+    ...(hooks.hasPlayer ? [] : [player([page.animation], { onSeek }, signal)]),
     ...(isOfClients ? [seen] : []),
     make("main", {}, steps, middle, aside),
     ...(isOfClients ? [] : [seen]),

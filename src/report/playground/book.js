@@ -1,4 +1,4 @@
-// The book: its contents, and the text around the film of a lesson.
+// The book: its contents, and the text around the animation of a lesson.
 
 import { make } from "../page/dom.js";
 import { marked } from "../page/head.js";

@@ -1,7 +1,7 @@
-// The playground: a visitor changes the scenario, elara runs it, and the film follows.
+// The playground: a visitor changes the scenario, elara runs it, and the animation follows.
 //
 // The address holds the scenario. So the browser's way back undoes a change, and a copied address shows the same run. If it names
-// a lesson, the same scenario runs with the pattern and without it, and the switch chooses between the two films.
+// a lesson, the same scenario runs with the pattern and without it, and the switch chooses between the two animations.
 
 import { make } from "../page/dom.js";
 import { show } from "../page/main.js";
@@ -46,7 +46,7 @@ let running = new AbortController();
 const choices = { speed: 1, selected: {} };
 /** The timer that removes the notice. */
 let notice = 0;
-/** The films on the stage: the digests of their runs, and what stops them. */
+/** The animations on the stage: the digests of their runs, and what stops them. */
 let staged = { digests: "", ends: new AbortController() };
 
 /**
@@ -54,7 +54,7 @@ let staged = { digests: "", ends: new AbortController() };
  *
  * @param {Place} place
  * @param {{ set?: string[], keep?: boolean, from?: number }} [how] options that change the scenario; whether the
- *   address follows; the time from which the film plays
+ *   address follows; the time from which the animation plays
  */
 async function go({ name, text, side }, { set = [], keep = true, from = 0 } = {}) {
   running.abort();
@@ -87,7 +87,7 @@ async function go({ name, text, side }, { set = [], keep = true, from = 0 } = {}
   if (signal.aborted) return;
   editor.show(text ?? data.scenario ?? "");
   introduce(lesson, catalog);
-  stage(runs.map(({ film }) => film), runs.map(({ run }) => run.digest + text), from);
+  stage(runs.map(({ animation }) => animation), runs.map(({ run }) => run.digest + text), from);
   controls();
   redraw();
   tell(set.length > 0 ? difference(before, selected()?.run.verdict ?? "") : "");
@@ -108,21 +108,21 @@ function settle() {
 
 /** The side of a lesson that is shown. It opens with its pattern at work. */
 const sideNow = () => current.side ?? 0;
-/** The run that the film shows. */
+/** The run that the animation shows. */
 const selected = () => current.runs?.[current.runs.length > 1 ? sideNow() : 0];
 
 /**
- * Plays films, unless they are playing already.
+ * Plays animations, unless they are playing already.
  *
- * @param {import("../page/player.js").Film[]} films
+ * @param {import("../page/player.js").Animation[]} animations
  * @param {string[]} digests those of the runs, with the text of their scenario
  * @param {number} from
  */
-function stage(films, digests, from) {
+function stage(animations, digests, from) {
   if (staged.digests === `${current.name} ${sideNow()} ${digests}`) return;
   staged.ends.abort();
   staged.digests = "";
-  if (films.length === 0) return byId("stage").replaceChildren();
+  if (animations.length === 0) return byId("stage").replaceChildren();
   const mark = () => (staged.digests = `${current.name} ${sideNow()} ${digests}`);
   staged.ends = new AbortController();
   const subject = lessons.get(current.name)?.subject;
@@ -139,11 +139,11 @@ function stage(films, digests, from) {
     const label = `Back to the ${subject ? "lesson" : "scenario"}`;
     options.exit = make("button", { type: "button", click: startOver }, label);
   }
-  if (films.length > 1) Object.assign(options, { labels: [`with ${subject}`, `without ${subject}`], side: sideNow() });
+  if (animations.length > 1) Object.assign(options, { labels: [`with ${subject}`, `without ${subject}`], side: sideNow() });
   // The keyboard stays on the button that has made the change, or on the one in its place.
   const focusable = () => [...byId("stage").querySelectorAll(".player, .panels button")];
   const focused = focusable().indexOf(document.activeElement);
-  byId("stage").replaceChildren(player(films, options, staged.ends.signal));
+  byId("stage").replaceChildren(player(animations, options, staged.ends.signal));
   if (focused >= 0) (focusable()[focused] ?? focusable()[0]).focus({ preventScroll: true });
   mark();
 }
@@ -326,7 +326,7 @@ function patterns(scenario) {
 }
 
 /**
- * Changes the scenario that is shown. Then nobody expects its old verdict, nor does the story of a recorded failure hold.
+ * Changes the scenario that is shown. Then nobody expects its old verdict, nor does the explanation of a recorded failure hold.
  *
  * @param {string[]} set
  */

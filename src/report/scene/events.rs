@@ -198,7 +198,7 @@ fn median<'a>(delays: impl IntoIterator<Item = &'a (u64, [usize; 2])>) -> u64 {
 
 /// Ranks the events.
 pub(super) fn rank(scene: &mut Scene) {
-    let steps = scene.story.iter().flat_map(|step| step.events.iter().copied());
+    let steps = scene.explanation.iter().flat_map(|step| step.events.iter().copied());
     let mut key: SortedSet<u64> = scene.evidence_events().chain(steps).collect();
     key.extend(key_events(scene));
     let group = |event: &Event| match event.fact {

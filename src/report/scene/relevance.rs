@@ -1,6 +1,6 @@
 //! Weighs how relevant each event is for the violation.
 //!
-//! The evidence, the steps of the story, leaders and client operations have a weight. Each passes it on to its cause, reduced at
+//! The evidence, the steps of the explanation, leaders and client operations have a weight. Each passes it on to its cause, reduced at
 //! every step, so that an election is explained by its votes and not by everything before it.
 
 use elara_base::primitives::ids::RequestId;
@@ -16,8 +16,8 @@ const CAUSES_MAX: usize = 6;
 const LOCAL_COST: u32 = 2;
 const MESSAGE_COST: u32 = 10;
 const TIMER_COST: u32 = 12;
-/// The weight of steps of the story, and of events about the same entry or the same node as the violation.
-const STORY_WEIGHT: u32 = 80;
+/// The weight of steps of the explanation, and of events about the same entry or the same node as the violation.
+const EXPLANATION_WEIGHT: u32 = 80;
 const SAME_SUBJECT_WEIGHT: u32 = 38;
 /// The weight of the requests and log entries of operations that are drawn.
 const ENTRY_WEIGHT: u32 = 23;
@@ -42,9 +42,9 @@ impl<'a> Relevance<'a> {
         let cause_events: Vec<&SceneEvent> =
             causes.iter().filter_map(|it| scene.event(*it)).collect();
         // The first and the last event of a step are enough.
-        let story_events =
-            scene.story.iter().flat_map(|step| [step.events.first(), step.events.last()]);
-        let story_events: SortedSet<u64> = story_events.flatten().copied().collect();
+        let explanation_events =
+            scene.explanation.iter().flat_map(|step| [step.events.first(), step.events.last()]);
+        let explanation_events: SortedSet<u64> = explanation_events.flatten().copied().collect();
         let operations = operations.iter().map(|&index| &scene.operations[index]);
         let requests: Vec<RequestId> = operations.clone().map(|it| it.request).collect();
         let (mut entries, mut last_arrivals) = (SortedSet::new(), SortedMap::new());
@@ -61,7 +61,7 @@ impl<'a> Relevance<'a> {
                 _ => {}
             }
         }
-        let start = scene.story.first().map_or(0, |step| step.at_ns);
+        let start = scene.explanation.first().map_or(0, |step| step.at_ns);
         let start = operations.map(|it| it.from_ns).fold(start, u64::min);
         let mut seen = SortedSet::new();
         let (weights, is_causal) = (vec![0; events.len()], vec![false; events.len()]);
@@ -82,9 +82,9 @@ impl<'a> Relevance<'a> {
                 _ => weight(it),
             };
             relevance.propagate(it.number(), own_weight, is_cause);
-            // The steps of the story are drawn. Their causes are drawn only if they have their own weight.
-            if story_events.contains(&it.number()) {
-                relevance.weights[index] = STORY_WEIGHT.max(relevance.weights[index]);
+            // The steps of the explanation are drawn. Their causes are drawn only if they have their own weight.
+            if explanation_events.contains(&it.number()) {
+                relevance.weights[index] = EXPLANATION_WEIGHT.max(relevance.weights[index]);
                 // A note shows little without the message that led to it.
                 if let Fact::Note(_) = it.event.fact {
                     relevance.propagate(it.event.cause, ENTRY_WEIGHT, false);

@@ -1,4 +1,4 @@
-//! Selects the key events of a scene: those that led to the violation, the steps of the story, and the operations of clients.
+//! Selects the key events of a scene: those that led to the violation, the steps of the explanation, and the operations of clients.
 //!
 //! Each of these has a weight, and passes a smaller one on to its cause. Events without weight are routine, such as heartbeats
 //! and their answers.
@@ -50,10 +50,11 @@ pub(super) fn key_events(scene: &Scene) -> SortedSet<u64> {
 }
 
 /// The operations, the most important first: the one that the violation names, those of the first
-/// mistake, those of the story, or else others of the violation and others on the same key. Without
-/// a story, the latest ones fill the space.
+/// mistake, those of the explanation, or else others of the violation and others on the same key. Without
+/// an explanation, the latest ones fill the space.
 fn operations(scene: &Scene) -> Vec<usize> {
-    let steps: SortedSet<u64> = scene.story.iter().flat_map(|step| step.events.clone()).collect();
+    let steps: SortedSet<u64> =
+        scene.explanation.iter().flat_map(|step| step.events.clone()).collect();
     let is_step = |it: &SceneOperation| it.events.iter().any(|event| steps.contains(event));
     let has_steps = scene.operations.iter().any(is_step);
     let own_weight = |it: &SceneOperation| match it.proves {
@@ -74,7 +75,7 @@ fn operations(scene: &Scene) -> Vec<usize> {
     for (weight, index) in chosen.iter_mut().filter(|(weight, _)| *weight == 0 && !has_steps) {
         *weight = u32::from(keys.contains(&key(*index)));
     }
-    chosen.retain(|(weight, _)| *weight > 0 || scene.story.is_empty());
+    chosen.retain(|(weight, _)| *weight > 0 || scene.explanation.is_empty());
     chosen.sort_unstable();
     let mut chosen: Vec<usize> = chosen.iter().rev().map(|it| it.1).take(OPERATIONS_MAX).collect();
     chosen.sort_unstable();

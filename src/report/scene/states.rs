@@ -1,4 +1,4 @@
-//! The state of each node at each event of a scene or frame of a film, as a list of changes.
+//! The state of each node at each event of a scene or frame of an animation, as a list of changes.
 
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::printable::printable_line;
@@ -8,7 +8,7 @@ use elara_run::report::{Fact, NodeSnapshot, RunReport};
 use elara_run::state::{fields, readable};
 use serde::Serialize;
 
-use crate::film::FilmFrame;
+use crate::animation::AnimationFrame;
 use crate::scene::SceneEvent;
 
 /// The number of characters of a value.
@@ -48,10 +48,10 @@ pub(super) fn of_events(
 pub(crate) fn of_frames(
     run: &RunReport,
     words: &Words<'_>,
-    frames: &[FilmFrame],
+    frames: &[AnimationFrame],
 ) -> Vec<StateChange> {
     let samples =
-        (0..).zip(frames).map(|(id, &FilmFrame { events, ns, .. })| Sample { id, events, ns });
+        (0..).zip(frames).map(|(id, &AnimationFrame { events, ns, .. })| Sample { id, events, ns });
     changes(run, words, samples.collect())
 }
 

@@ -1,19 +1,19 @@
-//! Selects the events of a scene: all events around the focus and around each step of the story, which may be minutes earlier.
+//! Selects the events of a scene: all events around the focus and around each step of the explanation, which may be minutes earlier.
 //! The rest of the run only has landmarks: faults, restarts and elections.
 //!
 //! Each complete part begins with the latest claims of each node, because they still hold.
 
 use std::ops::Range;
 
+use elara_explanation::Explanation;
 use elara_run::report::{Claim, Event, Fact, Interest, Role, TraceIndex, latest_claims};
-use elara_story::Story;
 
 /// The number of an event, and how many events are missing before it.
 type Gap = (u64, u64);
 
 /// The maximal number of events around the focus.
 const AROUND_FOCUS: usize = 25_000;
-/// The number of events shown before and after an event of the story, and the maximal number of such events.
+/// The number of events shown before and after an event of the explanation, and the maximal number of such events.
 const AROUND_STEP: usize = 250;
 const STEPS_MAX: usize = 30;
 /// The maximal number of landmarks.
@@ -44,12 +44,12 @@ const fn is_landmark(event: &Event) -> bool {
 }
 
 impl Window {
-    pub fn around(index: &TraceIndex<'_>, focus: u64, story: Option<&Story>) -> Self {
+    pub fn around(index: &TraceIndex<'_>, focus: u64, explanation: Option<&Explanation>) -> Self {
         let trace = index.events();
         // Most of the events are before the focus.
         let after = trace.partition_point(|event| event.at.as_nanos() <= focus);
         let from = (after + AROUND_FOCUS / 4).min(trace.len()).saturating_sub(AROUND_FOCUS);
-        let steps = story.iter().flat_map(|story| story.steps.iter().rev());
+        let steps = explanation.iter().flat_map(|explanation| explanation.steps.iter().rev());
         let positions = steps.flat_map(|step| {
             let first = trace.partition_point(|event| event.at < step.at);
             step.events.iter().map(|number| index.before(*number).len()).chain([first])
@@ -118,9 +118,9 @@ mod tests {
         let trace: Vec<Event> = (1..=100_000).map(event).collect();
         let mut step = crate::sample::step(10_000, "");
         step.events.push(10_000);
-        let story = Story { steps: vec![step], ..Story::default() };
+        let explanation = Explanation { steps: vec![step], ..Explanation::default() };
         let index = TraceIndex::new(&trace);
-        let (events, missing) = Window::around(&index, 90_000, Some(&story)).events(&index);
+        let (events, missing) = Window::around(&index, 90_000, Some(&explanation)).events(&index);
         let numbers: Vec<u64> = events.iter().map(|event| event.number).collect();
         let first_of_focus = 96_250 - 25_000 + 1;
         let expected = [9_749, 9_750, 10_249, 20_000, 20_001, first_of_focus - 1, first_of_focus];

@@ -1,8 +1,8 @@
 //! The part "What happened" of a verbose report: each phase of the run, with its faults, leaders and failed checks.
 
 use elara_base::primitives::time::{Instant, nanos};
+use elara_explanation::faults;
 use elara_run::report::{Claim, Fact, Role, RunReport, Severity, Stop};
-use elara_story::faults;
 
 use crate::operations;
 use crate::text::{Style, TextColor, course, precise, span, wrapped};
@@ -62,7 +62,7 @@ pub(super) fn events(run: &RunReport) -> Vec<(Instant, String)> {
     });
     let violations = run.violations.iter().map(|violation| {
         let mut text = format!("{} check fails", violation.checker);
-        // The story explains the violations that clients notice.
+        // The explanation explains the violations that clients notice.
         if violation.severity() == Severity::InternalRule {
             text = format!("{text}: {}", violation.message);
         }

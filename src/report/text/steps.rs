@@ -1,8 +1,8 @@
-//! The steps of a story that fit in a report.
+//! The steps of an explanation that fit in a report.
 
-use elara_story::{Relevance, Story};
+use elara_explanation::{Explanation, Relevance};
 
-use crate::shrink::story_text;
+use crate::shrink::explanation_text;
 use crate::text::{count_of, rows};
 
 /// The steps get this many rows even if the rest of the report leaves fewer, as the timeline of a
@@ -11,11 +11,11 @@ const ROWS_MIN: usize = 10;
 
 /// The steps that fit in `rows_max` rows, the number of the others, and an empty line. The least
 /// relevant go first.
-pub(super) fn render(story: &Story, rows_max: usize, width: usize) -> String {
-    let mut shown = story.clone();
+pub(super) fn render(explanation: &Explanation, rows_max: usize, width: usize) -> String {
+    let mut shown = explanation.clone();
     loop {
-        let mut text = story_text(&shown.step_lines(), width);
-        match (story.steps.len() - shown.steps.len()) as u64 {
+        let mut text = explanation_text(&shown.step_lines(), width);
+        match (explanation.steps.len() - shown.steps.len()) as u64 {
             0 if text.is_empty() => return text,
             0 => text += "\n",
             more => text += &format!("-v shows {}.\n\n", count_of(more, "more step")),

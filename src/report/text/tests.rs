@@ -1,7 +1,7 @@
 //! Reports as people read them.
 
+use elara_explanation::{ExplanationStep, Relevance};
 use elara_run::report::{Violation, Words};
-use elara_story::{Relevance, StoryStep};
 
 use super::*;
 use crate::sample;
@@ -13,25 +13,25 @@ fn verbose() -> Style {
     Style { detail: Detail::Verbose, ..Style::default() }
 }
 
-/// A story with this many steps, of which the second is the first mistake.
-fn story(steps: u64) -> Story {
+/// An explanation with this many steps, of which the second is the first mistake.
+fn explanation(steps: u64) -> Explanation {
     let step = |number| {
         let (at_ns, text) = (number * 1_000_000_000, format!("e1 does thing {number}"));
         if number == 2 {
             let found = Violation::new(Instant::from_nanos(at_ns), text);
-            return StoryStep::of_finding(&Words::default(), "a-rule", &found);
+            return ExplanationStep::of_finding(&Words::default(), "a-rule", &found);
         }
         let mut step = sample::step(at_ns, &text);
         step.relevance = if number == steps { Relevance::Essential } else { Relevance::Context };
         step
     };
-    Story {
+    Explanation {
         violation: "e1 and w1 applied different writes".into(),
         checker: "state-machine-safety".into(),
         at: Instant::from_nanos(steps * 1_000_000_000),
         off: vec!["Without majority-quorum: Each side decides alone.".into()],
         steps: (1..=steps).map(step).collect(),
-        ..Story::default()
+        ..Explanation::default()
     }
 }
 
@@ -41,7 +41,7 @@ fn the_report_has_its_parts_in_order() {
         (Style::default(), include_str!("../golden/split_brain.txt")),
         (verbose(), include_str!("../golden/split_brain_verbose.txt")),
     ] {
-        let text = render(&sample::split_brain(), Some(&story(3)), NEXT, style);
+        let text = render(&sample::split_brain(), Some(&explanation(3)), NEXT, style);
         assert_eq!(text, expected, "\n{text}");
     }
 }
@@ -76,7 +76,7 @@ fn a_quiet_report_is_the_verdict_and_the_replay() {
     let expected = "west-coast-partition seed 7: violation of state-machine-safety, with majority-quorum off: \
                     e1 and w1 applied different writes\n  \
                     replay: elara run west-coast-partition --seed 7 --without majority-quorum\n";
-    assert_eq!(render(&sample::split_brain(), Some(&story(3)), NEXT, style), expected);
+    assert_eq!(render(&sample::split_brain(), Some(&explanation(3)), NEXT, style), expected);
     let mut good = sample::split_brain();
     good.as_expected = true;
     assert_eq!(render(&good, None, NEXT, style).lines().count(), 1);
@@ -85,7 +85,12 @@ fn a_quiet_report_is_the_verdict_and_the_replay() {
 #[test]
 fn colours_only_add_escape_sequences() {
     let report = |colors| {
-        render(&sample::split_brain(), Some(&story(30)), NEXT, Style { colors, ..Style::default() })
+        render(
+            &sample::split_brain(),
+            Some(&explanation(30)),
+            NEXT,
+            Style { colors, ..Style::default() },
+        )
     };
     let coloured = report(ColorMode::Ansi);
     let mut plain = String::new();
@@ -98,16 +103,19 @@ fn colours_only_add_escape_sequences() {
 }
 
 #[test]
-fn a_long_story_keeps_its_mistake_and_its_end_unless_the_report_is_verbose() {
-    let (run, story) = (sample::split_brain(), story(40));
-    let text = render(&run, Some(&story), NEXT, Style::default());
+fn a_long_explanation_keeps_its_mistake_and_its_end_unless_the_report_is_verbose() {
+    let (run, explanation) = (sample::split_brain(), explanation(40));
+    let text = render(&run, Some(&explanation), NEXT, Style::default());
     assert_eq!(rows(&text, WIDTH), ROWS_MAX, "{text}");
     assert!(text.contains("violation of a-rule: e1 does thing 2."), "{text}");
     let shown = text.matches("e1 does thing").count();
     assert!(text.contains(&format!("\n{shown}. 40 s: ")), "the numbers have no gaps: {text}");
     let more = 40 - shown;
     assert!(text.contains(&format!("\n-v shows {more} more steps.\n")), "{text}");
-    assert_eq!(render(&run, Some(&story), NEXT, verbose()).matches("e1 does thing").count(), 40);
+    assert_eq!(
+        render(&run, Some(&explanation), NEXT, verbose()).matches("e1 does thing").count(),
+        40
+    );
 }
 
 #[test]
@@ -117,8 +125,8 @@ fn an_unknown_verdict_has_all_its_reasons_and_a_violation_needs_none() {
     assert!(!render(&run, None, None, Style::default()).contains("a doubt"));
     run.verdict = RunVerdict::Unknown;
     run.violations[0].status = elara_run::report::ViolationStatus::Excused(String::new());
-    let story = Story { excused: true, ..story(3) };
-    let text = render(&run, Some(&story), None, Style::default());
+    let explanation = Explanation { excused: true, ..explanation(3) };
+    let text = render(&run, Some(&explanation), None, Style::default());
     assert!(text.starts_with("Unknown: a doubt.\n"), "{text}");
     let (reason, found) = (text.find("one more"), text.find("applied different writes"));
     assert!(reason.is_some() && reason < found, "{text}");

@@ -3,13 +3,13 @@
 
 use elara_base::primitives::random::{Purpose, Stream};
 use elara_base::primitives::time::Instant;
+use elara_explanation::Explanation;
 use elara_explore::branch::{Action, branch};
-use elara_report::film::Film;
+use elara_report::animation::Animation;
 use elara_report::scene::Scene;
 use elara_run::options::RunOptions;
 use elara_run::report::{Event, Fact, Phase, RunReport, RunVerdict};
 use elara_scenario::Scenario;
-use elara_story::Story;
 
 use crate::common;
 
@@ -32,7 +32,7 @@ fn lessons() -> Vec<String> {
 struct Visit {
     scenario: Scenario,
     run: RunReport,
-    film: Film,
+    animation: Animation,
     /// The lesson and the actions so far, for the message of a failure.
     path: String,
 }
@@ -46,13 +46,16 @@ impl Visit {
     fn of(scenario: Scenario, path: String) -> Self {
         let options = RunOptions { keep_trace: true, ..RunOptions::default() };
         let run = elara_run::run(&scenario, &options).unwrap_or_else(|why| panic!("{path}: {why}"));
-        let film = Film::of(&run, &Scene::outline(&run, Story::of_first(&scenario, &run).as_ref()));
-        Self { scenario, run, film, path }
+        let animation = Animation::of(
+            &run,
+            &Scene::outline(&run, Explanation::of_first(&scenario, &run).as_ref()),
+        );
+        Self { scenario, run, animation, path }
     }
 
     /// The time of an action in this frame.
     fn time(&self, frame: usize) -> Instant {
-        Instant::from_nanos(self.film.frames[frame].ns + 1)
+        Instant::from_nanos(self.animation.frames[frame].ns + 1)
     }
 
     /// All that nodes, clients and the network did before a time.
@@ -121,18 +124,18 @@ impl Visit {
         let edited = branch(&self.scenario, &self.run, at, action);
         let file = edited.unwrap_or_else(|why| panic!("{path}: {why}")).to_json();
         let next = Self::of(Scenario::parse(&path, file.as_bytes(), &[]).expect(&path), path);
-        let Self { run, film, path, .. } = &next;
+        let Self { run, animation, path, .. } = &next;
 
         let [before, after] = [self, &next].map(|visit| {
             let events = visit.past(at).map(|event| Some((event.at, event.node, &event.fact)));
             events.chain([None])
         });
         assert_eq!(before.zip(after).find(|(old, new)| old != new), None, "{path}");
-        if self.film.is_lesson && self.scenario.branches.is_empty() {
+        if self.animation.is_lesson && self.scenario.branches.is_empty() {
             assert_eq!(self.captions_before(at), next.captions_before(at), "{path}");
         }
         assert!(next.has_effect(at, action), "{path}: nothing happens");
-        assert!(film.frames.last().is_some_and(|last| last.ns > at.as_nanos()), "{path}");
+        assert!(animation.frames.last().is_some_and(|last| last.ns > at.as_nanos()), "{path}");
         // Two lessons have a disk with room for a few writes only. The verdict must say so.
         let is_full = run.unknown_because.iter().any(|why| why.ends_with("the disk is full"));
         if run.without.is_empty() && !(is_full && run.verdict == RunVerdict::Unknown) {
@@ -148,7 +151,8 @@ impl Visit {
     }
 
     fn captions_before(&self, at: Instant) -> Vec<&str> {
-        let captions = self.film.captions.iter().filter(|caption| self.time(caption.frame) <= at);
+        let captions =
+            self.animation.captions.iter().filter(|caption| self.time(caption.frame) <= at);
         captions.map(|caption| &*caption.text).collect()
     }
 
@@ -186,7 +190,7 @@ fn every_action_works_in_every_lesson() {
         for kind in 0..KINDS {
             // A restart, say, is possible only after the action before it.
             let offer = [Some(&lesson), latest.as_ref()].into_iter().flatten().find_map(|visit| {
-                let count = visit.film.frames.len();
+                let count = visit.animation.frames.len();
                 let mut times = (count / 2..count).chain(0..count / 2).map(|n| visit.time(n));
                 times.find_map(|at| Some((visit, at, visit.offers(at)[kind].first()?.clone())))
             });
@@ -203,9 +207,9 @@ fn visit_at_random(mut visit: Visit, seed: u64) {
     for _ in 0..=random.below(ACTIONS_MAX) {
         // Most visitors go on from their last action. Some rewind.
         let last = visit.scenario.branches.last().filter(|_| random.below(5) > 0);
-        let times = (0..visit.film.frames.len()).map(|frame| visit.time(frame));
+        let times = (0..visit.animation.frames.len()).map(|frame| visit.time(frame));
         let times: Vec<Instant> = times.filter(|at| last.is_none_or(|last| at > last)).collect();
-        let at = *random.pick(&times).expect("the film goes on");
+        let at = *random.pick(&times).expect("the animation goes on");
         let kinds: Vec<_> = visit.offers(at).into_iter().filter(|kind| !kind.is_empty()).collect();
         let kind = random.pick(&kinds).expect("a read is always possible");
         visit = visit.act(at, random.pick(kind).expect("it is not empty"));

@@ -1,10 +1,10 @@
-//! A story has what its violation depends on.
+//! An explanation has what its violation depends on.
 
 use elara::prelude::*;
+use elara_explanation::{Explanation, ExplanationStep};
 use elara_run::options::RunOptions;
 use elara_run::report::RunReport;
 use elara_scenario::Scenario;
-use elara_story::{Story, StoryStep};
 
 use crate::common::program::{elara, out};
 use crate::common::{self, judge};
@@ -14,12 +14,12 @@ fn traced(without: &[&str]) -> RunOptions {
     RunOptions { without, keep_events: true, ..RunOptions::default() }
 }
 
-/// The story of a failing run, which the judge has accepted, and its text.
-fn judged(scenario: &Scenario, run: &RunReport) -> (Story, String) {
-    let story = Story::of_first(scenario, run).expect("the run fails");
-    assert_eq!(judge::problems(&story, run), [""; 0]);
-    let text = story.lines().join("\n");
-    (story, text)
+/// The explanation of a failing run, which the judge has accepted, and its text.
+fn judged(scenario: &Scenario, run: &RunReport) -> (Explanation, String) {
+    let explanation = Explanation::of_first(scenario, run).expect("the run fails");
+    assert_eq!(judge::problems(&explanation, run), [""; 0]);
+    let text = explanation.lines().join("\n");
+    (explanation, text)
 }
 
 /// Acts out two view changes, in memory. The primary of the second one keeps its long log of view 0.
@@ -93,10 +93,10 @@ fn harmless_faults_do_not_change_the_mistake() {
     let text = include_bytes!("../../../scenarios/west-coast-partition.json");
     let scenario = Scenario::parse("west", text, &changes).expect("it is right");
     let run = elara_run::run(&scenario, &traced(&["majority-quorum"])).expect("it runs");
-    let (story, text) = judged(&scenario, &run);
-    let mistake = story.first_mistake().map(StoryStep::sentence).unwrap_or_default();
+    let (explanation, text) = judged(&scenario, &run);
+    let mistake = explanation.first_mistake().map(ExplanationStep::sentence).unwrap_or_default();
     assert!(mistake.ends_with("(2 of 5: not a majority)"), "{text}");
-    assert!(text.contains(" are cut for 4 s") && story.other_faults == 0, "{text}");
+    assert!(text.contains(" are cut for 4 s") && explanation.other_faults == 0, "{text}");
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Each caption of a lesson is tied to events, and is shown only for the run that it was written for.
 
-use elara_report::film::Film;
+use elara_report::animation::Animation;
 use elara_report::scene::Scene;
 use elara_run::options::RunOptions;
 use elara_run::report::RunVerdict;
@@ -15,10 +15,10 @@ fn lesson(name: &str) -> Scenario {
     common::load(&format!("scenarios/lessons/{name}.json"))
 }
 
-fn film(scenario: &Scenario, options: RunOptions) -> Film {
+fn animation(scenario: &Scenario, options: RunOptions) -> Animation {
     let options = RunOptions { keep_trace: true, ..options };
     let run = elara_run::run(scenario, &options).expect("it runs");
-    Film::of(&run, &Scene::of(&run, None))
+    Animation::of(&run, &Scene::of(&run, None))
 }
 
 #[test]
@@ -34,11 +34,11 @@ fn the_captions_of_each_lesson_fit_both_runs() {
         let off = common::load(name);
         let on = off.set("without=[]").expect("it is valid");
         for (scenario, verdict) in [(on, RunVerdict::Ok), (off, RunVerdict::Violation)] {
-            let film = film(&scenario, RunOptions::default());
-            assert!(film.is_lesson, "{name} ({verdict:?}): {}", film.captions[0].text);
-            assert_eq!(film.verdict, verdict, "{name}");
-            assert!(film.captions.is_sorted_by(|one, next| one.frame < next.frame), "{name}");
-            for caption in &film.captions {
+            let animation = animation(&scenario, RunOptions::default());
+            assert!(animation.is_lesson, "{name} ({verdict:?}): {}", animation.captions[0].text);
+            assert_eq!(animation.verdict, verdict, "{name}");
+            assert!(animation.captions.is_sorted_by(|one, next| one.frame < next.frame), "{name}");
+            for caption in &animation.captions {
                 assert!(caption.text.len() <= CAPTION_MAX, "{name}: {}", caption.text);
             }
         }
@@ -47,22 +47,24 @@ fn the_captions_of_each_lesson_fit_both_runs() {
 
 #[test]
 fn a_read_is_dirty_only_once_its_write_is_gone() {
-    let film = film(&lesson("high-water-mark"), RunOptions::default());
-    let answers = film.panels.last().expect("the answers");
+    let animation = animation(&lesson("high-water-mark"), RunOptions::default());
+    let answers = animation.panels.last().expect("the answers");
     let has = |frame, text| answers.at(frame).any(|shape| shape.contains(text));
-    let answered = (0..film.frames.len()).find(|frame| has(*frame, "ok: 20")).expect("it is read");
-    assert!(!has(answered, "dirty read") && has(film.frames.len(), "dirty read: 20"));
+    let answered =
+        (0..animation.frames.len()).find(|frame| has(*frame, "ok: 20")).expect("it is read");
+    assert!(!has(answered, "dirty read") && has(animation.frames.len(), "dirty read: 20"));
 }
 
-/// The film of a lesson with its pattern on.
-fn film_with_pattern(name: &str) -> Film {
-    film(&lesson(name).set("without=[]").expect("it is valid"), RunOptions::default())
+/// The animation of a lesson with its pattern on.
+fn animation_with_pattern(name: &str) -> Animation {
+    animation(&lesson(name).set("without=[]").expect("it is valid"), RunOptions::default())
 }
 
 /// The texts in the view of files, in drawing order, at the step whose caption has these words.
-fn file_texts(film: &Film, words: &str) -> String {
-    let step = film.captions.iter().find(|caption| caption.text.contains(words)).expect("a step");
-    let files = film.panels.iter().find(|panel| panel.name == "files").expect("the files");
+fn file_texts(animation: &Animation, words: &str) -> String {
+    let step =
+        animation.captions.iter().find(|caption| caption.text.contains(words)).expect("a step");
+    let files = animation.panels.iter().find(|panel| panel.name == "files").expect("the files");
     let texts =
         files.at(step.frame).filter_map(|shape| shape.strip_suffix("</text>")?.rsplit('>').next());
     texts.collect::<Vec<_>>().join(", ")
@@ -70,27 +72,27 @@ fn file_texts(film: &Film, words: &str) -> String {
 
 #[test]
 fn a_torn_record_is_drawn_until_recovery_truncates_it() {
-    let film = film_with_pattern("write-ahead-log");
+    let animation = animation_with_pattern("write-ahead-log");
     for (words, state) in [
         ("appends entry #3", "not synced"),
         ("a torn write", "torn"),
         ("verifies each entry", "bad checksum"),
         ("truncates the log", "truncated"),
     ] {
-        let texts = file_texts(&film, words);
+        let texts = file_texts(&animation, words);
         assert!(texts.ends_with(&format!("#2 k2=20, synced, #3 k3=30, {state}")), "{texts}");
     }
 }
 
 #[test]
 fn compaction_moves_records_down_the_levels() {
-    let film = film_with_pattern("lsm-tree");
+    let animation = animation_with_pattern("lsm-tree");
     for (words, end) in [
         ("adds a file to level 0", "SSTable 4, k3=31, k4=41, level 1, level 2"),
         ("deletes the old ones", "level 1, SSTable 5, k1=11, k3=31, SSTable 6, k4=41, level 2"),
         ("goes down", "level 0, level 1, SSTable 6, k4=41, level 2, SSTable 7, k1=11, k3=31, read"),
     ] {
-        let texts = file_texts(&film, words);
+        let texts = file_texts(&animation, words);
         assert!(texts.ends_with(end), "{texts}");
     }
 }
@@ -99,19 +101,23 @@ fn compaction_moves_records_down_the_levels() {
 fn another_run_has_no_captions_of_the_lesson() {
     let scenario = lesson("heartbeat");
     let changed = scenario.set("network.loss=0.000001").expect("it is valid");
-    assert!(!film(&changed, RunOptions::default()).is_lesson);
+    assert!(!animation(&changed, RunOptions::default()).is_lesson);
     let seed = RunOptions { seed: Some(scenario.seed + 1), ..RunOptions::default() };
     let without = RunOptions { without: vec!["read-index".into()], ..RunOptions::default() };
     for options in [seed, without] {
-        assert!(!film(&scenario, options).is_lesson);
+        assert!(!animation(&scenario, options).is_lesson);
     }
 }
 
 #[test]
 fn a_step_without_its_event_is_named() {
-    let film = film(&Scenario { faults: Vec::new(), ..lesson("heartbeat") }, RunOptions::default());
-    let first = &film.captions[0].text;
-    assert!(!film.is_lesson && first.contains("does not fit this run: no event has {"), "{first}");
+    let animation =
+        animation(&Scenario { faults: Vec::new(), ..lesson("heartbeat") }, RunOptions::default());
+    let first = &animation.captions[0].text;
+    assert!(
+        !animation.is_lesson && first.contains("does not fit this run: no event has {"),
+        "{first}"
+    );
 }
 
 #[test]
@@ -136,7 +142,7 @@ fn a_replay_of_another_seed_draws_the_same_as_its_run() {
     let [run, replay] = ["run", "replay"].map(|command| {
         place.elara(&format!("{command} lessons/heartbeat --seed 5 --report {command}.json"));
         let page = place.read(&format!("{command}.json")).parse::<serde_json::Value>();
-        page.expect("it is JSON")["film"].take()
+        page.expect("it is JSON")["animation"].take()
     });
     assert!(run.is_object() && run == replay);
 }

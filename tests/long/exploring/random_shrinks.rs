@@ -71,9 +71,13 @@ fn no_read_of_a_shrunk_run_returns_the_update_that_it_calls_lost() {
         let scenario = Scenario::parse("split", text.as_bytes(), &[]).unwrap();
         let shrunk = shrunk(&scenario, "durability", 2_000);
         let read = &shrunk.report.recording.history.last().unwrap().operation;
-        let story = shrunk.explanation().join("\n");
+        let explanation = shrunk.explanation().join("\n");
         assert!(read.is_read());
-        assert_ne!(read.value.to_string().contains('1'), story.contains("is lost"), "{story}");
+        assert_ne!(
+            read.value.to_string().contains('1'),
+            explanation.contains("is lost"),
+            "{explanation}"
+        );
         assert_eq!(flaw(&scenario, &shrunk), None);
         assert_eq!(shrunk.scenario.system, scenario.system, "it needs no lower limit");
     }

@@ -330,7 +330,7 @@ fn no_fault_and_no_operation_of_what_is_left_can_go() {
 
 #[test]
 fn the_result_does_not_depend_on_the_number_of_threads() {
-    let result = |shrunk: Shrunk| (shrunk.scenario.to_json(), shrunk.runs, shrunk.story);
+    let result = |shrunk: Shrunk| (shrunk.scenario.to_json(), shrunk.runs, shrunk.explanation);
     let results = [1, 2, 3]
         .map(|jobs| result(shrunk_with(&recipe(), &busy(), (jobs, 20_000)).expect("it fails")));
     assert_eq!(results[0], results[1]);

@@ -114,9 +114,12 @@ fn threads_and_shards_change_nothing() {
     assert_eq!((&*cause.cause, cause.runs), ("never-twice", whole.failures.len() as u64));
     assert!(cause.message.contains(" gave out "), "{}", cause.message);
     assert!(
-        cause.story.iter().any(|step| step.contains("lose power") || step.contains("loses power")),
+        cause
+            .explanation
+            .iter()
+            .any(|step| step.contains("lose power") || step.contains("loses power")),
         "{:?}",
-        cause.story
+        cause.explanation
     );
     let never_twice = &whole.checkers["never-twice"];
     assert_eq!((never_twice.failed, never_twice.held), (cause.runs, 60 - cause.runs));
@@ -270,7 +273,7 @@ fn a_planted_nondeterminism_is_found_by_the_runs_that_are_made_twice() {
         sweep_with_observer(&leaky, &scenario, &over("200"), &mut watch).expect("it can be run");
     assert!((4..20).contains(&report.run_twice), "about 1 in 20: {}", report.run_twice);
     assert_eq!(different.len() as u64, report.run_twice);
-    // The example of each cause is repeated too, for its story.
+    // The example of each cause is repeated too, for its explanation.
     different.extend(report.causes.iter().map(|cause| cause.example.seed));
     assert_eq!(report.not_deterministic, Vec::from_iter(different));
     for seed in &report.not_deterministic {

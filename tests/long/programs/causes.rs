@@ -36,6 +36,6 @@ fn a_sweep_has_one_cause_for_each_bug() {
 fn shrinking_keeps_the_bug_that_it_began_with() {
     let place = place(&json!("60ms"));
     let (shrunk, _) = place.document("shrink two.json --runs 40 --trust --format json");
-    assert!(shrunk["story"][0].to_string().contains("has no room"), "{shrunk:#}");
+    assert!(shrunk["explanation"][0].to_string().contains("has no room"), "{shrunk:#}");
     assert_eq!(shrunk["after"]["operations"], 6);
 }

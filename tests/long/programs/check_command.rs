@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use crate::programs::notices::{RUN, expect, folder, story};
+use crate::programs::notices::{RUN, expect, explanation, folder};
 
 #[test]
 fn a_check_is_repeated_after_the_faults_and_the_run_ends_when_it_has_succeeded() {
@@ -28,9 +28,9 @@ fn a_check_that_fails_or_hangs_is_a_violation_with_its_last_words() {
         let folder = folder(&json!({ "check": check, "servers": servers }));
         let headline = format!("the check has not succeeded in 5 s without faults: {reason}");
         expect(&folder, 1, RUN, &[&headline, "| 3 jobs left"]);
-        let story = story(&folder, &[]);
-        assert!(story.contains("7.02 s: administrator gives up the check"), "{story}");
-        assert!(story.contains("app1 logs: the consumer stops"), "{story}");
+        let explanation = explanation(&folder, &[]);
+        assert!(explanation.contains("7.02 s: administrator gives up the check"), "{explanation}");
+        assert!(explanation.contains("app1 logs: the consumer stops"), "{explanation}");
     }
 }
 

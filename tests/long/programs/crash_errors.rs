@@ -33,7 +33,7 @@ fn assert_ignores(folder: &CrashFolder, line: &str, words: &[&str]) {
     let report = folder.document(1, line);
     let [group] = &report["groups"].as_array().expect("a list")[..] else { panic!("{report:#}") };
     let finding = &group["finding"];
-    let text = ["story", "conclusion", "places", "file-systems"]
+    let text = ["explanation", "conclusion", "places", "file-systems"]
         .map(|it| finding[it].to_string())
         .concat();
     assert!(
@@ -179,7 +179,7 @@ fn a_real_file_that_changes_under_the_run_gives_unknown_even_if_that_fails() {
 }
 
 #[test]
-fn the_steps_and_the_story_have_a_short_count_and_the_error_that_follows_it() {
+fn the_steps_and_the_explanation_have_a_short_count_and_the_error_that_follows_it() {
     let folder = CrashFolder::new();
     folder.write("text", &"x".repeat(6000));
     let line =

@@ -3,9 +3,9 @@
 use crate::common::crash_test::CrashFolder;
 
 /// Tests that `condition` holds once `run` has ended. `missing` has the file or the directory that
-/// lacks a sync on `ext4` and on `posix`. Returns the stories.
+/// lacks a sync on `ext4` and on `posix`. Returns the explanations.
 fn assert_missing(run: &str, condition: &str, missing: [Option<&str>; 2]) -> String {
-    let (folder, mut stories) = (CrashFolder::new(), String::new());
+    let (folder, mut explanations) = (CrashFolder::new(), String::new());
     for (file_system, missing) in ["ext4", "posix"].into_iter().zip(missing) {
         let line = format!(
             "elara crash-test --file-system {file_system} --setup 'mkdir d; echo old > f' \
@@ -16,10 +16,10 @@ fn assert_missing(run: &str, condition: &str, missing: [Option<&str>; 2]) -> Str
             let finding = &report["groups"][0]["finding"];
             let conclusion = finding["conclusion"].as_str().expect("a text");
             assert!(conclusion.contains(&format!("fsync of {missing} before")), "{report:#}");
-            stories += &finding["story"].to_string();
+            explanations += &finding["explanation"].to_string();
         }
     }
-    stories
+    explanations
 }
 
 const FILE: Option<&str> = Some("f");
@@ -27,9 +27,9 @@ const HERE: Option<&str> = Some("the working directory");
 
 #[test]
 fn a_new_mode_needs_a_sync_of_its_inode() {
-    let story = assert_missing("chmod 700 f", "test -x f", [FILE; 2]);
-    assert!(story.contains("changed the mode of f"), "{story}");
-    assert!(story.contains("the change of the mode of f is lost"), "{story}");
+    let explanation = assert_missing("chmod 700 f", "test -x f", [FILE; 2]);
+    assert!(explanation.contains("changed the mode of f"), "{explanation}");
+    assert!(explanation.contains("the change of the mode of f is lost"), "{explanation}");
     for (rest, missing) in [
         ("sync f", [None; 2]),
         ("sync", [None; 2]),

@@ -93,7 +93,7 @@ fn a_second_life_must_not_trust_the_page_cache() {
     }
     let finding = only_mistake(&folder, "--second-life");
     assert_eq!(
-        finding["story"][0],
+        finding["explanation"][0],
         "The program wrote 2 bytes to blob. It was killed, and all its writes survived. Then it ran again."
     );
     assert_eq!(finding["conclusion"], "Missing fsync of blob before that acknowledgement.");
@@ -108,7 +108,7 @@ fn a_second_life_must_not_append_behind_a_torn_record() {
         let finding = only_mistake(&folder, &format!("--second-life --faults {faults}"));
         assert_eq!(finding["mistake"], "not-recovered");
         let survivors = if faults == "kill" { "writes survived" } else { "nothing was lost" };
-        assert!(finding["story"][0].to_string().contains(survivors), "{finding:#}");
+        assert!(finding["explanation"][0].to_string().contains(survivors), "{finding:#}");
     }
     folder.write("run", "mkdir lock && rmdir lock");
     assert!(folder.expect(3, &format!("{TEST} --second-life")).contains("The program failed in"));
@@ -120,7 +120,7 @@ fn a_kill_loses_nothing_but_interrupts_a_rewrite() {
     assert_eq!(only_mistake(&folder, "")["mistake"], "missing-sync");
     folder.expect(0, &format!("{TEST} --faults kill"));
     folder.write("run", "echo 2 > n");
-    assert_eq!(only_mistake(&folder, "--faults kill")["story"][1], "It was killed.");
+    assert_eq!(only_mistake(&folder, "--faults kill")["explanation"][1], "It was killed.");
 }
 
 #[test]
@@ -130,7 +130,7 @@ fn an_acknowledgement_is_only_called_early_if_its_work_follows_it() {
     let finding = only_mistake(&folder, "");
     assert_eq!(finding["mistake"], "not-recovered");
     assert_eq!(
-        finding["story"][0],
+        finding["explanation"][0],
         "The program wrote 2 bytes to wal, synced wal, and printed `done`."
     );
     folder.write("run", "echo done; echo 1 > heap; sync heap");

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use crate::common::needs;
-use crate::programs::notices::{RUN, expect, folder, story};
+use crate::programs::notices::{RUN, expect, explanation, folder};
 use crate::programs::runnable;
 use crate::programs::servers::commands;
 
@@ -70,7 +70,7 @@ fn no_output_rewrites_the_words_of_a_program() {
 fn an_indented_error_explains_an_end() {
     let run = "sleep 1; echo Starting; echo '  10:00:00 [ERROR] no  id'; echo '  10:00:00 [INFO] bye'; false";
     let folder = folder(&json!({ "servers": server(run), "forbid": ["exit"] }));
-    assert_in_order(&story(&folder, &[]), &["it exited with code 1 ([ERROR] no  id)"]);
+    assert_in_order(&explanation(&folder, &[]), &["it exited with code 1 ([ERROR] no  id)"]);
 }
 
 #[test]
@@ -109,14 +109,14 @@ fn a_server_that_is_never_ready_shows_its_gravest_line_its_silence_and_its_waits
 }
 
 #[test]
-fn a_story_has_the_first_of_the_new_errors_and_no_line_of_a_healthy_start() {
+fn an_explanation_has_the_first_of_the_new_errors_and_no_line_of_a_healthy_start() {
     let run = "echo FATAL no IPv6; [ -e old ] && echo journal corrupt && echo load failed; \
                touch old; echo running; sleep 99";
     let faults = ["1s", "1.5s"].map(|at| json!({ "at": at, "crash": "app", "restart": "100ms" }));
     let keys = json!({ "servers": server(run), "faults": faults, "workload": "commands", "clients": commands("sleep 3; false") });
-    let story = story(&folder(&keys), &[]);
-    assert_in_order(&story, &["app1 crashes", "app1 logs: journal corrupt"]);
-    assert_eq!(story.matches("app1 logs").count(), 1, "{story}");
+    let explanation = explanation(&folder(&keys), &[]);
+    assert_in_order(&explanation, &["app1 crashes", "app1 logs: journal corrupt"]);
+    assert_eq!(explanation.matches("app1 logs").count(), 1, "{explanation}");
 }
 
 #[test]
@@ -132,10 +132,10 @@ fn a_stuck_worker_shows_its_last_line_and_its_wait_and_a_healthy_server_nothing(
     let worker = format!("sleep 1; {ask}; sleep 1; echo 'ERROR: no more jobs for me'; sleep 99");
     let servers = json!({ "broker": { "run": broker }, "worker": { "run": worker } });
     let keys = json!({ "servers": servers, "workload": "commands", "clients": commands(&format!("sleep 6; {ask}; false")) });
-    let story = story(&folder(&keys), &[]);
+    let explanation = explanation(&folder(&keys), &[]);
     let last_line = "worker1 logs: ERROR: no more jobs for me";
-    assert_in_order(&story, &[last_line, "worker1 waits for a timer"]);
-    assert!(!story.contains("broker1"), "{story}");
+    assert_in_order(&explanation, &[last_line, "worker1 waits for a timer"]);
+    assert!(!explanation.contains("broker1"), "{explanation}");
 }
 
 #[test]

@@ -23,7 +23,7 @@ mod processes;
 mod processor;
 mod server_faults;
 mod server_swarms;
-mod server_stories;
+mod server_explanations;
 mod servers;
 mod shrinking;
 mod threads;

@@ -1,12 +1,12 @@
 //! The notices of runs with servers, and the key `forbid`.
 
+use elara_explanation::Explanation;
 use elara_run::options::RunOptions;
 use elara_run::programs::programs;
 use elara_run::report::{Fact, Phase};
 use elara_run::run_on;
 use elara_run::systems::System;
 use elara_scenario::Scenario;
-use elara_story::Story;
 use serde_json::{Value, json};
 
 use crate::common::crash_test::CrashFolder;
@@ -37,25 +37,25 @@ pub fn expect(folder: &CrashFolder, code: i32, line: &str, parts: &[&str]) {
     }
 }
 
-/// The story of the folder's scenario with these changes. It must be true.
+/// The explanation of the folder's scenario with these changes. It must be true.
 #[track_caller]
-pub fn story(folder: &CrashFolder, set: &[String]) -> String {
+pub fn explanation(folder: &CrashFolder, set: &[String]) -> String {
     let known: Vec<_> = programs().into_iter().map(System::description).collect();
     let text = folder.read("s.json");
     let scenario = Scenario::parse_with(&known, "s.json", text.as_bytes(), set).unwrap();
     let system = programs().into_iter().find(|it| it.description() == scenario.system.description);
     let options = RunOptions { keep_trace: true, ..RunOptions::default() };
     let run = run_on(system.unwrap(), &scenario, &options).unwrap();
-    let story = Story::of_first(&scenario, &run).unwrap_or_else(|| panic!("{run}"));
+    let explanation = Explanation::of_first(&scenario, &run).unwrap_or_else(|| panic!("{run}"));
     // The judge follows an answer back to the message of a node, which these clients lack.
     let is_answer = |number: &u64| {
         let event = run.recording.event(*number).unwrap();
         matches!(&event.fact, Fact::History(it) if it.phase == Phase::Ok)
     };
-    for step in story.steps.iter().filter(|step| !step.events.iter().any(is_answer)) {
+    for step in explanation.steps.iter().filter(|step| !step.events.iter().any(is_answer)) {
         assert_eq!(judge::check_step(step, &step.sentence(), &run), Ok(()), "{}", step.sentence());
     }
-    story.lines().join("\n")
+    explanation.lines().join("\n")
 }
 
 fn forbidding(kinds: &[&str]) -> String {
@@ -100,9 +100,12 @@ fn each_notice_is_in_an_ok_report_and_is_a_violation_only_if_it_is_forbidden() {
         let others: Vec<&str> = all.into_iter().filter(|it| !kinds.contains(it)).collect();
         let line = format!("Noticed {} ({machine}, at ", kinds[0]);
         expect(&folder, 0, &forbidding(&others), &[&line, reason]);
-        let story = story(&folder, &[format!("forbid={}", json!([kinds[0]]))]);
-        assert!(story.starts_with(&format!("Violation: {machine} {headline}")), "{story}");
-        assert!(story.contains("(forbid).\n1. "), "{story}");
+        let explanation = explanation(&folder, &[format!("forbid={}", json!([kinds[0]]))]);
+        assert!(
+            explanation.starts_with(&format!("Violation: {machine} {headline}")),
+            "{explanation}"
+        );
+        assert!(explanation.contains("(forbid).\n1. "), "{explanation}");
     }
 }
 
@@ -130,8 +133,8 @@ fn a_client_that_hangs_in_a_read_which_is_repeated_is_found() {
     let mut keys = client("sleep 99");
     keys["duration"] = "30ms".into();
     keys["forbid"] = json!(["killed-client"]);
-    let story = story(&folder(&keys), &[]);
-    assert!(story.contains("c0 is killed and started again"), "{story}");
+    let explanation = explanation(&folder(&keys), &[]);
+    assert!(explanation.contains("c0 is killed and started again"), "{explanation}");
 }
 
 #[test]

@@ -4,7 +4,7 @@
 use serde_json::{Value, json};
 
 use crate::common::crash_test::CrashFolder;
-use crate::programs::notices::{RUN, expect, folder, story};
+use crate::programs::notices::{RUN, expect, explanation, folder};
 use crate::programs::runnable;
 
 fn with(key: &str, value: &Value) -> String {
@@ -38,8 +38,11 @@ fn the_kill_of_a_process_is_reported_shrunk_and_replayed() {
         { "at": "1s", "kill-process": "any", "matching": "sleep 77" },
     ]);
     let folder = app("sleep 88 & sleep 77; kill -0 $! && kill -SEGV $$", &faults);
-    let story = story(&folder, &[]);
-    assert!(story.contains("`sleep 77` killed") && story.contains("app1 is frozen"), "{story}");
+    let explanation = explanation(&folder, &[]);
+    assert!(
+        explanation.contains("`sleep 77` killed") && explanation.contains("app1 is frozen"),
+        "{explanation}"
+    );
     let parts = ["the command on app1 succeeds", "`sleep 88` paused", "is frozen"];
     expect(&folder, 0, "ELARA_TRUST=1 elara run s.json --logs logs; cat logs/merged.txt", &parts);
     folder.expect(0, "ELARA_TRUST=1 elara shrink s.json --output small.json; test -f small.json");

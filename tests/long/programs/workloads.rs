@@ -1,13 +1,13 @@
 //! The matrix of workloads, levels and hosts: a correct store passes, a broken one fails, and
 //! `elara check` agrees with the run. A new workload needs its store in `tests/programs/workloads.py`.
 
+use elara_explanation::Explanation;
 use elara_run::options::RunOptions;
 use elara_run::programs::programs;
 use elara_run::report::{RunReport, RunVerdict};
 use elara_run::run_on;
 use elara_run::systems::System;
 use elara_scenario::Scenario;
-use elara_story::Story;
 use elara_workloads::level::Level;
 use elara_workloads::{WORKLOADS, Workload, messages};
 use serde_json::{Value, json};
@@ -35,7 +35,7 @@ fn bug(workload: &str, level: &str) -> &'static str {
 }
 
 /// A run in which clients call all functions that the level can judge. A correct server also pauses
-/// and crashes, so that some outcomes are unknown. The story of a violation must prove it.
+/// and crashes, so that some outcomes are unknown. The explanation of a violation must prove it.
 fn run(host: &str, workload: &Workload, level: &Level, bug: &str) -> RunReport {
     let (kind, name) = (workload.name, level.name);
     let store =
@@ -75,8 +75,8 @@ fn run(host: &str, workload: &Workload, level: &Level, bug: &str) -> RunReport {
         RunOptions { keep_history: true, keep_events: bug != "none", ..RunOptions::default() };
     let run = run_on(system.expect("it is known"), &scenario, &options);
     let run = run.unwrap_or_else(|it| panic!("{it}"));
-    let story = Story::of_first(&scenario, &run).filter(|_| options.keep_events);
-    if let Some(problem) = story.and_then(|it| proof::problem(&scenario, &run, &it)) {
+    let explanation = Explanation::of_first(&scenario, &run).filter(|_| options.keep_events);
+    if let Some(problem) = explanation.and_then(|it| proof::problem(&scenario, &run, &it)) {
         panic!("{}: {problem}", run.scenario);
     }
     run

@@ -10,6 +10,7 @@ use std::process::Command;
 use elara::book::SCENARIOS;
 use elara_checkers::Severity;
 use elara_cli::patterns::{WITHOUT, page};
+use elara_explanation::Explanation;
 use elara_explore::failure::Failure;
 use elara_explore::seeds::Seeds;
 use elara_explore::shrink::explained::explain;
@@ -24,12 +25,11 @@ use elara_run::run;
 use elara_run::systems::shipped;
 use elara_scenario::Scenario;
 use elara_scenario::expectations::{Expectation, RecordedFailure};
-use elara_story::Story;
 
 use crate::common;
 
 const CURE: &str = "run the tests `patterns::` with ELARA_WRITE_PATTERNS=1";
-/// A story is for people who have a minute.
+/// An explanation is for people who have a minute.
 const SENTENCES_MAX: usize = 18;
 /// How many operations a run may have that is written down operation by operation.
 const OPERATIONS_MAX: usize = 20;
@@ -100,9 +100,9 @@ fn the_readme_shows_runs_as_they_are() {
         let options = RunOptions { keep_trace: true, without, ..RunOptions::default() };
         let report = run(&scenario, &options).expect("it runs");
         let found = report.violations.iter().find(|found| !found.is_excused());
-        let story = found.map(|found| Story::of(&scenario, &report, found));
+        let explanation = found.map(|found| Explanation::of(&scenario, &report, found));
         // The README tells the steps in its own words.
-        let scene = Scene { story: Vec::new(), ..Scene::of(&report, story.as_ref()) };
+        let scene = Scene { explanation: Vec::new(), ..Scene::of(&report, explanation.as_ref()) };
         keep_fresh(&format!("docs/pictures/{file}.svg"), &render(&report, &scene));
     }
 }
@@ -145,7 +145,7 @@ fn path(file: &str) -> PathBuf {
 }
 
 /// The shipped scenarios that switch this pattern off and nothing else, with that paired run only. Incidents are left out: they
-/// show one product's way to miss a pattern, and its lesson tells another story.
+/// show one product's way to miss a pattern, and its lesson tells another explanation.
 fn paired(pattern: &str) -> Vec<(String, Scenario)> {
     let named = |file: String| {
         let mut scenario = common::load(&file);
@@ -174,13 +174,16 @@ fn is_clear(record: &Scenario, pattern: &str, paired: &[(String, Scenario)]) -> 
 fn explained_again(record: &Scenario) -> Option<Scenario> {
     let failure = record.failure.as_ref().expect("it records a failure");
     let system = shipped(&record.system).expect("it comes with elara");
-    let explanation = explain(system, record, &failure.checker).ok()?;
-    let story = explanation.story;
-    assert!(story.lines().len() <= SENTENCES_MAX, "too long: {story:#?}");
+    let explained = explain(system, record, &failure.checker).ok()?;
+    let explanation = explained.explanation;
+    assert!(explanation.lines().len() <= SENTENCES_MAX, "too long: {explanation:#?}");
     let settings = Some(record.settings_digest());
-    let failure =
-        RecordedFailure { digest: explanation.report.digest, settings, ..failure.clone() };
-    Some(Scenario { about: story.summary().join(" "), failure: Some(failure), ..record.clone() })
+    let failure = RecordedFailure { digest: explained.report.digest, settings, ..failure.clone() };
+    Some(Scenario {
+        about: explanation.summary().join(" "),
+        failure: Some(failure),
+        ..record.clone()
+    })
 }
 
 /// The clearest failing run without the pattern: the first one in which a client loses a write, or else gets a wrong answer, or
@@ -201,7 +204,7 @@ fn clearest<'a>(pattern: &str, paired: &'a [(String, Scenario)]) -> (&'a Scenari
     clearest.unwrap_or_else(|| panic!("nothing breaks without {pattern}"))
 }
 
-/// Cuts a failing run down, for each checker that objects because of a client or that the scenario names. The shortest story is
+/// Cuts a failing run down, for each checker that objects because of a client or that the scenario names. The shortest explanation is
 /// kept, if possible one in which a client loses something.
 fn cut_down(pattern: &str, (scenario, found): &(&Scenario, Failure)) -> Scenario {
     let system = shipped(&scenario.system).expect("it comes with elara");
@@ -221,11 +224,18 @@ fn cut_down(pattern: &str, (scenario, found): &(&Scenario, Failure)) -> Scenario
         shrink(system, &failing, &options).ok()
     });
     // Rules that are broken inside hurt nobody, and a cluster of one node teaches little about agreement.
-    let shortest = shrunk.filter(|it| it.story.lines().len() <= SENTENCES_MAX).min_by_key(|it| {
-        let severity = severity(&it.checker);
-        (severity == Severity::NoAnswer, it.after.nodes == 1, severity, it.story.lines().len())
-    });
-    let shortest = shortest.unwrap_or_else(|| panic!("every story without {pattern} is too long"));
+    let shortest =
+        shrunk.filter(|it| it.explanation.lines().len() <= SENTENCES_MAX).min_by_key(|it| {
+            let severity = severity(&it.checker);
+            (
+                severity == Severity::NoAnswer,
+                it.after.nodes == 1,
+                severity,
+                it.explanation.lines().len(),
+            )
+        });
+    let shortest =
+        shortest.unwrap_or_else(|| panic!("every explanation without {pattern} is too long"));
     // If it takes a load, the scenario that makes it says more than a list of operations.
     let script = shortest.scenario.workload.script.as_ref();
     let is_short = script.is_none_or(|script| script.len() <= OPERATIONS_MAX);

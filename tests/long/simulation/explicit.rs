@@ -165,7 +165,7 @@ fn a_run_ends_when_the_checker_objects_that_it_is_to_stop_at() {
     let whole = common::run(&scenario, 1, &without);
     let found = |run: &RunReport| {
         let found = run.violations.iter().find(|found| found.checker == "election-safety");
-        found.expect("the story of the lost vote").clone()
+        found.expect("the explanation of the lost vote").clone()
     };
     let options = RunOptions {
         seed: Some(1),

@@ -2,10 +2,10 @@
 //! shipped scenario of the same system uses. This file shows it for all others, mostly with the pattern's lesson on that system.
 
 use elara_base::system::Ablation;
+use elara_explanation::Explanation;
 use elara_run::options::RunOptions;
 use elara_scenario::Scenario;
 use elara_scenario::book::descriptions;
-use elara_story::Story;
 
 use crate::common::{self, judge};
 
@@ -73,8 +73,8 @@ fn problem(system: &str, ablation: &Ablation) -> Option<String> {
     if !on.violations.is_empty() {
         return Some(format!("it fails with the pattern too: {}", common::shown(&file, &on)));
     }
-    let story = Story::of_first(&scenario, &off).expect("it has a violation");
-    judge::problems(&story, &off).into_iter().next()
+    let explanation = Explanation::of_first(&scenario, &off).expect("it has a violation");
+    judge::problems(&explanation, &off).into_iter().next()
 }
 
 #[test]

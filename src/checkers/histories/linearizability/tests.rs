@@ -250,13 +250,13 @@ fn without_pending_operations_a_violation_is_found_at_once() {
     let script = written(written(Script::new(), 0..100).call(read(), 7), 0..100);
     let (line, violation) = runs(&script).1.expect("the state was 99");
     assert_eq!((line, violation.at), (201, script.recorded()[201].at));
-    let story = violation.facts().join("\n");
-    assert!(story.contains(
+    let explanation = violation.facts().join("\n");
+    assert!(explanation.contains(
         "c1's write of 99 to key 1 is acknowledged\nafter the first 100 operations, the state is 99"
     ));
     assert!(
-        story.contains("c1's read of key 1 is answered with 7: its answer would be 99"),
-        "{story}"
+        explanation.contains("c1's read of key 1 is answered with 7: its answer would be 99"),
+        "{explanation}"
     );
 }
 

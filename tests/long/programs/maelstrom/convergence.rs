@@ -13,7 +13,7 @@ fn a_node_that_misses_messages_is_found_wherever_the_clients_are() {
 }
 
 #[test]
-fn the_story_shows_the_broadcast_of_the_missing_value() {
+fn the_explanation_shows_the_broadcast_of_the_missing_value() {
     let (_, text) = super::run("flood.py deaf", &format!("{BROADCAST} --seed 3"));
     let value = text.split_once(" lacks ").and_then(|(_, rest)| rest.split_once(','));
     assert!(

@@ -1,0 +1,224 @@
+//! Explains how a run came to a violation, in sentences that no heuristic has worded.
+//!
+//! | sentence | who words it |
+//! |---|---|
+//! | an *event* of the trace | `render`, from that event and those that it refers to |
+//! | a *finding*, or a piece of its evidence | the checker, or the node that flags its own note |
+//! | an *experiment*: a rerun and its result | the code in `elara_explore` that ran it |
+//!
+//! Only a finding calls a step wrong.
+//!
+//! `selection` guesses which events and findings matter. It returns references and has no words,
+//! and nothing can edit the sentence of an [`ExplanationStep`]. So a bad guess makes an explanation
+//! irrelevant, but not false.
+//!
+//! **This crate is internal to elara.** Any release may change it; depend on `elara` instead.
+
+mod comparison;
+pub mod faults;
+mod render;
+mod selection;
+pub mod servers;
+mod step;
+
+use elara_base::primitives::ids::RequestId;
+use elara_base::primitives::time::Instant;
+use elara_base::words::{count_of, format_duration};
+use elara_run::broken_rules;
+use elara_run::report::{Evidence, Fact, Observation, RunReport, Severity, Stop, ViolationReport};
+use elara_scenario::Scenario;
+use elara_workloads::proof::{TracedHistory, prove};
+
+pub use crate::comparison::side_by_side;
+use crate::render::Renderer;
+use crate::selection::Selection;
+pub use crate::step::{ExplanationStep, Relevance, StepSource};
+
+/// How a run came to a violation.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Explanation {
+    /// The problem, in the words of its checker.
+    pub violation: String,
+    /// The checker that found it.
+    pub checker: String,
+    /// Whether clients see the violation in their answers.
+    pub is_seen: bool,
+    /// Whether a broken assumption explains it, so that it proves nothing about the system.
+    pub excused: bool,
+    /// The time of the violation.
+    pub at: Instant,
+    /// The patterns that were off, each with its naive replacement, in a sentence.
+    pub off: Vec<String>,
+    /// The events and findings, in the order of time.
+    pub steps: Vec<ExplanationStep>,
+    /// The acknowledged update that the wrong answer has missed, if the checker names one.
+    pub missed: Option<RequestId>,
+    /// The events of two steps that contradict each other, if the checker names such.
+    pub contradicting: Option<(u64, u64)>,
+    /// The checker's reasons why the transactions of the steps have no order, in a sentence.
+    pub dependencies: Option<String>,
+    /// The number of earlier faults that have no step.
+    pub other_faults: usize,
+    /// The results of further runs, such as the faults that can go, or the fsync that is missing.
+    pub experiments: Vec<String>,
+}
+
+impl Explanation {
+    /// The explanation of the violation `found`. The run must have its trace. If clients see violations
+    /// in their answers, the explanation explains the worst of these instead, unless `found` is the end
+    /// of a program, or its own report of a bug.
+    #[must_use]
+    pub fn of(scenario: &Scenario, run: &RunReport, found: &ViolationReport) -> Self {
+        let record = scenario.failure.as_ref();
+        let is_shrunk = record.is_some_and(|record| record.shrunk && record.digest == run.digest);
+        Self::explain(scenario, run, found, is_shrunk)
+    }
+
+    /// Like [`of`](Self::of), for a run from which experiments have removed faults. It shows all
+    /// that remain.
+    #[must_use]
+    pub fn of_reduced(scenario: &Scenario, run: &RunReport, found: &ViolationReport) -> Self {
+        Self::explain(scenario, run, found, true)
+    }
+
+    fn explain(
+        scenario: &Scenario,
+        run: &RunReport,
+        found: &ViolationReport,
+        is_reduced: bool,
+    ) -> Self {
+        let (violation, words) = (worst(run, found), &run.words());
+        let (found, at) = (&violation.found, Instant::from_nanos(violation.at_ns));
+        let mut selection = Selection::until(run, words, at);
+        let history = TracedHistory {
+            words,
+            lines: &run.recording.history,
+            audit: run.audit(),
+            last: selection.last,
+            levels: scenario.levels(),
+            staleness: run.overview.staleness,
+        };
+        let proof = prove(&history, violation.property, found);
+        let rules = broken_rules(scenario, run);
+        selection.explain(violation, &proof, &rules, is_reduced);
+        if is_reduced && scenario.workload.script.is_some() {
+            selection.pick_all_operations_if_few(violation);
+        }
+
+        let transactions = if proof.dependencies.is_some() { &proof.operations[..] } else { &[] };
+        let renderer = Renderer { run, words, end: at, transactions, files: &selection.files };
+        let summary = found.summary.as_deref().unwrap_or(&found.message);
+        let pair =
+            proof.missed.map(|update| (update.begin.number, proof.operations[0].begin.number));
+        Self {
+            violation: proof.headline.clone().unwrap_or_else(|| words.resolve(summary)),
+            checker: violation.checker.clone(),
+            is_seen: violation.severity() <= Severity::WrongAnswer,
+            excused: violation.is_excused(),
+            at,
+            off: describe_ablations(scenario, run),
+            steps: step::of_selection(&selection, &renderer),
+            missed: proof.missed.map(|update| update.invoked.request),
+            contradicting: pair.or(found.contradiction),
+            dependencies: proof.dependencies.clone(),
+            other_faults: selection.other_faults,
+            experiments: Vec::new(),
+        }
+    }
+
+    /// The earliest step that is [wrong](ExplanationStep::is_wrong). It need not be the cause.
+    #[must_use]
+    pub fn first_mistake(&self) -> Option<&ExplanationStep> {
+        self.steps.iter().find(|step| step.is_wrong())
+    }
+
+    /// The explanation of the first conclusive violation, if there is one.
+    #[must_use]
+    pub fn of_first(scenario: &Scenario, run: &RunReport) -> Option<Self> {
+        run.conclusive_violations().next().map(|found| Self::of(scenario, run, found))
+    }
+
+    /// The explanation of the worst violation that a broken assumption explains, if there is one.
+    #[must_use]
+    pub fn of_excused(scenario: &Scenario, run: &RunReport) -> Option<Self> {
+        let excused = run.violations.iter().filter(|found| found.is_excused());
+        let worst = excused.min_by_key(|found| found.severity());
+        worst.map(|found| Self::of(scenario, run, found))
+    }
+
+    /// The violation, and the patterns that were off.
+    #[must_use]
+    pub fn summary(&self) -> Vec<String> {
+        let heading = if self.excused { "Explained by the broken assumption" } else { "Violation" };
+        let violation = format!("{heading}: {} ({}).", self.violation, self.checker);
+        [violation].into_iter().chain(self.off.iter().cloned()).collect()
+    }
+
+    /// The summary, the steps, and the experiments.
+    #[must_use]
+    pub fn lines(&self) -> Vec<String> {
+        [self.summary(), self.step_lines(), self.experiments.clone()].concat()
+    }
+
+    /// The steps as numbered sentences, and then the remarks about them.
+    #[must_use]
+    pub fn step_lines(&self) -> Vec<String> {
+        let numbered = self.steps.iter().zip(1..).map(|(step, number)| {
+            let at = format_duration(step.at.since(Instant::ZERO));
+            let label = step.label().map(|label| format!(", {label}")).unwrap_or_default();
+            format!("{number}. {at}{label}: {}.", step.sentence())
+        });
+        numbered.chain(self.remarks().map(|remarks| remarks + ".")).collect()
+    }
+
+    /// The steps that contradict each other, and the faults that are left out, without a full stop.
+    #[must_use]
+    pub fn remarks(&self) -> Option<String> {
+        let others = count_of(self.other_faults as u64, "other fault");
+        let unisolated = (self.other_faults > 0).then(|| {
+            format!("Not shown: {others}. The cause is not isolated; `shrink` finds the faults that matter")
+        });
+        let remarks = self.contradiction().into_iter().chain(unisolated);
+        remarks.reduce(|one, other| format!("{one}. {other}"))
+    }
+
+    /// A sentence that names the steps which contradict each other, if the explanation has them.
+    #[must_use]
+    pub fn contradiction(&self) -> Option<String> {
+        if self.dependencies.is_some() {
+            return self.dependencies.clone();
+        }
+        let number =
+            |event| Some(self.steps.iter().position(|step| step.events.contains(&event))? + 1);
+        let (one, other) = self.contradicting?;
+        let (one, other) = number(one).zip(number(other)).filter(|(one, other)| one != other)?;
+        Some(format!("Steps {} and {} contradict each other", one.min(other), one.max(other)))
+    }
+}
+
+/// The violation that harms clients most, or else `found`.
+fn worst<'a>(run: &'a RunReport, found: &'a ViolationReport) -> &'a ViolationReport {
+    // A program that ends loses its memory, so wrong answers after that say little.
+    if let [Evidence { observation: Observation::Fact(fact), .. }] = &found.found.evidence[..]
+        && matches!(fact, Fact::Stopped(Stop::Exit(_)) | Fact::Incident(_))
+    {
+        return found;
+    }
+    let seen =
+        run.conclusive_violations().filter(|other| other.severity() <= Severity::WrongAnswer);
+    seen.min_by_key(|other| other.severity()).unwrap_or(found)
+}
+
+/// The patterns that were off, each with its naive replacement, in a sentence.
+fn describe_ablations(scenario: &Scenario, run: &RunReport) -> Vec<String> {
+    let describe = |off: &String| {
+        let mut ablations = scenario.system.description.ablations.iter();
+        let about = ablations.find(|it| it.name == off).map_or("", |ablation| ablation.about);
+        let first = about.split_once(". ").map_or(about, |(first, _)| first).trim_end_matches('.');
+        format!("Without {off}: {first}.")
+    };
+    scenario.without_also(&run.without).iter().map(describe).collect()
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,291 @@
+//! The sentence of an event in an explanation.
+//!
+//! It is that of [`Words`], completed by the events that belong to this one by an id: the end of
+//! an operation, the results of a fault, the votes for a leader, the input of a handler. The
+//! renderer knows neither the violation nor the other steps, so it cannot give a reason or a blame.
+
+use elara_base::history::{Phase, Value, functions};
+use elara_base::primitives::ids::{Generation, LogIndex, NodeId};
+use elara_base::primitives::printable::printable_line;
+use elara_base::primitives::sorted::SortedSet;
+use elara_base::primitives::time::Instant;
+use elara_base::words::losses::{lost_amount, lost_parts, lost_parts_if, shown_path};
+use elara_base::words::{Sentence, Words, format_duration, join_list, log_lines, operations};
+use elara_run::report::{
+    Claim, Event, Fact, HistoryEvent, Interest, Membership, NoteKind, Role, RunReport, Stop,
+    TracedOperation,
+};
+use elara_workloads::proof::transaction_number;
+
+use crate::{faults, servers};
+
+/// The number of characters that are quoted of a line of a log.
+const LINE_MAX: usize = 200;
+/// The number of losses that are named of one disk.
+const LOSSES_MAX: usize = 2;
+
+/// Words the events of one run.
+pub(crate) struct Renderer<'a> {
+    pub run: &'a RunReport,
+    pub words: &'a Words<'a>,
+    /// A fault that lasts beyond this time is shown without its duration.
+    pub end: Instant,
+    /// The operations that have names such as `T1`.
+    pub transactions: &'a [&'a TracedOperation<'a>],
+    /// The paths of the files whose losses are named first.
+    pub files: &'a [String],
+}
+
+impl Renderer<'_> {
+    /// The events that the step of this one stands for.
+    pub fn events(&self, event: &Event) -> Vec<u64> {
+        if matches!(event.fact, Fact::Lost { .. }) {
+            return vec![event.cause, event.number];
+        }
+        let end = self.begun_by(event).and_then(|operation| self.shown_end(operation));
+        [event.number].into_iter().chain(end.map(|(end, _)| end.number)).collect()
+    }
+
+    pub fn sentence(&self, event: &Event) -> Sentence {
+        if let Some(operation) = self.begun_by(event) {
+            return self.operation(operation);
+        }
+        let (words, has_promises) = (self.words, self.words.index().has_promises());
+        let Sentence { mut subject, clause, mut detail } = words.sentence(event);
+        if let Some(node) = event.node.filter(|_| is_about_a_log(event)) {
+            subject = words.replica(node, event.group);
+        }
+        let clause = match &event.fact {
+            Fact::FaultBegan { index, .. } => {
+                return Sentence { clause: self.fault(event, *index), ..Sentence::default() };
+            }
+            Fact::History(ended) if self.is_command(ended) && ended.phase == Phase::Fail => {
+                subject += "'s command";
+                "fails".into()
+            }
+            Fact::DiskLost { .. } => self.losses(&event.fact),
+            Fact::Disk { file, .. } => {
+                match file.get().map(|file| (shown_path(&file.path), &file.new_path)) {
+                    Some((path, Some(new))) => format!("{clause} ({path} to {})", shown_path(new)),
+                    Some((path, None)) if !path.is_empty() => format!("{clause} ({path})"),
+                    _ => clause,
+                }
+            }
+            Fact::Note(note) => match note.kind {
+                NoteKind::Log => {
+                    format!("logs: {}", printable_line(&log_lines::message(&note.text), LINE_MAX))
+                }
+                NoteKind::Knows(source) if event.node == Some(source) => {
+                    format!("announces that {clause}")
+                }
+                NoteKind::Knows(source) => {
+                    format!("learns of {} that {clause}", words.node(source))
+                }
+                _ => clause,
+            },
+            Fact::Claimed(Claim::Role { generation, role: Role::Leader, .. }) => {
+                detail.clear();
+                clause + &self.votes(event, *generation).unwrap_or_default()
+            }
+            Fact::Claimed(Claim::Recovered { last, .. })
+                if words.index().follows_restart(event) =>
+            {
+                detail.clear();
+                match last {
+                    // An acceptor claims only the values that it knows as chosen, but may have
+                    // more.
+                    _ if has_promises => "is back".into(),
+                    LogIndex(0) => format!("{clause} with an empty log"),
+                    _ => clause,
+                }
+            }
+            Fact::Claimed(
+                Claim::Truncate { .. }
+                | Claim::Append { .. }
+                | Claim::Role { role: Role::Follower, .. }
+                | Claim::Membership(Membership::Thinks { .. }),
+            ) => clause + &self.input(event).unwrap_or_default(),
+            _ => clause,
+        };
+        Sentence { subject, clause, detail }
+    }
+
+    /// The message from another node whose handler has made a claim.
+    fn input(&self, claim: &Event) -> Option<String> {
+        let arrival = self.words.index().event(claim.cause)?;
+        let Fact::Delivered { from, kind, .. } = arrival.fact else { return None };
+        let (message, sender) = (self.words.message(arrival, kind), self.words.endpoint(from));
+        // A server may be doing anything while a packet arrives.
+        let overview = &self.run.overview;
+        (!overview.has_servers && (from.0 as usize) < overview.cluster.size())
+            .then(|| format!(" while handling {message} from {sender}"))
+    }
+
+    /// The votes that were cast for a leader before its election. Some may still be in flight.
+    fn votes(&self, election: &Event, generation: Generation) -> Option<String> {
+        let vote = Fact::Claimed(Claim::Vote { generation, candidate: election.node? });
+        let claims = self.words.index().select(Interest::ELECTIONS, election.number).into_iter();
+        let votes = claims.filter(|claim| claim.group == election.group && claim.fact == vote);
+        let voters: SortedSet<NodeId> = votes.filter_map(|vote| vote.node).collect();
+        let ending = if voters.first()? == voters.last()? { "" } else { "s" };
+        let names = join_list(voters.iter().map(|voter| self.words.node(*voter)).collect());
+        Some(format!(", after the {}{ending} of {names}", self.words.vote()))
+    }
+
+    /// A fault, its results, and the event for which it has waited.
+    fn fault(&self, began: &Event, position: u32) -> String {
+        let (overview, index) = (&self.run.overview, self.words.index());
+        let span =
+            overview.faults.iter().find(|span| (span.index, span.from) == (position, began.at));
+        let mut parts =
+            vec![faults::describe(overview, span.expect("each fault has a span"), self.end)];
+        let events = index.select(Interest::FAULTS, u64::MAX).into_iter();
+        let results = events.filter(|event| event.cause == began.number && event.at <= self.end);
+        for result in results.filter(|event| is_result_of_fault(event)) {
+            let sentence = self.sentence(result);
+            parts.push(match result.at.since(began.at) {
+                delay if delay.as_millis() == 0 => sentence.to_string(),
+                delay => format!("{} later, {sentence}", format_duration(delay)),
+            });
+        }
+        parts.extend(
+            index
+                .event(began.cause)
+                .map(|trigger| match trigger.fact {
+                    Fact::Disk { .. } | Fact::Note(_) => self.sentence(trigger),
+                    _ => self.words.sentence(trigger),
+                })
+                .map(|trigger| format!("this is right after {trigger}")),
+        );
+        parts.join("; ")
+    }
+
+    fn losses(&self, loss: &Fact) -> String {
+        let all = lost_parts(loss);
+        let mut named = lost_parts_if(loss, &|_, lost| {
+            self.files.iter().any(|file| std::path::Path::new(file).starts_with(&*lost.path))
+        });
+        if named.is_empty() {
+            named.clone_from(&all);
+        }
+        named.truncate(LOSSES_MAX);
+        if let Fact::DiskLost { details, .. } = loss
+            && named.len() < all.len()
+        {
+            let losses = details.get().into_iter().flat_map(|details| &details.losses);
+            let paths: SortedSet<String> = losses.map(|lost| shown_path(&lost.path)).collect();
+            let is_unnamed = |path: &String| named.iter().all(|clause| !clause.contains(path));
+            let others: Vec<String> =
+                paths.into_iter().filter(is_unnamed).take(LOSSES_MAX).collect();
+            let also = if others.is_empty() {
+                String::new()
+            } else {
+                format!(", also of {}", join_list(others))
+            };
+            named.push(format!("more is lost{also}"));
+        }
+        lost_amount(loss).into_iter().chain(named).collect::<Vec<_>>().join("; ")
+    }
+
+    /// The operation whose invocation an event is.
+    fn begun_by(&self, event: &Event) -> Option<&TracedOperation<'_>> {
+        let all = self.words.index().operations();
+        Some(
+            &all[all
+                .binary_search_by_key(&event.number, |operation| operation.begin.number)
+                .ok()?],
+        )
+    }
+
+    /// Whether an operation is a test command, which may take as long as the run.
+    fn is_command(&self, line: &HistoryEvent) -> bool {
+        self.run.overview.has_servers && line.operation.function == functions::RUN
+    }
+
+    /// The end of an operation. The failure of a command is a step of its own, after the faults.
+    fn shown_end<'t>(
+        &self,
+        operation: &TracedOperation<'t>,
+    ) -> Option<(&'t Event, &'t HistoryEvent)> {
+        operation.end.filter(|(_, ended)| !self.is_command(ended) || ended.phase != Phase::Fail)
+    }
+
+    /// An operation and its outcome, even if that came after the violation.
+    fn operation(&self, operation: &TracedOperation<'_>) -> Sentence {
+        let Sentence { mut subject, mut clause, .. } = self.words.sentence(operation.begin);
+        if self.transactions.iter().any(|named| named.begin.number == operation.begin.number) {
+            subject = format!("{subject} (T{})", transaction_number(self.transactions, operation));
+        }
+        let has_servers = self.run.overview.has_servers;
+        if self.is_command(operation.invoked) {
+            if operation.invoked.operation.value == Value::Nil {
+                clause = "starts its command".into();
+            }
+        } else if has_servers
+            && let servers @ [_, ..] = &servers::contacted(self.words, operation)[..]
+        {
+            let names = servers.iter().map(|server| self.words.endpoint(*server));
+            clause = format!("{clause}, contacting {}", join_list(names.collect()));
+        }
+        clause += &match self.shown_end(operation) {
+            Some((end, ended)) => self.outcome(operation.invoked, end, ended),
+            None if operation.end.is_some() => String::new(),
+            // It may have got errors or redirects, after which it has asked again.
+            None => ", and gets no result".into(),
+        };
+        Sentence { subject, clause, detail: String::new() }
+    }
+
+    fn outcome(&self, invoked: &HistoryEvent, end: &Event, ended: &HistoryEvent) -> String {
+        let (after, asked) = (format_duration(ended.at.since(invoked.at)), &invoked.operation);
+        if ended.phase != Phase::Ok {
+            let outcome =
+                if ended.phase == Phase::Fail { "it has failed" } else { "its outcome is unknown" };
+            let reason = if ended.reason.is_empty() {
+                String::new()
+            } else {
+                format!(" ({})", ended.reason)
+            };
+            return format!("; after {after} {outcome}{reason}");
+        }
+        // A transaction that finds nothing is answered with its own text.
+        let reads = asked.is_read()
+            || asked.function == functions::TRANSACTION
+                && (asked.function.definition().observes)(asked);
+        let result = operations::answer(asked, &ended.operation)
+            .or_else(|| reads.then(|| operations::result(asked, &ended.operation.value)))
+            .filter(|_| !self.is_command(invoked));
+        // The client of a server is a program, and may return what no server has sent.
+        let node = match self.words.index().event(end.cause).map(|arrival| &arrival.fact) {
+            Some(Fact::Delivered { from, .. }) if !self.run.overview.has_servers => {
+                Some(self.words.endpoint(*from))
+            }
+            _ => None,
+        };
+        match (node, result) {
+            (Some(node), Some(result)) => format!("; {node} answers {result} after {after}"),
+            (Some(node), None) => format!("; {node} acknowledges it after {after}"),
+            (None, Some(result)) => format!(", and gets {result} after {after}"),
+            (None, None) => format!("; it succeeds after {after}"),
+        }
+    }
+}
+
+/// Whether an event needs its group, if nodes have several.
+const fn is_about_a_log(event: &Event) -> bool {
+    let logs =
+        Interest::ELECTIONS.and(Interest::ENTRIES).and(Interest::COMMITS).and(Interest::APPLIED);
+    event.fact.class().intersects(logs)
+}
+
+/// Whether an event shows something about its fault that the schedule does not.
+const fn is_result_of_fault(event: &Event) -> bool {
+    matches!(
+        event.fact,
+        Fact::Damaged(_)
+            | Fact::CommandEnded(_)
+            | Fact::Intervened(_)
+            | Fact::ClockCorrected(_)
+            | Fact::Stopped(Stop::Killed)
+    )
+}

@@ -1,0 +1,246 @@
+//! Guesses which events and findings matter for a violation.
+//!
+//! All heuristics of an explanation are in this module and its children. They pick, and have no words.
+//!
+//! ```text
+//!   the checker's proof -> the handlers of its operations        (operations)
+//!                       -> their log entries, and the leaders    (replicas)
+//!                       -> the broken rules that touch all that
+//!                       -> notes and log lines                   (notes)
+//!                       -> faults, and what they have hit        (faults)
+//! ```
+
+mod faults;
+mod notes;
+mod operations;
+mod replicas;
+
+use std::ops::RangeInclusive;
+
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::sorted::{SortedMap, SortedSet};
+use elara_base::primitives::time::Instant;
+use elara_run::report::{
+    Actor, Claim, Event, Evidence, Fact, Observation, Property, RunReport, Severity, TraceIndex,
+    TracedOperation, Value, Violation, ViolationReport, Words,
+};
+use elara_workloads::proof::HistoryProof;
+
+use crate::Relevance::{self, Context, Essential, Linked};
+
+/// The pieces of a checker's evidence that are shown.
+const EVIDENCE_MAX: usize = 6;
+
+/// The parts of a run that its explanation shows.
+pub(crate) struct Selection<'a> {
+    /// The events, by their numbers.
+    pub events: SortedMap<u64, (&'a Event, Relevance)>,
+    /// The evidence that says more than an event.
+    pub evidence: Vec<(Evidence, Relevance)>,
+    pub findings: Vec<(Property, &'a Violation)>,
+    /// The paths of the files that seem to matter.
+    pub files: Vec<String>,
+    /// The number of faults that are left out.
+    pub other_faults: usize,
+    /// The number of the last event until the violation.
+    pub last: u64,
+
+    run: &'a RunReport,
+    words: &'a Words<'a>,
+    index: &'a TraceIndex<'a>,
+    /// The events from the beginning of the proof to its end.
+    period: RangeInclusive<u64>,
+    /// The keys of its operations, and the nodes of all that is picked.
+    keys: Vec<Value>,
+    nodes: SortedSet<NodeId>,
+    /// Events that the proof depends on. They are too ordinary for a step, unless they are wrong.
+    touched: SortedSet<u64>,
+}
+
+/// The event that a checker blames, or else the one that completes its evidence.
+pub(crate) fn decisive_event(found: &Violation) -> Option<u64> {
+    found.mistake.or_else(|| found.evidence.iter().filter_map(|fact| fact.event).max())
+}
+
+impl<'a> Selection<'a> {
+    /// An empty selection from the events until `end`.
+    pub fn until(run: &'a RunReport, words: &'a Words<'a>, end: Instant) -> Self {
+        let (index, events) = (words.index(), words.index().events());
+        let earlier = &events[..events.partition_point(|event| event.at <= end)];
+        let last = earlier.last().map_or(0, |event| event.number);
+        Self {
+            events: SortedMap::new(),
+            evidence: Vec::new(),
+            findings: Vec::new(),
+            files: Vec::new(),
+            other_faults: 0,
+            last,
+            run,
+            words,
+            index,
+            period: 0..=last,
+            keys: Vec::new(),
+            nodes: SortedSet::new(),
+            touched: SortedSet::new(),
+        }
+    }
+
+    /// Picks all that may explain a violation. `rules` are the broken rules of the run, in order.
+    pub fn explain(
+        &mut self,
+        violation: &'a ViolationReport,
+        proof: &HistoryProof<'a>,
+        rules: &'a [(Property, Violation)],
+        is_reduced: bool,
+    ) {
+        self.pick_proof(violation, proof);
+        self.pick_evidence(violation, proof.operations.first().copied());
+        self.pick_findings(violation, rules);
+        self.pick_flagged_note(violation);
+        if !self.has_lead() {
+            self.pick_last_decisions();
+        }
+        self.pick_leader();
+        let mut complaints = self.complaints();
+        self.pick_log_lines(violation, proof, &mut complaints);
+        self.pick_faults(is_reduced, &complaints);
+    }
+
+    /// Picks the course of these operations in a run that has passed.
+    pub fn summarize(&mut self, operations: &[&'a TracedOperation<'a>]) {
+        for operation in operations {
+            self.follow_operation(operation, true);
+        }
+        self.pick_changes_of_role();
+        self.pick_faults(false, &[]);
+    }
+
+    pub fn pick(&mut self, events: impl IntoIterator<Item = &'a Event>, relevance: Relevance) {
+        for event in events {
+            let (_, known) = self.events.entry(event.number).or_insert((event, relevance));
+            *known = relevance.min(*known);
+            self.touched.insert(event.number);
+            self.nodes.extend(event.node);
+        }
+    }
+
+    fn picked(&self) -> impl Iterator<Item = &'a Event> {
+        self.events.values().map(|(event, _)| *event)
+    }
+
+    fn is_at_picked_node(&self, event: &Event) -> bool {
+        event.node.is_some_and(|node| self.nodes.contains(&node))
+    }
+
+    /// The cause of an event, the cause of that, and so on.
+    fn inputs(&self, event: &Event) -> impl Iterator<Item = &'a Event> + use<'a> {
+        let index = self.index;
+        std::iter::successors(index.event(event.cause), |input| index.event(input.cause))
+    }
+
+    /// Whether a checker or a node has objected to something before the violation.
+    fn has_lead(&self) -> bool {
+        !self.findings.is_empty() || self.picked().any(notes::is_flagged)
+    }
+
+    /// Picks the evidence that the operations of the proof do not show already.
+    fn pick_evidence(&mut self, violation: &ViolationReport, first: Option<&TracedOperation<'_>>) {
+        if let Some((one, other)) = violation.found.contradiction.filter(|_| first.is_none()) {
+            self.period = one.min(other)..=self.last;
+        }
+        let index = self.index;
+        let is_answer = |fact: &Evidence| {
+            let claim = fact.event.and_then(|number| index.event(number)?.claim());
+            matches!(claim, Some((_, Claim::Apply { .. } | Claim::Versioning(_))))
+        };
+        let is_news = |fact: &&Evidence| match (&fact.observation, fact.actor) {
+            (Observation::Fact(Fact::Incident(_)), _) => true,
+            (_, Some(Actor::Client(_))) => false,
+            (_, None) => fact.at.is_some() && fact.request.is_some() && fact.event.is_none(),
+            _ if violation.severity() <= Severity::WrongAnswer && is_answer(fact) => false,
+            (Observation::Fact(Fact::Claimed(Claim::Gauge { value, cap, .. })), _) => value > cap,
+            // After a late answer, the nodes are only idle in the end.
+            (Observation::Waits(_), _) => first.is_none_or(|late| late.succeeded().is_none()),
+            _ => true,
+        };
+        let evidence = violation.found.evidence.iter().filter(is_news).take(EVIDENCE_MAX);
+        for (position, fact) in evidence.enumerate() {
+            // The final states of many nodes must not crowd out their cause.
+            let is_further_state = position > 0 && fact.event.is_none();
+            self.follow_evidence(fact, if is_further_state { Context } else { Essential });
+        }
+    }
+
+    fn follow_evidence(&mut self, fact: &Evidence, relevance: Relevance) {
+        let event = fact.event.and_then(|number| self.index.event(number));
+        if event.is_some() && matches!(fact.observation, Observation::Fact(_)) {
+            self.pick(event, relevance);
+        } else if self.evidence.iter().all(|(known, _)| known != fact) {
+            self.evidence.push((fact.clone(), relevance));
+            self.touched.extend(fact.event);
+            if let Some(Actor::Node(node)) = fact.actor {
+                self.nodes.insert(node);
+            }
+        }
+        if let Some(event) = event {
+            self.follow_handler(event);
+            if relevance == Essential {
+                self.follow_claim(event);
+            }
+        }
+    }
+
+    /// Picks the first broken rule that touches the proof, and the first of all, unless that
+    /// one blames a decision.
+    fn pick_findings(
+        &mut self,
+        violation: &'a ViolationReport,
+        rules: &'a [(Property, Violation)],
+    ) {
+        let mut earlier = rules.iter().filter(|(property, found)| {
+            // Rules that break together only say the same twice.
+            let is_harm = violation.severity() != Severity::InternalRule;
+            *property != violation.property
+                && (found.at < violation.found.at || is_harm && found.at == violation.found.at)
+        });
+        let touching = earlier.clone().find(|(_, found)| {
+            decisive_event(found).is_some_and(|event| self.touched.contains(&event))
+        });
+        let first = earlier.next().filter(|first| {
+            touching.is_none_or(|(property, found)| *property != first.0 && found.mistake.is_none())
+        });
+        for (property, found) in first.into_iter().chain(touching) {
+            self.findings.push((*property, found));
+            // The message stands for the last event. The reader also needs the one it contradicts.
+            let last = decisive_event(found).and_then(|number| self.index.event(number));
+            let contradicted = match found.contradiction {
+                Some((one, other)) => {
+                    found.evidence.iter().find(|fact| fact.event == Some(one.min(other)))
+                }
+                None => found
+                    .evidence
+                    .first()
+                    .filter(|_| found.mistake.is_none() && found.evidence.len() == 2),
+            };
+            if let Some(fact) =
+                contradicted.filter(|fact| matches!(fact.actor, Some(Actor::Node(_))))
+            {
+                self.follow_evidence(fact, Linked);
+                let from = fact.event.into_iter().fold(*self.period.start(), u64::min);
+                self.period = from..=*self.period.end();
+            }
+            if let Some(last) = last.filter(|last| last.node.is_some()) {
+                self.nodes.extend(last.node);
+                self.follow_handler(last);
+            }
+            if let Some(operation) =
+                found.requests.first().and_then(|first| self.index.operation(*first))
+            {
+                self.follow_operation(operation, false);
+            }
+        }
+        if violation.found.mistake.is_some() && !violation.is_excused() {
+            self.findings.push((violation.property, &violation.found));
+        }
+    }
+}

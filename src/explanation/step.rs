@@ -1,0 +1,192 @@
+//! The steps of an explanation. A step gets its sentence when it is made, and nothing can change it.
+
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::time::Instant;
+use elara_base::words::{Sentence, Words, join_list};
+use elara_run::report::{Actor, Event, Evidence, Fact, Observation, Violation};
+
+use crate::render::Renderer;
+use crate::selection::{Selection, decisive_event};
+
+/// The author of a step's sentence.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum StepSource {
+    /// The renderer of events.
+    Event,
+    /// The checker of the violation, in a piece of its evidence.
+    Evidence,
+    /// The checker of this name, which has found its rule broken.
+    Checker(&'static str),
+    /// The node's own code, in a note that names a fact against its decision.
+    Node,
+}
+
+/// The order in which a report that lacks room leaves steps out, from the last to go.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Relevance {
+    /// The proof, the first finding and the faults. They always stay.
+    Essential,
+    /// Events that the trace links to those.
+    Linked,
+    /// Events that help to read those.
+    Context,
+    /// Events that are only near in time.
+    Nearby,
+}
+
+/// One step on the way to a violation.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ExplanationStep {
+    /// The time of its first event. A step without events describes the state at this time.
+    pub at: Instant,
+    /// The node that acts, if a node does.
+    pub node: Option<NodeId>,
+    /// The numbers of its events in the trace.
+    pub events: Vec<u64>,
+    /// How much it seems to matter.
+    pub relevance: Relevance,
+    source: StepSource,
+    sentence: Sentence,
+    /// The other nodes of which the same sentence is true in the same millisecond.
+    also: Vec<String>,
+}
+
+impl ExplanationStep {
+    fn new(at: Instant, source: StepSource, sentence: Sentence) -> Self {
+        let relevance = Relevance::Essential;
+        Self { at, node: None, events: Vec::new(), relevance, source, sentence, also: Vec::new() }
+    }
+
+    fn of_event(renderer: &Renderer<'_>, event: &Event) -> Self {
+        let source = match &event.fact {
+            Fact::Note(note) if !note.contradicted_by.is_empty() => StepSource::Node,
+            _ => StepSource::Event,
+        };
+        let step = Self::new(event.at, source, renderer.sentence(event));
+        Self { node: event.node, events: renderer.events(event), ..step }
+    }
+
+    /// The step of a piece of evidence. One without a time is about the state at `end`.
+    #[must_use]
+    pub fn of_evidence(words: &Words<'_>, evidence: &Evidence, end: Instant) -> Self {
+        let (node, subject) = match evidence.actor {
+            Some(Actor::Node(node)) => (Some(node), words.node(node)),
+            Some(Actor::Client(client)) => (None, words.client(client)),
+            None => (None, String::new()),
+        };
+        let event = evidence.event.and_then(|number| words.index().event(number));
+        let sentence = match (&evidence.observation, event) {
+            (Observation::Breaks(name), Some(event)) => {
+                let input = words.sentence(event);
+                let clause = format!("{input}; when {subject} has handled that, `{name}` is false");
+                Sentence { clause, ..Sentence::default() }
+            }
+            _ => Sentence { subject, clause: evidence.clause(words), ..Sentence::default() },
+        };
+        let step = Self::new(evidence.at.unwrap_or(end), StepSource::Evidence, sentence);
+        Self { node, events: evidence.event.into_iter().collect(), ..step }
+    }
+
+    /// The step of a violation that this checker has found.
+    #[must_use]
+    pub fn of_finding(words: &Words<'_>, checker: &'static str, found: &Violation) -> Self {
+        let sentence = Sentence { clause: words.resolve(&found.message), ..Sentence::default() };
+        let event = decisive_event(found).and_then(|number| words.index().event(number));
+        let event = event.filter(|event| event.at == found.at);
+        Self {
+            node: event.and_then(|event| event.node),
+            events: event.iter().map(|event| event.number).collect(),
+            ..Self::new(found.at, StepSource::Checker(checker), sentence)
+        }
+    }
+
+    /// The author of its sentence.
+    #[must_use]
+    pub const fn source(&self) -> StepSource {
+        self.source
+    }
+
+    /// Whether a checker, or the node's own code, objects to it.
+    #[must_use]
+    pub const fn is_wrong(&self) -> bool {
+        matches!(self.source, StepSource::Checker(_) | StepSource::Node)
+    }
+
+    /// Says who objects to it, if it is wrong.
+    #[must_use]
+    pub fn label(&self) -> Option<String> {
+        match self.source {
+            StepSource::Checker(name) => Some(format!("violation of {name}")),
+            StepSource::Node => Some("flagged by the node".into()),
+            StepSource::Event | StepSource::Evidence => None,
+        }
+    }
+
+    /// Its sentence, without time and full stop.
+    #[must_use]
+    pub fn sentence(&self) -> String {
+        let sentence = &self.sentence;
+        match &self.also[..] {
+            [] => sentence.to_string(),
+            [one] => format!("{sentence}; {one} does the same"),
+            all => format!("{sentence}; {} do the same", join_list(all.to_vec())),
+        }
+    }
+
+    /// Takes in the next step if its line would differ only in the node. Returns whether it has.
+    fn absorb(&mut self, next: &Self, words: &Words<'_>) -> bool {
+        let line = |step: &Self| {
+            let Sentence { subject, clause, detail } = step.sentence.clone();
+            let millis = step.at.since(Instant::ZERO).as_millis();
+            (words.node(step.node?) == subject).then_some((millis, step.source, clause, detail))
+        };
+        let is_alike = self.node != next.node && line(self).is_some() && line(self) == line(next);
+        if is_alike {
+            self.also.push(next.sentence.subject.clone());
+            self.events.extend(&next.events);
+            self.relevance = self.relevance.min(next.relevance);
+        }
+        is_alike
+    }
+}
+
+/// The steps of all that is selected, in order of time.
+pub(crate) fn of_selection(
+    selection: &Selection<'_>,
+    renderer: &Renderer<'_>,
+) -> Vec<ExplanationStep> {
+    let (words, end) = (renderer.words, Instant::from_nanos(renderer.run.virtual_ns));
+    let is_blamed =
+        |number| selection.findings.iter().any(|(_, found)| found.mistake == Some(number));
+    let events = selection
+        .events
+        .values()
+        .filter(|(event, _)| event.node.is_none() || !is_blamed(event.number));
+    let events = events.map(|&(event, relevance)| ExplanationStep {
+        relevance,
+        ..ExplanationStep::of_event(renderer, event)
+    });
+    let evidence = selection.evidence.iter().map(|(fact, relevance)| ExplanationStep {
+        relevance: *relevance,
+        ..ExplanationStep::of_evidence(words, fact, end)
+    });
+    // A later finding may be only a result of the first.
+    let findings = selection.findings.iter().enumerate();
+    let findings = findings.map(|(position, (property, found))| ExplanationStep {
+        relevance: if position == 0 || found.mistake.is_some() {
+            Relevance::Essential
+        } else {
+            Relevance::Linked
+        },
+        ..ExplanationStep::of_finding(words, property.name, found)
+    });
+    let mut steps: Vec<ExplanationStep> = events.chain(evidence).chain(findings).collect();
+    sort(&mut steps);
+    steps.dedup_by(|next, step| step.absorb(next, words));
+    steps
+}
+
+/// Puts steps into the order of the trace. A state follows the events of its time.
+pub(crate) fn sort(steps: &mut [ExplanationStep]) {
+    steps.sort_by_key(|step| (step.at, step.events.first().copied().unwrap_or(u64::MAX)));
+}

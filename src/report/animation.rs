@@ -1,0 +1,330 @@
+//! The animation of a run: the cluster and its state, frame by frame.
+//!
+//! An animation has panels: the cluster, up to two [views](StateView) of its state, and the answers that clients got. Each panel
+//! follows the trace, and draws itself as SVG at chosen moments. So all layout is here. The player of a page only exchanges
+//! shapes and moves the dots of messages, and [`diagram`](crate::diagram) writes the last frame of the same panels to a file.
+//!
+//! An animation has its own time (`pace`), because the decisive steps of a run take a millisecond, and the waits between them seconds.
+//!
+//! A [`Lesson`] chooses the views itself, adds the panels `messages` and `memory`, and has its own
+//! captions.
+
+mod answers;
+mod beliefs;
+mod clocks;
+mod cluster;
+mod files;
+mod flights;
+mod keys;
+mod landmarks;
+mod latency;
+mod lesson;
+mod logs;
+mod memory;
+mod messages;
+mod narration;
+mod owners;
+mod pace;
+mod records;
+
+use elara_base::primitives::ids::{GroupId, RequestId};
+use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::time::Instant;
+use elara_base::words::Words;
+use elara_run::report::{Event, Lesson, RunReport, RunVerdict, StateView};
+use serde::Serialize;
+
+use crate::animation::cluster::{Cluster, Place};
+use crate::animation::flights::Flight;
+use crate::animation::narration::Narration;
+pub use crate::animation::pace::AnimationFrame;
+use crate::diagram::canvas::Canvas;
+use crate::scene::{Absence, Harm, Scene, SceneRole, StateChange, states};
+
+/// The width of each panel, and the height of its title, in pixels.
+const WIDTH: i32 = 400;
+const TITLE_HEIGHT: i32 = 24;
+/// The maximal number of views. More do not fit on a screen.
+const VIEWS_MAX: usize = 2;
+
+/// An animation.
+#[derive(Clone, Debug, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct Animation {
+    /// The verdict of the run.
+    pub verdict: RunVerdict,
+    /// The frames, in order. There is at least one.
+    pub frames: Vec<AnimationFrame>,
+    /// The panels. The first one is the cluster.
+    pub panels: Vec<Panel>,
+    /// The sentences below the panels, in order.
+    pub captions: Vec<Caption>,
+    /// Whether these are the captions of a lesson.
+    pub is_lesson: bool,
+    /// The faults: when each begins and ends, in milliseconds of the animation, and its kind.
+    faults: Vec<(u32, u32, &'static str)>,
+    /// The positions of nodes and clients in the first panel.
+    places: Vec<Place>,
+    /// A sample of the messages, in the order of their departures.
+    flights: Vec<Flight>,
+    /// The changes of the nodes' states. In place of an event, each has the position of its frame.
+    states: Vec<StateChange>,
+    /// The time from which the states are unknown, if they were too large to keep them all.
+    states_end_ns: Option<u64>,
+    /// The roles of the nodes, the times when they do not run, and the times when links are cut.
+    roles: Vec<SceneRole>,
+    absences: Vec<Absence>,
+    cuts: Vec<CutLinks>,
+}
+
+/// The links that a partition cuts, as pairs of lanes.
+#[derive(Clone, Debug, Serialize)]
+#[serde(rename_all = "kebab-case")]
+struct CutLinks {
+    links: Vec<[usize; 2]>,
+    from_ns: u64,
+    to_ns: u64,
+}
+
+/// A picture that changes from frame to frame.
+#[derive(Clone, Debug, Default, Serialize)]
+pub struct Panel {
+    /// Its name: `cluster`, `messages`, `memory`, `answers`, or that of its view.
+    pub name: &'static str,
+    /// Its height, in pixels.
+    pub height: i32,
+    /// All elements that it ever has, as SVG.
+    shapes: Vec<String>,
+    /// The frames in which it changes, each with the positions of its elements in `shapes`.
+    changes: Vec<(usize, Vec<usize>)>,
+}
+
+/// A sentence about a moment of the animation.
+#[derive(Clone, Debug, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct Caption {
+    /// The frame from which on it is shown.
+    pub frame: usize,
+    /// The sentence, without its full stop.
+    pub text: String,
+    /// Whether it is the first mistake or the violation.
+    pub is_wrong: bool,
+    /// Whether it is the first step of a lesson, which is shown before its frame too.
+    pub sets_scene: bool,
+}
+
+/// The data that all panels of an animation share.
+struct Script<'a> {
+    run: &'a RunReport,
+    scene: &'a Scene,
+    words: Words<'a>,
+    /// The group whose log has the most requests of clients.
+    group: GroupId,
+    /// The harm that each operation came to, and the time from which on it is shown.
+    harms: SortedMap<RequestId, (Harm, u64)>,
+    /// The labels of a lesson's messages, by the events in which they are sent.
+    labels: SortedMap<u64, String>,
+    /// No later event is shown.
+    end: Instant,
+}
+
+/// The painter of a panel. It sees each event of the trace once, in order.
+trait Painter {
+    /// The name of the panel, its title, and its height below the title.
+    fn format(&self) -> (&'static str, &'static str, i32);
+    /// Follows an event. Returns whether it deserves a frame.
+    fn observe(&mut self, event: &Event) -> bool;
+    /// Draws the state after the events so far. `now` is the time of the run, in nanoseconds.
+    fn draw(&self, canvas: &mut Canvas, now: u64);
+}
+
+impl Script<'_> {
+    fn trace(&self) -> &[Event] {
+        &self.run.recording.trace
+    }
+
+    /// The events up to the end of the animation, if that is known. No panel needs room for later ones.
+    fn shown(&self) -> &[Event] {
+        &self.trace()[..self.trace().partition_point(|event| event.at <= self.end)]
+    }
+
+    const fn lesson(&self) -> Option<&Lesson> {
+        self.run.overview.lesson.as_ref()
+    }
+
+    /// The time of the first action in the playground. A lesson says nothing about later events.
+    fn first_action(&self) -> Option<Instant> {
+        self.run.overview.branches.first().map(|branch| branch.start)
+    }
+
+    /// The harm to an operation, if it can be seen by now.
+    fn harm(&self, request: RequestId, now: u64) -> Option<Harm> {
+        self.harms.get(&request).filter(|(_, since)| *since <= now).map(|(harm, _)| *harm)
+    }
+
+    /// Whether the run has broken the promise of its service level.
+    fn is_too_slow(&self) -> bool {
+        self.run.violations.iter().any(|violation| violation.checker == "service-level")
+    }
+
+    /// The painter of a view; `None` if the run has nothing for it to show.
+    fn view(&self, view: StateView) -> Option<Box<dyn Painter + '_>> {
+        Some(match view {
+            StateView::Keys => Box::new(keys::Keys::new(self)?),
+            StateView::Owners => Box::new(owners::Owners::new(self)?),
+            StateView::Logs => Box::new(logs::Logs::new(self)?),
+            StateView::Beliefs => Box::new(beliefs::Beliefs::new(self)?),
+            StateView::Files => match records::FileRecords::new(self) {
+                Some(records) => Box::new(records),
+                None => Box::new(files::Files::new(self)?),
+            },
+            StateView::Clocks => Box::new(clocks::Clocks::new(self)?),
+            StateView::Latency => Box::new(latency::Latency::new(self)?),
+        })
+    }
+
+    /// The views of the scene that have something to show, or else the most specific one that has.
+    fn views(&self) -> Vec<StateView> {
+        use StateView::{Beliefs, Files, Keys, Latency, Logs, Owners};
+        if let Some(lesson) = self.lesson() {
+            return lesson.views.clone();
+        }
+        let has_content = |view: &StateView| self.view(*view).is_some();
+        let mut views: Vec<StateView> =
+            self.scene.views.iter().copied().filter(has_content).collect();
+        views.sort_unstable();
+        views.dedup();
+        views.truncate(VIEWS_MAX);
+        if views.is_empty() {
+            views.extend(
+                [Keys, Owners, Logs, Beliefs, Files, Latency].into_iter().find(has_content),
+            );
+        }
+        views
+    }
+
+    fn painters(&self, views: &[StateView]) -> Vec<Box<dyn Painter + '_>> {
+        let mut painters: Vec<Box<dyn Painter>> = vec![Box::new(Cluster::new(self, views))];
+        if let Some(lesson) = self.lesson() {
+            painters.extend(messages::Messages::new(self).map(|it| Box::new(it) as _));
+            painters.extend(memory::Memory::new(self, lesson).map(|it| Box::new(it) as _));
+        }
+        painters.extend(views.iter().filter_map(|view| self.view(*view)));
+        painters
+            .extend(answers::Answers::new(self, views).map(|it| Box::new(it) as Box<dyn Painter>));
+        painters
+    }
+}
+
+impl Animation {
+    /// The width of each panel, in pixels.
+    pub const WIDTH: i32 = WIDTH;
+
+    /// The animation of a run, which must have its trace.
+    #[must_use]
+    pub fn of(run: &RunReport, scene: &Scene) -> Self {
+        let words = run.words();
+        let group = logs::main_group(&run.recording.trace);
+        let harms = logs::dated_harms(run, words.index(), group);
+        let mut script =
+            Script { run, scene, words, group, harms, labels: SortedMap::new(), end: Instant::MAX };
+        let views = script.views();
+        let places = cluster::places(&script);
+        let traffic = flights::Traffic::new(&script, &views);
+        let steps = script.lesson().map_or(Ok(Vec::new()), |it| lesson::captions(&script, it));
+        let (misfit, steps) = (steps.clone().err(), steps.unwrap_or_default());
+        let has_steps = !steps.is_empty();
+        let narration = Narration::of(&script, steps);
+        script.end = narration.end.map_or(Instant::MAX, |(_, ns)| Instant::from_nanos(ns));
+        if let Some(lesson) = script.lesson() {
+            script.labels = messages::labels(&script, lesson, &traffic);
+        }
+        let is_lesson = narration.end.is_some() && script.lesson().is_some();
+        let (frames, mut captions) =
+            pace::plan(&script, script.painters(&views), &traffic, narration);
+        captions[0].sets_scene = has_steps;
+        captions.splice(
+            ..0,
+            misfit.map(|text| Caption { frame: 0, text, is_wrong: true, sets_scene: false }),
+        );
+        let faults = scene
+            .faults
+            .iter()
+            .filter(|fault| frames.last().is_some_and(|last| fault.from_ns <= last.ns))
+            .map(|it| (pace::ms(&frames, it.from_ns), pace::ms(&frames, it.to_ns), it.kind));
+        Self {
+            verdict: run.verdict,
+            panels: shoot(run, script.painters(&views), &frames),
+            flights: traffic.flights(&script, &places, &frames),
+            faults: faults.collect(),
+            states: states::of_frames(run, &script.words, &frames),
+            states_end_ns: scene.states_end_ns,
+            roles: scene.roles.clone(),
+            absences: scene.absences.clone(),
+            cuts: cut_links(run),
+            captions,
+            is_lesson,
+            places,
+            frames,
+        }
+    }
+}
+
+impl Panel {
+    /// The SVG elements of the panel in a frame.
+    pub fn at(&self, frame: usize) -> impl Iterator<Item = &str> {
+        let changes = &self.changes[..self.changes.partition_point(|(from, _)| *from <= frame)];
+        changes.last().into_iter().flat_map(|(_, shapes)| shapes).map(|shape| &*self.shapes[*shape])
+    }
+}
+
+fn cut_links(run: &RunReport) -> Vec<CutLinks> {
+    let nodes: Vec<_> = run.overview.cluster.nodes().take(cluster::NODES_MAX).collect();
+    let cuts = run.overview.faults.iter().map(|span| {
+        let pairs = run.overview.cut_pairs(span, &nodes).into_iter();
+        let links = pairs.map(|(from, to)| [from.index(), to.index()]).collect();
+        CutLinks { links, from_ns: span.from.as_nanos(), to_ns: span.to.as_nanos() }
+    });
+    cuts.filter(|cut| !cut.links.is_empty()).collect()
+}
+
+/// Draws each panel in each frame. A shape is stored once, however many frames have it.
+fn shoot(
+    run: &RunReport,
+    painters: Vec<Box<dyn Painter + '_>>,
+    frames: &[AnimationFrame],
+) -> Vec<Panel> {
+    let panels = painters.into_iter().map(|mut painter| {
+        let (name, title, height) = painter.format();
+        let mut panel = Panel { name, height: height + TITLE_HEIGHT, ..Panel::default() };
+        let (mut known, mut seen) = (SortedMap::<String, usize>::new(), 0);
+        for (number, frame) in frames.iter().enumerate() {
+            for event in &run.recording.trace[seen..frame.events] {
+                painter.observe(event);
+            }
+            seen = frame.events;
+            let mut canvas = Canvas::default();
+            canvas.is_calm = run.verdict != RunVerdict::Violation;
+            canvas.label((8, 15), "small dim", title);
+            painter.draw(&mut canvas, frame.ns);
+            let position = |shape: &str| {
+                *known.entry(shape.to_owned()).or_insert_with(|| {
+                    panel.shapes.push(shape.to_owned());
+                    panel.shapes.len() - 1
+                })
+            };
+            let shapes: Vec<usize> = canvas.into_body().lines().map(position).collect();
+            if panel.changes.last().is_none_or(|(_, before)| *before != shapes) {
+                panel.changes.push((number, shapes));
+            }
+        }
+        panel
+    });
+    panels.collect()
+}
+
+/// The position of `value` on a scale from 0 to `whole`, which is `width` pixels long.
+fn scaled(value: u64, whole: u64, width: i32) -> i32 {
+    (u128::from(value.min(whole)) * u128::from(width.unsigned_abs()) / u128::from(whole.max(1)))
+        as i32
+}

@@ -1,0 +1,336 @@
+//! The panel of the cluster: its nodes in their regions, its links, its leaders, its faults, and its clients.
+
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::sorted::SortedMap;
+use elara_run::report::{Claim, Event, Fact, Phase, Role, StateView};
+use serde::Serialize;
+
+use crate::animation::{Painter, Script, TITLE_HEIGHT, WIDTH};
+use crate::diagram::canvas::Canvas;
+use crate::scene::{SceneRole, SceneStep};
+
+const HEIGHT: i32 = 196;
+const MIDDLE: i32 = TITLE_HEIGHT + HEIGHT / 2 - 6;
+/// Half the width and half the height of a node.
+const NODE: (i32, i32) = (27, 12);
+/// The numbers of nodes, and of clients on each side, that have room.
+pub(super) const NODES_MAX: usize = 10;
+const CLIENTS_MAX: usize = 4;
+/// The room for each client in a strip, and for the notes below them.
+const STRIP_ROW: i32 = 32;
+const STRIP_NOTES: i32 = 10;
+
+/// The position of a node or a client.
+#[derive(Clone, Debug, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub(super) struct Place {
+    pub lane: usize,
+    name: String,
+    is_node: bool,
+    /// The region of a node, if regions are drawn.
+    region: Option<String>,
+    x: i32,
+    y: i32,
+}
+
+/// The height of the panel if it is only a strip: a lesson about one node needs the room for its
+/// storage.
+fn strip_height(script: &Script<'_>) -> Option<i32> {
+    let is_strip = script.lesson().is_some() && script.run.overview.cluster.size() == 1;
+    let clients = script.scene.lanes.len().saturating_sub(1);
+    is_strip.then(|| STRIP_ROW * clients.clamp(2, CLIENTS_MAX) as i32 + STRIP_NOTES)
+}
+
+/// The places of the first nodes and clients. Two or three small regions are columns; otherwise the nodes form a ring.
+pub(super) fn places(script: &Script<'_>) -> Vec<Place> {
+    let cluster = &script.run.overview.cluster;
+    let regions = cluster.regions.iter().filter(|region| !region.nodes.is_empty());
+    let mut columns: Vec<_> =
+        regions.map(|region| (Some(&region.name), region.nodes.clone())).collect();
+    let others: Vec<NodeId> =
+        cluster.nodes().filter(|node| columns.iter().all(|it| !it.1.contains(node))).collect();
+    let has_regions = columns.len() >= 2;
+    if !others.is_empty() {
+        columns.insert(columns.len().min(1), (None, others));
+    }
+    let has_columns =
+        has_regions && columns.len() <= 3 && columns.iter().all(|(_, nodes)| nodes.len() <= 3);
+    let place = |lane: usize, region: Option<&String>, (x, y)| Place {
+        lane,
+        name: script.scene.lanes[lane].name.clone(),
+        is_node: lane < cluster.names.len(),
+        region: region.cloned(),
+        x,
+        y,
+    };
+    let mut places = Vec::new();
+    let (mut clients_middle, mut clients_step) = (MIDDLE + 8, 22);
+    if let Some(height) = strip_height(script) {
+        (clients_middle, clients_step) = (TITLE_HEIGHT + (height - STRIP_NOTES) / 2, STRIP_ROW / 2);
+        places.push(place(0, None, (WIDTH * 3 / 4, clients_middle)));
+    } else if has_columns {
+        let last = columns.len() as i32 - 1;
+        for (column, (region, nodes)) in (0..).zip(&columns) {
+            for (row, node) in (0..).zip(nodes) {
+                // The middle one of three stands aside, so that the link between the other two can be seen.
+                let aside = if (nodes.len(), row) == (3, 1) {
+                    if column == 0 { -36 } else { 36 }
+                } else {
+                    0
+                };
+                let lift = if region.is_none() && nodes.len() == 1 { -48 } else { 0 };
+                let y = MIDDLE + 12 + lift + 26 * (2 * row + 1 - nodes.len() as i32);
+                places.push(place(node.index(), *region, (124 + 152 * column / last + aside, y)));
+            }
+        }
+    } else {
+        let count = cluster.names.len().min(NODES_MAX);
+        places.extend((0..count).map(|lane| place(lane, None, on_ring(lane as i32, count as i32))));
+    }
+    let clients = cluster.names.len()..script.scene.lanes.len();
+    let last_region = columns.last().and_then(|(name, _)| *name).filter(|_| has_columns);
+    let (right, left): (Vec<usize>, Vec<usize>) =
+        clients.partition(|lane| Some(&script.scene.lanes[*lane].group) == last_region);
+    for (x, lanes) in [(20, left), (WIDTH - 20, right)] {
+        let count = lanes.len().min(CLIENTS_MAX) as i32;
+        places.extend((0..count).zip(lanes).map(|(row, lane)| {
+            place(lane, None, (x, clients_middle + clients_step * (2 * row + 1 - count)))
+        }));
+    }
+    places
+}
+
+/// The position of one of `count` nodes on an ellipse.
+fn on_ring(number: i32, count: i32) -> (i32, i32) {
+    // Bhaskara's approximation, in thousandths, because floating point may differ between platforms.
+    let sine = |degrees: i32| {
+        let (sign, angle) = (if degrees % 360 < 180 { 1 } else { -1 }, degrees % 180);
+        sign * 4_000 * angle * (180 - angle) / (40_500 - angle * (180 - angle))
+    };
+    let angle = 360 * number / count + if count % 2 == 0 { 360 - 180 / count } else { 0 };
+    let (wide, high) = if count == 1 { (0, 0) } else { (if count > 5 { 135 } else { 112 }, 70) };
+    (226 + wide * sine(angle) / 1_000, MIDDLE + 6 - high * sine(angle + 90) / 1_000)
+}
+
+pub(super) struct Cluster<'a> {
+    script: &'a Script<'a>,
+    places: Vec<Place>,
+    /// For each fault, the links between drawn nodes that it cuts, as pairs of lanes.
+    cuts: Vec<Vec<(usize, usize)>>,
+    /// Elections are hidden if the animation is about something above them.
+    shows_roles: bool,
+    /// The class for the state of each client's latest operation.
+    clients: SortedMap<usize, &'static str>,
+}
+
+impl<'a> Cluster<'a> {
+    pub fn new(script: &'a Script<'a>, views: &[StateView]) -> Self {
+        let is_above = |view: &StateView| {
+            matches!(view, StateView::Keys | StateView::Owners | StateView::Clocks)
+        };
+        let (overview, places) = (&script.run.overview, places(script));
+        let nodes: Vec<NodeId> =
+            places.iter().filter(|it| it.is_node).map(|it| NodeId(it.lane as u32)).collect();
+        let cut = |span| {
+            overview
+                .cut_pairs(span, &nodes)
+                .iter()
+                .map(|(from, to)| (from.index(), to.index()))
+                .collect()
+        };
+        Self {
+            script,
+            cuts: overview.faults.iter().map(cut).collect(),
+            places,
+            shows_roles: !views.iter().any(is_above),
+            clients: SortedMap::new(),
+        }
+    }
+
+    fn height(&self) -> i32 {
+        strip_height(self.script).unwrap_or(HEIGHT)
+    }
+
+    fn nodes(&self) -> impl Iterator<Item = &Place> + Clone {
+        self.places.iter().filter(|place| place.is_node)
+    }
+
+    /// A lesson has its own words for it.
+    fn mistake(&self) -> Option<&SceneStep> {
+        self.script
+            .scene
+            .explanation
+            .iter()
+            .find(|it| it.is_wrong && self.script.lesson().is_none())
+    }
+
+    fn draw_regions(&self, canvas: &mut Canvas) {
+        let nodes: Vec<&Place> = self.nodes().collect();
+        for region in nodes.chunk_by(|one, next| one.region == next.region) {
+            let Some(name) = &region[0].region else { continue };
+            let xs = region.iter().map(|place| place.x);
+            let (left, right) = (xs.clone().min().unwrap_or(0) - 36, xs.max().unwrap_or(0) + 36);
+            canvas.rect([left, TITLE_HEIGHT, right - left, HEIGHT - 12], "region", "");
+            canvas.centred((i32::midpoint(left, right), TITLE_HEIGHT + 12), "small dim", name);
+        }
+    }
+
+    fn draw_links(&self, canvas: &mut Canvas, now: u64) {
+        let faults = self.script.scene.faults.iter().zip(&self.cuts);
+        let active = faults.filter(|(fault, _)| self.lasts((fault.from_ns, fault.to_ns), now));
+        let cut: Vec<(usize, usize)> = active.flat_map(|(_, pairs)| pairs).copied().collect();
+        for (number, one) in self.nodes().enumerate() {
+            for other in self.nodes().skip(number + 1) {
+                let line = format!("M{} {}L{} {}", one.x, one.y, other.x, other.y);
+                let ends = [(one.lane, other.lane), (other.lane, one.lane)];
+                if cut.iter().any(|pair| ends.contains(pair)) {
+                    let (x, y) =
+                        (i32::midpoint(one.x, other.x) - 5, i32::midpoint(one.y, other.y) - 5);
+                    canvas.path(
+                        &line,
+                        "wall gap",
+                        &format!("the link between {} and {} is cut", one.name, other.name),
+                    );
+                    canvas.path(&format!("M{x} {y}l10 10m0 -10l-10 10"), "wall thick", "");
+                } else {
+                    canvas.path(&line, "grid", "");
+                }
+            }
+        }
+    }
+
+    /// Whether a span of time includes this moment. A span that ends with the run includes its end.
+    fn lasts(&self, (from, to): (u64, u64), now: u64) -> bool {
+        from <= now && (now < to || to == self.script.run.virtual_ns)
+    }
+
+    fn draw_node(&self, canvas: &mut Canvas, place: &Place, now: u64) {
+        let (scene, Place { lane, name, x, y, .. }) = (self.script.scene, place);
+        let absence = scene
+            .absences
+            .iter()
+            .find(|it| it.lane == *lane && self.lasts((it.from_ns, it.to_ns), now));
+        let is_current = |it: &&SceneRole| {
+            it.lane == *lane
+                && it.group.is_none_or(|group| group == self.script.group)
+                && self.lasts((it.from_ns, it.to_ns), now)
+        };
+        let role = scene.roles.iter().rfind(is_current).filter(|_| self.shows_roles);
+        let area = [x - NODE.0, y - NODE.1, 2 * NODE.0, 2 * NODE.1];
+        let leads = role.filter(|it| it.role == Role::Leader);
+        match (absence, leads) {
+            (Some(absence), _) => canvas.rect(area, "fail", &format!("{name}: {}", absence.text)),
+            (None, Some(role)) => {
+                canvas.rect(area, &format!("g{}", role.colour), &format!("{name}: {}", role.text));
+            }
+            (None, None) => canvas.rect(area, "box", ""),
+        }
+        if let Some(role) = leads {
+            canvas.path(
+                &format!("M{} {}v-10l5 4l4 -6l4 6l5 -4v10z", x - 9, y - NODE.1 - 1),
+                &format!("g{}", role.colour),
+                "",
+            );
+        }
+        let class = if absence.is_some() {
+            "small dim"
+        } else if leads.is_some() {
+            "on"
+        } else {
+            "small"
+        };
+        canvas.fitted((*x, y + 4), class, name, 2 * NODE.0);
+        let below = match (absence, role) {
+            (Some(absence), _) => &absence.text,
+            (None, Some(role)) if role.role == Role::Candidate => "candidate",
+            _ => "",
+        };
+        canvas.centred((*x, y + NODE.1 + 12), "halo warm", below);
+        let cause = self.mistake().filter(|step| step.at_ns <= now);
+        if cause.is_some_and(|step| step.lane == Some(*lane)) {
+            canvas.rect(
+                [x + NODE.0 - 7, y - NODE.1 - 7, 14, 14],
+                "badge wrong",
+                "the first mistake is here",
+            );
+            canvas.centred((x + NODE.0, y - NODE.1 + 4), "badge-text", "!");
+        }
+    }
+
+    fn draw_client(&self, canvas: &mut Canvas, Place { lane, name, x, y, .. }: &Place, now: u64) {
+        let index = self.script.words.index();
+        let is_harmed = self.script.harms.iter().any(|(request, (_, since))| {
+            let client = || {
+                index
+                    .operation(*request)
+                    .map(|it| self.script.run.overview.client(it.invoked.client))
+            };
+            *since <= now && client().is_some_and(|client| client.0 as usize == *lane)
+        });
+        let class =
+            if is_harmed { "lost" } else { self.clients.get(lane).copied().unwrap_or("box") };
+        canvas.push(format_args!("<circle cx=\"{x}\" cy=\"{y}\" r=\"14\" class=\"{class}\"/>"));
+        canvas.centred((*x, y + 4), if is_harmed { "small bad" } else { "small" }, name);
+    }
+}
+
+impl Painter for Cluster<'_> {
+    fn format(&self) -> (&'static str, &'static str, i32) {
+        let has_crowns =
+            self.shows_roles && self.script.scene.roles.iter().any(|it| it.role == Role::Leader);
+        let has_cause = self.mistake().is_some_and(|it| it.lane.is_some());
+        let title = match (has_crowns, has_cause) {
+            (true, true) => "Clients and nodes (crown: leader, !: mistake)",
+            (true, false) => "Clients and nodes (crown: leader)",
+            (false, true) => "Clients and nodes (!: mistake)",
+            (false, false) => "Clients and nodes",
+        };
+        ("cluster", title, self.height())
+    }
+
+    fn observe(&mut self, event: &Event) -> bool {
+        match &event.fact {
+            Fact::History(history) => {
+                let class = match history.phase {
+                    Phase::Ok => "ok",
+                    Phase::Fail => "fail",
+                    Phase::Invoke | Phase::Info => "info",
+                };
+                self.clients
+                    .insert(self.script.run.overview.client(history.client).0 as usize, class);
+                true
+            }
+            Fact::Claimed(Claim::Role { .. }) => {
+                self.shows_roles && event.group == self.script.group
+            }
+            Fact::Started { .. } | Fact::Stopped(_) | Fact::Paused | Fact::Resumed => true,
+            _ => false,
+        }
+    }
+
+    fn draw(&self, canvas: &mut Canvas, now: u64) {
+        self.draw_regions(canvas);
+        self.draw_links(canvas, now);
+        for place in &self.places {
+            if place.is_node {
+                self.draw_node(canvas, place, now);
+            } else {
+                self.draw_client(canvas, place, now);
+            }
+        }
+        // Nodes and links show the other faults.
+        let faults = self.script.scene.faults.iter().zip(&self.cuts).filter(|(fault, cut)| {
+            self.lasts((fault.from_ns, fault.to_ns), now) && !fault.stops_nodes && cut.is_empty()
+        });
+        let mut notes: Vec<String> =
+            faults.map(|(fault, _)| format!("{} fault {}", fault.kind, fault.text)).collect();
+        let hidden = self.script.scene.lanes.len() - self.places.len();
+        notes.extend((hidden > 0).then(|| format!("{hidden} more clients or nodes are not drawn")));
+        canvas.fitted(
+            (WIDTH / 2, TITLE_HEIGHT + self.height() - 1),
+            "small dim",
+            &notes.join("; "),
+            WIDTH - 16,
+        );
+    }
+}

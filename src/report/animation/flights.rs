@@ -1,0 +1,200 @@
+//! The messages that an animation shows, as dots that fly from place to place.
+//!
+//! They are a sample: a link has a few dots per second of the animation. A dot leaves when its message does. If the message is too
+//! quick for the eye, the dot arrives after it. A lesson has all messages that it has labels for, in
+//! their true positions.
+
+use elara_base::primitives::sorted::{SortedMap, SortedSet};
+use elara_run::report::{Claim, Endpoint, Event, Fact, LossReason, Phase, StateView};
+use elara_run::state::message_fields;
+use serde::Serialize;
+
+use crate::animation::cluster::Place;
+use crate::animation::pace::{AnimationFrame, ms};
+use crate::animation::{Script, messages};
+
+/// The shortest flight, and the shortest time between two dots on one link, in milliseconds of the animation.
+const FLIGHT_MIN_MS: u32 = 280;
+const INTERVAL_MIN_MS: u32 = 330;
+/// In a run with at most this many operations, each hop of a request has a frame.
+const OPERATIONS_MAX: usize = 12;
+
+/// A dot.
+#[derive(Clone, Debug, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub(super) struct Flight {
+    /// The places of its sender and its receiver.
+    from: usize,
+    to: usize,
+    /// The times of the animation at which it appears and disappears.
+    ms: [u32; 2],
+    /// The times of the run, if the dot follows these, and so rests whenever the animation does.
+    ns: Option<[u64; 2]>,
+    is_lost: bool,
+    label: String,
+    /// The event in which it is sent, and its number on its link.
+    event: u64,
+    number: u64,
+    /// The times of the run between which it can be dropped.
+    in_flight_ns: [u64; 2],
+    /// Its type, and the names and values of its fields.
+    name: String,
+    fields: Vec<(String, String)>,
+}
+
+/// The messages that are worth showing.
+pub(super) struct Traffic {
+    /// The types of messages that elect leaders and copy logs, if the animation is about something else.
+    hidden: SortedSet<&'static str>,
+    /// The numbers of the events that follow from requests of clients, without a timer in between.
+    of_requests: SortedSet<u64>,
+}
+
+impl Traffic {
+    pub fn new(script: &Script<'_>, views: &[StateView]) -> Self {
+        let index = script.words.index();
+        let nodes = script.run.overview.cluster.names.len() as u32;
+        let (mut hidden, mut of_requests) = (SortedSet::new(), SortedSet::new());
+        let mut is_replicated = SortedMap::new();
+        let is_about_logs =
+            views.iter().any(|view| matches!(view, StateView::Logs | StateView::Latency));
+        for event in script.trace() {
+            if !is_about_logs
+                && let Fact::Claimed(Claim::Role { .. } | Claim::Vote { .. } | Claim::Commit { .. }) =
+                    event.fact
+                && let Some(Fact::Delivered { kind, from, .. }) =
+                    index.event(event.cause).map(|it| &it.fact)
+                && from.0 < nodes
+                && *is_replicated
+                    .entry(event.group)
+                    .or_insert_with(|| index.replicas(event.group).len() > 1)
+            {
+                hidden.insert(*kind);
+            }
+            let follows = match &event.fact {
+                Fact::History(history) => history.phase == Phase::Invoke,
+                Fact::Sent { from, .. } if from.0 >= nodes => true,
+                Fact::TimerFired { .. } => false,
+                _ => of_requests.contains(&event.cause),
+            };
+            if follows && script.lesson().is_none() && index.operations().len() <= OPERATIONS_MAX {
+                of_requests.insert(event.number);
+            }
+        }
+        Self { hidden, of_requests }
+    }
+
+    pub fn hides(&self, kind: &str) -> bool {
+        self.hidden.contains(kind)
+    }
+
+    /// Whether the event ends the flight of a message that the animation follows hop by hop.
+    pub fn is_hop(&self, event: &Event) -> bool {
+        matches!(event.fact, Fact::Delivered { kind, .. } | Fact::Lost { kind, .. } if !self.hidden.contains(kind))
+            && self.of_requests.contains(&event.number)
+    }
+
+    pub fn flights(
+        &self,
+        script: &Script<'_>,
+        places: &[Place],
+        frames: &[AnimationFrame],
+    ) -> Vec<Flight> {
+        let place =
+            |endpoint: Endpoint| places.iter().position(|place| place.lane == endpoint.0 as usize);
+        let times = frames[0].ns..frames[frames.len() - 1].ns;
+        let (mut flights, mut departures) = (Vec::new(), SortedMap::new());
+        let mut first_ends = SortedMap::new();
+        for end in script.trace() {
+            if !matches!(end.fact, Fact::Delivered { .. } | Fact::Lost { .. } | Fact::Held { .. }) {
+                continue;
+            }
+            // A message may be held before it arrives, or arrive twice.
+            let first_end: &Event = first_ends.entry(end.cause).or_insert(end);
+            let (is_lost, is_rare) = match end.fact {
+                Fact::Delivered { .. } => (false, false),
+                Fact::Lost { reason, .. } => {
+                    let is_step = script
+                        .scene
+                        .explanation
+                        .iter()
+                        .any(|step| step.events.contains(&end.number));
+                    (
+                        true,
+                        reason == LossReason::Aimed
+                            || is_step && !script.scene.violation.is_empty(),
+                    )
+                }
+                _ => continue,
+            };
+            let Some(sent) = script.words.index().event(end.cause) else { continue };
+            let Fact::Sent { from, to, kind, number, .. } = sent.fact else { continue };
+            let (Some(from), Some(to)) = (place(from), place(to)) else { continue };
+            let flight = |ms, ns, label: &str| Flight {
+                from,
+                to,
+                ms,
+                ns,
+                is_lost,
+                label: label.to_owned(),
+                event: sent.number,
+                number,
+                in_flight_ns: [sent, first_end].map(|event| event.at.as_nanos()),
+                name: messages::name(script, sent),
+                fields: fields(script, sent),
+            };
+            if script.lesson().is_some() {
+                if let Some(label) = script.labels.get(&sent.number) {
+                    let (ms, ns) = true_times(script, frames, [sent, end]);
+                    flights.push(flight(ms, ns, label));
+                }
+                continue;
+            }
+            let departure = ms(frames, sent.at.as_nanos());
+            let is_due =
+                departures.get(&(from, to)).is_none_or(|last| departure >= last + INTERVAL_MIN_MS);
+            let is_shown = is_due
+                && from != to
+                && !self.hidden.contains(kind)
+                && times.contains(&sent.at.as_nanos());
+            if is_shown || is_rare {
+                departures.insert((from, to), departure);
+                // The animation may rest at the moment of the departure. A dot waits for the end of the rest.
+                let arrival = ms(frames, end.at.as_nanos());
+                let departure = ms(frames, sent.at.as_nanos() + 1).min(arrival.max(departure));
+                flights.push(flight(
+                    [departure, arrival.max(departure + FLIGHT_MIN_MS)],
+                    None,
+                    &messages::name(script, sent),
+                ));
+            }
+        }
+        flights.sort_by_key(|flight| flight.ms[0]);
+        flights
+    }
+}
+
+fn fields(script: &Script<'_>, sent: &Event) -> Vec<(String, String)> {
+    let content = script.run.recording.texts.get(&sent.number).map_or("", String::as_str);
+    let protocol = script.run.overview.system.map_or(&[][..], |system| system.message_fields);
+    message_fields(content, protocol, &script.words)
+}
+
+/// The times of a [`Flight`] that is in the air exactly between two events. A message that a cut link
+/// drops at once gets the shortest flight instead.
+fn true_times(
+    script: &Script<'_>,
+    frames: &[AnimationFrame],
+    events: [&Event; 2],
+) -> ([u32; 2], Option<[u64; 2]>) {
+    let ms = events.map(|event| {
+        let before = script.run.recording.events_before(event.number).len();
+        frames.get(frames.partition_point(|it| it.events <= before)).map_or(u32::MAX, |it| it.ms)
+    });
+    let ns = events.map(|event| event.at.as_nanos());
+    if ns[0] < ns[1] {
+        (ms, Some(ns))
+    } else {
+        ([ms[0], ms[0].saturating_add(FLIGHT_MIN_MS)], None)
+    }
+}

@@ -1,0 +1,226 @@
+//! The view of keys: the values that each partition or replica stores, committed or prepared, and what reads find there.
+
+use elara_base::primitives::ids::{GroupId, NodeId};
+use elara_base::primitives::sorted::{SortedMap, SortedSet};
+use elara_run::report::{Event, Fact, Role, ShownState, StoredKey, Value};
+
+use crate::animation::{Painter, Script, TITLE_HEIGHT, WIDTH};
+use crate::diagram::canvas::Canvas;
+use crate::scene::Harm;
+
+const ROW: i32 = 56;
+const ROWS_MAX: usize = 4;
+const LEFT: i32 = 112;
+/// The width of the name of a key, and of a version.
+const KEY_WIDTH: i32 = 22;
+const VERSION_WIDTH: i32 = 70;
+/// The least width of a value without its version.
+const VALUE_WIDTH: i32 = 24;
+
+/// A row: a group that stores a share of the keys, or a node that stores all of them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Holder {
+    Group(GroupId),
+    Node(NodeId),
+}
+
+pub(super) struct Keys<'a> {
+    script: &'a Script<'a>,
+    holders: Vec<Holder>,
+    /// The latest notes of each replica about what it stores, and about its latest read.
+    stores: SortedMap<(GroupId, NodeId), ShownState>,
+    reads: SortedMap<(GroupId, NodeId), (u64, ShownState)>,
+}
+
+/// The state that an event shows.
+pub(super) fn shown_state(event: &Event) -> Option<(NodeId, &ShownState)> {
+    let Fact::Note(note) = &event.fact else { return None };
+    event.node.zip(note.state.as_ref())
+}
+
+fn is_one_number(key: &StoredKey) -> bool {
+    matches!(&key.versions[..], [only] if only.value.as_int().is_some())
+}
+
+impl<'a> Keys<'a> {
+    pub fn new(script: &'a Script<'a>) -> Option<Self> {
+        let holder = |event: &&Event| match shown_state(event)? {
+            (node, ShownState::Stores { share, .. }) if share.is_empty() => {
+                Some(Holder::Node(node))
+            }
+            (_, ShownState::Stores { .. }) => Some(Holder::Group(event.group)),
+            _ => None,
+        };
+        let holders: SortedSet<Holder> =
+            script.words.index().notes().iter().filter_map(holder).collect();
+        let holders: Vec<Holder> = holders.into_iter().take(ROWS_MAX).collect();
+        (!holders.is_empty()).then(|| Self {
+            script,
+            holders,
+            stores: SortedMap::new(),
+            reads: SortedMap::new(),
+        })
+    }
+
+    /// The nodes that speak for a holder, the latest first: for a group, its leaders so far.
+    fn speakers(&self, holder: Holder, now: u64) -> Vec<NodeId> {
+        match holder {
+            Holder::Node(node) => vec![node],
+            Holder::Group(group) => {
+                let roles = self
+                    .script
+                    .scene
+                    .roles
+                    .iter()
+                    .rev()
+                    .filter(|it| it.group.is_none_or(|of| of == group));
+                roles
+                    .filter(|it| it.role == Role::Leader && it.from_ns <= now)
+                    .map(|it| NodeId(it.lane as u32))
+                    .collect()
+            }
+        }
+    }
+
+    /// The replica whose state is drawn: the latest speaker that has shown its state.
+    fn replica(&self, holder: Holder, now: u64) -> Option<(GroupId, NodeId)> {
+        let is_of_holder = |group: GroupId| !matches!(holder, Holder::Group(own) if own != group);
+        let replica = |node| {
+            self.stores.keys().find(|(group, of)| *of == node && is_of_holder(*group)).copied()
+        };
+        self.speakers(holder, now).into_iter().find_map(replica)
+    }
+
+    fn draw_keys(&self, canvas: &mut Canvas, (name, y): (&str, i32), keys: &[StoredKey]) {
+        let room = WIDTH - 8 - LEFT - KEY_WIDTH * keys.len() as i32;
+        let count = keys.iter().map(|it| it.versions.len() as i32).sum::<i32>().max(1);
+        // Numbers that have no room for their versions are drawn without them.
+        let is_tight = VERSION_WIDTH * count > room && keys.iter().all(is_one_number);
+        let width = if is_tight { (room / count).max(VALUE_WIDTH) } else { VERSION_WIDTH };
+        // A single list, such as a cart, gets the room of two versions.
+        let is_list =
+            |key: &StoredKey| key.versions.iter().any(|it| matches!(it.value, Value::List(_)));
+        let width = if count == 1 && keys.iter().any(is_list) { 2 * width } else { width };
+        let mut x = LEFT;
+        for StoredKey { key, versions } in keys {
+            if x + KEY_WIDTH + width * versions.len() as i32 > WIDTH - 8 {
+                canvas.label((x, y + 22), "small dim", "\u{2026}");
+                return;
+            }
+            canvas.fitted(
+                (x + KEY_WIDTH / 2 - 1, y + 22),
+                "small dim",
+                &format!("k{key}"),
+                KEY_WIDTH + 6,
+            );
+            x += KEY_WIDTH;
+            for it in versions {
+                let version = it
+                    .version
+                    .as_ref()
+                    .map_or_else(|| "prepared".into(), |it| self.script.words.resolve(&it.into()));
+                let class = if it.version.is_some() { "ok" } else { "info" };
+                canvas.rect(
+                    [x, y + 4, width - 3, 30],
+                    class,
+                    &format!("{name}, key {key}: {} ({version})", it.value),
+                );
+                canvas.fitted(
+                    (x + width / 2 - 1, y + if is_tight { 23 } else { 18 }),
+                    "name",
+                    &it.value.to_string(),
+                    width - if is_tight { 0 } else { 10 },
+                );
+                canvas.fitted(
+                    (x + width / 2 - 1, y + 30),
+                    "tiny",
+                    if is_tight { "" } else { &version },
+                    VERSION_WIDTH + 18,
+                );
+                x += width;
+            }
+        }
+    }
+
+    /// Whether a read at this time is part of an answer that has turned out wrong by now.
+    fn is_wrong(&self, at: u64, now: u64) -> bool {
+        let wrong = self
+            .script
+            .harms
+            .iter()
+            .filter(|(_, (harm, since))| *harm == Harm::Wrong && (at..=now).contains(since));
+        wrong
+            .filter_map(|(request, _)| self.script.words.index().operation(*request))
+            .any(|it| it.begin.at.as_nanos() <= at)
+    }
+}
+
+impl Painter for Keys<'_> {
+    fn format(&self) -> (&'static str, &'static str, i32) {
+        ("keys", "Stored keys, with their versions", ROW * self.holders.len() as i32)
+    }
+
+    fn observe(&mut self, event: &Event) -> bool {
+        let Some((node, state)) = shown_state(event) else { return false };
+        let (replica, now) = ((event.group, node), event.at.as_nanos());
+        let is_change = match state {
+            ShownState::Stores { .. } => {
+                self.stores.insert(replica, state.clone()).as_ref() != Some(state)
+            }
+            ShownState::Reads { .. } => {
+                self.reads.insert(replica, (now, state.clone()));
+                true
+            }
+            _ => false,
+        };
+        is_change && self.holders.iter().any(|holder| self.replica(*holder, now) == Some(replica))
+    }
+
+    fn draw(&self, canvas: &mut Canvas, now: u64) {
+        for (row, &holder) in (0..).zip(&self.holders) {
+            let (y, replica) = (TITLE_HEIGHT + ROW * row, self.replica(holder, now));
+            let speaker = replica
+                .map(|(_, node)| node)
+                .or_else(|| self.speakers(holder, now).first().copied());
+            let name = match (holder, speaker) {
+                (Holder::Node(node), _) => self.script.words.node(node),
+                (Holder::Group(group), Some(node)) => {
+                    format!("{group} on {}", self.script.words.node(node))
+                }
+                (Holder::Group(group), None) => group.to_string(),
+            };
+            let is_down = speaker.is_some_and(|node| {
+                self.script
+                    .scene
+                    .absences
+                    .iter()
+                    .any(|it| it.lane == node.index() && (it.from_ns..it.to_ns).contains(&now))
+            });
+            canvas.rect([4, y, WIDTH - 8, ROW - 4], if is_down { "fail" } else { "region" }, "");
+            // A lesson leaves replication out, and calls a group by its leader.
+            let leader = speaker.filter(|_| self.script.lesson().is_some());
+            let label = leader.map_or_else(|| name.clone(), |node| self.script.words.node(node));
+            canvas.clipped((10, y + 16), "small", &label, LEFT);
+            if let Some(ShownState::Stores { share, keys }) =
+                replica.and_then(|it| self.stores.get(&it))
+            {
+                canvas.clipped((10, y + 30), "tiny", share, LEFT + 10);
+                self.draw_keys(canvas, (&name, y), keys);
+            }
+            canvas.label((10, y + 45), "small warm", if is_down { "down" } else { "" });
+            if let Some((at, ShownState::Reads { snapshot, found })) =
+                replica.and_then(|it| self.reads.get(&it))
+            {
+                let found: Vec<String> =
+                    found.iter().map(|(key, value)| format!("k{key} is {value}")).collect();
+                let class = if self.is_wrong(*at, now) { "small bad" } else { "small dim" };
+                canvas.clipped(
+                    (LEFT, y + 47),
+                    class,
+                    &format!("last read ({snapshot}): {}", found.join(", ")),
+                    WIDTH - LEFT,
+                );
+            }
+        }
+    }
+}

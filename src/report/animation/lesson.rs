@@ -1,0 +1,94 @@
+//! Ties a [`Lesson`] to a run: each caption to its events, and each label to what it names.
+
+use elara_base::primitives::time::Instant;
+use elara_run::report::{Event, EventPattern, Fact, LabelRules, Lesson};
+use regex_lite::Regex;
+
+use crate::animation::Script;
+use crate::animation::pace::{Moment, TimedCaption};
+use crate::trace::Record;
+
+/// Compiled [`LabelRules`].
+pub(super) struct Labels(Vec<(Regex, String)>);
+
+impl Labels {
+    pub fn new(rules: &LabelRules) -> Self {
+        let compile = |pattern: &str| Regex::new(pattern).expect("the scenario has checked it");
+        Self(rules.iter().map(|(pattern, label)| (compile(pattern), label.clone())).collect())
+    }
+
+    /// Whether a rule labels the text, or hides it.
+    pub fn has_rule_for(&self, text: &str) -> bool {
+        self.0.iter().any(|(pattern, _)| pattern.is_match(text))
+    }
+
+    /// The label of a text; `None` if it is not to be drawn.
+    pub fn of(&self, text: &str) -> Option<String> {
+        let (groups, template) =
+            self.0.iter().find_map(|(pattern, label)| Some((pattern.captures(text)?, label)))?;
+        let mut label = String::new();
+        groups.expand(template, &mut label);
+        (!label.is_empty()).then_some(label)
+    }
+}
+
+/// The captions of the lesson for this run, or a sentence about the first one that does not fit it.
+pub(super) fn captions(script: &Script<'_>, lesson: &Lesson) -> Result<Vec<TimedCaption>, String> {
+    let steps = if script.run.without.is_empty() { &lesson.with } else { &lesson.without };
+    let action = script.first_action().unwrap_or(Instant::MAX);
+    let trace = &script.trace()[..script.trace().partition_point(|event| event.at < action)];
+    let mut seen = 0;
+    let mut captions: Vec<TimedCaption> = Vec::new();
+    for (number, step) in (1..).zip(steps) {
+        seen = trace
+            .partition_point(|it| it.at < Instant::ZERO + step.after.max(lesson.from))
+            .max(seen);
+        for pattern in &step.events {
+            let found = trace[seen..].iter().position(|event| matches(script, pattern, event));
+            if found.is_none() && script.first_action().is_some() {
+                return Ok(captions);
+            }
+            seen += 1 + found.ok_or_else(|| {
+                let fields: serde_json::Value = pattern.iter().cloned().collect();
+                format!("Step {number} of the lesson does not fit this run: no event has {fields}")
+            })?;
+        }
+        // Two steps may be about one handler.
+        if let Some(previous) = captions.last_mut() {
+            previous.moment.0 = previous.moment.0.min(seen - 1);
+        }
+        let text = step.caption.trim_end_matches('.').to_owned();
+        captions.push(TimedCaption { moment: after_effects(trace, seen), text, is_wrong: false });
+    }
+    Ok(captions)
+}
+
+/// The moment after this number of events, and after all that the last one's handler does at once.
+fn after_effects(trace: &[Event], seen: usize) -> Moment {
+    let last = &trace[seen - 1];
+    let first = if last.cause == 0 { last.number } else { last.cause };
+    let is_effect = |it: &&Event| {
+        let is_input = matches!(it.fact, Fact::Delivered { .. } | Fact::TimerFired { .. });
+        it.at == last.at && !is_input && (it.cause == first || it.cause >= last.number)
+    };
+    (seen + trace[seen..].iter().take_while(is_effect).count(), last.at.as_nanos())
+}
+
+fn matches(script: &Script<'_>, pattern: &EventPattern, event: &Event) -> bool {
+    let Record(fields) = Record::with_text(event, script.run, &script.words);
+    let is_in = |text: &str, wanted| Regex::new(wanted).is_ok_and(|it| it.is_match(text));
+    // The variables as the handler of this event has left them.
+    let variable = |name: &str| {
+        let mut snapshots = script.run.recording.snapshots.iter();
+        let own = snapshots.rfind(|it| it.after <= event.number && Some(it.node) == event.node)?;
+        let (_, items) = own.variables.iter().find(|(it, _)| *it == name)?;
+        Some(items.iter().map(|it| script.words.resolve(it)).collect::<Vec<_>>().join(", "))
+    };
+    pattern.iter().all(|(name, wanted)| match fields.iter().find(|(it, _)| it == name) {
+        Some((_, value)) => {
+            let value = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+            if name == "text" { is_in(&value, wanted) } else { value == *wanted }
+        }
+        None => variable(name).is_some_and(|value| is_in(&value, wanted)),
+    })
+}

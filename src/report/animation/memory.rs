@@ -1,0 +1,203 @@
+//! The panel of what a lesson's nodes have in memory: their variables, and their timers.
+//!
+//! A timer is a graph of the time that it has left. So one that is reset again and again looks like a
+//! saw, and one that fires runs down to the ground.
+
+use std::time::Duration;
+
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::sorted::SortedMap;
+use elara_base::words::format_duration;
+use elara_run::report::{Event, Fact, Lesson, NodeSnapshot};
+
+use crate::animation::lesson::Labels;
+use crate::animation::{Painter, Script, TITLE_HEIGHT, WIDTH, scaled};
+use crate::diagram::canvas::{Canvas, width};
+
+const ROW: i32 = 21;
+const ROWS_MAX: usize = 12;
+/// The room for the time that a timer has left.
+const REMAINDER: i32 = 66;
+/// The graph of a timer covers this many of its longest timeouts.
+const TIMEOUTS_SHOWN: u64 = 3;
+
+#[derive(Clone, PartialEq, Eq)]
+enum RowContent {
+    /// The node is down, or has no such variable or timer now.
+    Nothing,
+    Items(Vec<String>),
+    /// The time at which a timer fires.
+    Deadline(u64),
+}
+
+/// The content of a row from an event and a time on.
+struct RowChange {
+    event: u64,
+    ns: u64,
+    content: RowContent,
+}
+
+struct MemoryRow {
+    node: NodeId,
+    label: String,
+    changes: Vec<RowChange>,
+}
+
+pub(super) struct Memory<'a> {
+    script: &'a Script<'a>,
+    rows: Vec<MemoryRow>,
+    /// The number of the latest event.
+    seen: u64,
+}
+
+impl<'a> Memory<'a> {
+    pub fn new(script: &'a Script<'a>, lesson: &Lesson) -> Option<Self> {
+        let labels = [&lesson.variables, &lesson.timers].map(Labels::new);
+        let mut memory = Self { script, rows: Vec::new(), seen: 0 };
+        let mut snapshots = script.run.recording.snapshots.iter().peekable();
+        for event in script.shown() {
+            if let (Fact::Stopped(_), Some(node)) = (&event.fact, event.node) {
+                memory.update(node, (event.number, event.at.as_nanos()), &[]);
+            }
+            while let Some(snapshot) = snapshots.next_if(|it| it.after <= event.number) {
+                let contents = contents(script, &labels, snapshot);
+                memory.update(snapshot.node, (snapshot.after, snapshot.at.as_nanos()), &contents);
+            }
+        }
+        // Rows with one label are neighbours, so that nodes can be compared.
+        let mut ranks = SortedMap::new();
+        for (rank, row) in memory.rows.iter().enumerate() {
+            ranks.entry(row.label.clone()).or_insert(rank);
+        }
+        memory.rows.sort_by_key(|row| (ranks.get(&row.label).copied(), row.node));
+        memory.rows.truncate(ROWS_MAX);
+        (!memory.rows.is_empty()).then_some(memory)
+    }
+
+    fn update(&mut self, node: NodeId, (event, ns): (u64, u64), contents: &[(String, RowContent)]) {
+        for (label, _) in contents {
+            if !self.rows.iter().any(|row| row.node == node && row.label == *label) {
+                self.rows.push(MemoryRow { node, label: label.clone(), changes: Vec::new() });
+            }
+        }
+        for MemoryRow { label, changes, .. } in self.rows.iter_mut().filter(|it| it.node == node) {
+            let own = contents.iter().find(|(it, _)| it == label);
+            let content = own.map_or(RowContent::Nothing, |(_, content)| content.clone());
+            // A crash has interrupted the handler that would have made these changes.
+            changes.truncate(changes.partition_point(|it| it.ns <= ns));
+            if changes.last().is_none_or(|last| last.content != content) {
+                changes.push(RowChange { event, ns, content });
+            }
+        }
+    }
+
+    /// The longest timeout of the timers with this label; `None` if it is that of a variable.
+    fn longest_timeout(&self, label: &str) -> Option<u64> {
+        let changes = self.rows.iter().filter(|it| it.label == label).flat_map(|it| &it.changes);
+        let timeout = |change: &RowChange| match change.content {
+            RowContent::Deadline(deadline) => Some(deadline.saturating_sub(change.ns)),
+            _ => None,
+        };
+        changes.filter_map(timeout).max()
+    }
+}
+
+/// The variables and the timers of a snapshot that have labels.
+fn contents(
+    script: &Script<'_>,
+    [of_variables, of_timers]: &[Labels; 2],
+    snapshot: &NodeSnapshot,
+) -> Vec<(String, RowContent)> {
+    let (words, node) = (&script.words, script.words.node(snapshot.node));
+    let variables = snapshot.variables.iter().filter_map(|(name, items)| {
+        let label = of_variables.of(&format!("{node}: {name}"))?;
+        Some((label, RowContent::Items(items.iter().map(|it| words.resolve(it)).collect())))
+    });
+    let timers = snapshot.timers.iter().filter_map(|(name, deadline)| {
+        let label = of_timers.of(&format!("{node}: {}", words.plain(name)))?;
+        Some((label, RowContent::Deadline(deadline.as_nanos())))
+    });
+    variables.chain(timers).collect()
+}
+
+fn draw_items(canvas: &mut Canvas, (mut x, y): (i32, i32), items: &[String]) {
+    canvas.label((x, y + 13), "small dim", if items.is_empty() { "empty" } else { "" });
+    for (index, item) in items.iter().enumerate() {
+        let (room, rest) = (WIDTH - 26 - x, items.len() - index);
+        let length = width(item, 10) + 12;
+        if length > room && index > 0 {
+            return canvas.label((x, y + 13), "small dim", &format!("+{rest}"));
+        }
+        let length = length.min(room);
+        canvas.rect([x, y, length, ROW - 3], "g1 f", item);
+        canvas.fitted((x + length / 2, y + 13), "small", item, length);
+        x += length + 3;
+    }
+}
+
+fn draw_timer(
+    canvas: &mut Canvas,
+    (left, y): (i32, i32),
+    past: &[RowChange],
+    longest: u64,
+    now: u64,
+) {
+    let (right, ground, span) =
+        (WIDTH - REMAINDER, y + ROW - 3, longest.saturating_mul(TIMEOUTS_SHOWN));
+    let x = |ns: u64| right - scaled(now - ns, span, right - left);
+    let ends = past.iter().skip(1).map(|it| it.ns).chain([now]);
+    let mut teeth = String::new();
+    for (change, end) in past.iter().zip(ends) {
+        let RowContent::Deadline(deadline) = change.content else { continue };
+        let (from, to) = (change.ns.max(now.saturating_sub(span)), end.min(deadline));
+        if from <= to {
+            let top = |ns: u64| ground - scaled(deadline - ns, longest, ROW - 4);
+            let end = x(to).max(x(from) + 1);
+            teeth += &format!("M{} {ground}V{}L{end} {}V{ground}z", x(from), top(from), top(to));
+        }
+    }
+    canvas.path(&format!("M{left} {ground}H{right}"), "grid", "");
+    canvas.path(&teeth, "warm", "");
+    let remainder = match past.last().map(|it| &it.content) {
+        Some(RowContent::Deadline(deadline)) => {
+            format!("in {}", format_duration(Duration::from_nanos(deadline.saturating_sub(now))))
+        }
+        _ => "not set".to_owned(),
+    };
+    canvas.label((right + 6, y + 14), "small dim", &remainder);
+}
+
+impl Painter for Memory<'_> {
+    fn format(&self) -> (&'static str, &'static str, i32) {
+        let title = if self.rows.iter().any(|it| self.longest_timeout(&it.label).is_some()) {
+            "State of the nodes (a timer counts down, and fires at zero)"
+        } else {
+            "State of the nodes"
+        };
+        ("memory", title, ROW * self.rows.len() as i32 + 4)
+    }
+
+    fn observe(&mut self, event: &Event) -> bool {
+        self.seen = event.number;
+        self.rows
+            .iter()
+            .any(|it| it.changes.binary_search_by_key(&self.seen, |it| it.event).is_ok())
+    }
+
+    fn draw(&self, canvas: &mut Canvas, now: u64) {
+        let name = |row: &MemoryRow| format!("{}: {}", self.script.words.node(row.node), row.label);
+        let widest = self.rows.iter().map(|row| width(&name(row), 10)).max().unwrap_or(0);
+        let left = (widest + 18).min(WIDTH / 2);
+        for (number, row) in (0..).zip(&self.rows) {
+            let y = TITLE_HEIGHT + ROW * number;
+            canvas.clipped((8, y + 13), "small", &name(row), left - 10);
+            let count = row.changes.partition_point(|it| it.event <= self.seen && it.ns <= now);
+            let past = &row.changes[..count];
+            match (self.longest_timeout(&row.label), past.last().map(|it| &it.content)) {
+                (Some(longest), _) => draw_timer(canvas, (left, y), past, longest, now),
+                (None, Some(RowContent::Items(items))) => draw_items(canvas, (left, y), items),
+                (None, _) => canvas.label((left, y + 13), "small dim", "\u{2013}"),
+            }
+        }
+    }
+}
