@@ -42,16 +42,16 @@ pub use crate::system::config::SystemConfig;
 pub use crate::system::lower_bound::{LowerBound, TooLow};
 pub use crate::system::times::{LatencyBounds, TimeBounds};
 
-/// The coverage mark of a run in which a node stopped during its recovery. The simulation sets it, for all systems.
+/// The coverage point of a run in which a node stopped during its recovery. The simulation sets it, for all systems.
 pub const RECOVERY_INTERRUPTED: &str = "recovery.interrupted";
 
-/// The coverage mark with which a node reports that the cluster is set up: see [`Description::has_setup`].
+/// The coverage point with which a node reports that the cluster is set up: see [`Description::has_setup`].
 pub const SETUP_DONE: &str = "setup.done";
 
-/// The coverage mark of a call to one of Maelstrom's services. It counts as two messages.
+/// The coverage point of a call to one of Maelstrom's services. It counts as two messages.
 pub const SERVICE_CALLED: &str = "service.called";
 
-/// The coverage mark of a program that needs its threads to be preempted between system calls.
+/// The coverage point of a program that needs its threads to be preempted between system calls.
 /// elara cannot do that, so the run ends without a verdict.
 pub const THREAD_STARVED: &str = "kernel.thread-starved";
 
@@ -86,7 +86,7 @@ pub struct Description {
     pub standard_functions: &'static [&'static str],
     /// Your own workloads, which its scenarios can name besides those of elara: `&[&MY_WORKLOAD]`.
     pub workloads: &'static [&'static dyn OwnWorkload],
-    /// Whether clients and random faults wait until a node has reached the mark [`SETUP_DONE`].
+    /// Whether clients and random faults wait until a node has reached the coverage point [`SETUP_DONE`].
     #[doc(hidden)]
     pub has_setup: bool,
     /// The number of keys that it tells apart. Clients use no more than these; with 0, the key of each operation is nil.
@@ -126,8 +126,8 @@ pub struct Description {
     pub update_time: fn(LatencyBounds) -> Duration,
     /// The length of the quiet phase if a scenario states none: long enough for its checkers, with the default options.
     pub quiet: Duration,
-    /// The coverage marks that its nodes can reach, by component. If empty, a scenario may require any mark.
-    pub marks: &'static [&'static [&'static str]],
+    /// The coverage points that its nodes can reach, by component. If empty, a scenario may require any mark.
+    pub coverage_points: &'static [&'static [&'static str]],
     /// The patterns that can be switched off.
     pub ablations: &'static [Ablation],
     /// Its protocol's word for a generation, which reports use: `term`, `view`, `ballot` or `epoch`.
@@ -203,7 +203,7 @@ impl Description {
             },
             update_time: |latencies| latencies.round_trip,
             quiet: Duration::from_secs(10),
-            marks: &[],
+            coverage_points: &[],
             ablations: &[],
             generation_name: "generation",
             message_names: &[],
@@ -211,10 +211,11 @@ impl Description {
         }
     }
 
-    /// The coverage marks that a run can reach; none if the description lists none.
-    pub fn reachable_marks(&self) -> impl Iterator<Item = &'static str> + use<> {
-        let always = if self.marks.is_empty() { None } else { Some(RECOVERY_INTERRUPTED) };
-        self.marks.iter().copied().flatten().copied().chain(always)
+    /// The coverage points that a run can reach; none if the description lists none.
+    pub fn reachable_coverage_points(&self) -> impl Iterator<Item = &'static str> + use<> {
+        let always =
+            if self.coverage_points.is_empty() { None } else { Some(RECOVERY_INTERRUPTED) };
+        self.coverage_points.iter().copied().flatten().copied().chain(always)
     }
 }
 

@@ -151,8 +151,8 @@ pub enum Fact {
     },
     /// A node made a claim.
     Claimed(Claim),
-    /// A node reached a coverage mark.
-    Marked(&'static str),
+    /// A node reached a coverage point.
+    Covered(&'static str),
     /// A fault began.
     FaultBegan {
         /// Its index in the schedule.

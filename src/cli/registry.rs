@@ -73,7 +73,7 @@ const GLOSSARY: &[(&str, &str, &[&str])] = &[
     (
         "coverage",
         "How often a run reached the coverage points in the code of a system: rare branches that tests should reach.",
-        &["coverage-point", "mark", "marks"],
+        &["coverage-point", "cover"],
     ),
     (
         "root-cause",

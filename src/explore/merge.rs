@@ -166,9 +166,9 @@ fn add_shard(merged: &mut SweepReport, part: &SweepReport) {
             None => drop(merged.metrics.insert(key.clone(), runs.clone())),
         }
     }
-    // A program may have declared a mark in only some of the shards.
+    // A program may have declared a coverage point in only some of the shards.
     merged.never_reached.extend(part.never_reached.iter().cloned());
-    merged.never_reached.retain(|mark| !merged.coverage.contains_key(mark));
+    merged.never_reached.retain(|point| !merged.coverage.contains_key(point));
 }
 
 #[cfg(test)]

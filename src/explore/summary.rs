@@ -103,9 +103,9 @@ pub struct SweepReport {
     #[serde(default, skip_serializing_if = "SortedMap::is_empty")]
     #[doc(hidden)]
     pub notices: SortedMap<String, u64>,
-    /// The number of runs that reached each coverage mark.
+    /// The number of runs that reached each coverage point.
     pub coverage: SortedMap<String, u64>,
-    /// Coverage marks of the system and of the scenario that no run reached.
+    /// Coverage points of the system and of the scenario that no run reached.
     pub never_reached: SortedSet<String>,
     /// The distribution of each metric over the runs of the range, by a key such as
     /// `longest-outage-ns`, or `west.p99-ns` for a group of clients.
@@ -289,7 +289,7 @@ impl SweepReport {
             *self.notices.entry(reasons[0].kind.to_owned()).or_default() += 1;
         }
         self.never_reached.extend(run.never_reached.iter().cloned());
-        self.never_reached.retain(|mark| !self.coverage.contains_key(mark));
+        self.never_reached.retain(|point| !self.coverage.contains_key(point));
         let held =
             run.held.iter().map(|name| (name, CheckerRuns { held: 1, ..Default::default() }));
         let failed: SortedSet<&String> =

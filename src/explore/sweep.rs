@@ -196,7 +196,7 @@ pub fn sweep_with_observer(
 
 fn empty_report(system: &dyn System, scenario: &Scenario, options: &SweepOptions) -> SweepReport {
     let description = system.description();
-    let marks = description.reachable_marks().map(str::to_owned);
+    let coverage_points = description.reachable_coverage_points().map(str::to_owned);
     let declared = description.promises.into_iter().flatten().chain(description.invariants);
     let invariants = system.invariants().iter().map(|invariant| &invariant.property.name);
     let declared = declared.chain(invariants).map(|checker| {
@@ -216,7 +216,7 @@ fn empty_report(system: &dyn System, scenario: &Scenario, options: &SweepOptions
             .workload
             .interval()
             .map_or(LatencyScope::Successes, |_| LatencyScope::All),
-        never_reached: marks.chain(scenario.coverage.iter().cloned()).collect(),
+        never_reached: coverage_points.chain(scenario.coverage.iter().cloned()).collect(),
         ..SweepReport::default()
     }
 }

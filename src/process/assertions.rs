@@ -17,7 +17,7 @@ use crate::protocol::excerpt;
 /// The start of the line that the SDK for Python prints to standard output, before an empty one.
 pub const GREETING: &str = "Assertion output will be sent to: ";
 
-/// The coverage mark of an assertion that could have failed, and has not.
+/// The coverage point of an assertion that could have failed, and has not.
 const CHECKED: &str = "assertion.checked";
 
 /// The meaning of a line of the SDK.
@@ -95,11 +95,11 @@ impl SdkLine {
         match self {
             Self::Failed(incident) => machine.report(incident),
             Self::Held(message) => {
-                machine.mark(CHECKED);
-                machine.mark(interned(&message));
+                machine.cover(CHECKED);
+                machine.cover(interned(&message));
             }
-            Self::Reached(message) => machine.mark(interned(&message)),
-            Self::Declared(message) => machine.declare_mark(interned(&message)),
+            Self::Reached(message) => machine.cover(interned(&message)),
+            Self::Declared(message) => machine.declare_coverage_point(interned(&message)),
             Self::Optional => {}
             Self::SetupComplete => return Some("antithesis_setup: complete".into()),
             Self::Other(line) => return Some(line),
@@ -133,7 +133,7 @@ impl Checker for AssertionsHold {
     }
 
     fn observe(&mut self, event: &Event) -> Result<(), Violation> {
-        self.has_checked |= matches!(event.fact, Fact::Marked(CHECKED));
+        self.has_checked |= matches!(event.fact, Fact::Covered(CHECKED));
         match self.damaged.observe(event) {
             Some(incident) if incident.kind == IncidentKind::Assertion => {
                 Err(self.damaged.mark(violation(event, incident), incident.kind))

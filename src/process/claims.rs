@@ -1,4 +1,4 @@
-//! Claims and coverage marks of programs: messages to `elara`.
+//! Claims and coverage points of programs: messages to `elara`.
 //!
 //! With them, elara's checkers of elections and logs check programs too. The crate `elara-sdk` writes these messages for
 //! services in Rust.
@@ -13,11 +13,11 @@ use crate::protocol::excerpt;
 
 #[derive(Debug, PartialEq)]
 pub(crate) enum Report {
-    Mark(&'static str),
+    CoveragePoint(&'static str),
     Claim(Claim),
 }
 
-/// Decodes the body of a message to elara; `None` if it is neither a claim nor a mark.
+/// Decodes the body of a message to elara; `None` if it is neither a claim nor a coverage point.
 ///
 /// # Errors
 /// The field that is missing or wrong.
@@ -34,9 +34,9 @@ pub(crate) fn report(body: &Json) -> Result<Option<Report>, String> {
         value.map(|value| Digest::of(&value.to_string()))
     };
     Ok(Some(match kind {
-        "mark" => {
+        "cover" => {
             let name = body["name"].as_str().ok_or_else(|| needs("`name`, a text"))?;
-            Report::Mark(interned(&excerpt(name)))
+            Report::CoveragePoint(interned(&excerpt(name)))
         }
         "role" => {
             let role = match body["role"].as_str() {
@@ -67,13 +67,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn messages_become_claims_and_marks() {
+    fn messages_become_claims_and_coverage_points() {
         let leads = report(&json!({ "type": "role", "role": "leader", "term": 4 }));
         let (generation, role) = (Generation(4), Role::Leader);
         let expected = Report::Claim(Claim::Role { generation, role, reason: None });
         assert_eq!(leads, Ok(Some(expected)));
-        let mark = report(&json!({ "type": "mark", "name": "log.truncated" }));
-        assert_eq!(mark, Ok(Some(Report::Mark("log.truncated"))));
+        let point = report(&json!({ "type": "cover", "name": "log.truncated" }));
+        assert_eq!(point, Ok(Some(Report::CoveragePoint("log.truncated"))));
         assert_eq!(report(&json!({ "type": "init_ok" })), Ok(None));
         let apply = |entry: Json| report(&json!({ "type": "apply", "index": 1, "entry": entry }));
         assert_eq!(apply(json!(["set", 1])), apply(json!(["set", 1])));
@@ -91,6 +91,6 @@ mod tests {
         assert!(
             error(json!({ "type": "apply", "index": u64::MAX, "entry": 1 })).contains("below 2^63")
         );
-        assert!(error(json!({ "type": "mark" })).contains("needs `name`"));
+        assert!(error(json!({ "type": "cover" })).contains("needs `name`"));
     }
 }

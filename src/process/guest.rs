@@ -156,7 +156,7 @@ impl Guest {
         }
         if let Some(kernel) = &self.kernel {
             if kernel.has_starved_a_thread() {
-                ctx.mark(THREAD_STARVED);
+                ctx.cover(THREAD_STARVED);
             }
             self.interventions.report_stalls(kernel, ctx);
         }

@@ -19,7 +19,7 @@ pub struct ComparedRun<'a> {
     /// The run.
     pub run: &'a RunReport,
     /// Its explanation ([`side_by_side`](elara_explanation::side_by_side)).
-    pub explanation: &'an Explanation,
+    pub explanation: &'a Explanation,
 }
 
 /// Two runs, compared: the JSON document of `elara compare`.

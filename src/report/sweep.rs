@@ -43,8 +43,11 @@ pub fn render(sweep: &SweepReport, style: Style) -> String {
         table("Coverage", &sweep.coverage, &mut page);
     } else {
         chaos::exposure("Faults", &sweep.exposure, &mut page);
-        let marks = sweep.coverage.len();
-        page.field("Coverage", &format!("{marks} points reached (-v shows in how many runs)"));
+        let coverage_points = sweep.coverage.len();
+        page.field(
+            "Coverage",
+            &format!("{coverage_points} points reached (-v shows in how many runs)"),
+        );
     }
     if !sweep.never_reached.is_empty() {
         let missing = format!("never reached: {}", comma_list(&sweep.never_reached));
@@ -428,7 +431,7 @@ mod tests {
     }
 
     #[test]
-    fn a_verbose_report_has_the_number_of_runs_for_each_fault_and_mark() {
+    fn a_verbose_report_has_the_number_of_runs_for_each_fault_and_coverage_point() {
         let style = Style { detail: Detail::Verbose, ..Style::default() };
         let text = render(&sample::sweep(), style);
         assert!(text.contains("  power-failure         3\n"), "{text}");

@@ -181,7 +181,7 @@ fn quiet(run: &RunReport, explanation: Option<&Explanation>, colors: ColorMode) 
 /// The checker and the problem of the violation that the report is about.
 fn violation<'a>(
     run: &'a RunReport,
-    explanation: Option<&'an Explanation>,
+    explanation: Option<&'a Explanation>,
 ) -> Option<(&'a str, String)> {
     let from_explanation =
         explanation.map(|explanation| (&*explanation.checker, explanation.violation.clone()));
@@ -296,7 +296,7 @@ fn tail(run: &RunReport, next: Option<&str>, style: Style) -> String {
     if is_verbose {
         numbers::render(run, &mut page);
     } else {
-        programs::unreached_marks(run, &mut page);
+        programs::unreached_coverage_points(run, &mut page);
     }
     if run.verdict == RunVerdict::Ok && !run.exposure.faults.is_empty() {
         chaos::exposure("Survived", &run.exposure, &mut page);

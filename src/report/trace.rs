@@ -98,7 +98,7 @@ pub(super) fn kind(fact: &Fact) -> &'static str {
         Fact::Disk { .. } => "disk",
         Fact::DiskLost { .. } => "disk-lost",
         Fact::Claimed(_) => "claim",
-        Fact::Marked(_) => "mark",
+        Fact::Covered(_) => "covered",
         Fact::FaultBegan { .. } => "fault-began",
         Fact::FaultEnded { .. } => "fault-ended",
         Fact::Backlog { .. } => "backlog",
@@ -164,7 +164,7 @@ fn fields(event: &Event, run: &RunReport) -> Fields {
         }
         fact @ (Fact::Disk { .. } | Fact::DiskLost { .. }) => disk_fields(fact),
         Fact::Claimed(claim) => claims::fields(*claim, &run.overview),
-        Fact::Marked(mark) => vec![("mark", json!(mark))],
+        Fact::Covered(point) => vec![("point", json!(point))],
         Fact::FaultBegan { index, kind } | Fact::FaultEnded { index, kind } => {
             vec![("fault", json!(kind)), ("index", json!(index))]
         }

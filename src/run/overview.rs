@@ -55,10 +55,10 @@ pub(super) fn report(context: RunContext<'_>, mut outcome: Outcome) -> RunReport
         has_nemesis: !context.possible_kinds.is_empty(),
     };
     let judged = judge(&circumstances, violations(&outcome, &overview));
-    let coverage = outcome.coverage.iter().map(|(mark, count)| ((*mark).to_owned(), *count));
-    let marks = scenario.system.description.reachable_marks();
-    let marks = marks.chain(outcome.declared_marks.iter().copied());
-    let never_reached = marks.filter(|mark| !outcome.coverage.contains_key(mark));
+    let coverage = outcome.coverage.iter().map(|(point, count)| ((*point).to_owned(), *count));
+    let coverage_points = scenario.system.description.reachable_coverage_points();
+    let coverage_points = coverage_points.chain(outcome.declared_coverage_points.iter().copied());
+    let never_reached = coverage_points.filter(|point| !outcome.coverage.contains_key(point));
     RunReport {
         elara: env!("CARGO_PKG_VERSION").to_owned(),
         scenario: scenario.name.clone(),
@@ -211,7 +211,7 @@ fn lesson(context: &RunContext<'_>) -> Option<Lesson> {
 fn overview(context: &RunContext<'_>, outcome: &mut Outcome) -> Overview {
     let scenario = context.scenario;
     let unreached =
-        scenario.coverage.iter().filter(|mark| !outcome.coverage.contains_key(mark.as_str()));
+        scenario.coverage.iter().filter(|point| !outcome.coverage.contains_key(point.as_str()));
     let sides = |fault: &FaultSpan| Some((fault.index, sides(scenario, fault)?));
     let off =
         PATTERNS.iter().filter(|pattern| context.without.iter().any(|name| name == pattern.name));
@@ -237,7 +237,7 @@ fn overview(context: &RunContext<'_>, outcome: &mut Outcome) -> Overview {
         cluster: scenario.cluster.clone(),
         system: Some(scenario.system.description),
         has_servers: scenario.system.deployment.is_some(),
-        has_declared_marks: !outcome.declared_marks.is_empty(),
+        has_declared_coverage_points: !outcome.declared_coverage_points.is_empty(),
         voters: context.assumptions.voters.iter().copied().collect(),
         setup_end: outcome.setup_end,
         roles: take(&mut outcome.roles),

@@ -240,7 +240,7 @@ pub struct Overview {
     /// The condition that each running node waits for at the end.
     pub waiting: Vec<(NodeId, String)>,
     /// Whether programs have declared coverage points during the run.
-    pub has_declared_marks: bool,
+    pub has_declared_coverage_points: bool,
     /// When the set-up of real servers ended, and clients and faults began.
     pub setup_end: Option<Instant>,
     /// The named roles that were bound.

@@ -91,7 +91,7 @@ use crate::nemesis::NEMESIS;
 use crate::reading::{parse_tree, read};
 use crate::seed::SEED;
 pub use crate::suggest::{KnownName, did_you_mean, name_hint, one_of};
-use crate::systems::{MARKS, PATTERNS, SystemChoice};
+use crate::systems::{COVERAGE_POINTS, PATTERNS, SystemChoice};
 pub use crate::values::{duration_text, parse_duration};
 use crate::values::{duration_within, text};
 
@@ -404,7 +404,7 @@ impl Scenario {
         keys.key("availability", "the share of operations that must succeed, also during faults")
             .optional(&mut self.availability, PROBABILITY);
         keys.key("coverage", "the coverage points that must be reached")
-            .defaulted(&mut self.coverage, MARKS);
+            .defaulted(&mut self.coverage, COVERAGE_POINTS);
         keys.key("expect", "the expected verdict; default \"ok\"")
             .defaulted(&mut self.expect, EXPECTATION);
         keys.key("known", "the failures that a sweep counts, without failing for them")

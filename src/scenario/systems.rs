@@ -181,11 +181,11 @@ pub(super) const PATTERNS: Codec<Vec<String>> = Codec::new(
     |names, _| json!(names),
 );
 
-const MARK_REGEX: &str = r"^[a-z][a-z0-9-]*(\.[a-z][a-z0-9-]*)+$";
+const COVERAGE_POINT_REGEX: &str = r"^[a-z][a-z0-9-]*(\.[a-z][a-z0-9-]*)+$";
 
-pub(super) const MARKS: Codec<Vec<String>> = Codec::new(
-    || schema::list(&json!({ "type": "string", "pattern": MARK_REGEX })),
-    |json, context| list_of(read_mark(context.system.get()))(json),
+pub(super) const COVERAGE_POINTS: Codec<Vec<String>> = Codec::new(
+    || schema::list(&json!({ "type": "string", "pattern": COVERAGE_POINT_REGEX })),
+    |json, context| list_of(read_coverage_point(context.system.get()))(json),
     |names, _| json!(names),
 );
 
@@ -247,10 +247,10 @@ pub(super) fn read_pattern(system: &Description) -> impl Fn(&Json) -> Decoded<St
     }
 }
 
-fn read_mark(system: &Description) -> impl Fn(&Json) -> Decoded<String> {
+fn read_coverage_point(system: &Description) -> impl Fn(&Json) -> Decoded<String> {
     |json| {
         let name = text(json)?;
-        check_mark(system, name).map_err(|unknown| unknown.into_problem(json.id))?;
+        check_coverage_point(system, name).map_err(|unknown| unknown.into_problem(json.id))?;
         Ok(name.to_owned())
     }
 }
@@ -288,25 +288,26 @@ fn check_pattern(system: &Description, name: &str) -> Result<(), UnknownName> {
     Err(UnknownName { problem, hint: suggest::name_hint(name, known) })
 }
 
-/// Accepts the marks that the system lists, or any text in the form of a mark if it lists none. The message of an assertion
-/// in a program is a mark too.
-fn check_mark(system: &Description, name: &str) -> Result<(), UnknownName> {
-    if system.marks.is_empty() && (is_mark(name) || system.has_setup && !name.is_empty())
-        || system.reachable_marks().any(|known| known == name)
+/// Accepts the coverage points that the system lists, or any text in the form of a coverage point if it lists none. The message of an assertion
+/// in a program is a coverage point too.
+fn check_coverage_point(system: &Description, name: &str) -> Result<(), UnknownName> {
+    if system.coverage_points.is_empty()
+        && (is_coverage_point(name) || system.has_setup && !name.is_empty())
+        || system.reachable_coverage_points().any(|known| known == name)
     {
         return Ok(());
     }
     let problem = format!("{} has no coverage point `{}`", system.name, shorten(name));
-    let hint = if system.marks.is_empty() {
+    let hint = if system.coverage_points.is_empty() {
         "write two words, such as \"log.truncated\"".into()
     } else {
-        suggest::name_hint(name, system.reachable_marks())
+        suggest::name_hint(name, system.reachable_coverage_points())
     };
     Err(UnknownName { problem, hint })
 }
 
-/// Whether a text has the form of a mark: two or more parts of lower-case letters, digits and dashes, joined by dots.
-pub(crate) fn is_mark(text: &str) -> bool {
+/// Whether a text has the form of a coverage point: two or more parts of lower-case letters, digits and dashes, joined by dots.
+pub(crate) fn is_coverage_point(text: &str) -> bool {
     let is_allowed = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
     let is_part = |part: &str| {
         part.starts_with(|c: char| c.is_ascii_lowercase()) && part.bytes().all(is_allowed)

@@ -80,7 +80,7 @@ pub const EXPRESSION: Codec<&'static str> =
 
 /// The keys that name a sign, each with its description.
 const SIGNS: [(&str, &str); 4] = [
-    ("mark", "the name of a coverage point that a node reaches"),
+    ("coverage", "the name of a coverage point that a node reaches"),
     ("log", "a regular expression that matches in a line of a node's log"),
     ("message", "the type of a message that a node sends"),
     ("file", "a pattern of paths, such as `*.wal`, on which a node completes an operation"),
@@ -99,7 +99,7 @@ struct SignKeys {
 impl SignKeys {
     fn of(sign: TriggerSign, node: Option<NodeName>, nth: u64) -> Self {
         let (texts, operation) = match sign {
-            TriggerSign::Mark(name) => ([Some(name), None, None, None], None),
+            TriggerSign::CoveragePoint(name) => ([Some(name), None, None, None], None),
             TriggerSign::Log(expression) => ([None, Some(expression), None, None], None),
             TriggerSign::Message(kind) => ([None, None, Some(kind), None], None),
             TriggerSign::File(path, operation) => ([None, None, None, Some(path)], operation),
@@ -109,12 +109,12 @@ impl SignKeys {
 
     fn into_trigger(self, json: &Json) -> Decoded<Trigger> {
         let sign = match (self.texts, self.operation) {
-            ([Some(name), None, None, None], None) => TriggerSign::Mark(name),
+            ([Some(name), None, None, None], None) => TriggerSign::CoveragePoint(name),
             ([None, Some(expression), None, None], None) => TriggerSign::Log(expression),
             ([None, None, Some(kind), None], None) => TriggerSign::Message(kind),
             ([None, None, None, Some(path)], operation) => TriggerSign::File(path, operation),
             _ => {
-                let hint = "write one of `mark`, `log`, `message` and `file`; only `file` has an `operation`";
+                let hint = "write one of `coverage`, `log`, `message` and `file`; only `file` has an `operation`";
                 return Err(
                     Problem::at(json, "the trigger does not name exactly one sign").hint(hint)
                 );
@@ -232,7 +232,7 @@ pub fn check(
     Ok(())
 }
 
-/// Why real servers never cause this trigger, and a remedy. Marks are not known before the run,
+/// Why real servers never cause this trigger, and a remedy. Coverage points are not known before the run,
 /// because programs may declare their own.
 fn why_never(trigger: Trigger, deployment: &Deployment) -> Option<(String, String)> {
     let role = match trigger {

@@ -23,7 +23,7 @@ pub enum ServiceClaim<'a> {
     Role { term: u64, leads: bool },
     Applied { index: u64, entry: u64 },
     Snapshot { index: u64, term: u64, state: u64 },
-    Mark(&'a str),
+    CoveragePoint(&'a str),
 }
 
 /// This node leads in a term from now on. elara checks that no term has two leaders, and faults can be aimed at the leader.
@@ -48,10 +48,10 @@ pub fn snapshot(index: u64, term: u64, state: &(impl Hash + ?Sized)) {
     send(|| ServiceClaim::Snapshot { index, term, state: digest(state) });
 }
 
-/// Reaches a coverage mark, for example `log.truncated`. A scenario can require marks, and a sweep counts the runs that reach
+/// Reaches a coverage point, for example `log.truncated`. A scenario can require coverage points, and a sweep counts the runs that reach
 /// them.
-pub fn mark(name: &str) {
-    send(|| ServiceClaim::Mark(name));
+pub fn cover(name: &str) {
+    send(|| ServiceClaim::CoveragePoint(name));
 }
 
 fn digest(value: &(impl Hash + ?Sized)) -> u64 {
@@ -94,7 +94,9 @@ fn fields(claim: ServiceClaim<'_>) -> String {
         ServiceClaim::Snapshot { index, term, state } => {
             format!(r#""type": "snapshot", "index": {index}, "term": {term}, "state": {state}"#)
         }
-        ServiceClaim::Mark(name) => format!(r#""type": "mark", "name": "{}""#, escaped(name)),
+        ServiceClaim::CoveragePoint(name) => {
+            format!(r#""type": "cover", "name": "{}""#, escaped(name))
+        }
     }
 }
 

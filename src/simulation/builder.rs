@@ -67,7 +67,7 @@ impl Simulation {
     ///     }
     ///
     ///     fn on_message(&mut self, _from: NodeId, _hello: Hello, ctx: &mut Context<'_, Self>) {
-    ///         ctx.mark("greeted");
+    ///         ctx.cover("greeted");
     ///     }
     /// }
     ///

@@ -197,15 +197,17 @@ impl Simulation {
                 self.record_in_group(cause, node, group, Fact::Claimed(claim));
                 self.check_claim_triggers(node, claim);
             }
-            Effect::Mark(mark) => {
-                self.reach_mark(Some(node), cause, mark);
+            Effect::CoveragePoint(point) => {
+                self.reach_coverage_point(Some(node), cause, point);
                 self.check_sign_triggers(
                     node,
                     self.observer.trace.last_number(),
-                    SeenSign::Mark(mark),
+                    SeenSign::CoveragePoint(point),
                 );
             }
-            Effect::DeclareMark(mark) => _ = self.observer.outcome.declared_marks.insert(mark),
+            Effect::DeclareMark(point) => {
+                _ = self.observer.outcome.declared_coverage_points.insert(point)
+            }
             Effect::Incident(incident) => {
                 self.record(cause, Some(node), Fact::Incident(incident));
             }
@@ -274,12 +276,17 @@ impl Simulation {
         event
     }
 
-    pub(super) fn reach_mark(&mut self, node: Option<NodeId>, cause: u64, mark: &'static str) {
-        self.observer.count_mark(mark);
-        self.record(cause, node, Fact::Marked(mark));
-        if self.waiting_for_setup.is_some() && mark == SETUP_DONE {
+    pub(super) fn reach_coverage_point(
+        &mut self,
+        node: Option<NodeId>,
+        cause: u64,
+        point: &'static str,
+    ) {
+        self.observer.count_coverage_point(point);
+        self.record(cause, node, Fact::Covered(point));
+        if self.waiting_for_setup.is_some() && point == SETUP_DONE {
             self.end_setup();
-        } else if self.options.runs_programs && mark == THREAD_STARVED {
+        } else if self.options.runs_programs && point == THREAD_STARVED {
             self.give_up_starved(node);
         }
     }

@@ -196,8 +196,8 @@ impl Simulation {
         }
         let interval =
             if self.options.runs_programs { PROGRAM_CHECK_INTERVAL } else { CHECK_INTERVAL };
-        let marks = [budget.events_max / 2, budget.events_max, events + interval];
-        let next = marks.into_iter().filter(|mark| *mark > events).min();
+        let coverage_points = [budget.events_max / 2, budget.events_max, events + interval];
+        let next = coverage_points.into_iter().filter(|point| *point > events).min();
         budget.next_check = next.expect("the interval ends later");
         ControlFlow::Continue(())
     }

@@ -270,8 +270,8 @@ impl Observer {
             && operation.final_reads().contains(operation)
     }
 
-    pub fn count_mark(&mut self, mark: &'static str) {
-        *self.outcome.coverage.entry(mark).or_default() += 1;
+    pub fn count_coverage_point(&mut self, point: &'static str) {
+        *self.outcome.coverage.entry(point).or_default() += 1;
     }
 
     pub fn read_log(&mut self, node: NodeId, at: Instant, line: &str) {

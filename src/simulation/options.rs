@@ -46,7 +46,7 @@ pub struct SimulationOptions {
     pub workload: WorkloadOptions,
     /// Whether clients open sessions.
     pub sessions: SessionSupport,
-    /// Whether clients and random faults wait for the mark [`SETUP_DONE`](elara_base::system::SETUP_DONE).
+    /// Whether clients and random faults wait for the coverage point [`SETUP_DONE`](elara_base::system::SETUP_DONE).
     pub has_setup: bool,
     /// Whether the nodes are real programs, whose events take far longer than others.
     pub runs_programs: bool,

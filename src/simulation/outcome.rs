@@ -62,10 +62,10 @@ pub struct Outcome {
     pub failed: SortedMap<&'static str, u64>,
     /// The metrics.
     pub metrics: Metrics,
-    /// How often each coverage mark was reached.
+    /// How often each coverage point was reached.
     pub coverage: SortedMap<&'static str, u64>,
-    /// The coverage marks that programs have declared during the run.
-    pub declared_marks: SortedSet<&'static str>,
+    /// The coverage points that programs have declared during the run.
+    pub declared_coverage_points: SortedSet<&'static str>,
     /// The phases, in order.
     pub phases: Vec<RunPhase>,
     /// The faults that happened.

@@ -44,8 +44,10 @@ impl Simulation {
                     self.on_client_reply(machine.into(), token, reply, cause);
                 }
             }
-            Effect::Mark(mark) => self.reach_mark(None, cause, mark),
-            Effect::DeclareMark(mark) => _ = self.observer.outcome.declared_marks.insert(mark),
+            Effect::CoveragePoint(point) => self.reach_coverage_point(None, cause, point),
+            Effect::DeclareMark(point) => {
+                _ = self.observer.outcome.declared_coverage_points.insert(point)
+            }
             Effect::Incident(mut incident) => {
                 incident.client = client;
                 self.record(cause, None, Fact::Incident(incident));

@@ -39,30 +39,30 @@ mod tests {
         product.chain([components.join(component).with_extension("rs")]).collect()
     }
 
-    /// A sweep reports the coverage marks that it never reached, so each list must be complete.
+    /// A sweep reports the coverage points that it never reached, so each list must be complete.
     #[test]
-    fn each_component_lists_exactly_its_marks() {
+    fn each_component_lists_exactly_its_coverage_points() {
         let components = [
-            ("storage", storage::MARKS),
-            ("lsm", lsm::MARKS),
-            ("raft", raft::MARKS),
-            ("paxos", paxos::MARKS),
-            ("replicated", replicated::MARKS),
-            ("membership", membership::MARKS),
-            ("core_state", core_state::MARKS),
-            ("fenced_store", fenced_store::MARKS),
+            ("storage", storage::COVERAGE_POINTS),
+            ("lsm", lsm::COVERAGE_POINTS),
+            ("raft", raft::COVERAGE_POINTS),
+            ("paxos", paxos::COVERAGE_POINTS),
+            ("replicated", replicated::COVERAGE_POINTS),
+            ("membership", membership::COVERAGE_POINTS),
+            ("core_state", core_state::COVERAGE_POINTS),
+            ("fenced_store", fenced_store::COVERAGE_POINTS),
         ];
-        for (component, marks) in components {
+        for (component, points) in components {
             let mut found = SortedSet::new();
             for path in sources(component) {
                 let text = fs::read_to_string(path).expect("a source file is in UTF-8");
-                for call in text.split(".mark(").skip(1) {
+                for call in text.split(".cover(").skip(1) {
                     let arguments =
                         call.split(';').next().expect("`split` returns one part or more");
                     found.extend(arguments.split('"').skip(1).step_by(2).map(str::to_owned));
                 }
             }
-            let listed: SortedSet<String> = marks.iter().map(ToString::to_string).collect();
+            let listed: SortedSet<String> = points.iter().map(ToString::to_string).collect();
             assert_eq!(listed, found, "{component}");
         }
     }

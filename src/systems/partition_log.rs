@@ -66,8 +66,8 @@ use crate::partition_log::broker::Broker;
 pub(crate) use crate::partition_log::every_node_appends::EveryNodeAppends;
 use crate::partition_log::metadata::Assignment;
 
-/// The coverage marks of a partition.
-pub const MARKS: &[&str] = &[
+/// The coverage points of a partition.
+pub const COVERAGE_POINTS: &[&str] = &[
     "client.duplicate-suppressed",
     "partition.channel-reopened",
     "partition.in-sync-changed",
@@ -280,7 +280,7 @@ impl PartitionLog {
                 self.with_broker(ctx, Broker::start_timers);
             }
             Ok(None) => {
-                ctx.mark("recovery.disk-unreadable");
+                ctx.cover("recovery.disk-unreadable");
                 ctx.set_timer(Timer::RetryRead, READ_RETRY_INTERVAL);
             }
             Err(error) => stop_on_failure(Err(error), ctx.machine()),

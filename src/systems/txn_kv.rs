@@ -51,8 +51,8 @@ use crate::txn_kv::ownership::{GroupRanges, Partitioning};
 use crate::txn_kv::store::{CommandResult, Store};
 use crate::txn_kv::transaction::{Phase, Transaction};
 
-/// The coverage marks of the coordinators.
-pub const MARKS: &[&str] = &[
+/// The coverage points of the coordinators.
+pub const COVERAGE_POINTS: &[&str] = &[
     "txn.aborted",
     "txn.committed",
     "txn.hidden",
@@ -269,7 +269,7 @@ impl TxnKv {
         }
         let id = TransactionId { began, number: ctx.random().word() };
         if steps.len() > 1 {
-            ctx.mark("txn.several-groups");
+            ctx.cover("txn.several-groups");
         }
         if phase == Phase::Execute {
             ctx.note(|| match steps.len() {

@@ -45,7 +45,7 @@ pub(crate) fn main_of<S: 'static>(
             match start(host.clone()).await {
                 Ok(state) => {
                     assert!(slot.set(Box::new(state)).is_ok(), "a process starts once");
-                    elara_sdk::mark(RETURNED);
+                    elara_sdk::cover(RETURNED);
                 }
                 Err(error) => host.exit(error),
             }

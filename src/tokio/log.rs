@@ -38,7 +38,7 @@ fn pass_on(claim: ServiceClaim<'_>) {
             let (index, generation) = (LogIndex(index), Generation(term));
             machine.claim(Claim::Snapshot { index, generation, state });
         }
-        ServiceClaim::Mark(name) => machine.mark(interned(name)),
+        ServiceClaim::CoveragePoint(name) => machine.cover(interned(name)),
     });
 }
 

@@ -41,7 +41,7 @@ impl Checker for MainReturns {
     }
 
     fn interest(&self) -> Interest {
-        Interest::FAULTS.and(Fact::Marked(RETURNED).class())
+        Interest::FAULTS.and(Fact::Covered(RETURNED).class())
     }
 
     fn observe(&mut self, event: &Event) -> Result<(), Violation> {
@@ -51,7 +51,7 @@ impl Checker for MainReturns {
                 self.starting.insert(node);
             }
             (Fact::Stopped(_), Some(node)) => _ = self.starting.remove(&node),
-            (Fact::Marked(RETURNED), Some(node)) => {
+            (Fact::Covered(RETURNED), Some(node)) => {
                 self.scripts.retain(|host| *host != node);
                 self.starting.remove(&node);
             }

@@ -80,7 +80,7 @@ fn terms_are_checked_only_on_request() {
 }
 
 #[test]
-fn patterns_are_coverage_marks_and_a_sweep_lists_the_unreached_ones() {
+fn patterns_are_coverage_points_and_a_sweep_lists_the_unreached_ones() {
     let folder =
         quiet_servers("echo sent", &json!({ "snapshot.sent": "sent", "snapshot.taken": "taken" }));
     assert!(folder.expect(0, SWEEP).contains("never reached: snapshot.taken\n"));
@@ -191,7 +191,7 @@ fn a_server_that_refuses_to_start_is_reported_with_its_error_when_its_time_is_ov
 }
 
 #[test]
-fn assertions_of_servers_and_clients_are_violations_and_marks() {
+fn assertions_of_servers_and_clients_are_violations_and_coverage_points() {
     let held = assertion("always", "it holds", true, true)
         + &assertion("sometimes", "it rains", false, false);
     let folder = quiet_servers(&held, &json!({}));

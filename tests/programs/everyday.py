@@ -88,5 +88,5 @@ for message, body in node.messages():
         try:
             assert open("settings").read() == "kept"
         except OSError as error:
-            node.send("elara", type="mark", name=f"read.error-{error.errno}")
+            node.send("elara", type="cover", name=f"read.error-{error.errno}")
     node.reply(message, echo=body["echo"])

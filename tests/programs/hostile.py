@@ -40,7 +40,7 @@ def misbehave(request):
         node.send("elara", type="role", role="leader", term=2**63 - 1)
         node.reply(request, echo=request["body"]["echo"])
     if node.has("escapes"):
-        node.send("elara", type="mark", name="mark" + ESCAPES)
+        node.send("elara", type="cover", name="mark" + ESCAPES)
         node.send("n0", type="kind" + ESCAPES)
         node.reply(request, type="error", code=13, text="error" + ESCAPES)
         print("log" + ESCAPES, file=sys.stderr, flush=True)

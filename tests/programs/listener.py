@@ -16,7 +16,7 @@ def serve():
 def listen():
     time.sleep(0.1)
     if socket.create_connection(("n0", 7000)).recv(1) == b"":
-        node.send("elara", type="mark", name="closed")
+        node.send("elara", type="cover", name="closed")
 
 
 threading.Thread(target=serve if socket.gethostname() == "n0" else listen, daemon=True).start()

@@ -7,8 +7,8 @@ def send(destination, body):
     print(json.dumps({"src": "n0", "dest": destination, "body": body}), flush=True)
 
 
-def mark(name):
-    send("elara", {"type": "mark", "name": name})
+def cover(name):
+    send("elara", {"type": "cover", "name": name})
 
 
 def race():
@@ -29,13 +29,13 @@ def race():
 
 for number, line in enumerate(sys.stdin):
     files = [open(f"{letter}{number}", "w") for letter in "ab"]
-    mark("threads." + race())
-    mark("files." + "".join(name[0] for name in os.listdir() if name[1:] == str(number)))
+    cover("threads." + race())
+    cover("files." + "".join(name[0] for name in os.listdir() if name[1:] == str(number)))
     sync = threading.Thread(target=os.fsync, args=files[:1])
     sync.start()
     time.sleep(0.0001)
     if sync.is_alive():
-        mark("sync.concurrent")
+        cover("sync.concurrent")
     question = json.loads(line)
     body = question["body"]
     send(question["src"], {**body, "type": body["type"] + "_ok", "in_reply_to": body["msg_id"]})

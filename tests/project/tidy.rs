@@ -352,8 +352,9 @@ fn comments_use_the_words_of_the_field() {
     for (path, text) in product() {
         let mut is_first = true;
         for (number, line) in text.lines().enumerate() {
-            let marks = ["/// ", "//! ", "// "];
-            let comment = marks.iter().find_map(|mark| line.trim_start().strip_prefix(mark));
+            let coverage_points = ["/// ", "//! ", "// "];
+            let comment =
+                coverage_points.iter().find_map(|point| line.trim_start().strip_prefix(point));
             let Some(comment) = comment else {
                 is_first = true;
                 continue;

@@ -383,7 +383,7 @@ impl Node for Flood {
     }
 
     fn on_message(&mut self, _: NodeId, _: Reached, ctx: &mut Context<'_, Self>) {
-        ctx.mark("heard");
+        ctx.cover("heard");
     }
 
     fn on_timer(&mut self, (): (), ctx: &mut Context<'_, Self>) {

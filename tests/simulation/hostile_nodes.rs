@@ -231,7 +231,7 @@ impl Node for Believer {
 
     fn on_message(&mut self, from: NodeId, _: Hello, ctx: &mut Context<'_, Self>) {
         if from == NodeId(1) && ctx.id() == NodeId(0) {
-            ctx.mark("greeted");
+            ctx.cover("greeted");
             ctx.claim(("greeted", 0));
         }
     }

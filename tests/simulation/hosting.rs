@@ -129,5 +129,5 @@ fn a_panic_of_the_crate_ends_the_process_and_is_no_violation() {
 #[test]
 #[should_panic(expected = "enter the crate with")]
 fn without_a_running_handler_there_is_no_machine() {
-    Machine::current(|machine| machine.mark("never"));
+    Machine::current(|machine| machine.cover("never"));
 }

@@ -154,7 +154,7 @@ fn sweeps_and_shrinking_report_the_violation_of_a_storm() {
     assert_eq!(shrunk.checker, "election-safety");
 }
 
-/// At any point, writes are unfinished, replicas differ, and marks are not reached yet.
+/// At any point, writes are unfinished, replicas differ, and coverage points are not reached yet.
 #[test]
 fn a_run_that_is_cut_short_accuses_nobody() {
     for file in

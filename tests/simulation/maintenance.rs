@@ -60,7 +60,7 @@ impl Node for Writer {
         ctx.disk().append(file, &[b'0' + (count % 10) as u8]).expect("no faults");
         ctx.disk().sync(file).expect("no faults");
         ctx.disk().sync_directory("data").expect("no faults");
-        ctx.mark(if count % 2 == 1 { "wal.odd" } else { "wal.even" });
+        ctx.cover(if count % 2 == 1 { "wal.odd" } else { "wal.even" });
         ctx.log(&format!("has {count} entries"));
         ctx.send(ctx.id(), if count % 2 == 1 { Report::Odd } else { Report::Even });
         ctx.set_timer(Timer::Append, millis(10));
@@ -213,7 +213,7 @@ fn damage_without_a_matching_file_is_missed_and_stops_nobody() {
 #[test]
 fn a_trigger_counts_its_signs_with_and_without_a_trace() {
     for (sign, nth, found) in [
-        (TriggerSign::Mark("wal.even"), 2, "1234"),
+        (TriggerSign::CoveragePoint("wal.even"), 2, "1234"),
         (TriggerSign::Log("^has [35] entries$"), 2, "12345"),
         (TriggerSign::Message("odd"), 2, "123"),
         (TriggerSign::File("data/*", Some(DiskAction::Sync)), 2, "12"),

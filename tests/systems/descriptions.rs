@@ -256,7 +256,7 @@ static REGISTER: Description = Description {
             exceeds: &[],
         },
     ],
-    marks: &[&["register.loud"]],
+    coverage_points: &[&["register.loud"]],
     relies_on: &[Assumption::FixedMembers, Assumption::NoWipedDisks],
     ablations: &[Ablation {
         name: "primary",

@@ -109,20 +109,20 @@ macro_rules! machine_methods {
             self.claim(Claim::Role { generation, role, reason: None });
         }
 
-        /// Records that a coverage mark was reached, for example `wal.torn-tail-cut`. A scenario can list marks that a run must
+        /// Records that a coverage point was reached, for example `wal.torn-tail-cut`. A scenario can list coverage points that a run must
         /// reach.
-        pub fn mark(&mut self, name: &'static str) {
-            self.machine().effects.push(Effect::Mark(name));
+        pub fn cover(&mut self, name: &'static str) {
+            self.machine().effects.push(Effect::CoveragePoint(name));
         }
 
         /// Whether a fault of the scenario makes this point in the code fail now: an early timeout, a full buffer, a rare path.
-        /// List the name in the system's [`fault_points`](crate::system::Description::fault_points). It becomes a coverage mark
+        /// List the name in the system's [`fault_points`](crate::system::Description::fault_points). It becomes a coverage point
         /// when it fires.
         #[must_use]
         pub fn fault_point(&mut self, name: &'static str) -> bool {
             let fires = self.machine_ref().fault_points.iter().any(|(_, point)| *point == name);
             if fires {
-                self.mark(name);
+                self.cover(name);
             }
             fires
         }
@@ -339,8 +339,8 @@ impl<'a> Machine<'a> {
         self.for_group(self.group)
     }
 
-    /// Declares a coverage mark that the description of the system cannot know. Reports list it if no run reaches it.
-    pub fn declare_mark(&mut self, name: &'static str) {
+    /// Declares a coverage point that the description of the system cannot know. Reports list it if no run reaches it.
+    pub fn declare_coverage_point(&mut self, name: &'static str) {
         self.effects.push(Effect::DeclareMark(name));
     }
 
@@ -612,9 +612,9 @@ impl<'a> Disk<'a> {
         self.complete(DiskAction::Remove, 0, timed, Subject::Path(path))
     }
 
-    /// Records that a coverage mark was reached, as [`Machine::mark`] does.
-    pub fn mark(&mut self, name: &'static str) {
-        self.effects.push(Effect::Mark(name));
+    /// Records that a coverage point was reached, as [`Machine::cover`] does.
+    pub fn cover(&mut self, name: &'static str) {
+        self.effects.push(Effect::CoveragePoint(name));
     }
 
     /// Adds a note to the trace, as [`Machine::note`] does.

@@ -45,9 +45,9 @@ pub enum Effect {
     Reply(ReplyToken, Reply),
     /// A claim of a part of the node.
     Claim(GroupId, Claim),
-    /// The node reached a coverage mark.
-    Mark(&'static str),
-    /// The node has this coverage mark, whether it reaches it or not.
+    /// The node reached a coverage point.
+    CoveragePoint(&'static str),
+    /// The node has this coverage point, whether it reaches it or not.
     DeclareMark(&'static str),
     /// The node's program shows a sign of a bug.
     Incident(Box<Incident>),

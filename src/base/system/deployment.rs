@@ -113,12 +113,12 @@ pub enum LogMeaning {
     Violation,
     /// The line shows no bug, even if it looks so.
     Ignore,
-    /// The server has reached this coverage mark.
-    Mark(String),
+    /// The server has reached this coverage point.
+    CoveragePoint(String),
 }
 
 impl LogMeaning {
-    /// All but the marks.
+    /// All but the coverage points.
     pub const FIXED: [Self; 5] = [
         Self::Role(Role::Leader),
         Self::Role(Role::Follower),
@@ -134,7 +134,7 @@ impl LogMeaning {
             Self::Role(role) => role.name(),
             Self::Violation => "violation",
             Self::Ignore => "ignore",
-            Self::Mark(name) => name,
+            Self::CoveragePoint(name) => name,
         }
     }
 }

@@ -32,7 +32,7 @@ impl Interest {
     pub const ARRIVALS: Self = Self(1 << 9);
     /// Disk operations, and data lost in power failures.
     pub const DISK: Self = Self(1 << 10);
-    /// Timers, requests, replies, marks, notes.
+    /// Timers, requests, replies, coverage points, notes.
     pub const OTHER: Self = Self(1 << 11);
     /// Everything.
     pub const ALL: Self = Self((1 << Self::CLASSES) - 1);
@@ -121,7 +121,7 @@ impl Fact {
             | Self::Addressed { .. }
             | Self::Replied { .. }
             | Self::LinkDown { .. }
-            | Self::Marked(_)
+            | Self::Covered(_)
             | Self::Note(_) => Interest::OTHER,
         }
     }

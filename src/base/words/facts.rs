@@ -111,7 +111,7 @@ impl Words<'_> {
                 detail = self.claim_detail(claim);
                 self.claim(claim)
             }
-            Fact::Marked(mark) => format!("reaches the coverage point {mark}"),
+            Fact::Covered(point) => format!("reaches the coverage point {point}"),
             Fact::FaultBegan { .. } | Fact::PhaseBegan(_) => "begins".into(),
             Fact::FaultEnded { .. } => "ends".into(),
             Fact::Backlog { until } => format!("the backlog of the faults lasts until {until}"),

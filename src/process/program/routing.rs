@@ -65,7 +65,7 @@ impl Program {
                     .map_err(|why| format!("sent elara a wrong claim: {why}"))?
                 {
                     Some(Report::Claim(claim)) => ctx.claim(claim),
-                    Some(Report::Mark(name)) => ctx.mark(name),
+                    Some(Report::CoveragePoint(name)) => ctx.cover(name),
                     None => {}
                 }
             }
@@ -111,7 +111,7 @@ impl Program {
         }
         message.check_readable()?;
         if SERVICES.contains(&destination) {
-            ctx.mark(SERVICE_CALLED);
+            ctx.cover(SERVICE_CALLED);
             self.send_delayed(message, ctx);
         } else if is_setup_client(destination) {
             self.on_setup_reply(&message, ctx)?;

@@ -72,7 +72,7 @@ impl Program {
         let names = &self.settings.names;
         let all: Vec<String> = ctx.nodes().map(|node| names.name(node)).collect();
         let body = json!({ "type": "init", "node_id": names.name(ctx.id()), "node_ids": all, "msg_id": 1 });
-        ctx.mark(INIT_SENT);
+        ctx.cover(INIT_SENT);
         self.deliver(&Message::new(INIT_CLIENT.to_owned(), names.name(ctx.id()), &body), ctx);
     }
 
@@ -87,7 +87,7 @@ impl Program {
         let body = json!({ "type": "topology", "topology": (0..size).map(entry).collect::<Json>(), "msg_id": 1 });
         let message = Message::new(TOPOLOGY_CLIENT.to_owned(), name(ctx.id().index()), &body);
         self.stage.set(Stage::TopologySent);
-        ctx.mark(TOPOLOGY_SENT);
+        ctx.cover(TOPOLOGY_SENT);
         self.deliver(&message, ctx);
     }
 
@@ -122,7 +122,7 @@ impl Program {
             _ => return Ok(()),
         };
         self.stage.set(next);
-        ctx.mark(SETUP_ANSWERED);
+        ctx.cover(SETUP_ANSWERED);
         ctx.set_timer(Timer::Setup(WAIT.0), WAIT.0);
         Ok(())
     }
@@ -141,7 +141,7 @@ impl Program {
             self.send_topology(ctx);
         } else {
             self.stage.set(Stage::Serving);
-            ctx.mark(SETUP_DONE);
+            ctx.cover(SETUP_DONE);
             for request in std::mem::take(&mut self.early_requests) {
                 self.serve(request, ctx);
             }

@@ -13,12 +13,12 @@ use elara_checkers::{
     Checker, Evidence, Property, QuietPeriod, Severity, Verdict, Violation, When,
 };
 
-/// The coverage marks from which the checker learns what happens outside of the network.
+/// The coverage points from which the checker learns what happens outside of the network.
 pub(crate) const INIT_SENT: &str = "setup.init-sent";
 pub(crate) const TOPOLOGY_SENT: &str = "setup.topology-sent";
 pub(crate) const SETUP_ANSWERED: &str = "setup.answered";
 
-/// The requests of the setup, each with its mark and with Maelstrom's time limit.
+/// The requests of the setup, each with its coverage point and with Maelstrom's time limit.
 const SETUP: [(&str, &str, Duration); 2] = [
     ("init", INIT_SENT, Duration::from_secs(10)),
     ("topology", TOPOLOGY_SENT, Duration::from_secs(5)),
@@ -72,12 +72,12 @@ impl Checker for WellFormed {
                     .because(event)
                     .about(history.request));
             }
-            (Fact::Marked(SETUP_ANSWERED), Some(node)) => {
+            (Fact::Covered(SETUP_ANSWERED), Some(node)) => {
                 self.has_answered = true;
                 self.unanswered.remove(&node);
             }
-            (Fact::Marked(mark), Some(node)) => {
-                let request = SETUP.iter().find(|(_, sent, _)| sent == mark);
+            (Fact::Covered(point), Some(node)) => {
+                let request = SETUP.iter().find(|(_, sent, _)| sent == point);
                 self.unanswered
                     .extend(request.map(|&(kind, _, limit)| (node, (kind, event.at, limit))));
             }

@@ -19,7 +19,7 @@ use crate::program::Timer;
 use crate::servers::Site;
 use crate::servers::setup::RETRY_INTERVAL;
 
-/// The coverage mark of a check that has succeeded.
+/// The coverage point of a check that has succeeded.
 const SUCCEEDED: &str = "check.succeeded";
 
 /// The timer of the next attempt, or else of the deadline.
@@ -84,7 +84,7 @@ impl CheckCommand {
             ctx.machine().report(Incident { kind: IncidentKind::RetriedCheck, ..failure });
         }
         ctx.cancel_timer(NEXT);
-        ctx.mark(SUCCEEDED);
+        ctx.cover(SUCCEEDED);
         ctx.reply(self.token, Reply::ok(Value::Nil));
     }
 
@@ -146,7 +146,7 @@ impl Checker for CheckSucceeds {
     fn observe(&mut self, event: &Event) -> Result<(), Violation> {
         match &event.fact {
             Fact::PhaseBegan("quiet") => self.began_at = event.at,
-            Fact::Marked(SUCCEEDED) => self.has_succeeded = true,
+            Fact::Covered(SUCCEEDED) => self.has_succeeded = true,
             Fact::Incident(it) if it.kind == IncidentKind::Check => {
                 let time = format_duration(event.at.since(self.began_at));
                 let message = format!("the check has not succeeded in {time} without faults: ");

@@ -81,7 +81,7 @@ impl ClientProgram {
         }
         self.setup = None;
         self.site.state.borrow_mut().is_set_up = true;
-        ctx.mark(SETUP_DONE);
+        ctx.cover(SETUP_DONE);
     }
 
     pub fn invoke(&mut self, server: NodeId, request: Request, ctx: &mut GuestContext<'_>) {

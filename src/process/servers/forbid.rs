@@ -112,7 +112,7 @@ impl Checker for Forbidden {
 
     fn observe(&mut self, event: &Event) -> Result<(), Violation> {
         match &event.fact {
-            Fact::Marked(SETUP_DONE) => self.is_set_up = true,
+            Fact::Covered(SETUP_DONE) => self.is_set_up = true,
             Fact::History(it) if it.phase == Phase::Invoke => {
                 self.invoked.insert(it.client, (**it).clone());
             }

@@ -1,4 +1,4 @@
-//! The meaning of a server's log: claims, coverage marks, signs of bugs, and the sign that it is ready.
+//! The meaning of a server's log: claims, coverage points, signs of bugs, and the sign that it is ready.
 
 mod bugs;
 
@@ -47,15 +47,15 @@ impl Log {
         Self { patterns, ready, group, error: None, is_ready: false, has_led: false }
     }
 
-    pub fn declare_marks(&self, machine: &mut Machine<'_>) {
+    pub fn declare_coverage_points(&self, machine: &mut Machine<'_>) {
         for (meaning, _) in &self.patterns {
-            if let LogMeaning::Mark(name) = meaning {
-                machine.declare_mark(interned(name));
+            if let LogMeaning::CoveragePoint(name) = meaning {
+                machine.declare_coverage_point(interned(name));
             }
         }
     }
 
-    /// Reads the lines of one step, and makes their claims and marks. Returns the first line that shows a bug.
+    /// Reads the lines of one step, and makes their claims and coverage points. Returns the first line that shows a bug.
     pub fn read(
         &mut self,
         lines: &[String],
@@ -106,8 +106,10 @@ impl Log {
                         .claim_role(term.map_or(Generation::NONE, Generation), *role);
                     self.has_led |= *role == Role::Leader;
                 }
-                LogMeaning::Mark(name) if matching().is_some() => machine.mark(interned(name)),
-                LogMeaning::Mark(_) | LogMeaning::Violation | LogMeaning::Ignore => {}
+                LogMeaning::CoveragePoint(name) if matching().is_some() => {
+                    machine.cover(interned(name))
+                }
+                LogMeaning::CoveragePoint(_) | LogMeaning::Violation | LogMeaning::Ignore => {}
             }
         }
     }

@@ -19,7 +19,7 @@ use crate::servers::exceptions::Exceptions;
 use crate::servers::logs::Log;
 use crate::servers::setup::LOOK_INTERVAL;
 
-/// The coverage mark of a server that has ended by itself.
+/// The coverage point of a server that has ended by itself.
 const EXITED: &str = "server.exited";
 
 pub(super) struct Server {
@@ -65,7 +65,7 @@ impl Server {
     /// Starts its program, or waits for the kinds on which it depends.
     pub fn start(&mut self, ctx: &mut GuestContext<'_>) {
         self.site.state.borrow_mut().ready.remove(&self.id);
-        self.log.declare_marks(ctx.machine());
+        self.log.declare_coverage_points(ctx.machine());
         if self.site.awaited(self.kind()).is_some() {
             return ctx.set_timer(Timer::Setup(LOOK_INTERVAL), LOOK_INTERVAL);
         }
@@ -179,7 +179,7 @@ impl Server {
         if state.is_set_up && !has_disk_error {
             ctx.machine().report(Incident { kind, ..incident });
         }
-        ctx.mark(EXITED);
+        ctx.cover(EXITED);
         ctx.stop(interned(&reason));
         self.end = Some(end.clone());
     }

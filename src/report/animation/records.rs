@@ -191,7 +191,7 @@ impl Painter for FileRecords {
                 self.filled_level = None;
                 self.files.values_mut().for_each(RecordFile::clear_remarks);
             }
-            Fact::Marked("wal.torn-tail-cut") => {
+            Fact::Covered("wal.torn-tail-cut") => {
                 let read = self.files.values_mut().filter(|file| file.is_read);
                 read.for_each(RecordFile::reject_torn);
             }

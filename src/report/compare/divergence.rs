@@ -57,7 +57,7 @@ impl Divergence {
         let top =
             only.each_ref().map(|all| all.iter().map(|it| weight(&it.fact)).max().unwrap_or(0));
         let mut then = [0, 1].map(|side| {
-            // A coverage mark is not worth showing if the other run does something.
+            // A coverage point is not worth showing if the other run does something.
             let is_shown =
                 |it: &&Event| weight(&it.fact) == top[side] && (top[side] > 0 || top == [0, 0]);
             in_words(&only[side].iter().copied().filter(is_shown).collect::<Vec<_>>(), &words[side])
@@ -136,10 +136,10 @@ fn catches_up(later: &Event, step: &Event) -> bool {
     is_same && (later.node, later.group) == (step.node, step.group)
 }
 
-/// Decisions are the most important events, coverage marks the least.
+/// Decisions are the most important events, coverage points the least.
 fn weight(fact: &Fact) -> u8 {
     match fact {
-        Fact::Marked(_) => 0,
+        Fact::Covered(_) => 0,
         Fact::Note(note) if note.state.is_some() => 1,
         Fact::TimerFired { .. }
         | Fact::Claimed(Claim::Durable { .. } | Claim::Holds { .. } | Claim::Delivery(_))

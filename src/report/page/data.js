@@ -73,7 +73,7 @@ const GROUPS = {
   replied: "requests and replies",
   disk: "disks",
   timer: "timers",
-  mark: "coverage points",
+  covered: "coverage points",
   note: "notes",
 };
 

@@ -179,8 +179,8 @@ export function runPage(element, page, hooks, signal) {
   const seen = part("What clients saw", true, operations.element);
   // If clients saw the violation, their operations explain it best.
   const isOfClients = known.scene["is-seen"] && bars.some((bar) => bar.proof !== "");
-  const marks = page.run["never-reached"];
-  const missing = marks.length > 0 ? [make("p", {}, `Never reached: ${marks.join(", ")}.`)] : [];
+  const points = page.run["never-reached"];
+  const missing = points.length > 0 ? [make("p", {}, `Never reached: ${points.join(", ")}.`)] : [];
   element.append(
     runHeading(page, known, show),
     ...(hooks.hasPlayer ? [] : [player([page.animation], { onSeek }, signal)]),

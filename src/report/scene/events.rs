@@ -239,7 +239,7 @@ fn usual_rank(fact: &Fact, count: usize) -> Rank {
         | Fact::Requested(_)
         | Fact::Addressed { .. }
         | Fact::Replied { .. }
-        | Fact::Marked(_) => Rank::Detail,
+        | Fact::Covered(_) => Rank::Detail,
         // The stop that follows says the same.
         Fact::Incident(it) if it.precedes_stop() => Rank::Detail,
         Fact::Note(note) if note.kind == NoteKind::Log => Rank::Routine,

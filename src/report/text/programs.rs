@@ -5,8 +5,8 @@ use elara_run::report::{NodeSymptoms, RunReport, RunVerdict, StackFrame, Symptom
 
 use crate::text::Page;
 
-/// The number of unreached coverage marks that a report names unless it is verbose.
-const MARKS_MAX: usize = 5;
+/// The number of unreached coverage points that a report names unless it is verbose.
+const COVERAGE_POINTS_MAX: usize = 5;
 
 /// The nodes that have ended or are silent. The nodes run the same program, so only a verbose report has the lines of them all.
 pub(super) fn symptoms(run: &RunReport, is_verbose: bool, page: &mut Page) {
@@ -66,12 +66,13 @@ pub(super) fn figures(run: &RunReport, page: &mut Page) {
     page.field_lines("Figures", &lines.collect::<Vec<_>>());
 }
 
-/// The coverage marks that programs have declared, and that the run has not reached.
-pub(super) fn unreached_marks(run: &RunReport, page: &mut Page) {
-    if !run.overview.has_declared_marks || run.never_reached.is_empty() {
+/// The coverage points that programs have declared, and that the run has not reached.
+pub(super) fn unreached_coverage_points(run: &RunReport, page: &mut Page) {
+    if !run.overview.has_declared_coverage_points || run.never_reached.is_empty() {
         return;
     }
-    let (shown, others) = run.never_reached.split_at(run.never_reached.len().min(MARKS_MAX));
+    let (shown, others) =
+        run.never_reached.split_at(run.never_reached.len().min(COVERAGE_POINTS_MAX));
     let more = match others.len() {
         0 => String::new(),
         count => format!(", and {count} more (-v shows all)"),

@@ -13,8 +13,8 @@ const NEVER_STRUCK: &str = "the nemesis never struck";
 
 /// Coverage points that were not reached, checkers that could not decide, and faults that missed.
 pub fn of(scenario: &Scenario, outcome: &Outcome, overview: &Overview) -> Vec<String> {
-    let unreached = overview.required_but_not_reached.iter().map(|mark| {
-        format!("the run never reached {mark}, a coverage point that the scenario requires")
+    let unreached = overview.required_but_not_reached.iter().map(|point| {
+        format!("the run never reached {point}, a coverage point that the scenario requires")
     });
     let mut gaps: Vec<String> = unreached.collect();
     let mut vacuous = Vec::new();

@@ -12,7 +12,7 @@ use crate::error::{Decoded, Problem};
 use crate::json::{Json, JsonContent, JsonEntry, shorten};
 use crate::schema;
 use crate::suggest::{KnownName, did_you_mean};
-use crate::systems::is_mark;
+use crate::systems::is_coverage_point;
 use crate::values::{non_empty_list_of, text};
 
 /// The first words of elara's own coverage points in a run of servers.
@@ -54,8 +54,8 @@ fn read_meaning(entry: &JsonEntry) -> Decoded<LogMeaning> {
         let problem = format!("`{}` would be a coverage point of elara itself", shorten(name));
         return Err(Problem::at_id(entry.id, problem).hint("begin the name with another word"));
     }
-    if is_mark(name) {
-        return Ok(LogMeaning::Mark(name.to_owned()));
+    if is_coverage_point(name) {
+        return Ok(LogMeaning::CoveragePoint(name.to_owned()));
     }
     let known = [
         KnownName { name: "leader", synonyms: &["primary", "master"] },

@@ -79,7 +79,7 @@ impl Simulation {
         self.start_timeouts_for_peer(node);
         self.reset_client_connections(node);
         if was_recovering {
-            self.observer.count_mark(RECOVERY_INTERRUPTED);
+            self.observer.count_coverage_point(RECOVERY_INTERRUPTED);
         }
         if let Some(loss) = loss {
             self.record_loss(cause, node, fault_id, loss);

@@ -46,7 +46,7 @@ impl ArmedFault {
 /// Something that a node has just done, which a [`TriggerSign`] may describe.
 #[derive(Clone, Copy)]
 pub(crate) enum SeenSign<'a> {
-    Mark(&'a str),
+    CoveragePoint(&'a str),
     Log(&'a str),
     Message(&'a str),
     File(&'a DiskFile, DiskAction),
@@ -84,7 +84,7 @@ impl Simulation {
         };
         match (sign, seen) {
             _ if node.is_some_and(|node| node.fixed() != Some(actor)) => false,
-            (TriggerSign::Mark(name), SeenSign::Mark(seen))
+            (TriggerSign::CoveragePoint(name), SeenSign::CoveragePoint(seen))
             | (TriggerSign::Message(name), SeenSign::Message(seen)) => name == seen,
             (TriggerSign::Log(_), SeenSign::Log(line)) => matches(line),
             (TriggerSign::File(_, kind), SeenSign::File(file, action)) => {

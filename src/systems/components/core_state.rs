@@ -25,8 +25,8 @@ use crate::components::engine::Command;
 use crate::components::group::GroupState;
 use crate::components::replicated::log_clock::LogClock;
 
-/// The coverage marks of the state.
-pub const MARKS: &[&str] = &["core.partition-assigned", "core.partition-freed"];
+/// The coverage points of the state.
+pub const COVERAGE_POINTS: &[&str] = &["core.partition-assigned", "core.partition-freed"];
 
 /// The id of the owner table in [`Delivery`] claims.
 pub const OWNERS: u64 = 0;
@@ -134,7 +134,11 @@ impl GroupState for CoreState {
         let new_changes = self.facts.changes.changes.iter().rev().take(revisions.clone().count());
         for change in new_changes {
             let assigned = change.owner.is_some();
-            machine.mark(if assigned { "core.partition-assigned" } else { "core.partition-freed" });
+            machine.cover(if assigned {
+                "core.partition-assigned"
+            } else {
+                "core.partition-freed"
+            });
         }
         for revision in revisions {
             machine.claim(Delivery::Changed { object: OWNERS, revision });

@@ -15,7 +15,7 @@ use crate::components::engine::{Engine, EngineContext, EngineTimer, Output};
 use crate::components::storage::ReadRetries;
 use crate::components::storage::test_disk::TestDisk;
 
-/// An effect of a call. Marks, notes and disk writes without a sync are left out; timers and outputs come last.
+/// An effect of a call. Coverage points, notes and disk writes without a sync are left out; timers and outputs come last.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Observed<M, C> {
     Synced,

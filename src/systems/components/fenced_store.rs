@@ -20,8 +20,8 @@ use elara_patterns::fencing_token::Fence;
 use crate::components::codec::{Reader, Writer};
 use crate::components::encodable::{Encodable, impl_encodable};
 
-/// The coverage marks of the store.
-pub const MARKS: &[&str] = &["store.fenced-off", "store.repeat-recognised"];
+/// The coverage points of the store.
+pub const COVERAGE_POINTS: &[&str] = &["store.fenced-off", "store.repeat-recognised"];
 
 const JOURNAL_FILE: &str = "store";
 
@@ -128,7 +128,7 @@ impl FencedStore {
         let StoreRequest { owner, partition: resource, token, action, .. } = request;
         let partition = self.partitions.entry(*resource).or_default();
         if !(self.accepts_token)(&mut partition.fence, *token, action) {
-            machine.mark("store.fenced-off");
+            machine.cover("store.fenced-off");
             machine.note(|| {
                 let request = describe(request);
                 Note::from(format!(
@@ -139,7 +139,7 @@ impl FencedStore {
             return Ok(StoreOutcome::Refused);
         }
         if partition.is_duplicate(request) {
-            machine.mark("store.repeat-recognised");
+            machine.cover("store.repeat-recognised");
         } else {
             self.journal.append(&mut machine.disk(), &request.to_bytes())?;
             self.journal.sync(&mut machine.disk())?;

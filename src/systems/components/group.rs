@@ -26,7 +26,7 @@ pub trait GroupState: Clone + 'static {
     type Response;
 
     /// Executes a command. Returns its result, and the id of the client's request that took effect through it, if there is one.
-    /// `machine` is only for claims, notes and marks.
+    /// `machine` is only for claims, notes and coverage points.
     fn apply(
         &mut self,
         command: &Self::Command,

@@ -42,8 +42,8 @@ use crate::components::storage::{
     StorageStart,
 };
 
-/// The coverage marks of the engine.
-pub const MARKS: &[&str] = &["lsm.flushed", "lsm.merged"];
+/// The coverage points of the engine.
+pub const COVERAGE_POINTS: &[&str] = &["lsm.flushed", "lsm.merged"];
 
 /// The options of the engine.
 #[derive(Clone, Debug, PartialEq, Eq)]

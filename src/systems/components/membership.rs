@@ -43,8 +43,8 @@ use crate::components::membership::options::{
     OnPingTimeout, Refutation, Settings, Spreading, TimeoutRule,
 };
 
-/// The coverage marks of a member.
-pub const MARKS: &[&str] = &[
+/// The coverage points of a member.
+pub const COVERAGE_POINTS: &[&str] = &[
     "membership.suspicion-refuted",
     "membership.went-down",
     "membership.leader-replaced",
@@ -369,7 +369,7 @@ impl Membership {
                 swim.suspect(suspected, incarnation, ctx.now());
             }
         } else if let Some(higher) = refute(self.announcement().incarnation, incarnation) {
-            ctx.mark("membership.suspicion-refuted");
+            ctx.cover("membership.suspicion-refuted");
             let increments = self.settings.rules.refutation == Refutation::HigherIncarnation;
             if !increments {
                 ctx.note(|| {

@@ -98,8 +98,8 @@ pub const MESSAGE_FIELDS: &[MessageFields] = &[
     ("AcceptResponse", &[("ballot", "ballot"), ("through", "accepted through")]),
 ];
 
-/// The coverage marks of Paxos.
-pub const MARKS: &[&str] = &[
+/// The coverage points of Paxos.
+pub const COVERAGE_POINTS: &[&str] = &[
     "paxos.elected",
     "paxos.gap-filled",
     "paxos.outbid",

@@ -133,8 +133,8 @@ pub const MESSAGE_FIELDS: &[MessageFields] = &[
 /// The number of log entries that a page shows in the state of a node.
 const ENTRIES_SHOWN: u64 = 8;
 
-/// The coverage marks of Raft.
-pub const MARKS: &[&str] = &[
+/// The coverage points of Raft.
+pub const COVERAGE_POINTS: &[&str] = &[
     "raft.amnesia-rejoined",
     "raft.check-quorum-stepped-down",
     "raft.configured",
@@ -221,7 +221,7 @@ impl<C: Command> Raft<C> {
         if self.me.role() != Role::Leader
             && let Some(mut leader) = self.leader.take()
         {
-            ctx.mark("raft.stepped-down");
+            ctx.cover("raft.stepped-down");
             ctx.cancel_timer(EngineTimer::Heartbeat);
             self.me.reset_election_timer(ctx);
             for read in leader.proof.take_reads() {

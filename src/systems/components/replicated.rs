@@ -40,8 +40,8 @@ use crate::components::replicated::state_machine::StateMachine;
 use crate::components::replicated::updates::PendingUpdates;
 use crate::components::storage::{READ_RETRY_INTERVAL, ReadAttempts, stop_on_failure};
 
-/// The coverage marks of a replicated service.
-pub const MARKS: &[&str] = &[
+/// The coverage points of a replicated service.
+pub const COVERAGE_POINTS: &[&str] = &[
     "client.duplicate-suppressed",
     "client.rejected-no-leader",
     "reads.follower-served",
@@ -213,7 +213,7 @@ where
                 });
             }
             Ok(None) => {
-                ctx.mark("recovery.disk-unreadable");
+                ctx.cover("recovery.disk-unreadable");
                 ctx.set_timer(ServiceTimer::RetryRead, READ_RETRY_INTERVAL);
             }
             Err(error) => stop_on_failure(Err(error), ctx.machine()),

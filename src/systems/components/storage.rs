@@ -58,8 +58,8 @@ use crate::components::storage::superblock::SuperblockFile;
 /// The interval at which cached data is written to disk under [`WritePolicy::WriteBack`], similar to that of an operating system.
 pub const WRITE_BACK_EVERY: Duration = Duration::from_millis(500);
 
-/// The coverage marks of a store.
-pub const MARKS: &[&str] = &[
+/// The coverage points of a store.
+pub const COVERAGE_POINTS: &[&str] = &[
     "snapshot.installed",
     "storage.amnesia",
     "storage.damage-found",

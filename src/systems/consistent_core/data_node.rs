@@ -26,8 +26,8 @@ use crate::consistent_core::{
     shown_owners,
 };
 
-/// The coverage marks of a data node.
-pub const MARKS: &[&str] =
+/// The coverage points of a data node.
+pub const COVERAGE_POINTS: &[&str] =
     &["data.begins-anew", "data.gives-back", "data.lease-over", "data.other-core-node"];
 
 /// The number of reports that a data node sends during one lease.
@@ -106,7 +106,7 @@ impl DataNode {
         }
         let has_switched_node = now.since(self.core_contact) > lease / 4;
         if has_switched_node {
-            ctx.mark("data.other-core-node");
+            ctx.cover("data.other-core-node");
             self.core_index = (self.core_index + 1) % self.roles.core.len();
             self.core_contact = now;
         }
@@ -179,7 +179,7 @@ impl DataNode {
     /// Starts a watch from the full table of owners. All partitions are closed first: even those that this node still owns may
     /// have had another owner in between.
     fn start_watch(&mut self, revision: u64, owners: &Owners, ctx: &mut Ctx<'_>) {
-        ctx.mark("data.begins-anew");
+        ctx.cover("data.begins-anew");
         let (watcher, from) = (self.me.generation, revision + 1);
         ctx.claim(Delivery::Watches { watcher, object: OWNERS, from });
         self.position = Some(WatchPosition { through: revision });
@@ -222,7 +222,7 @@ impl DataNode {
     fn release_idle_partition(&mut self, ctx: &mut Ctx<'_>) {
         let idle = self.open.iter().rev().find(|(_, open)| open.is_idle());
         let Some(partition) = idle.map(|(partition, _)| *partition) else { return };
-        ctx.mark("data.gives-back");
+        ctx.cover("data.gives-back");
         self.released = self.owners.get(&partition).map(|grant| (partition, grant.token));
         self.close(partition, ctx);
     }

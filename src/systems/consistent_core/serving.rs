@@ -122,7 +122,7 @@ impl DataNode {
     /// Serves a request to an open partition. The lease may have ended while the request waited.
     fn serve(&mut self, partition: u64, request: Request, ctx: &mut Ctx<'_>) {
         if !(self.settings.parts.may_serve)(&self.lease, ctx.now()) {
-            ctx.mark("data.lease-over");
+            ctx.cover("data.lease-over");
             return ctx.reply(request.token, Reply::NotLeader(None));
         }
         let open = self.open.get_mut(&partition).expect("the partition is open");

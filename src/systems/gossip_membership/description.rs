@@ -57,7 +57,7 @@ pub static DESCRIPTION: Description = Description {
         let recovery = detection + 4 * settings.split_time(latencies.nodes) + 3 * dissemination;
         TimeBounds { recovery, staleness: dissemination }
     },
-    marks: &[membership::MARKS],
+    coverage_points: &[membership::COVERAGE_POINTS],
     standard_functions: &[
         functions::READ,
         functions::READ_BOUNDED,

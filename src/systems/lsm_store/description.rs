@@ -61,7 +61,7 @@ pub static DESCRIPTION: Description = Description {
         recovery: Duration::from_secs(2) + 8 * latencies.exchange(),
         staleness: Duration::ZERO,
     },
-    marks: &[storage::MARKS, lsm::MARKS],
+    coverage_points: &[storage::COVERAGE_POINTS, lsm::COVERAGE_POINTS],
     standard_functions: &functions::OF_KEYS,
     update_time: LatencyBounds::exchange,
     ablations: &Ablation::list(&ablations::TABLE),

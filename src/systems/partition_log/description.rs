@@ -11,7 +11,7 @@ use crate::components::engine::EngineOptions;
 use crate::components::{raft, storage};
 use crate::options;
 use crate::partition_log::ablations;
-use crate::partition_log::{MARKS, PartitionLog, Settings};
+use crate::partition_log::{COVERAGE_POINTS, PartitionLog, Settings};
 
 /// The description of the system.
 pub static DESCRIPTION: Description = Description {
@@ -89,7 +89,7 @@ pub static DESCRIPTION: Description = Description {
     },
     message_names: &[raft::MESSAGE_NAMES, &[("frame", "a replication batch")]],
     message_fields: raft::MESSAGE_FIELDS,
-    marks: &[storage::MARKS, raft::MARKS, MARKS],
+    coverage_points: &[storage::COVERAGE_POINTS, raft::COVERAGE_POINTS, COVERAGE_POINTS],
     standard_functions: &[],
     update_time: LatencyBounds::replicated_update,
     ablations: &Ablation::list(&ablations::TABLE),

@@ -103,7 +103,7 @@ impl Broker {
         self.advance_high_water_mark(ctx, |local| local.learn(mark, verified));
         let last_kept = (parts.truncate_after)(common, self.high_water_mark.get()).min(last);
         if last_kept < last {
-            ctx.mark("partition.log-cut");
+            ctx.cover("partition.log-cut");
             self.log.truncate_from(last_kept.next(), ctx.machine())?;
         }
         self.log.make_durable(last_kept, ctx.machine())

@@ -126,7 +126,7 @@ impl Broker {
             if offset == Some(next) {
                 events.push(Payload::new(EntryContent::Command(event)));
             } else {
-                ctx.mark("client.duplicate-suppressed");
+                ctx.cover("client.duplicate-suppressed");
             }
             producers.push((offset, producer));
         }
@@ -183,7 +183,7 @@ impl Broker {
             let now = ctx.now();
             let channel = self.follower(peer).map(|follower| &follower.channel);
             if channel.is_some_and(|channel| is_broken(channel, now, timeout_min)) {
-                ctx.mark("partition.channel-reopened");
+                ctx.cover("partition.channel-reopened");
                 self.connect(peer, ctx);
             } else {
                 self.send(peer, self.heartbeat(), ctx);
@@ -214,7 +214,7 @@ impl Broker {
         if !is_current || in_sync == assignment.in_sync || in_sync.members().len() < quorum {
             return Ok(());
         }
-        ctx.mark("partition.in-sync-changed");
+        ctx.cover("partition.in-sync-changed");
         add_required(required, &in_sync);
         let next = assignment.successor(ctx.id(), in_sync);
         self.propose(next, ctx)

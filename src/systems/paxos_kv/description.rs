@@ -57,7 +57,12 @@ pub static DESCRIPTION: Description = Description {
     },
     message_names: &[paxos::MESSAGE_NAMES],
     message_fields: paxos::MESSAGE_FIELDS,
-    marks: &[storage::MARKS, paxos::MARKS, replicated::MARKS, lsm::MARKS],
+    coverage_points: &[
+        storage::COVERAGE_POINTS,
+        paxos::COVERAGE_POINTS,
+        replicated::COVERAGE_POINTS,
+        lsm::COVERAGE_POINTS,
+    ],
     standard_functions: &functions::OF_KEYS,
     update_time: LatencyBounds::replicated_update,
     ablations: &Ablation::list(&ablations::TABLE),

@@ -63,7 +63,12 @@ pub static DESCRIPTION: Description = Description {
     },
     message_names: &[raft::MESSAGE_NAMES],
     message_fields: raft::MESSAGE_FIELDS,
-    marks: &[storage::MARKS, raft::MARKS, replicated::MARKS, lsm::MARKS],
+    coverage_points: &[
+        storage::COVERAGE_POINTS,
+        raft::COVERAGE_POINTS,
+        replicated::COVERAGE_POINTS,
+        lsm::COVERAGE_POINTS,
+    ],
     standard_functions: &functions::OF_KEYS,
     update_time: LatencyBounds::replicated_update,
     ablations: &Ablation::list(&ablations::TABLE),

@@ -43,7 +43,7 @@ impl TxnKv {
                 }
             }
             (Phase::Read, CommandResult::InDoubt) => {
-                ctx.mark("txn.read-waited");
+                ctx.cover("txn.read-waited");
                 transaction.retry_at = ctx.now();
             }
             (Phase::Prepare, CommandResult::Yes(at, results)) => {
@@ -102,7 +102,7 @@ impl TxnKv {
     pub(super) fn end_commit_waits(&mut self, ctx: &mut Ctx<'_>) {
         let earliest = ctx.wall_clock().earliest;
         while let Some((id, at)) = self.commit_waits.pop_passed(earliest) {
-            ctx.mark("txn.committed");
+            ctx.cover("txn.committed");
             // The timestamp can still be in the future only if the commit wait is switched off.
             if at.time() > earliest
                 && let Some(transaction) = self.transactions.get(&id)
@@ -120,7 +120,7 @@ impl TxnKv {
             self.next_phase(id, Phase::Finish(Some(at)), ctx);
         }
         if let Some(remaining) = self.commit_waits.remaining(earliest) {
-            ctx.mark("txn.hidden");
+            ctx.cover("txn.hidden");
             // The earliest possible time advances more slowly than the clock, because the clock's error grows.
             ctx.set_timer(Timer::CommitWait, remaining.max(Duration::from_micros(100)));
         }
@@ -155,7 +155,7 @@ impl TxnKv {
             self.transactions.remove(&id);
             return;
         }
-        ctx.mark("txn.aborted");
+        ctx.cover("txn.aborted");
         self.next_phase(id, Phase::Finish(None), ctx);
     }
 
@@ -205,7 +205,7 @@ impl TxnKv {
             })
             .collect();
         for (id, transaction) in new {
-            ctx.mark("txn.left-behind");
+            ctx.cover("txn.left-behind");
             self.transactions.insert(id, transaction);
             self.send_requests(id, ctx);
         }

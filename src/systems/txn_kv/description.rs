@@ -67,7 +67,7 @@ pub static DESCRIPTION: Description = Description {
     },
     message_names: &[raft::MESSAGE_NAMES],
     message_fields: raft::MESSAGE_FIELDS,
-    marks: &[storage::MARKS, raft::MARKS, txn_kv::MARKS],
+    coverage_points: &[storage::COVERAGE_POINTS, raft::COVERAGE_POINTS, txn_kv::COVERAGE_POINTS],
     // A timestamp is the latest possible time, and the answer waits until it is before the earliest possible time.
     update_time: |latencies| {
         latencies.replicated_update().max(latencies.round_trip + 2 * latencies.clock_error)

@@ -327,7 +327,7 @@ impl Store {
             TxnCommand::Release { first, to } => self.ownership.release(*first, *to),
             TxnCommand::Adopt { range, rows, floor } => {
                 if self.ownership.adopt(*range) {
-                    machine.mark("txn.partition-moved");
+                    machine.cover("txn.partition-moved");
                     self.clock.observe(*floor);
                     // An older copy may still be here.
                     self.values.versions.retain(|((point, _), _), _| !range.contains(*point));
@@ -337,7 +337,7 @@ impl Store {
             TxnCommand::Released { range } => self.ownership.finish_release(range),
             TxnCommand::Split { at } => {
                 if self.ownership.owned.split(*at) {
-                    machine.mark("txn.range-split");
+                    machine.cover("txn.range-split");
                 }
             }
             _ => unreachable!("the other commands are about transactions"),

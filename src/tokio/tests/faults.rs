@@ -27,10 +27,10 @@ fn after(
         let mut stream = TcpStream::connect("n1:7").await?;
         stream.write_u8(1).await?;
         stream.read_u8().await?;
-        claims::mark("connected");
+        claims::cover("connected");
         script(stream).await
     });
-    cluster.set(format!(r#"faults=[{{"at": "0s", "upon": {{"mark": "connected"}}, {fault}}}]"#))
+    cluster.set(format!(r#"faults=[{{"at": "0s", "upon": {{"coverage": "connected"}}, {fault}}}]"#))
 }
 
 #[test]
@@ -124,7 +124,7 @@ fn keeping_a_file(fault: &str, syncs: bool) -> Cluster {
     let cluster = service(async move |_| {
         if fs::try_exists("data").await? {
             assert_eq!(fs::read_to_string("data").await?, "kept", "the file is lost");
-            claims::mark("recovered");
+            claims::cover("recovered");
         }
         let mut file = File::create("data").await?;
         File::open(".").await?.sync_all().await?;

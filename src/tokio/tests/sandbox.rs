@@ -16,7 +16,7 @@ use crate::{MILLISECOND, SECOND, expect_failure, run, scripted};
 /// Expects that a source of randomness depends on the seed, and on nothing else.
 fn expect_seeded(draw: impl AsyncFn() -> String + Send + Sync + 'static) {
     let cluster = scripted(async move |_| {
-        claims::mark(&draw().await);
+        claims::cover(&draw().await);
         Ok(())
     });
     let [one, again, other] = [1, 1, 2].map(|seed| run(&cluster, seed).coverage);
@@ -87,7 +87,7 @@ proptest! {
                 tokio::spawn(async move {
                     for micros in sleeps {
                         sleep(Duration::from_micros(micros)).await;
-                        claims::mark(&format!("{:?}", start.elapsed()));
+                        claims::cover(&format!("{:?}", start.elapsed()));
                     }
                 });
             }

@@ -23,11 +23,11 @@ use tokio::time::{sleep, timeout};
 
 use crate::{MILLISECOND, failure_of, run};
 
-/// Two nodes without faults. Each executes `check`, and then reaches the mark `done`.
+/// Two nodes without faults. Each executes `check`, and then reaches the coverage point `done`.
 fn cluster(check: impl AsyncFn(HostContext) -> io::Result<()> + Send + Sync + 'static) -> Cluster {
     let serve = async move |node| {
         check(node).await?;
-        elara_sdk::mark("done");
+        elara_sdk::cover("done");
         Ok(())
     };
     let cluster = service(serve).client(&["read"], async |_, _| Value::Nil).nodes(2).traced();

@@ -187,7 +187,7 @@ fn invariants_do_not_pass_a_node_that_hangs_in_its_start() {
 #[test]
 fn a_fault_of_all_nodes_does_not_restart_the_script() {
     let cluster = scripted(async |_| {
-        claims::mark("script.began");
+        claims::cover("script.began");
         Ok(())
     });
     let cluster = cluster.set(r#"faults=[{"at": "1s", "power-failure": "all", "restart": "1s"}]"#);

@@ -39,7 +39,7 @@ impl Node for Counter {
         self.1 = bytes.try_into().map_or(0, u64::from_le_bytes);
         self.0 = ctx.disk().open("count", OpenMode::Any).ok();
         ctx.disk().sync_directory("").expect("the disk has no faults");
-        ctx.mark(if ctx.is_first_start() { "counter.founded" } else { "counter.restarted" });
+        ctx.cover(if ctx.is_first_start() { "counter.founded" } else { "counter.restarted" });
     }
 
     fn on_message(&mut self, _: NodeId, _: Tell, _: &mut Context<'_, Self>) {}
@@ -63,7 +63,7 @@ fn never_twice() -> impl Checker {
 
 static COUNTERS: Description = Description {
     promises: Some(&["progress"]),
-    marks: &[&["counter.founded", "counter.restarted", "counter.doubled"]],
+    coverage_points: &[&["counter.founded", "counter.restarted", "counter.doubled"]],
     ..Description::new("counters")
 };
 
@@ -79,7 +79,7 @@ fn scenario() -> Scenario {
         "faults": [{ "at": "500ms", "power-failure": "all", "restart": "50ms" }],
         "duration": "2s", "quiet": "1s", "coverage": ["counter.restarted", "counter.doubled"]
     }"#;
-    // No run reaches the second mark, so it is not asked for in the runs themselves.
+    // No run reaches the second coverage point, so it is not asked for in the runs themselves.
     let read = Scenario::parse_with(&[&COUNTERS], "counting.json", text.as_bytes(), &[]);
     let mut scenario = read.expect("it is valid");
     scenario.coverage.pop();
@@ -285,7 +285,7 @@ fn a_planted_nondeterminism_is_found_by_the_runs_that_are_made_twice() {
 }
 
 #[test]
-fn marks_that_no_run_reached_are_named_and_doubts_are_grouped() {
+fn coverage_points_that_no_run_reached_are_named_and_doubts_are_grouped() {
     let mut scenario = scenario();
     scenario.coverage.push("counter.doubled".into());
     let report = sweep(&counters(), &scenario, &over("30")).expect("it can be run");

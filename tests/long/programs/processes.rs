@@ -122,12 +122,12 @@ fn an_unsupported_call_is_named_if_the_program_ends() {
     assert!(message.contains("elara had refused `semget`"), "{message}");
 }
 
-/// The program reaches a mark for each situation.
+/// The program reaches a coverage point for each situation.
 #[test]
 fn threads_and_directory_entries_come_in_any_order_and_threads_run_during_a_sync() {
-    let marks =
+    let coverage_points =
         r#"coverage=["threads.ab", "threads.ba", "files.ab", "files.ba", "sync.concurrent"]"#;
-    let set = [marks, "cluster.nodes=1", "nemesis=[]"];
+    let set = [coverage_points, "cluster.nodes=1", "nemesis=[]"];
     let report = run("python3 tests/programs/orders.py", "echo", &set);
     assert_eq!(report.verdict, RunVerdict::Ok, "{report}");
 }

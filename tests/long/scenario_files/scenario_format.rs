@@ -276,7 +276,7 @@ fn means_there(fault: &Fault) -> bool {
 
 fn trigger() -> BoxedStrategy<Trigger> {
     let signs = select(vec![
-        TriggerSign::Mark("a.b"),
+        TriggerSign::CoveragePoint("a.b"),
         TriggerSign::Log("^a+"),
         TriggerSign::Message("vote"),
         TriggerSign::File("*.wal", Some(elara_base::node::disk::DiskAction::Sync)),

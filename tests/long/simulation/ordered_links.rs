@@ -74,7 +74,7 @@ impl Node for Streamer {
     fn on_link(&mut self, peer: NodeId, state: LinkState, ctx: &mut Context<'_, Self>) {
         self.last.remove(&peer);
         self.connected.insert(peer);
-        ctx.mark(match state {
+        ctx.cover(match state {
             LinkState::Up => "link.up",
             LinkState::Down => "link.down",
         });
@@ -131,15 +131,18 @@ fn run(seed: u64, ordered: bool) -> RunReport {
 
 #[test]
 fn nothing_is_out_of_order_within_a_connection() {
-    let mut marks = BTreeMap::new();
+    let mut coverage_points = BTreeMap::new();
     for seed in 1..=25 {
         let report = run(seed, true);
         assert_eq!(report.verdict, RunVerdict::Ok, "seed {seed}: {report}");
-        for (mark, count) in report.coverage {
-            *marks.entry(mark).or_insert(0) += count;
+        for (point, count) in report.coverage {
+            *coverage_points.entry(point).or_insert(0) += count;
         }
     }
-    assert!(marks["link.up"] > 500 && marks["link.down"] > 50, "{marks:?}");
+    assert!(
+        coverage_points["link.up"] > 500 && coverage_points["link.down"] > 50,
+        "{coverage_points:?}"
+    );
 }
 
 #[test]

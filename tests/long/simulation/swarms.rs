@@ -68,7 +68,7 @@ fn a_scenario_with_faults_at_stated_times_keeps_its_size() {
 }
 
 #[test]
-fn only_runs_of_the_whole_size_must_reach_the_required_marks() {
+fn only_runs_of_the_whole_size_must_reach_the_required_coverage_points() {
     let mut scenario = common::load("scenarios/raft-kv/swarm.json");
     scenario.duration = 4 * SECOND;
     // The state is in memory, so no run reaches it.

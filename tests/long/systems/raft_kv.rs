@@ -150,8 +150,8 @@ fn wipe(target: Target) -> Fault {
     Fault::Wipe { target, restart }
 }
 
-fn reached(outcome: &Outcome, mark: &str) -> u64 {
-    outcome.coverage.get(mark).copied().unwrap_or(0)
+fn reached(outcome: &Outcome, point: &str) -> u64 {
+    outcome.coverage.get(point).copied().unwrap_or(0)
 }
 
 fn assert_sound(outcome: &Outcome) {

@@ -1,5 +1,5 @@
 //! The two stories must always work: over many seeds, each run is ok and none is vacuous, and together the runs reach
-//! every mark that the stories are about.
+//! every coverage point that the stories are about.
 
 use std::collections::BTreeSet;
 
@@ -7,10 +7,10 @@ use elara_run::report::RunVerdict;
 
 use crate::common;
 
-/// Enough to reach every mark. `elara sweep` looks at many more.
+/// Enough to reach every coverage point. `elara sweep` looks at many more.
 const SEEDS: u64 = 12;
 
-fn holds(file: &str, marks: &[&str]) {
+fn holds(file: &str, coverage_points: &[&str]) {
     let scenario = common::load(file);
     let mut reached: BTreeSet<String> = BTreeSet::new();
     for seed in 1..=SEEDS {
@@ -18,24 +18,25 @@ fn holds(file: &str, marks: &[&str]) {
         assert!(report.verdict == RunVerdict::Ok, "{}", common::shown(file, &report));
         reached.extend(report.coverage.into_keys());
     }
-    let missing: Vec<_> = marks.iter().filter(|mark| !reached.contains(**mark)).collect();
+    let missing: Vec<_> =
+        coverage_points.iter().filter(|point| !reached.contains(**point)).collect();
     assert!(missing.is_empty(), "{file}: no run of {SEEDS} reached {missing:?}");
 }
 
 #[test]
 fn the_west_waits_and_nothing_is_lost() {
-    let marks = ["raft.elected", "client.rejected-no-leader"];
-    holds("scenarios/west-coast-partition.json", &marks);
+    let coverage_points = ["raft.elected", "client.rejected-no-leader"];
+    holds("scenarios/west-coast-partition.json", &coverage_points);
 }
 
 #[test]
 fn after_a_total_power_failure_every_node_replays_its_log() {
-    let marks = [
+    let coverage_points = [
         "raft.elected",
         "wal.torn-tail-cut",
         "recovery.log-behind-snapshot-replayed",
         "recovery.interrupted",
         "client.duplicate-suppressed",
     ];
-    holds("scenarios/total-power-failure.json", &marks);
+    holds("scenarios/total-power-failure.json", &coverage_points);
 }

@@ -253,7 +253,7 @@ impl RaftStateMachine<Types> for Store {
         let values = values.map_err(|error| StorageIOError::read(&error))?;
         self.save(vec![Record::Snapshot(StoredSnapshot { meta: meta.clone(), values })]).await?;
         self.state().restore_snapshot();
-        elara_tokio::claims::mark("snapshot.installed");
+        elara_tokio::claims::cover("snapshot.installed");
         Ok(())
     }
 

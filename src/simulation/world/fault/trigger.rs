@@ -28,7 +28,7 @@ pub enum Trigger {
         /// The number of the action since the fault was armed, from 1.
         nth: u64,
     },
-    /// A mark, a line of a log, a message, or an operation on a file.
+    /// A coverage point, a line of a log, a message, or an operation on a file.
     Sign {
         /// The sign.
         sign: TriggerSign,
@@ -42,8 +42,8 @@ pub enum Trigger {
 /// Something that a node does, and that a trigger can count.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TriggerSign {
-    /// It reaches the coverage mark of this name.
-    Mark(&'static str),
+    /// It reaches the coverage point of this name.
+    CoveragePoint(&'static str),
     /// It logs a line in which this regular expression matches. The expression must be valid.
     Log(&'static str),
     /// It sends a message of this type; `reply` is that of an answer to a client.

@@ -242,8 +242,8 @@ fn crash_everywhere(parts: TestedParts, length: u64) -> Result<usize, Violation>
             pair.acknowledged = pair.maps.len() - 1;
         }
     }
-    for mark in ["lsm.flushed", "lsm.merged"] {
-        assert!(pair.machine.has_marked(mark), "the workload reaches {mark}");
+    for point in ["lsm.flushed", "lsm.merged"] {
+        assert!(pair.machine.has_covered(point), "the workload reaches {point}");
     }
     Ok(operations)
 }
@@ -309,7 +309,7 @@ fn level_0_stays_small_under_a_steady_load() {
         pair.call(&StoreCall::Step).expect("the disk works");
         most = most.max(pair.store.tree.level_0_runs());
     }
-    assert!(pair.machine.has_marked("lsm.merged"));
+    assert!(pair.machine.has_covered("lsm.merged"));
     assert_eq!(
         most, LEVEL_0_RUNS_MAX,
         "the load is heavy enough to reach the limit, and stays there"

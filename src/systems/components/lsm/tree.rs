@@ -337,7 +337,7 @@ impl LsmTree {
         disk.note(|| notes::flushed(&added));
         self.install(disk, &[], added, flushed)?;
         self.memtable = Memtable::default();
-        disk.mark("lsm.flushed");
+        disk.cover("lsm.flushed");
         Ok(CompactionStep::Flushed(self.flushed()))
     }
 
@@ -488,7 +488,7 @@ impl LsmTree {
         disk.note(|| notes::merged(&inputs, &outputs));
         self.install(disk, &inputs, outputs, LogIndex(0))?;
         self.is_blocked = false;
-        disk.mark("lsm.merged");
+        disk.cover("lsm.merged");
         Ok(())
     }
 }

@@ -38,7 +38,7 @@ impl Membership {
         let leader = view.leader();
         let old_leader = self.leader.replace(leader).filter(|&old_leader| old_leader != leader);
         if let Some(old_leader) = old_leader {
-            ctx.mark("membership.leader-replaced");
+            ctx.cover("membership.leader-replaced");
             if !view.contains(old_leader) {
                 ctx.claim(Claims::Left { member: old_leader.node });
             }
@@ -60,7 +60,7 @@ impl Membership {
 
     /// Leaves the cluster, and waits to be admitted again.
     pub(super) fn leave(&mut self, ctx: &mut Ctx<'_>) {
-        ctx.mark("membership.went-down");
+        ctx.cover("membership.went-down");
         if self.announcement().view.as_ref().is_some_and(|view| view.leader().node == ctx.id()) {
             ctx.claim(Ownership::Disowns { range: ALL_KEYS });
         }
@@ -122,7 +122,7 @@ impl Membership {
                     return;
                 }
                 if members.iter().any(|member| !view.contains(*member)) {
-                    ctx.mark("membership.newcomer-admitted");
+                    ctx.cover("membership.newcomer-admitted");
                 }
                 members
             }

@@ -56,7 +56,7 @@ impl<C: Command> Paxos<C> {
     pub(super) fn on_pre_vote(&self, from: NodeId, first: LogIndex, ctx: &mut Ctx<'_, C>) {
         let granted = !self.me.has_leader(ctx.now()) && self.acceptors.has_all_from(first);
         if !granted {
-            ctx.mark("paxos.pre-vote-refused");
+            ctx.cover("paxos.pre-vote-refused");
         }
         let promised = self.acceptors.promised();
         ctx.send(from, PaxosMessage::PreVoteResponse { granted, promised });
@@ -197,7 +197,7 @@ impl<C: Command> Paxos<C> {
 
     /// Rejects a proposer with a lower ballot than promised.
     pub(super) fn reject(&self, from: NodeId, ctx: &mut Ctx<'_, C>) {
-        ctx.mark("paxos.outbid");
+        ctx.cover("paxos.outbid");
         ctx.send(from, PaxosMessage::Outbid { promised: self.acceptors.promised() });
     }
 

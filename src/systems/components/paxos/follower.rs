@@ -129,7 +129,7 @@ impl<C: Command> Paxos<C> {
         }
         if slot > self.chosen.get() {
             self.store_snapshot(HostSnapshot { slot, bytes: Rc::clone(&state) }, slot, ctx)?;
-            ctx.mark("paxos.snapshot-installed");
+            ctx.cover("paxos.snapshot-installed");
             ctx.claim(Agreement::CaughtUp { through: slot.0 });
             self.chosen.advance(slot);
             self.me.outputs.push_back(Output::Restored(slot, state));

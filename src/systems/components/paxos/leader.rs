@@ -113,7 +113,7 @@ impl<C: Command> Paxos<C> {
                 .collect(),
         });
         self.announce(ctx);
-        ctx.mark("paxos.elected");
+        ctx.cover("paxos.elected");
         ctx.cancel_timer(EngineTimer::Election);
         ctx.set_timer(EngineTimer::Heartbeat, self.me.options.heartbeat);
         let no_op = || Payload::new(EntryContent::NoOp);
@@ -167,7 +167,7 @@ impl<C: Command> Paxos<C> {
                 ctx.claim(Agreement::Proposed { instance, value });
             }
             if leader.last <= leader.last_inherited {
-                ctx.mark(if is_free { "paxos.gap-filled" } else { "paxos.value-adopted" });
+                ctx.cover(if is_free { "paxos.gap-filled" } else { "paxos.value-adopted" });
             }
             values.push(value);
         }
@@ -211,7 +211,7 @@ impl<C: Command> Paxos<C> {
     pub(super) fn on_heartbeat_timer(&mut self, ctx: &mut Ctx<'_, C>) -> DiskResult {
         let Some(leader) = &mut self.leader else { return Ok(()) };
         if ctx.now().since(leader.proof.proven_at()) > self.me.options.election_timeout.1 {
-            ctx.mark("paxos.quorum-lost");
+            ctx.cover("paxos.quorum-lost");
             self.step_down(RoleEvent::QuorumLost, ctx);
             return Ok(());
         }

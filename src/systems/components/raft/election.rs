@@ -115,7 +115,7 @@ impl<C: Command> Raft<C> {
         let response = if grants {
             VoteResponse { generation: request.generation, vote: Vote::Granted }
         } else {
-            ctx.mark("raft.pre-vote-refused");
+            ctx.cover("raft.pre-vote-refused");
             VoteResponse { generation: self.generation.current(), vote: Vote::Refused }
         };
         ctx.send(from, RaftMessage::PreVoteResponse(response));

@@ -49,7 +49,7 @@ impl<C: Command> Raft<C> {
             proposed_readmissions: SortedMap::new(),
         });
         self.announce(ctx);
-        ctx.mark("raft.elected");
+        ctx.cover("raft.elected");
         ctx.cancel_timer(EngineTimer::Election);
         ctx.set_timer(EngineTimer::Heartbeat, self.me.options.heartbeat);
         self.monitor.stop_all();
@@ -100,7 +100,7 @@ impl<C: Command> Raft<C> {
             return Ok(());
         }
         if self.rules.on_quorum_loss == OnQuorumLoss::StepDown && !self.is_quorum_active(ctx) {
-            ctx.mark("raft.check-quorum-stepped-down");
+            ctx.cover("raft.check-quorum-stepped-down");
             self.step_down(RoleEvent::QuorumLost, ctx);
             return Ok(());
         }

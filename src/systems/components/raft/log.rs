@@ -106,7 +106,7 @@ impl<C: Command> LogStore<C> {
         let accepted = self.log.accept(previous, entries);
         if let Some(from) = accepted.truncated_from {
             machine.claim(Claim::Truncate { from });
-            machine.mark("raft.conflict-truncated");
+            machine.cover("raft.conflict-truncated");
             self.truncate_storage(from, machine)?;
         }
         self.write_from(accepted.new_from, machine)?;

@@ -164,7 +164,7 @@ impl<C: Command> Raft<C> {
         let members = change.members.clone();
         let next = (self.rules.reconfigure)(self.members.current(), members);
         if next.is_joint() {
-            ctx.mark("raft.joint-entered");
+            ctx.cover("raft.joint-entered");
         } else if !next.incoming.majorities_intersect(&self.members.current().incoming) {
             let contradicted_by = "the old and the new majority need not overlap";
             ctx.note(|| {
@@ -184,7 +184,7 @@ impl<C: Command> Raft<C> {
         if members.is_joint() {
             return;
         }
-        ctx.mark("raft.configured");
+        ctx.cover("raft.configured");
         let change = self.leader.as_ref().and_then(|leader| leader.change.as_ref());
         if change.is_some_and(|change| change.stage == ChangeStage::Appended) {
             self.me.outputs.push_back(Output::Reconfigured(Ok(index)));
@@ -198,7 +198,7 @@ impl<C: Command> Raft<C> {
         }
         let current = self.members.current();
         if current.is_joint() {
-            ctx.mark("raft.joint-left");
+            ctx.cover("raft.joint-left");
             let next = JointQuorum::simple(current.incoming.clone());
             return self.append([EntryContent::Members(next)], ctx);
         }

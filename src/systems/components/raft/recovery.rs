@@ -97,7 +97,7 @@ pub(super) fn start<C: Command>(
     let (snapshot, state) = snapshot.unzip();
     let applied = snapshot.as_ref().map_or(LogIndex(0), |snapshot| snapshot.index);
     if snapshot.is_some() && applied < log.last_index() {
-        ctx.mark("recovery.log-behind-snapshot-replayed");
+        ctx.cover("recovery.log-behind-snapshot-replayed");
     }
     let mut raft = Raft {
         monitor: HeartbeatMonitor::new(ctx.cluster_size(), options.election_timeout.1),
@@ -129,7 +129,7 @@ pub(super) fn start<C: Command>(
         raft.voted_for = None; // only `WritePolicy::WriteBack` can lose a generation that the log has
     }
     if raft.voted_for == Some(raft.me.id) && last_generation == raft.generation.current() {
-        ctx.mark("raft.leader-recovered-as-follower");
+        ctx.cover("raft.leader-recovered-as-follower");
     }
     raft.save_hard_state(ctx)?;
     raft.announce(ctx);
@@ -231,7 +231,7 @@ impl<C: Command> Raft<C> {
         assert_eq!(self.me.role(), Role::Follower, "readmission makes a follower");
         self.voted_for = Some(leader);
         self.save_hard_state(ctx)?;
-        ctx.mark("raft.amnesia-rejoined");
+        ctx.cover("raft.amnesia-rejoined");
         self.announce(ctx);
         self.me.reset_election_timer(ctx);
         Ok(())

@@ -116,7 +116,7 @@ impl<C: Command> Raft<C> {
             ClusterState::decode(&snapshot.body).expect("a leader sends only valid snapshots");
         let Snapshot { index, generation, .. } = snapshot;
         self.log.install_snapshot(&snapshot, self.commit.get(), ctx.machine())?;
-        ctx.mark("raft.snapshot-installed");
+        ctx.cover("raft.snapshot-installed");
         let digest = Digest::of(&snapshot.body[..]);
         ctx.claim(Claim::Snapshot { index, generation, state: digest });
         if self.log.last_index() == index {

@@ -80,7 +80,7 @@ where
             return self.serve(&read, ctx);
         }
         if self.leader.is_none() {
-            ctx.mark("client.rejected-no-leader");
+            ctx.cover("client.rejected-no-leader");
             ctx.reply(read.client, Reply::NotLeader(None));
             return Ok(());
         }
@@ -115,7 +115,7 @@ where
         if self.reads.freshness.is_within(self.options.staleness_bound, ctx.now()) {
             return self.serve(&read, ctx);
         }
-        ctx.mark("reads.too-stale");
+        ctx.cover("reads.too-stale");
         ctx.reply(read.client, Reply::Refused("too-stale"));
         Ok(())
     }
@@ -145,7 +145,7 @@ where
 
     fn serve(&self, read: &ClientRead, ctx: &mut Ctx<'_, E, S>) -> DiskResult {
         let is_leader = self.leader == Some(ctx.id());
-        ctx.mark(if is_leader { "reads.leader-served" } else { "reads.follower-served" });
+        ctx.cover(if is_leader { "reads.leader-served" } else { "reads.follower-served" });
         let value = self.state.query(&read.key, ctx.machine())?;
         ctx.reply(read.client, Reply::Ok { value, version: self.applied.0 });
         Ok(())
@@ -155,7 +155,7 @@ where
     pub(super) fn refuse_pending_reads(&mut self, ctx: &mut Ctx<'_, E, S>) {
         for read in self.reads.awaiting_index.fail_all() {
             if self.leader.is_none() {
-                ctx.mark("client.rejected-no-leader");
+                ctx.cover("client.rejected-no-leader");
             }
             ctx.reply(read.client, Reply::NotLeader(self.leader));
         }

@@ -186,7 +186,7 @@ impl<S: StateMachine> StateMachine for Sessions<S> {
             (RequestStatus::New, _) => self.execute(index, request, command, machine)?,
             (RequestStatus::UnknownSession, _) => Reply::SessionExpired.into(),
             (_, outcome) => {
-                machine.mark("client.duplicate-suppressed");
+                machine.cover("client.duplicate-suppressed");
                 outcome.map_or(Reply::Unknown("the result is forgotten"), to_reply).into()
             }
         };

@@ -62,7 +62,7 @@ where
             functions::READ_SESSION => self.read_session(request, ctx),
             _ if self.leader != Some(ctx.id()) => {
                 if self.leader.is_none() {
-                    ctx.mark("client.rejected-no-leader");
+                    ctx.cover("client.rejected-no-leader");
                 }
                 ctx.reply(request.token, Reply::NotLeader(self.leader));
                 Ok(())
@@ -74,7 +74,7 @@ where
 
     fn update(&mut self, request: &Request, ctx: &mut Ctx<'_, E, S>) -> DiskResult {
         if let Some(reply) = self.state.saved_reply(request.id) {
-            ctx.mark("client.duplicate-suppressed");
+            ctx.cover("client.duplicate-suppressed");
             ctx.reply(request.token, reply);
             return Ok(());
         }

@@ -57,7 +57,7 @@ impl Storage {
         self.write_snapshot(disk, snapshot)?;
         let result = self.publish_and_replace_log(disk, snapshot);
         self.poison_on_error(result)?;
-        disk.mark("snapshot.installed");
+        disk.cover("snapshot.installed");
         Ok(())
     }
 

@@ -156,7 +156,7 @@ impl SegmentFiles {
         disk.close(self.active);
         self.active = file;
         self.has_garbage = false;
-        disk.mark("wal.segment-rolled");
+        disk.cover("wal.segment-rolled");
         Ok(())
     }
 
@@ -238,7 +238,7 @@ impl SegmentFiles {
             disk.remove(&self.layout.path(segment.first()))?;
         }
         disk.sync_directory(&self.layout.directory)?;
-        disk.mark("wal.segment-discarded");
+        disk.cover("wal.segment-discarded");
         Ok(())
     }
 

@@ -116,7 +116,7 @@ fn report_recovered(
     let condition = match hard_state.voting_rights {
         VotingRights::Full => StorageCondition::Sound,
         VotingRights::Rejoining => {
-            disk.mark("storage.amnesia");
+            disk.cover("storage.amnesia");
             StorageCondition::Rejoining
         }
     };
@@ -124,13 +124,13 @@ fn report_recovered(
 }
 
 fn report_amnesia(disk: &mut Disk<'_>, storage: Storage, reason: &'static str) -> OpenedStorage {
-    disk.mark("storage.amnesia");
+    disk.cover("storage.amnesia");
     let hard_state = HardState { voting_rights: VotingRights::Rejoining, ..HardState::default() };
     without_log(storage, hard_state, StorageCondition::Amnesia(reason))
 }
 
 fn report_damage(disk: &mut Disk<'_>, storage: Storage, reason: &'static str) -> OpenedStorage {
-    disk.mark("storage.damage-found");
+    disk.cover("storage.damage-found");
     let hard_state = storage.hard_state();
     without_log(storage, hard_state, StorageCondition::Damaged(reason))
 }
@@ -334,13 +334,13 @@ fn install_chain(
     let layout =
         LogLayout { directory: directory.clone(), segment_bytes: storage.options.segment_bytes };
     if let Some(LogEnd::TornTail { stranded }) = chain.end {
-        disk.mark("wal.torn-tail-cut");
+        disk.cover("wal.torn-tail-cut");
         let last = chain.tail.index;
         disk.note(|| {
             format!("truncates its log after {last}, because the next record is incomplete")
         });
         if stranded > 0 {
-            disk.mark("wal.unsynced-survived");
+            disk.cover("wal.unsynced-survived");
         }
     }
     let last = chain.segments.last().expect("a valid chain has a segment");

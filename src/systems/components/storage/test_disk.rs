@@ -15,7 +15,7 @@ use elara_simulation::world::options::DiskOptions;
 /// The time of all failures. No test that fails a disk lets time pass.
 const NOW: Instant = Instant::ZERO;
 
-/// A disk for tests, with the coverage marks and other effects of its use.
+/// A disk for tests, with the coverage points and other effects of its use.
 pub(crate) struct TestMachine {
     pub disk: TestDisk,
     effects: Effects,
@@ -32,10 +32,12 @@ impl TestMachine {
         use_disk(&mut Disk::new(&mut self.disk, &mut self.effects))
     }
 
-    /// Whether the coverage mark was reached since the last call.
-    pub(crate) fn has_marked(&mut self, mark: &str) -> bool {
+    /// Whether the coverage point was reached since the last call.
+    pub(crate) fn has_covered(&mut self, mark: &str) -> bool {
         let count = self.effects.list.len();
-        self.effects.list.retain(|(_, effect)| !matches!(effect, Effect::Mark(m) if *m == mark));
+        self.effects
+            .list
+            .retain(|(_, effect)| !matches!(effect, Effect::CoveragePoint(m) if *m == mark));
         self.effects.list.len() < count
     }
 }

@@ -128,7 +128,7 @@ fn synced_records_survive_a_power_failure() {
 fn the_log_spans_segments() {
     let mut replica = Harness::new();
     replica.append_and_sync(1..=25);
-    assert!(replica.machine.has_marked("wal.segment-rolled"));
+    assert!(replica.machine.has_covered("wal.segment-rolled"));
     assert_eq!(replica.machine.disk.files().len(), 4); // the superblock and three segments
     assert_eq!(replica.restart(UnsyncedFate::Lost).records, records(1..=25));
 }
@@ -346,7 +346,7 @@ fn an_installed_snapshot_keeps_a_matching_log() {
     let install =
         |r: &mut Harness, s: &Snapshot| r.machine.with(|disk| r.storage.install_snapshot(disk, s));
     install(&mut replica, &snapshot(3)).expect("the disk works");
-    assert!(replica.machine.has_marked("snapshot.installed"));
+    assert!(replica.machine.has_covered("snapshot.installed"));
     assert_eq!(replica.storage.last_index(), LogIndex(5));
     install(&mut replica, &snapshot(2)).expect("the disk works"); // delayed and outdated
     let opened = replica.restart(UnsyncedFate::Lost);

@@ -93,16 +93,19 @@ fn the_seed_decides_the_order_of_threads_and_hash_maps() {
             });
         });
         threads.await?;
-        elara_sdk::mark(&format!("threads {:?}", order.lock().expect("no thread panics")));
-        elara_sdk::mark(&format!("set {:?}", (0..20).collect::<HashSet<u32>>()));
+        elara_sdk::cover(&format!("threads {:?}", order.lock().expect("no thread panics")));
+        elara_sdk::cover(&format!("set {:?}", (0..20).collect::<HashSet<u32>>()));
         Ok(())
     };
     let cluster = cluster(check).nodes(1);
     expect_done(&cluster, 1);
-    let marks = (1..=3).flat_map(|seed| run(&cluster, seed).coverage.into_keys());
-    let marks: HashSet<String> = marks.collect();
+    let coverage_points = (1..=3).flat_map(|seed| run(&cluster, seed).coverage.into_keys());
+    let coverage_points: HashSet<String> = coverage_points.collect();
     for kind in ["threads", "set"] {
-        assert!(marks.iter().filter(|mark| mark.starts_with(kind)).count() > 1, "{marks:?}");
+        assert!(
+            coverage_points.iter().filter(|point| point.starts_with(kind)).count() > 1,
+            "{coverage_points:?}"
+        );
     }
 }
 

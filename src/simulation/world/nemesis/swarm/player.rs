@@ -399,7 +399,7 @@ impl RoundPlayer {
             *nth = 1 + self.stream.below(*nth);
         }
         if let (Trigger::Sign { sign, node, .. }, [victim]) = (&mut trigger, victims)
-            && !matches!(sign, TriggerSign::Mark(_))
+            && !matches!(sign, TriggerSign::CoveragePoint(_))
         {
             *node = Some(NodeName::Fixed(*victim));
         }

@@ -266,7 +266,7 @@ impl Composer<'_> {
         let is_anywhere = is_reaction
             || matches!(
                 step.trigger,
-                Some(Trigger::Commit | Trigger::Sign { sign: TriggerSign::Mark(_), .. })
+                Some(Trigger::Commit | Trigger::Sign { sign: TriggerSign::CoveragePoint(_), .. })
             );
         let is_few = !matches!(victims, Victims::Majority | Victims::All)
             && strike.count != VictimCount::Drawn;
@@ -348,15 +348,19 @@ impl Composer<'_> {
         );
         let sign = |sign, nth| Some(Trigger::Sign { sign, node: None, nth });
         let file = |action| sign(TriggerSign::File("*", Some(action)), 2);
-        let marks: Vec<_> = scope.system.marks.iter().copied().flatten().copied().collect();
-        let mark = self.stream.pick(&marks).and_then(|mark| sign(TriggerSign::Mark(mark), 2));
+        let coverage_points: Vec<_> =
+            scope.system.coverage_points.iter().copied().flatten().copied().collect();
+        let point = self
+            .stream
+            .pick(&coverage_points)
+            .and_then(|point| sign(TriggerSign::CoveragePoint(point), 2));
         let weights = [
             (None, 10 - 7 * servers),
             (Some(Trigger::Leadership), 12 * after_loss_of(Role::Leader)),
             (Some(Trigger::Election), 4 * after_loss_of(Role::Candidate)),
             (Some(Trigger::Recovery), 6 * claims * restarted),
             (Some(Trigger::Commit), claims * (3 + 6 * after_loss_of(Role::Leader))),
-            (mark, 3 * claims),
+            (point, 3 * claims),
             (sign(TriggerSign::Message("reply"), 3), 3),
             (sign(TriggerSign::Message(TCP_DATA), 12), 12 * servers),
             (Some(Trigger::DiskOperation(32)), 1 + 5 * restarts),
@@ -422,7 +426,9 @@ impl fmt::Display for RoundStep {
             Some(Trigger::Leadership) => "a new leader",
             Some(Trigger::Recovery) => "a recovery",
             Some(Trigger::Sign { sign, .. }) => match sign {
-                TriggerSign::Mark(it) | TriggerSign::Message(it) | TriggerSign::Log(it) => it,
+                TriggerSign::CoveragePoint(it)
+                | TriggerSign::Message(it)
+                | TriggerSign::Log(it) => it,
                 TriggerSign::File(_, Some(DiskAction::Sync)) => "a sync",
                 TriggerSign::File(_, Some(DiskAction::Rename)) => "a rename",
                 TriggerSign::File(..) => "the removal of a file",

@@ -10,7 +10,7 @@ fn an_empty_disk_at_a_later_start_is_amnesia() {
     let opened = replica.restart(UnsyncedFate::Lost);
     assert!(matches!(opened.condition, StorageCondition::Amnesia(_)));
     assert_eq!(opened.hard_state.voting_rights, VotingRights::Rejoining);
-    assert!(replica.machine.has_marked("storage.amnesia"));
+    assert!(replica.machine.has_covered("storage.amnesia"));
 }
 
 #[test]
@@ -74,10 +74,10 @@ fn a_torn_append_is_truncated_and_does_not_come_back() {
     replica.damage_record(SEGMENT_1, 2);
     let opened = replica.restart(UnsyncedFate::Lost);
     assert_eq!((opened.condition, opened.records), (StorageCondition::Sound, records(1..=2)));
-    assert!(replica.machine.has_marked("wal.torn-tail-cut"));
-    assert!(replica.machine.has_marked("wal.unsynced-survived")); // records 4 and 5 were intact
+    assert!(replica.machine.has_covered("wal.torn-tail-cut"));
+    assert!(replica.machine.has_covered("wal.unsynced-survived")); // records 4 and 5 were intact
     assert_eq!(replica.restart(UnsyncedFate::Lost).records, records(1..=2));
-    assert!(!replica.machine.has_marked("wal.torn-tail-cut"));
+    assert!(!replica.machine.has_covered("wal.torn-tail-cut"));
 }
 
 #[test]
@@ -90,7 +90,7 @@ fn a_damaged_durable_record_is_not_truncated() {
     let opened = replica.restart(UnsyncedFate::Lost);
     assert_eq!(opened.condition, StorageCondition::Damaged("a record is damaged that was durable"));
     assert_eq!(opened.hard_state, vote(3));
-    assert!(replica.machine.has_marked("storage.damage-found"));
+    assert!(replica.machine.has_covered("storage.damage-found"));
     replica.damage_record(SEGMENT_1, 1); // flips the same bit back: this repairs the log only if nothing was truncated
     assert_eq!(replica.restart(UnsyncedFate::Lost).records, records(1..=3));
 }
