@@ -134,18 +134,16 @@ impl Visit {
         if self.animation.is_lesson && self.scenario.branches.is_empty() {
             assert_eq!(self.captions_before(at), next.captions_before(at), "{path}");
         }
-        assert!(next.has_effect(at, action), "{path}: nothing happens");
         assert!(animation.frames.last().is_some_and(|last| last.ns > at.as_nanos()), "{path}");
-        // Two lessons have a disk with room for a few writes only. The verdict must say so.
-        let is_full = run.unknown_because.iter().any(|why| why.ends_with("the disk is full"));
-        if run.without.is_empty() && !(is_full && run.verdict == RunVerdict::Unknown) {
-            assert_eq!(
-                run.verdict,
-                RunVerdict::Ok,
-                "{path}: {:?} {:?}",
-                run.unknown_because,
-                run.violations.first().map(|found| &found.message)
-            );
+        // Without its pattern, a system may do anything, such as keep a client waiting for ever.
+        if run.without.is_empty() {
+            assert!(next.has_effect(at, action), "{path}: nothing happens");
+            let of_safety = run.violations.iter().find(|found| !found.property.is_liveness());
+            assert_eq!(of_safety.map(|found| &found.message), None, "{path}");
+            // Two lessons have a disk with room for a few writes only, which retries can fill.
+            let doubts = &run.unknown_because;
+            let is_full = doubts.iter().any(|doubt| doubt.ends_with("the disk is full"));
+            assert!(run.verdict == RunVerdict::Ok || is_full, "{path}: {doubts:?}");
         }
         next
     }
