@@ -1,4 +1,5 @@
-//! Lists the files of `scenarios/`, whose texts become part of the program: the scenarios, and the folders of real servers.
+//! Lists the files of `scenarios/`, whose texts become part of the program: the scenarios, and the
+//! folders of real servers.
 
 use std::ffi::OsStr;
 use std::fmt::Write;

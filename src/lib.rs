@@ -58,7 +58,8 @@
 //! # Stability
 //!
 //! Semantic versioning covers all that these pages show, and nothing else. A struct with hidden
-//! fields may get more fields, so build it with `..Default::default()` or `..Description::new(name)`.
+//! fields may get more fields, so build it with `..Default::default()` or
+//! `..Description::new(name)`.
 
 /// The imports for a node, its system and its checkers: `use elara::prelude::*;`.
 pub mod prelude {
@@ -126,8 +127,8 @@ pub mod history {
 
 /// Your own workload: its functions, their generator, and the levels that judge their results.
 ///
-/// List it in [`Description::workloads`](system::Description::workloads). `docs/reference/workloads.md` has
-/// an example.
+/// List it in [`Description::workloads`](system::Description::workloads).
+/// `docs/reference/workloads.md` has an example.
 pub mod workload {
     pub use elara_base::history::{Fails, Function, Phrases, ValueShape};
     pub use elara_base::system::OwnWorkload;
@@ -164,8 +165,8 @@ pub mod checker {
 
 /// An experiment: the cluster, the workload, the faults and the checks.
 ///
-/// Its JSON format is the one way to describe it, in files and in code. `docs/reference/scenarios.md` has
-/// the keys.
+/// Its JSON format is the one way to describe it, in files and in code.
+/// `docs/reference/scenarios.md` has the keys.
 pub mod scenario {
     pub use elara_scenario::{ErrorLocation, Scenario, ScenarioError};
 

@@ -1,4 +1,5 @@
-//! A crash test of a counter in a file: `cargo run --example crash_test`. Remove one of its syncs, and elara names it.
+//! A crash test of a counter in a file: `cargo run --example crash_test`. Remove one of its syncs,
+//! and elara names it.
 
 use std::fs::{self, File};
 use std::io::{self, Write};

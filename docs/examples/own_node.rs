@@ -1,7 +1,7 @@
 //! A custom node with a bug, and the checker that finds it.
 //!
-//! Each node counts requests, and writes its count to disk without a sync. After a power failure the count goes back, and the
-//! node returns a number twice.
+//! Each node counts requests, and writes its count to disk without a sync. After a power failure
+//! the count goes back, and the node returns a number twice.
 
 use elara::prelude::*;
 use elara::run::{RunOptions, run_on};

@@ -1,4 +1,5 @@
-//! A sweep in code: runs the node of `own_node.rs` with random faults, then shrinks, saves and replays the first failure.
+//! A sweep in code: runs the node of `own_node.rs` with random faults, then shrinks, saves and
+//! replays the first failure.
 //!
 //! ```text
 //! scenario --sweep--> first failing seed --shrink--> shortest run --save--> scenario file --replay--> the same run
@@ -15,7 +16,8 @@ use own_node::counters;
 #[path = "own_node.rs"]
 pub mod own_node;
 
-/// Two clients use three nodes. About every three seconds a node loses power, and about as often a node is paused.
+/// Two clients use three nodes. About every three seconds a node loses power, and about as often a
+/// node is paused.
 #[must_use]
 pub fn scenario() -> Scenario {
     let json = r#"{

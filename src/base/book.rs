@@ -1,6 +1,7 @@
 //! The rows of the book's two tables: its patterns, and the systems that are built from them.
 //!
-//! The types are here and the tables are not, so that the rest of elara can be built without the book.
+//! The types are here and the tables are not, so that the rest of elara can be built without the
+//! book.
 
 pub mod lesson;
 
@@ -16,11 +17,13 @@ pub struct Pattern {
     pub origin: PatternOrigin,
     /// Its purpose, in one sentence.
     pub about: &'static str,
-    /// Other words by which people look for it, in kebab-case: synonyms, its parts, and the problem that it solves.
+    /// Other words by which people look for it, in kebab-case: synonyms, its parts, and the problem
+    /// that it solves.
     pub synonyms: &'static [&'static str],
     /// The parts of the nodes' state that its lesson draws.
     pub views: &'static [StateView],
-    /// Its effect at the decisive moment of its lesson, which is the scenario `without/NAME`, in one sentence.
+    /// Its effect at the decisive moment of its lesson, which is the scenario `without/NAME`, in
+    /// one sentence.
     pub effect: &'static str,
     /// The content of its file; empty if it has none.
     pub source: &'static str,

@@ -1,8 +1,9 @@
 //! The operations of clients and their results, in Jepsen's terms.
 //!
-//! A client *invokes* an operation; it ends `ok` (it took effect), `fail` (it did not and never will) or `info` (unknown: it may
-//! take effect at any later time, or never). Operations are uniform data (a function name, a key and a value), so checkers and
-//! files need no knowledge of the system.
+//! A client *invokes* an operation; it ends `ok` (it took effect), `fail` (it did not and never
+//! will) or `info` (unknown: it may take effect at any later time, or never). Operations are
+//! uniform data (a function name, a key and a value), so checkers and files need no knowledge of
+//! the system.
 
 mod function;
 pub mod logs;
@@ -20,8 +21,8 @@ pub use crate::history::phrases::Phrases;
 use crate::primitives::ids::{ClientId, RequestId};
 use crate::primitives::time::{Instant, nanos};
 
-/// A value in an operation: uniform, ordered, hashable and cheap to clone. `serde` writes it as plain JSON: null, a number, a
-/// string, a list.
+/// A value in an operation: uniform, ordered, hashable and cheap to clone. `serde` writes it as
+/// plain JSON: null, a number, a string, a list.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(untagged)]
 pub enum Value {
@@ -113,7 +114,8 @@ impl fmt::Display for Value {
     }
 }
 
-/// One operation: a function of one object, with its argument or its result. Nodes can write it to their logs with `serde`.
+/// One operation: a function of one object, with its argument or its result. Nodes can write it to
+/// their logs with `serde`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Operation {
     /// The function: one of [`functions`], or one that a workload or the system defines.
@@ -131,8 +133,8 @@ pub mod functions {
     pub const READ: &str = "read";
     /// Returns a value of the key that is not older than the system's staleness bound, or refuses.
     pub const READ_BOUNDED: &str = "read-bounded";
-    /// Returns a value of the key that is at least as new as the version in the argument, the last one that the session saw; or
-    /// refuses.
+    /// Returns a value of the key that is at least as new as the version in the argument, the last
+    /// one that the session saw; or refuses.
     pub const READ_SESSION: &str = "read-session";
     /// Sets the key to the value.
     pub const WRITE: &str = "write";
@@ -152,21 +154,24 @@ pub mod functions {
     pub const COMMIT_OFFSETS: &str = "commit-offsets";
     /// Returns the committed offsets of several logs. The client polls these logs from then on.
     pub const LIST_COMMITTED_OFFSETS: &str = "list-committed-offsets";
-    /// Executes a transaction: a list of `[function, key, value]` with the functions `r`, `w` and `append`. The value of a read
-    /// is `Nil` in the request.
+    /// Executes a transaction: a list of `[function, key, value]` with the functions `r`, `w` and
+    /// `append`. The value of a read is `Nil` in the request.
     pub const TRANSACTION: &str = "txn";
     /// In a workload: a transaction that writes registers instead of appending to lists.
     pub const REGISTER_TRANSACTION: &str = "txn-rw";
-    /// Moves an amount from one account to another: the value is `[from, to, amount]`. Each account starts with 0 and
-    /// may be overdrawn, so the balances always add up to 0.
+    /// Moves an amount from one account to another: the value is `[from, to, amount]`. Each account
+    /// starts with 0 and may be overdrawn, so the balances always add up to 0.
     pub const TRANSFER: &str = "transfer";
     /// Returns the balances of these accounts at one moment, as `[[account, balance], ...]`.
     pub const BALANCES: &str = "balances";
-    /// Opens a session. Clients send it first if the system requires sessions; it is not part of the history.
+    /// Opens a session. Clients send it first if the system requires sessions; it is not part of
+    /// the history.
     pub const OPEN_SESSION: &str = "open-session";
-    /// Changes the membership to the nodes whose ids are in the value. Only the administrator sends it.
+    /// Changes the membership to the nodes whose ids are in the value. Only the administrator sends
+    /// it.
     pub const RECONFIGURE: &str = "reconfigure";
-    /// The whole work of a client that is one command, such as `pytest`. For an administrator, the value is the command.
+    /// The whole work of a client that is one command, such as `pytest`. For an administrator, the
+    /// value is the command.
     pub const RUN: &str = "run";
 
     /// The functions that read or change the value of one key.
@@ -192,7 +197,8 @@ pub mod functions {
         [READ, READ_BOUNDED, READ_SESSION].contains(&function)
     }
 
-    /// Whether the function reads or changes the value of one key. False for functions that a system defines.
+    /// Whether the function reads or changes the value of one key. False for functions that a
+    /// system defines.
     #[must_use]
     pub fn is_about_a_key(function: &str) -> bool {
         is_read(function) || [WRITE, CAS, DELETE, INCREMENT, APPEND].contains(&function)
@@ -268,7 +274,8 @@ impl fmt::Display for Phase {
     }
 }
 
-/// The event that ended an operation for its client. The phase does not show this: an `info` may be an answer or a timeout.
+/// The event that ended an operation for its client. The phase does not show this: an `info` may be
+/// an answer or a timeout.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum EndedBy {
     /// The operation has not ended.
@@ -284,8 +291,8 @@ pub enum EndedBy {
 
 /// One line of a history.
 ///
-/// Invariant: a process has one operation at a time. After an `info` it never appears again: the client continues as a new
-/// process.
+/// Invariant: a process has one operation at a time. After an `info` it never appears again: the
+/// client continues as a new process.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct HistoryEvent {
     /// The true time of the event.
@@ -300,7 +307,8 @@ pub struct HistoryEvent {
     pub phase: Phase,
     /// The operation, with its argument or its result: see [`Operation::value`].
     pub operation: Operation,
-    /// The version of the state that an `Ok` result shows: a log index, or a transaction's timestamp. 0 if the system gives none.
+    /// The version of the state that an `Ok` result shows: a log index, or a transaction's
+    /// timestamp. 0 if the system gives none.
     pub version: u64,
     /// Why the operation failed or is unknown; empty otherwise.
     pub reason: &'static str,
@@ -329,7 +337,8 @@ impl HistoryEvent {
         Instant::from_nanos(self.at.as_nanos() - nanos(self.lateness.0))
     }
 
-    /// The name of the client, such as `c1`; or of the process, such as `p6`, if the client is not known.
+    /// The name of the client, such as `c1`; or of the process, such as `p6`, if the client is not
+    /// known.
     #[must_use]
     pub fn actor(&self) -> String {
         if self.client == ClientId::UNKNOWN {

@@ -1,4 +1,5 @@
-//! The base of all layers of elara: time, order and randomness, and the common language of nodes, clients and checkers.
+//! The base of all layers of elara: time, order and randomness, and the common language of nodes,
+//! clients and checkers.
 //!
 //! **This crate is internal to elara.** Any release may change it; depend on `elara` instead.
 

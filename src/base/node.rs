@@ -1,10 +1,12 @@
 //! The interface for simulated code: a [`Node`], and its view of the world, the [`Context`].
 //!
-//! A node is a state machine that runs on its own computer. Its inputs are its start, messages, timers, client requests and
-//! completed disk operations. Its outputs are effects: messages, timers, replies, disk operations and claims. It cannot see true
-//! time, or the memory and random streams of other nodes.
+//! A node is a state machine that runs on its own computer. Its inputs are its start, messages,
+//! timers, client requests and completed disk operations. Its outputs are effects: messages,
+//! timers, replies, disk operations and claims. It cannot see true time, or the memory and random
+//! streams of other nodes.
 //!
-//! A crash or a power failure drops the `Node` value, and a restart builds a new one. Only the disk's contents survive.
+//! A crash or a power failure drops the `Node` value, and a restart builds a new one. Only the
+//! disk's contents survive.
 
 pub mod backtrace;
 pub mod context;
@@ -36,13 +38,15 @@ pub use crate::primitives::names::INITIAL_VERSION;
 use crate::primitives::text::Text;
 use crate::primitives::time::LocalTime;
 
-/// A message between nodes, of a type that the system defines. It moves from the sender to the receiver without encoding.
+/// A message between nodes, of a type that the system defines. It moves from the sender to the
+/// receiver without encoding.
 ///
-/// A panic in any of its methods (including `Hash`, `Clone` and `Drop`) ends the run with the verdict *violation* (`panic`),
-/// which names the sender.
+/// A panic in any of its methods (including `Hash`, `Clone` and `Drop`) ends the run with the
+/// verdict *violation* (`panic`), which names the sender.
 pub trait Message: Clone + fmt::Debug + Hash + 'static {
-    /// The name of the message's type, for reports and for faults aimed at one type. The default is the name of the variant in
-    /// its `Debug` text: `append-entries` for `RaftMessage::AppendEntries(..)`.
+    /// The name of the message's type, for reports and for faults aimed at one type. The default is
+    /// the name of the variant in its `Debug` text: `append-entries` for
+    /// `RaftMessage::AppendEntries(..)`.
     fn kind(&self) -> &'static str {
         variant_of(self).unwrap_or("message")
     }
@@ -52,7 +56,8 @@ pub trait Message: Clone + fmt::Debug + Hash + 'static {
         64
     }
 
-    /// The answer of a machine that has power, but whose process is not running. Linux resets a connection then.
+    /// The answer of a machine that has power, but whose process is not running. Linux resets a
+    /// connection then.
     fn refusal(&self) -> Option<Self> {
         None
     }
@@ -69,17 +74,20 @@ impl Message for () {}
 
 /// A process on a simulated machine.
 ///
-/// A handler is ordinary sequential code. Its disk operations take virtual time, and its later effects happen after that time. If
-/// the node crashes or loses power before, these effects never happen. So a node can fail between any two disk operations.
+/// A handler is ordinary sequential code. Its disk operations take virtual time, and its later
+/// effects happen after that time. If the node crashes or loses power before, these effects never
+/// happen. So a node can fail between any two disk operations.
 ///
-/// A panic, in a handler or in any other code of a node, ends the run with the verdict *violation* (`panic`).
+/// A panic, in a handler or in any other code of a node, ends the run with the verdict *violation*
+/// (`panic`).
 pub trait Node: Sized + 'static {
     /// The messages between nodes.
     type Message: Message;
     /// The identity of a timer: setting an equal value again reschedules the timer.
     type Timer: Copy + Ord + fmt::Debug + Hash + 'static;
 
-    /// The node starts, for the first time or after a crash. Only the disk's contents survive a crash.
+    /// The node starts, for the first time or after a crash. Only the disk's contents survive a
+    /// crash.
     fn on_start(&mut self, ctx: &mut Context<'_, Self>);
 
     /// A message arrived.
@@ -92,12 +100,14 @@ pub trait Node: Sized + 'static {
         let _ = (timer, ctx);
     }
 
-    /// The connection to a peer has changed. Called only if the network is ordered (`NetworkOptions::ordered`).
+    /// The connection to a peer has changed. Called only if the network is ordered
+    /// (`NetworkOptions::ordered`).
     fn on_link(&mut self, peer: NodeId, state: LinkState, ctx: &mut Context<'_, Self>) {
         let _ = (peer, state, ctx);
     }
 
-    /// The wall clock was set to another time. Timers are not affected: they count on the monotonic clock.
+    /// The wall clock was set to another time. Timers are not affected: they count on the monotonic
+    /// clock.
     fn on_clock_step(&mut self, ctx: &mut Context<'_, Self>) {
         let _ = ctx;
     }
@@ -107,16 +117,18 @@ pub trait Node: Sized + 'static {
         ctx.reply(request.token, Reply::Refused("this node serves no clients"));
     }
 
-    /// The client on this machine invokes an operation, which is meant for `server`. Only the machines of the clients of
-    /// [real servers](crate::system::deployment) get this input. Answer as for a request.
+    /// The client on this machine invokes an operation, which is meant for `server`. Only the
+    /// machines of the clients of [real servers](crate::system::deployment) get this input. Answer
+    /// as for a request.
     #[doc(hidden)]
     fn on_invocation(&mut self, server: NodeId, request: Request, ctx: &mut Context<'_, Self>) {
         let _ = server;
         self.on_request(request, ctx);
     }
 
-    /// An operator asks the node to stop, as SIGTERM does. It runs on until it calls [`Context::shut_down`], here or in a later
-    /// handler. If that takes longer than the fault's `grace`, it is killed.
+    /// An operator asks the node to stop, as SIGTERM does. It runs on until it calls
+    /// [`Context::shut_down`], here or in a later handler. If that takes longer than the fault's
+    /// `grace`, it is killed.
     fn on_stop(&mut self, ctx: &mut Context<'_, Self>) {
         ctx.shut_down();
     }
@@ -170,7 +182,8 @@ pub trait Node: Sized + 'static {
         Vec::new()
     }
 
-    /// Describes the node if it has stopped itself, or no longer answers. Reports show this, whatever the verdict is.
+    /// Describes the node if it has stopped itself, or no longer answers. Reports show this,
+    /// whatever the verdict is.
     #[doc(hidden)]
     fn symptoms(&self, _now: LocalTime) -> Option<Symptoms> {
         None
@@ -209,7 +222,8 @@ pub struct Symptoms {
     pub has_ended: bool,
 }
 
-/// The place of a thread in its program. It may depend on the real machine, so it is never part of a trace.
+/// The place of a thread in its program. It may depend on the real machine, so it is never part of
+/// a trace.
 #[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize)]
 pub struct ThreadPlace {
     /// A clause such as `thread 301 (server) waits in read(0, _, 4096)`.
@@ -235,11 +249,12 @@ pub struct StackFrame {
 /// The state of the connection to a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum LinkState {
-    /// There is a new connection. Messages that were sent without a connection, or were in flight when the old one broke, are
-    /// lost. The node must retransmit what it needs, so the peer may receive duplicates.
+    /// There is a new connection. Messages that were sent without a connection, or were in flight
+    /// when the old one broke, are lost. The node must retransmit what it needs, so the peer may
+    /// receive duplicates.
     Up,
-    /// The peer has been silent for a while: it is down or unreachable. Messages to it are lost until the link is up again. After
-    /// a short interruption, `Up` comes without `Down`.
+    /// The peer has been silent for a while: it is down or unreachable. Messages to it are lost
+    /// until the link is up again. After a short interruption, `Up` comes without `Down`.
     Down,
 }
 
@@ -270,11 +285,12 @@ pub enum Reply {
     Ok {
         /// The result.
         value: Value,
-        /// The version of the state in the result (a log index), or 0 if the system has no versions. The client sends it back in
-        /// `read-session`.
+        /// The version of the state in the result (a log index), or 0 if the system has no
+        /// versions. The client sends it back in `read-session`.
         version: u64,
     },
-    /// The operation failed, and no node will ever execute this request: a failed compare-and-set, a malformed operation.
+    /// The operation failed, and no node will ever execute this request: a failed compare-and-set,
+    /// a malformed operation.
     Fail(&'static str),
     /// This attempt has no effect, because this node refuses it. Another node might accept it.
     Refused(&'static str),

@@ -1,7 +1,8 @@
 //! The description of a system: all that the rest of elara knows about it.
 //!
-//! Checkers, nemesis, sweeps, the schema of scenario files and `elara explain` read only a [`Description`], so your own system is
-//! treated like the shipped ones. Omitted fields have conservative defaults:
+//! Checkers, nemesis, sweeps, the schema of scenario files and `elara explain` read only a
+//! [`Description`], so your own system is treated like the shipped ones. Omitted fields have
+//! conservative defaults:
 //!
 //! ```
 //! # use elara_base as elara;
@@ -23,7 +24,8 @@
 //! assert_eq!(COUNTERS.options.len(), 1);
 //! ```
 //!
-//! The node factory gets a [`SystemConfig`]: the options from the scenario, and the patterns that are off.
+//! The node factory gets a [`SystemConfig`]: the options from the scenario, and the patterns that
+//! are off.
 
 mod config;
 pub mod deployment;
@@ -42,10 +44,12 @@ pub use crate::system::config::SystemConfig;
 pub use crate::system::lower_bound::{LowerBound, TooLow};
 pub use crate::system::times::{LatencyBounds, TimeBounds};
 
-/// The coverage point of a run in which a node stopped during its recovery. The simulation sets it, for all systems.
+/// The coverage point of a run in which a node stopped during its recovery. The simulation sets it,
+/// for all systems.
 pub const RECOVERY_INTERRUPTED: &str = "recovery.interrupted";
 
-/// The coverage point with which a node reports that the cluster is set up: see [`Description::has_setup`].
+/// The coverage point with which a node reports that the cluster is set up: see
+/// [`Description::has_setup`].
 pub const SETUP_DONE: &str = "setup.done";
 
 /// The coverage point of a call to one of Maelstrom's services. It counts as two messages.
@@ -76,27 +80,32 @@ pub struct Description {
     pub patterns: &'static [&'static str],
     /// The options that a scenario can set.
     pub options: &'static [OptionSchema],
-    /// Client functions that the system defines, besides `read`, `write` and so on. If empty, a scenario may use any name.
+    /// Client functions that the system defines, besides `read`, `write` and so on. If empty, a
+    /// scenario may use any name.
     pub functions: &'static [&'static str],
-    /// The minimum and the maximum argument of its own functions, unless the scenario states others. The argument of `cas` is
-    /// the value that a client expects if it has seen none; without one, it expects nil.
+    /// The minimum and the maximum argument of its own functions, unless the scenario states
+    /// others. The argument of `cas` is the value that a client expects if it has seen none;
+    /// without one, it expects nil.
     pub arguments: &'static [(&'static str, (i64, i64))],
-    /// The functions that it serves of those that elara defines, such as `read`, `write` and `txn`; by default all. A scenario
-    /// that calls another one is rejected.
+    /// The functions that it serves of those that elara defines, such as `read`, `write` and `txn`;
+    /// by default all. A scenario that calls another one is rejected.
     pub standard_functions: &'static [&'static str],
     /// Your own workloads, which its scenarios can name besides those of elara: `&[&MY_WORKLOAD]`.
     pub workloads: &'static [&'static dyn OwnWorkload],
-    /// Whether clients and random faults wait until a node has reached the coverage point [`SETUP_DONE`].
+    /// Whether clients and random faults wait until a node has reached the coverage point
+    /// [`SETUP_DONE`].
     #[doc(hidden)]
     pub has_setup: bool,
-    /// The number of keys that it tells apart. Clients use no more than these; with 0, the key of each operation is nil.
+    /// The number of keys that it tells apart. Clients use no more than these; with 0, the key of
+    /// each operation is nil.
     pub keys_max: u64,
-    /// For nodes that know their names and may compute with them: the number in the name of the first one, such as 0 for `n0`.
-    /// Shrinking then leaves no gaps in the names. With `None`, the first node is `n1`, unless the scenario names it.
+    /// For nodes that know their names and may compute with them: the number in the name of the
+    /// first one, such as 0 for `n0`. Shrinking then leaves no gaps in the names. With `None`, the
+    /// first node is `n1`, unless the scenario names it.
     #[doc(hidden)]
     pub first_node_number: Option<usize>,
-    /// The smallest cluster that a swarm may try instead of the scenario's, if the nodes are all alike. With `None`, a swarm
-    /// keeps all nodes.
+    /// The smallest cluster that a swarm may try instead of the scenario's, if the nodes are all
+    /// alike. With `None`, a swarm keeps all nodes.
     pub nodes_min: Option<usize>,
     /// The hosts that each of its clusters has besides the nodes of the scenario.
     #[doc(hidden)]
@@ -107,30 +116,38 @@ pub struct Description {
     pub served_by: ServedBy,
     /// Whether clients open sessions.
     pub sessions: SessionSupport,
-    /// The checkers of the guarantees for clients. They check each run; if one of them has nothing to check, the run is
-    /// *unknown*. With `None`, the usual guarantees are checked as far as the run allows.
+    /// The checkers of the guarantees for clients. They check each run; if one of them has nothing
+    /// to check, the run is *unknown*. With `None`, the usual guarantees are checked as far as the
+    /// run allows.
     pub promises: Option<&'static [&'static str]>,
-    /// The checkers of invariants that are specific to this design. They check a run if it has claims of their kind. (Checkers of
-    /// invariants that every design must keep always run; do not list them.)
+    /// The checkers of invariants that are specific to this design. They check a run if it has
+    /// claims of their kind. (Checkers of invariants that every design must keep always run; do not
+    /// list them.)
     pub invariants: &'static [&'static str],
-    /// Its assumptions, besides intact disks on a majority of the voters. The nemesis respects them.
+    /// Its assumptions, besides intact disks on a majority of the voters. The nemesis respects
+    /// them.
     pub relies_on: &'static [Assumption],
-    /// The kinds of faults that the system must survive, as named in a swarm (`Nemesis::Swarm`); empty: all. A swarm draws only
-    /// these, unless the scenario names other kinds.
+    /// The kinds of faults that the system must survive, as named in a swarm (`Nemesis::Swarm`);
+    /// empty: all. A swarm draws only these, unless the scenario names other kinds.
     pub survives: &'static [&'static str],
-    /// The fault points in the code of its nodes: see [`Machine::fault_point`](crate::node::context::Machine::fault_point).
+    /// The fault points in the code of its nodes: see
+    /// [`Machine::fault_point`](crate::node::context::Machine::fault_point).
     pub fault_points: &'static [&'static str],
     /// Computes upper bounds of its recovery time and its staleness.
     pub times: fn(&SystemConfig, LatencyBounds) -> TimeBounds,
-    /// Computes the least time from the invocation of an update to its answer. elara warns if clients give up earlier.
+    /// Computes the least time from the invocation of an update to its answer. elara warns if
+    /// clients give up earlier.
     pub update_time: fn(LatencyBounds) -> Duration,
-    /// The length of the quiet phase if a scenario states none: long enough for its checkers, with the default options.
+    /// The length of the quiet phase if a scenario states none: long enough for its checkers, with
+    /// the default options.
     pub quiet: Duration,
-    /// The coverage points that its nodes can reach, by component. If empty, a scenario may require any mark.
+    /// The coverage points that its nodes can reach, by component. If empty, a scenario may require
+    /// any mark.
     pub coverage_points: &'static [&'static [&'static str]],
     /// The patterns that can be switched off.
     pub ablations: &'static [Ablation],
-    /// Its protocol's word for a generation, which reports use: `term`, `view`, `ballot` or `epoch`.
+    /// Its protocol's word for a generation, which reports use: `term`, `view`, `ballot` or
+    /// `epoch`.
     pub generation_name: &'static str,
     /// Its protocol's names of messages, by kind. If a kind only names a wrapper, the key is the
     /// beginning of the `Debug` text, such as `Core(Append(`.
@@ -169,8 +186,9 @@ impl Description {
         self.message_names.iter().copied().flatten().any(|(key, _)| key.contains('('))
     }
 
-    /// A description with defaults for everything but the name. The system is expected to be linearizable and durable, to have
-    /// fixed members, and to recover from faults within five seconds and eight exchanges.
+    /// A description with defaults for everything but the name. The system is expected to be
+    /// linearizable and durable, to have fixed members, and to recover from faults within five
+    /// seconds and eight exchanges.
     #[must_use]
     pub const fn new(name: &'static str) -> Self {
         Self {
@@ -234,17 +252,19 @@ impl PartialEq for Description {
 
 impl Eq for Description {}
 
-/// Whether the system has sessions, in which it executes each request at most once. This decides whether clients retry unanswered
-/// updates. Reads are always retried, because they change nothing.
+/// Whether the system has sessions, in which it executes each request at most once. This decides
+/// whether clients retry unanswered updates. Reads are always retried, because they change nothing.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum SessionSupport {
     /// No sessions: the system may execute a request each time it arrives.
     ///
-    /// So clients never retry an unanswered update: its operation ends `info` at the client's timeout. In the quiet phase the
-    /// client then invokes the same update again, as a *new* operation with a new request id, until one is answered.
+    /// So clients never retry an unanswered update: its operation ends `info` at the client's
+    /// timeout. In the quiet phase the client then invokes the same update again, as a *new*
+    /// operation with a new request id, until one is answered.
     #[default]
     None,
-    /// A client opens a session before its first update, and retries an unanswered update with the same request id.
+    /// A client opens a session before its first update, and retries an unanswered update with the
+    /// same request id.
     Opened,
 }
 
@@ -259,8 +279,8 @@ pub enum ServedBy {
     FirstNode,
 }
 
-/// An assumption of a system. Random faults respect it. A scheduled fault that violates it makes the run *unknown*, because the
-/// run proves nothing about the system.
+/// An assumption of a system. Random faults respect it. A scheduled fault that violates it makes
+/// the run *unknown*, because the run proves nothing about the system.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Assumption {
@@ -268,12 +288,14 @@ pub enum Assumption {
     FixedMembers,
     /// No disk is replaced by an empty one.
     NoWipedDisks,
-    /// No disk is replaced by an older copy of itself. A node notices an empty disk, but not that it has forgotten its last
-    /// promises. [`NoWipedDisks`](Self::NoWipedDisks) and [`DurableDisks`](Self::DurableDisks) include this.
+    /// No disk is replaced by an older copy of itself. A node notices an empty disk, but not that
+    /// it has forgotten its last promises. [`NoWipedDisks`](Self::NoWipedDisks) and
+    /// [`DurableDisks`](Self::DurableDisks) include this.
     NoRestoredDisks,
     /// No disk loses or changes synced data.
     DurableDisks,
-    /// Every node is up again in the end, because some nodes have tasks that no other node can take over.
+    /// Every node is up again in the end, because some nodes have tasks that no other node can take
+    /// over.
     AllNodesReturn,
     /// The error of a wall clock never exceeds its stated bound.
     BoundedClockError,
@@ -316,7 +338,8 @@ pub struct OptionSchema {
     pub kind: OptionKind,
     /// The meaning of the value.
     pub about: &'static str,
-    /// The times that the value must exceed, or else the system cannot do its work. elara warns about a scenario that sets less.
+    /// The times that the value must exceed, or else the system cannot do its work. elara warns
+    /// about a scenario that sets less.
     pub exceeds: &'static [LowerBound],
 }
 
@@ -330,8 +353,8 @@ pub enum OptionKind {
     DurationRange(Duration, Duration),
     /// A whole number of at least 1.
     Count(u64),
-    /// A whole number of at least 1 that limits something that grows. Swarms and shrinking lower such limits, so that a failure
-    /// needs fewer operations.
+    /// A whole number of at least 1 that limits something that grows. Swarms and shrinking lower
+    /// such limits, so that a failure needs fewer operations.
     Limit(u64),
     /// A size in bytes that limits something that grows. Swarms and shrinking lower it too.
     Size(u64),
@@ -339,8 +362,8 @@ pub enum OptionKind {
     OneOf(&'static [&'static str]),
     /// Any text that is not executed.
     Text(&'static str),
-    /// A text that the system executes, such as a command line; empty by default. The command line of elara shows it, and asks
-    /// the user before it runs one from somebody else's file.
+    /// A text that the system executes, such as a command line; empty by default. The command line
+    /// of elara shows it, and asks the user before it runs one from somebody else's file.
     Command,
     /// The initial voters; all nodes by default.
     Voters,

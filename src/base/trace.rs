@@ -1,7 +1,7 @@
 //! The trace of a run: all facts in order, with their causes, and their digest.
 //!
-//! Each fact is added to the digest, kept if a trace was requested, and passed to the checkers that subscribe to its class. Facts
-//! are plain data; they are only formatted if a trace is kept.
+//! Each fact is added to the digest, kept if a trace was requested, and passed to the checkers that
+//! subscribe to its class. Facts are plain data; they are only formatted if a trace is kept.
 
 mod details;
 mod difference;
@@ -44,7 +44,8 @@ impl From<NodeId> for Endpoint {
 
 /// A fact of a run.
 ///
-/// The position of a variant is part of the digest. A new one goes last, so that recorded digests stay valid.
+/// The position of a variant is part of the digest. A new one goes last, so that recorded digests
+/// stay valid.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum Fact {
@@ -169,7 +170,8 @@ pub enum Fact {
     },
     /// A phase of the run began: `calm`, `chaos`, `quiet`, `audit`.
     PhaseBegan(&'static str),
-    /// A client invoked or completed an operation. It is boxed because facts are moved, and most are much smaller.
+    /// A client invoked or completed an operation. It is boxed because facts are moved, and most
+    /// are much smaller.
     History(Box<HistoryEvent>),
     /// A note. It is not part of the digest, because it exists only when a trace is kept.
     Note(Box<Note>),
@@ -187,8 +189,8 @@ pub enum Fact {
         /// The peer.
         peer: NodeId,
     },
-    /// The quiet phase leaves this node partitioned: the others must work without it. See `HealScope::Core` in
-    /// `elara_simulation::world::nemesis`.
+    /// The quiet phase leaves this node partitioned: the others must work without it. See
+    /// `HealScope::Core` in `elara_simulation::world::nemesis`.
     LeftCutOff {
         /// The index of the partition in the schedule. The node is back when this fault ends.
         index: u32,
@@ -208,7 +210,8 @@ pub enum Fact {
     /// The command of the fault `administer` ended.
     #[doc(hidden)]
     CommandEnded(CommandEnd),
-    /// A client of real servers passed an operation to its program. Only the program knows whether the server got it.
+    /// A client of real servers passed an operation to its program. Only the program knows whether
+    /// the server got it.
     #[doc(hidden)]
     Addressed {
         /// The operation.
@@ -290,8 +293,8 @@ impl Event {
         Moment { at: self.at, event: self.number }
     }
 
-    /// The node or client at which the event happened, if any, in a cluster of `nodes` nodes. The loss of a message happens at
-    /// its sender. `find` looks up an earlier event by its number.
+    /// The node or client at which the event happened, if any, in a cluster of `nodes` nodes. The
+    /// loss of a message happens at its sender. `find` looks up an earlier event by its number.
     pub fn endpoint<'a>(
         &self,
         nodes: usize,
@@ -367,8 +370,8 @@ impl Trace {
         match *fact {
             // These only describe the run.
             Fact::Note(_) | Fact::Backlog { .. } => {}
-            // Half of all facts are sent or delivered messages, so these are packed into four words. The type of a message is
-            // left out, because its digest covers it.
+            // Half of all facts are sent or delivered messages, so these are packed into four
+            // words. The type of a message is left out, because its digest covers it.
             Fact::Sent { from, to, number, digest, .. } => {
                 let ends = u64::from(from.0) << 32 | u64::from(to.0);
                 self.fold_words([at.as_nanos(), number | SENT, ends, digest]);

@@ -1,9 +1,12 @@
-//! The words for events. Terminals, pictures, pages, sweeps and test reports all get an event's sentence and label here.
+//! The words for events. Terminals, pictures, pages, sweeps and test reports all get an event's
+//! sentence and label here.
 //!
-//! Code decides by the types of events, never by their words. So nothing reads these sentences, and they may change freely.
+//! Code decides by the types of events, never by their words. So nothing reads these sentences, and
+//! they may change freely.
 //!
-//! Checkers and nodes also write free text: messages of violations, and notes. They do not know the names of nodes, or the
-//! operation behind a request. So a [`Text`] has references, which [`Words::resolve`] replaces.
+//! Checkers and nodes also write free text: messages of violations, and notes. They do not know the
+//! names of nodes, or the operation behind a request. So a [`Text`] has references, which
+//! [`Words::resolve`] replaces.
 
 mod claims;
 mod debug;
@@ -47,7 +50,8 @@ impl fmt::Display for Sentence {
     }
 }
 
-/// The words for the events of one run. The default knows no run, and writes references instead of names.
+/// The words for the events of one run. The default knows no run, and writes references instead of
+/// names.
 #[derive(Debug, Default)]
 pub struct Words<'a> {
     nodes: &'a [String],
@@ -59,13 +63,15 @@ pub struct Words<'a> {
 }
 
 impl<'a> Words<'a> {
-    /// The words for a cluster with these nodes and this many clients. Requests and digests stay references.
+    /// The words for a cluster with these nodes and this many clients. Requests and digests stay
+    /// references.
     #[must_use]
     pub fn of_cluster(nodes: &'a [String], clients: usize) -> Self {
         Self { nodes, clients, ..Self::default() }
     }
 
-    /// Adds the trace of the run, and the nodes' descriptions of its timers and messages. This indexes the trace, so do it once.
+    /// Adds the trace of the run, and the nodes' descriptions of its timers and messages. This
+    /// indexes the trace, so do it once.
     #[must_use]
     pub fn with_trace(self, trace: &'a [Event], descriptions: &'a SortedMap<u64, String>) -> Self {
         Self { index: TraceIndex::new(trace), descriptions: Some(descriptions), ..self }
@@ -127,7 +133,8 @@ impl<'a> Words<'a> {
         }
     }
 
-    /// The node or client at which an event happened, if any. The loss of a message happens at its sender.
+    /// The node or client at which an event happened, if any. The loss of a message happens at its
+    /// sender.
     #[must_use]
     pub fn endpoint_of(&self, event: &Event) -> Option<Endpoint> {
         event.endpoint(self.nodes.len(), |number| self.index.event(number))
@@ -150,7 +157,8 @@ impl<'a> Words<'a> {
         }
     }
 
-    /// The content of a log entry as a noun. Any other digest, and an entry of unknown content, is shown by four digits.
+    /// The content of a log entry as a noun. Any other digest, and an entry of unknown content, is
+    /// shown by four digits.
     #[must_use]
     pub fn content(&self, digest: u64) -> String {
         match self.index.origin_of(digest) {
@@ -260,7 +268,8 @@ pub fn count_of(count: u64, noun: &str) -> String {
     format!("{} {noun}{}", with_thousands_separators(count), if count == 1 { "" } else { "s" })
 }
 
-/// A span of time, rounded down to the millisecond, or to the microsecond if it is shorter than a millisecond.
+/// A span of time, rounded down to the millisecond, or to the microsecond if it is shorter than a
+/// millisecond.
 #[must_use]
 pub fn format_duration(span: Duration) -> String {
     let (seconds, millis) = (span.as_secs(), span.subsec_millis());

@@ -286,7 +286,8 @@ impl Checkers {
         self.active.iter().map(|checker| checker.property.name)
     }
 
-    /// Passes an event of this class to the checkers that observe it, and their violations to `on_violation`.
+    /// Passes an event of this class to the checkers that observe it, and their violations to
+    /// `on_violation`.
     pub fn observe(
         &mut self,
         event: &Event,
@@ -328,7 +329,8 @@ impl Checkers {
         }
     }
 
-    /// The measurements of all checkers that no violation has stopped. The others have not seen the whole run.
+    /// The measurements of all checkers that no violation has stopped. The others have not seen the
+    /// whole run.
     #[must_use]
     pub fn figures(&self) -> Vec<Figure> {
         let running = self.active.iter().filter(|checker| !checker.is_stopped);
@@ -363,7 +365,8 @@ mod tests {
         (found, verdicts.into_iter().next().map_or(Verdict::Ok, |(_, verdict)| verdict))
     }
 
-    /// A group's instance is built at the group's first claim, so it has not observed the start of the nodes.
+    /// A group's instance is built at the group's first claim, so it has not observed the start of
+    /// the nodes.
     #[test]
     fn conflicts_in_a_later_group_are_found() {
         let both = Script::new().recovering(0).recovering(1);

@@ -1,4 +1,5 @@
-//! Checkers of delivery (once, in order, within bounds) for requests, frames, notifications and their queues.
+//! Checkers of delivery (once, in order, within bounds) for requests, frames, notifications and
+//! their queues.
 
 pub mod at_most_once;
 pub mod bounded_resources;

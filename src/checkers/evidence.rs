@@ -1,5 +1,5 @@
-//! A violation, and the facts that prove it. Facts refer to their events and violations to their requests, so reports find both
-//! without parsing sentences.
+//! A violation, and the facts that prove it. Facts refer to their events and violations to their
+//! requests, so reports find both without parsing sentences.
 
 use std::fmt;
 
@@ -27,10 +27,12 @@ pub struct Violation {
     /// The events of two facts that contradict each other, if that is the violation.
     #[doc(hidden)]
     pub contradiction: Option<(u64, u64)>,
-    /// The event in which a node itself decided against the rule, if the checker knows that no other node can be blamed.
+    /// The event in which a node itself decided against the rule, if the checker knows that no
+    /// other node can be blamed.
     #[doc(hidden)]
     pub mistake: Option<u64>,
-    /// Tells apart the bugs that one checker finds, such as panics at different places. It is equal in all runs with one bug.
+    /// Tells apart the bugs that one checker finds, such as panics at different places. It is equal
+    /// in all runs with one bug.
     pub signature: Option<String>,
     /// Whether the run ends with it, because the rest could show only its consequences.
     #[doc(hidden)]
@@ -77,8 +79,8 @@ impl Violation {
         Self { at: at.into(), message: message.into(), ..Self::default() }
     }
 
-    /// Adds a fact. Pass the event itself, or [`Evidence::claimed`] or [`Evidence::new`] with the [`Moment`] of an earlier event,
-    /// so that reports can show the event.
+    /// Adds a fact. Pass the event itself, or [`Evidence::claimed`] or [`Evidence::new`] with the
+    /// [`Moment`] of an earlier event, so that reports can show the event.
     #[must_use]
     pub fn because(mut self, fact: impl Into<Evidence>) -> Self {
         self.evidence.push(fact.into());
@@ -108,8 +110,8 @@ impl Violation {
         self
     }
 
-    /// Sets the [`signature`](Self::signature). Sweeps group failures by it, and shrinking keeps it. So it must not have anything
-    /// that differs from run to run, such as a node or a value.
+    /// Sets the [`signature`](Self::signature). Sweeps group failures by it, and shrinking keeps
+    /// it. So it must not have anything that differs from run to run, such as a node or a value.
     #[must_use]
     pub fn with_signature(mut self, signature: impl Into<String>) -> Self {
         self.signature = Some(signature.into());
@@ -184,8 +186,8 @@ pub enum Observation {
     Waits(Text),
     /// The invariant of this name is false after the node has handled the event.
     Breaks(&'static str),
-    /// The checker's own words about a state or about several events: a clause such as `has a log that ends at index 3` if there
-    /// is an actor, otherwise a sentence.
+    /// The checker's own words about a state or about several events: a clause such as
+    /// `has a log that ends at index 3` if there is an actor, otherwise a sentence.
     Remark(Text),
 }
 

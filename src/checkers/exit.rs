@@ -1,7 +1,8 @@
 //! The checker of the ends of programs, which every run of programs or async services has.
 //!
-//! A node must never end. A server may, since its supervisor starts it again. But it must not crash, and after the faults it must
-//! not keep ending for all the time that the scenario allows for a recovery.
+//! A node must never end. A server may, since its supervisor starts it again. But it must not
+//! crash, and after the faults it must not keep ending for all the time that the scenario allows
+//! for a recovery.
 
 use std::time::Duration;
 
@@ -94,7 +95,8 @@ impl Checker for Exit {
     fn property(&self) -> Property {
         Property {
             name: "exit",
-            about: "No program crashes. A node never ends; a server may, but not again and again after the faults.",
+            about: "No program crashes. A node never ends; a server may, but not again and again \
+                after the faults.",
             when: When::Always,
             severity: Severity::InternalRule,
             relies_on_disks: false,
@@ -151,7 +153,8 @@ impl Checker for Exit {
                 && (!is_up || end.since(*started_at) < (*lifetime).min(START_MAX) + JUST_STARTED)
             {
                 return Verdict::Unknown(format!(
-                    "{node} has ended {count} times in a row: {reason:?}; raise `quiet` to see whether it recovers"
+                    "{node} has ended {count} times in a row: {reason:?}; raise `quiet` to see \
+                     whether it recovers"
                 ));
             }
         }

@@ -1,5 +1,6 @@
-//! A deterministic hash table from hashes to item ids; the caller stores the items. It uses open addressing with linear probing,
-//! and one word per entry. The search for legal orders spends most of its time here.
+//! A deterministic hash table from hashes to item ids; the caller stores the items. It uses open
+//! addressing with linear probing, and one word per entry. The search for legal orders spends most
+//! of its time here.
 
 const EMPTY: u64 = 0;
 
@@ -57,7 +58,8 @@ impl HashIndex {
         self.slots[slot_index] = slot;
     }
 
-    /// The slot at which probing starts. Only the upper 32 bits count, because a resize has only those.
+    /// The slot at which probing starts. Only the upper 32 bits count, because a resize has only
+    /// those.
     fn home_slot(&self, hash: u64) -> usize {
         (hash >> 32) as usize & (self.slots.len() - 1)
     }

@@ -28,7 +28,8 @@ pub(crate) const CHECKERS: &[RegistryEntry] = &[
     availability::ENTRY,
 ];
 
-/// Whether the function is `read`, or a variant such as `read-bounded`. A system may define its own variants.
+/// Whether the function is `read`, or a variant such as `read-bounded`. A system may define its own
+/// variants.
 fn is_read(operation: &Operation) -> bool {
     operation.function.starts_with(functions::READ)
 }

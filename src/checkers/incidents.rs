@@ -8,7 +8,8 @@ use elara_base::trace::{Event, Fact};
 
 use crate::{DamagedNode, Violation};
 
-/// The nodes from whose disks a fault may have taken durable data. To give up is a correct reaction to that.
+/// The nodes from whose disks a fault may have taken durable data. To give up is a correct reaction
+/// to that.
 #[derive(Debug, Default)]
 pub struct DamagedDisks(SortedSet<NodeId>);
 

@@ -1,11 +1,12 @@
 //! The checkers: one property of a run per file.
 //!
-//! A checker observes the trace, event by event, while the run goes on, and returns its verdict at the end. It never sees a
-//! node's memory, and does not know which system runs. A checker that had nothing to check returns *vacuous*, not *ok*.
-//! Only the [invariants](invariant) that users write for their own nodes look into them.
+//! A checker observes the trace, event by event, while the run goes on, and returns its verdict at
+//! the end. It never sees a node's memory, and does not know which system runs. A checker that had
+//! nothing to check returns *vacuous*, not *ok*. Only the [invariants](invariant) that users write
+//! for their own nodes look into them.
 //!
-//! The run is *unknown* if all checkers are vacuous, or if a required one is: one that the system's description lists under
-//! `promises`, one that the scenario asks for, or a custom one.
+//! The run is *unknown* if all checkers are vacuous, or if a required one is: one that the system's
+//! description lists under `promises`, one that the scenario asks for, or a custom one.
 //!
 //! **This crate is internal to elara.** Any release may change it; depend on `elara` instead.
 
@@ -50,8 +51,8 @@ pub use quiet_period::{QuietPeriod, STEADY};
 pub use registry::{PANIC, RegistryEntry, checkers};
 pub use rule::Rule;
 
-/// The verdict of a checker. In a run, a violation is a [`Violation`]; in a recorded history, it is a
-/// [`Counterexample`](recorded::Counterexample).
+/// The verdict of a checker. In a run, a violation is a [`Violation`]; in a recorded history, it is
+/// a [`Counterexample`](recorded::Counterexample).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Verdict<V = Violation> {
     /// The property held, and there was something to check.
@@ -100,7 +101,8 @@ pub trait Checker {
     /// [can continue](Self::can_continue).
     fn observe(&mut self, event: &Event) -> Result<(), Violation>;
 
-    /// Returns the verdict on the run, which ended at `end`. Not called if a violation has stopped it.
+    /// Returns the verdict on the run, which ended at `end`. Not called if a violation has stopped
+    /// it.
     fn finish(&mut self, end: Instant) -> Verdict;
 
     /// Whether it can go on after a violation, and then reports only independent ones. If so, it
@@ -122,7 +124,8 @@ pub trait Checker {
         false
     }
 
-    /// Returns its measurements of the run so far. Reports show them; they do not affect the verdict.
+    /// Returns its measurements of the run so far. Reports show them; they do not affect the
+    /// verdict.
     #[doc(hidden)]
     fn figures(&self) -> Vec<Figure> {
         Vec::new()

@@ -1,12 +1,14 @@
-//! Sequential specifications: the behaviour of an object when operations come one at a time. They define *correct* for every
-//! checker that searches for an order of the operations in a history.
+//! Sequential specifications: the behaviour of an object when operations come one at a time. They
+//! define *correct* for every checker that searches for an order of the operations in a history.
 //!
 //! A custom model needs three functions: the [initial](SequentialSpecification::initial) state, the
-//! [effect](SequentialSpecification::effect) of an operation, and one [step](SequentialSpecification::step). The defaults of the
-//! other functions fit every object whose state determines its answers.
+//! [effect](SequentialSpecification::effect) of an operation, and one
+//! [step](SequentialSpecification::step). The defaults of the other functions fit every object
+//! whose state determines its answers.
 //!
-//! A model that states the [required state](SequentialSpecification::required_state) of each operation makes the search faster
-//! by orders of magnitude, especially with many operations of unknown outcome.
+//! A model that states the [required state](SequentialSpecification::required_state) of each
+//! operation makes the search faster by orders of magnitude, especially with many operations of
+//! unknown outcome.
 
 mod bank;
 mod counter;
@@ -59,8 +61,9 @@ pub struct RemainingOperation<'a> {
     pub operation: &'a Operation,
     /// Its answer, if it is known.
     pub answer: Option<&'a Value>,
-    /// Whether it must take effect. If so, the lookahead of [`is_dead_end`](SequentialSpecification::is_dead_end) contains all
-    /// operations that may precede it.
+    /// Whether it must take effect. If so, the lookahead of
+    /// [`is_dead_end`](SequentialSpecification::is_dead_end) contains all operations that may
+    /// precede it.
     pub is_required: bool,
     /// The lines of the history between which it takes effect.
     pub span: (usize, usize),
@@ -88,7 +91,8 @@ pub trait SequentialSpecification: fmt::Debug {
     /// The state of an object without operations.
     fn initial(&self) -> Self::State;
 
-    /// The state of an object that starts with this value; `None` if the model does not support that.
+    /// The state of an object that starts with this value; `None` if the model does not support
+    /// that.
     fn initial_from(&self, value: &Value) -> Option<Self::State> {
         let _ = value;
         None
@@ -97,14 +101,15 @@ pub trait SequentialSpecification: fmt::Debug {
     /// The effect that the operation can have; `None` if this model does not know the function.
     fn effect(&self, operation: &Operation) -> Option<Effect>;
 
-    /// The state after the operation, and its answer; `None` if the operation fails in this state. An answer without information
-    /// is `Nil`.
+    /// The state after the operation, and its answer; `None` if the operation fails in this state.
+    /// An answer without information is `Nil`.
     ///
-    /// If several answers are possible, this returns one of them, and the state that permits the most continuations: the search
-    /// uses this state if the outcome is unknown.
+    /// If several answers are possible, this returns one of them, and the state that permits the
+    /// most continuations: the search uses this state if the outcome is unknown.
     fn step(&self, state: &Self::State, operation: &Operation) -> Option<(Self::State, Value)>;
 
-    /// The state after the operation got this answer; `None` if this model never gives that answer in this state.
+    /// The state after the operation got this answer; `None` if this model never gives that answer
+    /// in this state.
     fn step_with_answer(
         &self,
         state: &Self::State,
@@ -115,8 +120,8 @@ pub trait SequentialSpecification: fmt::Debug {
         (expected == *answer).then_some(next)
     }
 
-    /// The state that the operation needs for this answer, or for any answer if it is unknown. It must agree with
-    /// [`step`](Self::step) and [`step_with_answer`](Self::step_with_answer).
+    /// The state that the operation needs for this answer, or for any answer if it is unknown. It
+    /// must agree with [`step`](Self::step) and [`step_with_answer`](Self::step_with_answer).
     /// [`Depends`](RequiredState::Depends) is always correct, but slow.
     fn required_state(
         &self,
@@ -127,16 +132,16 @@ pub trait SequentialSpecification: fmt::Debug {
         RequiredState::Depends
     }
 
-    /// Whether operations whose required state is [`Depends`](RequiredState::Depends) can turn this state into the other one.
-    /// `true` is always correct.
+    /// Whether operations whose required state is [`Depends`](RequiredState::Depends) can turn this
+    /// state into the other one. `true` is always correct.
     fn may_reach(&self, state: &Self::State, goal: &Self::State) -> bool {
         let _ = (state, goal);
         true
     }
 
-    /// Whether an object in this state can never give all the remaining answers. `lookahead` lists the next operations.
-    /// `false` is always correct. If many clients change an object concurrently, early detection of dead ends saves the search
-    /// from trying all orders.
+    /// Whether an object in this state can never give all the remaining answers. `lookahead` lists
+    /// the next operations. `false` is always correct. If many clients change an object
+    /// concurrently, early detection of dead ends saves the search from trying all orders.
     fn is_dead_end<'a>(
         &self,
         state: &Self::State,

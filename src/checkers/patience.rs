@@ -1,4 +1,5 @@
-//! The time that a system gets before a read must show an update, in runs and in recorded histories.
+//! The time that a system gets before a read must show an update, in runs and in recorded
+//! histories.
 
 use std::time::Duration;
 
@@ -30,7 +31,8 @@ impl Default for Patience {
 }
 
 impl Patience {
-    /// This long after the update, the beginning of the quiet phase, and the return of the last node.
+    /// This long after the update, the beginning of the quiet phase, and the return of the last
+    /// node.
     #[must_use]
     #[doc(hidden)]
     pub fn of_run(within: Duration) -> Self {

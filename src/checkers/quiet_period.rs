@@ -1,8 +1,8 @@
 //! The quiet phase of a run, in which liveness is checked: when it began, and which nodes are live.
 //!
-//! A time limit starts at the latest of these moments: the action became due, the quiet phase began,
-//! the backlog of the faults ended, or a node involved started, resumed or reconnected.
-//! The action is *overdue* if it has not happened when the limit has passed.
+//! A time limit starts at the latest of these moments: the action became due, the quiet phase
+//! began, the backlog of the faults ended, or a node involved started, resumed or reconnected. The
+//! action is *overdue* if it has not happened when the limit has passed.
 
 use std::time::Duration;
 
@@ -22,8 +22,8 @@ enum NodeState {
     Stopped(Instant),
 }
 
-/// Tracks which nodes are live, and when the quiet phase began, in which no new faults start. [Checkers](super::Checker) of
-/// liveness need both.
+/// Tracks which nodes are live, and when the quiet phase began, in which no new faults start.
+/// [Checkers](super::Checker) of liveness need both.
 ///
 /// ```
 /// # mod elara {
@@ -81,7 +81,8 @@ enum NodeState {
 /// }
 /// ```
 ///
-/// A `QuietPeriod` needs the events of the class [`Interest::FAULTS`](elara_base::trace::Interest::FAULTS).
+/// A `QuietPeriod` needs the events of the class
+/// [`Interest::FAULTS`](elara_base::trace::Interest::FAULTS).
 #[derive(Clone, Debug, Default)]
 pub struct QuietPeriod {
     /// When the quiet phase began, or the later end of the backlog that the faults have left.
@@ -89,7 +90,8 @@ pub struct QuietPeriod {
     /// The same without the backlog.
     pub(crate) phase_began: Option<Instant>,
     nodes: SortedMap<NodeId, NodeState>,
-    /// The nodes that are still partitioned in the quiet phase, each with the index of a fault that partitions it.
+    /// The nodes that are still partitioned in the quiet phase, each with the index of a fault that
+    /// partitions it.
     cut_off: SortedSet<(NodeId, u32)>,
     /// When the partition of a node ended.
     reconnected: SortedMap<NodeId, Instant>,
@@ -159,7 +161,8 @@ impl QuietPeriod {
         self.nodes.keys().copied()
     }
 
-    /// Since when a node has been running and reachable; `None` if it is down, paused or still partitioned.
+    /// Since when a node has been running and reachable; `None` if it is down, paused or still
+    /// partitioned.
     #[must_use]
     pub fn live_since(&self, node: NodeId) -> Option<Instant> {
         let since = self.running_since(node)?;
@@ -190,7 +193,8 @@ impl QuietPeriod {
         self.cut_off.range((node, 0)..=(node, u32::MAX)).next().is_some()
     }
 
-    /// The last time at which any node started, resumed or reconnected. Such a node may have data that the others lack.
+    /// The last time at which any node started, resumed or reconnected. Such a node may have data
+    /// that the others lack.
     #[must_use]
     pub const fn last_node_back(&self) -> Instant {
         self.last_node_back

@@ -1,7 +1,7 @@
 //! A map that evicts its oldest keys, which bounds the memory of checkers in long runs.
 //!
-//! Checkers may miss violations of evicted entries, but must not invent any: code that relies on the *absence* of a key must
-//! check [`Recent::has_evicted`] first.
+//! Checkers may miss violations of evicted entries, but must not invent any: code that relies on
+//! the *absence* of a key must check [`Recent::has_evicted`] first.
 
 use std::collections::VecDeque;
 

@@ -1,5 +1,5 @@
-//! The verdict on a whole recorded history, and two adapters: for checkers that need the history of a run, and for checkers of
-//! runs that are given a recorded history.
+//! The verdict on a whole recorded history, and two adapters: for checkers that need the history of
+//! a run, and for checkers of runs that are given a recorded history.
 
 use std::time::Duration;
 
@@ -16,8 +16,9 @@ use crate::{Checker, Verdict, Violation};
 /// The work limit for a verdict.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SearchOptions {
-    /// The number of configurations that a search may visit, for all keys together. Steps are counted, not timed, so that a
-    /// verdict is the same on every machine. A million steps take 1 to 6 s and 50 to 100 MB, and more if a state is a long list.
+    /// The number of configurations that a search may visit, for all keys together. Steps are
+    /// counted, not timed, so that a verdict is the same on every machine. A million steps take 1
+    /// to 6 s and 50 to 100 MB, and more if a state is a long list.
     pub steps: u64,
 }
 
@@ -37,9 +38,11 @@ pub struct Counterexample {
     pub violation: Violation,
     /// The lines that invoked the operations involved.
     pub operations: Vec<usize>,
-    /// The last line of the shortest prefix that breaks the property; `None` if the checker does not search for it.
+    /// The last line of the shortest prefix that breaks the property; `None` if the checker does
+    /// not search for it.
     pub prefix: Option<usize>,
-    /// The longest legal order that was found, as the lines that invoked its operations. Empty for properties without an order.
+    /// The longest legal order that was found, as the lines that invoked its operations. Empty for
+    /// properties without an order.
     pub order: Vec<usize>,
 }
 
@@ -57,8 +60,8 @@ impl From<HistoryVerdict> for Verdict {
     }
 }
 
-/// When the reads of a recorded history must show what was known before. In a run, the [quiet phase](crate::QuietPeriod)
-/// decides that.
+/// When the reads of a recorded history must show what was known before. In a run, the [quiet
+/// phase](crate::QuietPeriod) decides that.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Settling {
     /// From a moment on there is no fault, and then everything spreads within a time.

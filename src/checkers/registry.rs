@@ -29,9 +29,11 @@ pub const INCIDENTAL: [Property; 3] =
 pub enum AppliesTo {
     /// Every system: no design may violate the property.
     EverySystem,
-    /// Systems whose description lists it, and systems that do not list their promises: clients expect it of most systems.
+    /// Systems whose description lists it, and systems that do not list their promises: clients
+    /// expect it of most systems.
     MostSystems,
-    /// Only systems whose description lists it: not every design has the property, or another checker reports more.
+    /// Only systems whose description lists it: not every design has the property, or another
+    /// checker reports more.
     SystemsThatPromiseIt,
     /// Only runs whose scenario has this key.
     ScenariosWithKey(ScenarioKey),

@@ -8,9 +8,10 @@ use elara_base::trace::{Event, Interest};
 
 use crate::{Checker, Property, Verdict, Violation, When};
 
-/// Checks all [custom claims](Claim::Custom) with one name. The closure gets the node and the two numbers of each claim (the
-/// second is 0 if absent), and returns an error that describes the violation. The evidence includes the previous claim with the
-/// same first number, preferably by the same node.
+/// Checks all [custom claims](Claim::Custom) with one name. The closure gets the node and the two
+/// numbers of each claim (the second is 0 if absent), and returns an error that describes the
+/// violation. The evidence includes the previous claim with the same first number, preferably by
+/// the same node.
 ///
 /// ```
 /// # mod elara {
@@ -31,7 +32,8 @@ use crate::{Checker, Property, Verdict, Violation, When};
 /// }
 /// ```
 ///
-/// Without such claims the verdict is *vacuous*. A checker that needs other events implements [`Checker`].
+/// Without such claims the verdict is *vacuous*. A checker that needs other events implements
+/// [`Checker`].
 #[derive(Clone, Debug)]
 pub struct Rule<F> {
     name: &'static str,

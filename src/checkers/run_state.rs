@@ -11,7 +11,8 @@ use crate::log::logs::ReplicatedLog;
 use crate::metrics::Meter;
 use crate::quiet_period::{QuietPeriod, STEADY};
 
-/// The state of a run that all checkers share. Checkers observe an event before this state includes it.
+/// The state of a run that all checkers share. Checkers observe an event before this state includes
+/// it.
 pub(super) struct RunState {
     pub options: CheckerOptions,
     pub quiet: QuietPeriod,

@@ -1,4 +1,5 @@
-//! Hand-made traces for the tests of checkers: a script of events, one millisecond apart, and the verdict on it.
+//! Hand-made traces for the tests of checkers: a script of events, one millisecond apart, and the
+//! verdict on it.
 
 pub(crate) mod random;
 
@@ -231,7 +232,8 @@ impl Script {
         self.claim(node, Claim::Recovered { last: LogIndex(last), applied, state })
     }
 
-    /// A process (and the client of the same number) invokes an operation. The n-th operation of a script has request n.
+    /// A process (and the client of the same number) invokes an operation. The n-th operation of a
+    /// script has request n.
     pub fn invoke(mut self, process: u64, mut operation: Operation) -> Self {
         operation.function = elara_workloads::resolve(None, &operation.function).1;
         self.sequence += 1;

@@ -1,21 +1,25 @@
 //! Transactions: finds the anomalies in a history that a consistency level forbids, as Elle does.
 //!
-//! A transaction is a list of reads and writes of several keys. In general, it is NP-complete to decide whether a history is
-//! serializable. It is easy if each read shows the writes before it: then the reads reveal which transactions must precede which
-//! others. If the dependencies form a cycle that a level forbids, the history violates the level. The cycle is the proof, and
-//! the kinds of its edges give the anomaly its name (Adya 1999).
+//! A transaction is a list of reads and writes of several keys. In general, it is NP-complete to
+//! decide whether a history is serializable. It is easy if each read shows the writes before it:
+//! then the reads reveal which transactions must precede which others. If the dependencies form a
+//! cycle that a level forbids, the history violates the level. The cycle is the proof, and the
+//! kinds of its edges give the anomaly its name (Adya 1999).
 //!
 //! ```text
 //! history -> table -> list_append | rw_register -> graph -> components -> cycles -> messages
 //!            writers  versions and dependencies  + orders   Tarjan     shortest
 //! ```
 //!
-//! Each stage is linear in the size of the history, except the search for the *shortest* cycle, which has a budget. If the reads
-//! of a register do not reveal the order of its versions, `rw_register/polygraph.rs` searches for one, also with a budget.
+//! Each stage is linear in the size of the history, except the search for the *shortest* cycle,
+//! which has a budget. If the reads of a register do not reveal the order of its versions,
+//! `rw_register/polygraph.rs` searches for one, also with a budget.
 //!
-//! Sources: Kingsbury and Alvaro, "Elle: Inferring Isolation Anomalies from Experimental Observations", VLDB 2020; Adya,
-//! "Weak Consistency", MIT 1999. Where the paper leaves a case open, this code follows Elle's implementation: a transaction that
-//! ended with `info` may have taken effect, and it did if another transaction read one of its writes. Its own reads are unknown.
+//! Sources: Kingsbury and Alvaro, "Elle: Inferring Isolation Anomalies from Experimental
+//! Observations", VLDB 2020; Adya, "Weak Consistency", MIT 1999. Where the paper leaves a case
+//! open, this code follows Elle's implementation: a transaction that ended with `info` may have
+//! taken effect, and it did if another transaction read one of its writes. Its own reads are
+//! unknown.
 
 pub mod atomic_commitment;
 pub(crate) mod components;
@@ -94,8 +98,8 @@ pub struct MicroOperation {
     pub function: MicroFunction,
     /// The key.
     pub key: Value,
-    /// The value that was written or read. In a read, nil stands for a result that is not known yet, and for a key that was never
-    /// written. In the workload list-append, reads return lists.
+    /// The value that was written or read. In a read, nil stands for a result that is not known
+    /// yet, and for a key that was never written. In the workload list-append, reads return lists.
     pub value: Value,
 }
 
@@ -172,7 +176,8 @@ impl Anomaly {
 pub struct Anomalies {
     /// Some anomalies of each kind, with the reasons.
     pub examples: Vec<Anomaly>,
-    /// The number of anomalies of each kind; for cycles, the number of strongly connected components that contain one.
+    /// The number of anomalies of each kind; for cycles, the number of strongly connected
+    /// components that contain one.
     pub counts: SortedMap<&'static str, u64>,
 }
 
@@ -205,8 +210,9 @@ impl std::error::Error for Malformed {}
 /// Checks a history of transactions, given in the order of real time.
 ///
 /// # Errors
-/// The history is malformed: a completion without invocation, two transactions of one process at a time, an operation
-/// that the workload does not know, or two writes of the same value to the same key.
+/// The history is malformed: a completion without invocation, two transactions of one process at a
+/// time, an operation that the workload does not know, or two writes of the same value to the same
+/// key.
 pub fn check(
     history: &[TransactionEvent],
     workload: DataType,
@@ -266,8 +272,9 @@ fn ordered_graph(table: &TransactionTable<'_>, order: Order) -> GraphBuilder {
     graph
 }
 
-/// A shortcut for levels that search for an order of versions without the help of real time: whether the level holds with an
-/// order that agrees with real time. Most stores have one, even with stale reads. It leaves only concurrent writes to order.
+/// A shortcut for levels that search for an order of versions without the help of real time:
+/// whether the level holds with an order that agrees with real time. Most stores have one, even
+/// with stale reads. It leaves only concurrent writes to order.
 fn is_explained_by_real_time(table: &mut TransactionTable<'_>, consistency: Consistency) -> bool {
     if consistency.order == Order::RealTime || consistency.isolation < Isolation::Snapshot {
         return false;
@@ -306,7 +313,8 @@ impl Analysis<'_> {
     }
 }
 
-/// Describes a dependency with its reason. `explain` gives the reason for a dependency that comes from reads and writes.
+/// Describes a dependency with its reason. `explain` gives the reason for a dependency that comes
+/// from reads and writes.
 fn explain_step(
     step: &Step,
     table: &TransactionTable<'_>,

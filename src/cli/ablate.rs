@@ -30,7 +30,8 @@ struct Job<'a> {
     name: String,
     system: &'a dyn System,
     scenario: Scenario,
-    /// Set if the scenario has no paired runs. Each pattern of the system is then switched off in turn, to find the needed ones.
+    /// Set if the scenario has no paired runs. Each pattern of the system is then switched off in
+    /// turn, to find the needed ones.
     is_search: bool,
 }
 

@@ -81,15 +81,16 @@ Examples:
   elara list                       every name
 ";
 
-// The headings that the help of several commands has. The most common options have none, and come first.
+// The headings that the help of several commands has. The most common options have none, and come
+// first.
 pub const OUTPUT: &str = "Output";
 const EXPORTS: &str = "Exports";
 const DEBUGGING: &str = "Debugging";
 const LIMITS: &str = "Limits";
 const GLOBAL: &str = "Global options";
 
-/// Finds bugs in distributed systems by deterministic simulation testing with fault injection: network partitions, crashes,
-/// power loss and clock skew. The same seed always gives the same run
+/// Finds bugs in distributed systems by deterministic simulation testing with fault injection:
+/// network partitions, crashes, power loss and clock skew. The same seed always gives the same run
 #[derive(Debug, Parser)]
 #[command(name = "elara", version, before_help = EXAMPLES)]
 pub struct Arguments {
@@ -112,7 +113,8 @@ pub enum Command {
     Playground(PlaygroundArguments),
     /// Run scenarios, and again whenever a scenario or a program has changed
     Watch(WatchArguments),
-    /// Run a failing seed or a recorded failure again; after a change of the code, tell whether the bug is fixed
+    /// Run a failing seed or a recorded failure again; after a change of the code, tell whether the
+    /// bug is fixed
     Replay(ReplayArguments),
     /// Run scenarios under many seeds, on all cores
     Sweep(SweepArguments),
@@ -195,7 +197,8 @@ pub enum Format {
 #[derive(Args, Debug)]
 #[command(before_help = RUN_EXAMPLES)]
 pub struct RunArguments {
-    /// Scenario files, names of shipped scenarios, or - for standard input; with --bin, the arguments of the program
+    /// Scenario files, names of shipped scenarios, or - for standard input; with --bin, the
+    /// arguments of the program
     #[arg(required_unless_present = "program", conflicts_with = "node", value_name = "SCENARIO")]
     pub scenarios: Vec<String>,
     /// The seed: a number, or a git commit hash
@@ -219,7 +222,8 @@ pub struct RunArguments {
 #[derive(Args, Debug)]
 #[command(before_help = REPLAY_EXAMPLES)]
 pub struct ReplayArguments {
-    /// Recorded failures, or folders of them; with --seed, any scenario file or the name of a shipped scenario
+    /// Recorded failures, or folders of them; with --seed, any scenario file or the name of a
+    /// shipped scenario
     #[arg(value_name = "FILE", required = true)]
     pub files: Vec<String>,
     /// The seed that failed: a number, or a git commit hash
@@ -231,10 +235,12 @@ pub struct ReplayArguments {
     /// An override with which the seed failed (repeatable)
     #[arg(long, value_name = "PATH=VALUE", requires = "seed")]
     pub set: Vec<String>,
-    /// Also run it with another program, such as an older version (a path), and show where the runs differ
+    /// Also run it with another program, such as an older version (a path), and show where the runs
+    /// differ
     #[arg(long, value_name = "PROGRAM")]
     pub on: Option<PathBuf>,
-    /// Stop at a virtual time, and leave the processes of a node or a client to a debugger, as in n1@2.5s
+    /// Stop at a virtual time, and leave the processes of a node or a client to a debugger, as in
+    /// n1@2.5s
     #[arg(long, value_name = "NODE@TIME", value_parser = parse_breakpoint, conflicts_with_all = ["on", "strace"])]
     pub debug: Option<(String, Instant)>,
     #[command(flatten)]
@@ -247,12 +253,13 @@ pub struct OutputArguments {
     #[arg(long, value_enum, default_value_t = Format::Text)]
     #[arg(help_heading = OUTPUT)]
     pub format: Format,
-    /// Write every event to this file: as JSON lines (.jsonl), for `ShiViz` (.shiviz) or for Perfetto (.perfetto.json);
-    /// or the packets of real programs, for Wireshark (.pcap)
+    /// Write every event to this file: as JSON lines (.jsonl), for `ShiViz` (.shiviz) or for
+    /// Perfetto (.perfetto.json); or the packets of real programs, for Wireshark (.pcap)
     #[arg(long, value_name = "FILE", value_parser = parse_trace_file)]
     #[arg(help_heading = EXPORTS)]
     pub trace: Option<TraceFile>,
-    /// Write the operations of clients to this file, as JSON lines, or as EDN if the name ends in .edn
+    /// Write the operations of clients to this file, as JSON lines, or as EDN if the name ends in
+    /// .edn
     #[arg(long, value_name = "FILE", help_heading = EXPORTS)]
     pub history: Option<PathBuf>,
     /// Draw the cluster and its state at the violation as SVG; for a long run, a timeline
@@ -263,17 +270,19 @@ pub struct OutputArguments {
     #[arg(long, value_name = "FILE", value_parser = parse_svg_path)]
     #[arg(help_heading = EXPORTS)]
     pub plot: Option<PathBuf>,
-    /// Write a page that shows the run, as one self-contained HTML file, or only its data if the name ends in .json
+    /// Write a page that shows the run, as one self-contained HTML file, or only its data if the
+    /// name ends in .json
     #[arg(long, value_name = "FILE", help_heading = OUTPUT)]
     pub report: Option<PathBuf>,
     #[command(flatten)]
     pub browser: BrowserArguments,
-    /// Show all events around this moment in the page, instead of those around the failure or the first fault
+    /// Show all events around this moment in the page, instead of those around the failure or the
+    /// first fault
     #[arg(long, value_name = "TIME", requires = "report", value_parser = parse_instant)]
     #[arg(help_heading = OUTPUT)]
     pub at: Option<Instant>,
-    /// Write each node's disk into this folder, as the last power failure before the violation left it,
-    /// and the files at the end of the run into its subfolder at-end
+    /// Write each node's disk into this folder, as the last power failure before the violation left
+    /// it, and the files at the end of the run into its subfolder at-end
     #[arg(long, value_name = "FOLDER", help_heading = EXPORTS)]
     pub export: Option<PathBuf>,
     /// Write the log of each program into this folder, and all of them in order as merged.txt,
@@ -310,7 +319,8 @@ pub enum TraceFormat {
     Packets,
 }
 
-/// The formats of a trace, by file extension. A name without an extension, such as a pipe, gets the first one.
+/// The formats of a trace, by file extension. A name without an extension, such as a pipe, gets the
+/// first one.
 const TRACE_FORMATS: [(&str, TraceFormat); 4] = [
     (".jsonl", TraceFormat::Events(trace::json_lines)),
     (".shiviz", TraceFormat::Events(shiviz::render)),
@@ -367,7 +377,8 @@ pub enum TextOrJson {
 #[derive(Args, Debug)]
 #[command(before_help = EXPLAIN_EXAMPLES, arg_required_else_help = true)]
 pub struct ExplainArguments {
-    /// Names of systems, patterns, checkers, models, faults, workloads or scenarios, or words in reports
+    /// Names of systems, patterns, checkers, models, faults, workloads or scenarios, or words in
+    /// reports
     #[arg(required = true, value_name = "NAME")]
     pub names: Vec<String>,
 }

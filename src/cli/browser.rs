@@ -22,7 +22,8 @@ pub enum Open {
 /// The option `--open` of all commands that write a page.
 #[derive(Args, Clone, Copy, Debug, Default)]
 pub struct BrowserArguments {
-    /// Open the page in the browser; in CI, or if the output is not a terminal, only with --open=always
+    /// Open the page in the browser; in CI, or if the output is not a terminal, only with
+    /// --open=always
     #[arg(long, value_enum, value_name = "WHEN", requires = "report")]
     #[arg(num_args = 0..=1, require_equals = true, default_missing_value = "auto")]
     #[arg(help_heading = OUTPUT)]
@@ -39,7 +40,8 @@ const OPENER: (&str, &[&str]) = if cfg!(target_os = "macos") {
     ("xdg-open", &[])
 };
 
-/// The opener is polled for an early failure, but not awaited: some openers run as long as the browser.
+/// The opener is polled for an early failure, but not awaited: some openers run as long as the
+/// browser.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 const POLLS_MAX: u32 = 40;
 

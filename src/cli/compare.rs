@@ -163,8 +163,8 @@ fn select_variants(
         (one.label, other.label) = (format!("seed {}", scenario.seed), format!("seed {seed}"));
     } else {
         let message = format!(
-            "nothing to compare {first} with; name another scenario, a pattern (--without NAME), a seed (--seed N) or a \
-             change (--set PATH=VALUE)"
+            "nothing to compare {first} with; name another scenario, a pattern (--without NAME), a \
+             seed (--seed N) or a change (--set PATH=VALUE)"
         );
         return Err(Failure::Other(message));
     }

@@ -96,14 +96,16 @@ fn commands(arguments: &CrashTestArguments) -> Result<Commands, Failure> {
     })
 }
 
-/// Tests all states or the chosen one. If a folder is exported, also returns the command that checks it without elara.
+/// Tests all states or the chosen one. If a folder is exported, also returns the command that
+/// checks it without elara.
 fn test_commands(
     commands: &Commands,
     options: &CrashOptions<'_>,
     arguments: &CrashTestArguments,
     program: &Program<'_>,
 ) -> Result<(CrashReport, Option<String>), Failure> {
-    // Without a slash at its end, the name of the folder is the start of that of the file beside it.
+    // Without a slash at its end, the name of the folder is the start of that of the file beside
+    // it.
     let export = arguments.export.as_ref().map(|folder| folder.components().collect::<PathBuf>());
     if let Some(folder) = &export {
         check_export(folder, arguments)?;

@@ -15,13 +15,15 @@ use crate::tap::check_machine_name;
 use crate::terminal::Terminal;
 use crate::{Failure, interrupt};
 
-/// Looks up the functions in the backtraces of a report. That is slow, so a run itself records only files and addresses.
+/// Looks up the functions in the backtraces of a report. That is slow, so a run itself records only
+/// files and addresses.
 pub fn name_functions(report: &mut RunReport) {
     let threads = report.symptoms.iter_mut().flat_map(|node| &mut node.symptoms.threads);
     name_frames(threads.flat_map(|thread| &mut thread.backtrace).collect());
 }
 
-/// Runs a scenario up to a time, and keeps the processes of a node stopped until the user has finished with them.
+/// Runs a scenario up to a time, and keeps the processes of a node stopped until the user has
+/// finished with them.
 pub fn stop_for_debugger(
     name: &str,
     time: Instant,
@@ -30,8 +32,8 @@ pub fn stop_for_debugger(
 ) -> Result<Exit, Failure> {
     if !system.runs_programs() {
         return Err(Failure::Other(format!(
-            "`--debug` is only for real programs, and these nodes run inside this process; start the \
-             replay in a debugger, or see the state of {name} with `--report run.html --at {}`",
+            "`--debug` is only for real programs, and these nodes run inside this process; start \
+             the replay in a debugger, or see the state of {name} with `--report run.html --at {}`",
             duration_text(time.since(Instant::ZERO))
         )));
     }
@@ -40,7 +42,8 @@ pub fn stop_for_debugger(
     let Some(detached) = detached.map_err(|error| Failure::cannot_run(&scenario.name, &error))?
     else {
         return Err(Failure::Other(format!(
-            "{name} runs no program at {time}; if it is down or the run is over by then, choose an earlier time"
+            "{name} runs no program at {time}; if it is down or the run is over by then, choose an \
+             earlier time"
         )));
     };
     interrupt::catch_interrupts_quietly();

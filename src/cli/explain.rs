@@ -35,7 +35,8 @@ fn render_json(entries: &[ListEntry], program: &Program<'_>) -> String {
     format!("{all:#}\n")
 }
 
-/// A system includes its ablations, so that a UI can offer a switch for each. A pattern includes the texts of its lesson.
+/// A system includes its ablations, so that a UI can offer a switch for each. A pattern includes
+/// the texts of its lesson.
 fn entry_json(entry: &ListEntry, program: &Program<'_>, scenarios: &[(String, Scenario)]) -> Value {
     let mut record =
         json!({ "kind": entry.kind.singular(), "name": entry.name, "about": entry.about });
@@ -108,7 +109,8 @@ fn pattern_of(entry: &ListEntry) -> Option<&'static Pattern> {
     PATTERNS.iter().find(|pattern| entry.kind == EntryKind::Patterns && pattern.name == entry.name)
 }
 
-/// Explains everything that has one of these names. Several words may also be a single name: `elara explain split brain`.
+/// Explains everything that has one of these names. Several words may also be a single name:
+/// `elara explain split brain`.
 pub fn explain(names: &[String], program: &Program<'_>) -> Result<Exit, Failure> {
     let entries = entries(program);
     let mut found = find_entries(&names.join("-"), &entries);

@@ -1,4 +1,5 @@
-//! The option `--export` of `run` and `replay`: the disks of a run as real folders, so that a bug can be seen without elara.
+//! The option `--export` of `run` and `replay`: the disks of a run as real folders, so that a bug
+//! can be seen without elara.
 
 use std::path::Path;
 

@@ -86,7 +86,8 @@ fn not_found_message(name: &str, shipped: &Shipped<'_>) -> String {
     format!("there is no file and no shipped scenario `{name}`; {hint}")
 }
 
-/// Writes a file atomically: a reader sees either the old content or the new one, even if writing fails.
+/// Writes a file atomically: a reader sees either the old content or the new one, even if writing
+/// fails.
 pub fn write_atomically(path: &Path, content: &str) -> Result<(), Failure> {
     stream_atomically(path, &|out| out.write_all(content.as_bytes()))
 }

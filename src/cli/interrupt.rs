@@ -1,4 +1,5 @@
-//! Ctrl-C: the first one stops the current runs, so that their results are reported; the second one ends the program.
+//! Ctrl-C: the first one stops the current runs, so that their results are reported; the second one
+//! ends the program.
 
 use std::io::{Write, stderr};
 use std::sync::atomic::{AtomicBool, Ordering};

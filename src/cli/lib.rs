@@ -1,7 +1,8 @@
 //! The command line. Only this crate uses the terminal, the environment and the wall clock.
 //!
-//! Results go to standard output, everything else to standard error. Scripts can rely on the exit code: 0 as expected, 1 an
-//! unexpected violation, 2 bad usage or input, 3 unknown, 4 not deterministic.
+//! Results go to standard output, everything else to standard error. Scripts can rely on the exit
+//! code: 0 as expected, 1 an unexpected violation, 2 bad usage or input, 3 unknown, 4 not
+//! deterministic.
 //!
 //! **This crate is internal to elara.** Any release may change it; depend on `elara` instead.
 
@@ -61,8 +62,8 @@ use crate::shipped::Shipped;
 use crate::terminal::Terminal;
 use crate::trust::Trust;
 
-/// Runs the whole command line for these systems: `run`, `sweep`, `shrink`, `replay`, and everything else that `elara --help`
-/// shows.
+/// Runs the whole command line for these systems: `run`, `sweep`, `shrink`, `replay`, and
+/// everything else that `elara --help` shows.
 ///
 /// Your own program calls it with your own systems:
 ///
@@ -101,9 +102,10 @@ pub fn main(systems: &[&dyn System]) -> ExitCode {
     main_with_scenarios(systems, &[], &[])
 }
 
-/// Like [`main`], for a program that contains scenarios: `scenarios` has the name and the text of each. Commands accept such a
-/// name in the place of a file. `server_files` has those that `new --server` writes, by paths such as
-/// `servers/redis/client.py`. The program `elara` calls it with the systems and the scenarios of the book.
+/// Like [`main`], for a program that contains scenarios: `scenarios` has the name and the text of
+/// each. Commands accept such a name in the place of a file. `server_files` has those that
+/// `new --server` writes, by paths such as `servers/redis/client.py`. The program `elara` calls it
+/// with the systems and the scenarios of the book.
 ///
 /// # Panics
 /// As [`main`].

@@ -1,6 +1,7 @@
 //! A test as the options of `maelstrom test` describe it, and the scenario that does the same.
 //!
-//! Source: Maelstrom 0.2.4 (`core.clj`, `net.clj`, `client.clj`), and the generators of Jepsen 0.3.7 that it uses.
+//! Source: Maelstrom 0.2.4 (`core.clj`, `net.clj`, `client.clj`), and the generators of Jepsen
+//! 0.3.7 that it uses.
 
 use std::time::Duration;
 
@@ -14,8 +15,8 @@ use elara_workloads::key_value::has_registers;
 use elara_workloads::transactions::data_type;
 use serde_json::{Value, json};
 
-/// The shortest delay between nodes, a guess at that of Maelstrom's pipes. Without any delay no two requests would overlap, and
-/// nodes that retry at once would stop the virtual time.
+/// The shortest delay between nodes, a guess at that of Maelstrom's pipes. Without any delay no two
+/// requests would overlap, and nodes that retry at once would stop the virtual time.
 const DELAY_MIN: Duration = Duration::from_micros(250);
 
 /// The time after which a client gives up an operation.
@@ -49,7 +50,8 @@ pub enum FaultKind {
     Pause,
     /// The wall clock of a node jumps forward or back.
     Clock,
-    /// Each seed draws its own mix of the other kinds in the list; if there are none, of all of them.
+    /// Each seed draws its own mix of the other kinds in the list; if there are none, of all of
+    /// them.
     Swarm,
 }
 
@@ -131,7 +133,8 @@ impl Test {
     /// The scenario, as JSON.
     ///
     /// # Errors
-    /// There is no such workload, a model cannot be checked, the rate is not above 0, or programs cannot run on this machine.
+    /// There is no such workload, a model cannot be checked, the rate is not above 0, or programs
+    /// cannot run on this machine.
     pub fn scenario(&self, known: &[Workload]) -> Result<Value, String> {
         let (name, names) = (&self.workload, known.iter().map(|it| it.name));
         let workload = known.iter().find(|it| it.name == name);
@@ -236,9 +239,10 @@ impl Test {
         Ok(section)
     }
 
-    /// The events per second above which the nodes flood each other. An event of a program takes far longer than one
-    /// of a node in Rust, so the usual limit would be reached only after many minutes. This one allows that each node wakes five
-    /// times in a millisecond, and that for each operation each node exchanges two messages with each other one.
+    /// The events per second above which the nodes flood each other. An event of a program takes
+    /// far longer than one of a node in Rust, so the usual limit would be reached only after many
+    /// minutes. This one allows that each node wakes five times in a millisecond, and that for each
+    /// operation each node exchanges two messages with each other one.
     fn pace(&self) -> u64 {
         let nodes = u64::from(self.nodes);
         5_000 * nodes + (self.rate.ceil() as u64).max(10) * (100 + 4 * nodes * nodes)
@@ -259,7 +263,8 @@ impl Test {
         (delay, json!([duration_text(low), duration_text(high)]))
     }
 
-    /// The generators of a kind of faults. The first fault of each comes at once, so that every run tests it.
+    /// The generators of a kind of faults. The first fault of each comes at once, so that every run
+    /// tests it.
     fn generators(&self, kind: FaultKind) -> Vec<Value> {
         let interval = self.fault_interval;
         let up_to = |longest| uniform(Duration::ZERO, longest);

@@ -17,7 +17,8 @@ use crate::{Failure, crash_test, files, sweep};
 const SWEEP: (&str, &str) = ("sweep", "sweep");
 const CRASH_TEST: (&str, &str) = ("crash test", "crash-test");
 
-/// Merges files. A sweep over several scenarios has a list of documents, so the n-th documents of all files belong together.
+/// Merges files. A sweep over several scenarios has a list of documents, so the n-th documents of
+/// all files belong together.
 pub fn merge(arguments: &MergeArguments, program: &Program<'_>) -> Result<Exit, Failure> {
     let mut files: Vec<ShardFile> =
         arguments.files.iter().map(|path| ShardFile::read(path)).collect::<Result<_, _>>()?;
@@ -32,7 +33,8 @@ pub fn merge(arguments: &MergeArguments, program: &Program<'_>) -> Result<Exit, 
     if let Some(other) = files.iter().position(|shards| shards.len() != scenario_count) {
         let [one, other] = [0, other].map(|index| arguments.files[index].display());
         let message = format!(
-            "{one} and {other} have different numbers of scenarios or settings; merge the shards of one sweep"
+            "{one} and {other} have different numbers of scenarios or settings; merge the shards \
+             of one sweep"
         );
         return Err(Failure::Other(message));
     }
@@ -114,7 +116,8 @@ impl ShardFile {
         let mut versions = documents.iter().filter_map(|it| it.get("elara")?.as_str());
         if let Some(version) = versions.find(|version| *version != own_version) {
             return Err(Failure::Other(format!(
-                "{name} was written by elara {version}, this is {own_version}; merge it with that version"
+                "{name} was written by elara {version}, this is {own_version}; merge it with that \
+                 version"
             )));
         }
         Ok(Self { name, documents })

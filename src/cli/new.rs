@@ -1,4 +1,5 @@
-//! `elara new`: writes a scenario to start from, with comments, a node of your own, or the folder of a real server.
+//! `elara new`: writes a scenario to start from, with comments, a node of your own, or the folder
+//! of a real server.
 
 mod server;
 
@@ -37,7 +38,8 @@ const STARTING_POINT: &str = include_str!("starting_point.json");
 /// The template for a program that does not have the system of [`STARTING_POINT`].
 const CUSTOM_STARTING_POINT: &str = include_str!("node/first.json");
 
-/// The schema beside a new scenario, for editors. Its name is hidden, so that `*.json` does not match it.
+/// The schema beside a new scenario, for editors. Its name is hidden, so that `*.json` does not
+/// match it.
 const SCHEMA_FILE: &str = ".elara.schema.json";
 
 #[derive(Args, Debug)]
@@ -55,7 +57,8 @@ pub struct NewArguments {
     /// The language of the node: one file is written, which `elara run --node` runs
     #[arg(long, value_enum, value_name = "NAME", requires = "node")]
     pub language: Option<Language>,
-    /// Write scenarios and a client for this real server instead: the folder NAME, by default SERVER
+    /// Write scenarios and a client for this real server instead: the folder NAME, by default
+    /// SERVER
     #[arg(long, value_enum, value_name = "SERVER", conflicts_with_all = ["node", "language"])]
     pub server: Option<ExampleServer>,
 }
@@ -88,7 +91,8 @@ pub fn new(arguments: &NewArguments, program: &Program<'_>) -> Result<Exit, Fail
     next.push(format!("{} sweep {} --seeds 1000", program.name, quoted(&file)));
     let next = next.join("\n  ");
     Terminal::print(&format!(
-        "Wrote {file}. Its comments explain each part, and editors check it with {SCHEMA_FILE}. Try:\n\n  {next}\n"
+        "Wrote {file}. Its comments explain each part, and editors check it with {SCHEMA_FILE}. \
+         Try:\n\n  {next}\n"
     ))?;
     Ok(Exit::AsExpected)
 }

@@ -1,4 +1,5 @@
-//! `elara new --node`: writes a crate with a node of your own to start from. The node has a bug that elara finds.
+//! `elara new --node`: writes a crate with a node of your own to start from. The node has a bug
+//! that elara finds.
 //!
 //! The files in `src/cli/node/` are a program that the tests build and run, so the new crate works.
 
@@ -41,13 +42,13 @@ pub const NODE: StarterCrate = StarterCrate {
     command: "cargo run -F cli --",
     scenario: "scenarios/first.json",
     about: "nodes that give out numbers, their invariants, a scenario and a property test",
-    next: "\
-         cargo test                                                            # 256 runs with random faults\n  \
-         cargo run -F cli -- run scenarios/first.json                          # one run, with its report\n  \
-         cargo run -F cli -- run scenarios/first.json --without sync-first     # one line less, and a bug\n  \
-         cargo run -F cli -- shrink scenarios/first.json --without sync-first  # the shortest run with it\n  \
-         cargo run -F cli -- --help                                            # what else it can do\n\n\
-         Then read src/lib.rs, and make the node yours.\n",
+    next: "cargo test                                                            # 256 runs with \
+        random faults\n  cargo run -F cli -- run scenarios/first.json                          # \
+        one run, with its report\n  cargo run -F cli -- run scenarios/first.json --without \
+        sync-first     # one line less, and a bug\n  cargo run -F cli -- shrink \
+        scenarios/first.json --without sync-first  # the shortest run with it\n  cargo run -F cli \
+        -- --help                                            # what else it can do\n\n\
+        Then read src/lib.rs, and make the node yours.\n",
 };
 
 /// An async service on tokio.
@@ -70,10 +71,10 @@ pub const SERVICE: StarterCrate = StarterCrate {
     command: "cargo run -F cli --example cli --",
     scenario: "target/scenario.json",
     about: "a durable counter on tokio, a property test and a scripted test",
-    next: "\
-         cargo test                                                  # crashes and power failures\n  \
-         cargo run -F cli --example cli -- run target/scenario.json  # one run, with its report\n\n\
-         Then remove a `sync_all` from src/lib.rs, and test again.\n",
+    next: "cargo test                                                  # crashes and power \
+        failures\n  cargo run -F cli --example cli -- run target/scenario.json  # one run, with \
+        its report\n\n\
+        Then remove a `sync_all` from src/lib.rs, and test again.\n",
 };
 
 /// The crates of elara that the manifests name, each with its folder in a clone.
@@ -130,11 +131,11 @@ pub fn new_node(folder: &Path, starter: &StarterCrate) -> Result<Exit, Failure> 
 }
 
 /// The dependencies, names that cargo does not allow for a program, and the keywords of Rust.
-const RESERVED_NAMES: &str = "elara elara-proptest elara-tokio proptest tokio alloc core std \
-    build deps examples incremental test \
-    abstract as async await become box break const continue crate do dyn else enum extern false \
-    final fn for gen if impl in let loop macro match mod move mut override priv pub ref return \
-    self static struct super trait true try type typeof unsafe unsized use virtual where while yield";
+const RESERVED_NAMES: &str = "elara elara-proptest elara-tokio proptest tokio alloc core std build \
+    deps examples incremental test abstract as async await become box break const continue crate \
+    do dyn else enum extern false final fn for gen if impl in let loop macro match mod move mut \
+    override priv pub ref return self static struct super trait true try type typeof unsafe \
+    unsized use virtual where while yield";
 
 /// Whether the name is valid for a system, and for a crate that depends on elara.
 fn is_valid_name(name: &str) -> bool {

@@ -1,6 +1,7 @@
 //! Runs a scenario with another program that was built with elara, such as an older version.
 //!
-//! Only the command line of that program is used, so the two may have different sources and compilers.
+//! Only the command line of that program is used, so the two may have different sources and
+//! compilers.
 
 use std::ffi::OsStr;
 use std::fs;
@@ -24,7 +25,8 @@ pub fn fails(program: &Path, scenario: &Scenario, checker: &str) -> Result<bool,
     Ok(is_violated && report["verdict"] == "violation")
 }
 
-/// Describes where the other program's run of a scenario differs from this one, which must have its trace.
+/// Describes where the other program's run of a scenario differs from this one, which must have its
+/// trace.
 pub fn describe_difference(
     program: &Path,
     scenario: &Scenario,

@@ -1,7 +1,8 @@
 //! The page about patterns, for `docs/patterns.md` and `elara explain`.
 //!
-//! It is generated, so that it is always up to date: from the header of each pattern's file, the descriptions of the systems, the
-//! paired runs of the shipped scenarios, and a small run that fails without the pattern.
+//! It is generated, so that it is always up to date: from the header of each pattern's file, the
+//! descriptions of the systems, the paired runs of the shipped scenarios, and a small run that
+//! fails without the pattern.
 
 use elara_base::book::{Pattern, PatternOrigin};
 use elara_base::command_line;
@@ -110,7 +111,8 @@ fn section(
     (format!("## {title}\n\n{}\n", paragraphs.join("\n\n")), picture)
 }
 
-/// The name of a pattern as a title: `singular-update-queue` is Singular Update Queue. A rule of a protocol keeps its name.
+/// The name of a pattern as a title: `singular-update-queue` is Singular Update Queue. A rule of a
+/// protocol keeps its name.
 pub(super) fn title(pattern: &Pattern) -> String {
     match (header(pattern).split_once(": "), pattern.origin) {
         (Some((title, _)), _) => title.to_owned(),
@@ -119,7 +121,8 @@ pub(super) fn title(pattern: &Pattern) -> String {
     }
 }
 
-/// The paragraph of a pattern's header that begins with this bold word, without the word; empty if there is none.
+/// The paragraph of a pattern's header that begins with this bold word, without the word; empty if
+/// there is none.
 pub(super) fn part(pattern: &Pattern, word: &str) -> String {
     let (header, beginning) = (header(pattern), format!("**{word}**: "));
     let paragraph = header.split("\n\n").find_map(|paragraph| paragraph.strip_prefix(&beginning));
@@ -132,7 +135,8 @@ pub(super) fn file(pattern: &Pattern) -> Option<String> {
         .then(|| format!("src/patterns/{}.rs", pattern.name.replace('-', "_")))
 }
 
-/// The explanation of a pattern: the description of the scenario that was written for it; empty if there is none.
+/// The explanation of a pattern: the description of the scenario that was written for it; empty if
+/// there is none.
 pub(super) fn explanation<'a>(pattern: &Pattern, scenarios: &'a [(String, Scenario)]) -> &'a str {
     let is_off =
         |scenario: &Scenario| scenario.ablations.iter().any(|pair| pair.off == [pattern.name]);
@@ -146,8 +150,8 @@ fn title_case(name: &str) -> String {
     words.collect::<Vec<_>>().join(" ")
 }
 
-/// The header of a pattern's file, up to its first heading. Names in brackets are links in Rust's documentation only, so the
-/// brackets are removed.
+/// The header of a pattern's file, up to its first heading. Names in brackets are links in Rust's
+/// documentation only, so the brackets are removed.
 fn header(pattern: &Pattern) -> String {
     let lines = pattern.source.lines().map_while(|line| line.strip_prefix("//!"));
     let lines = lines.map(|line| line.strip_prefix(' ').unwrap_or(line));

@@ -30,7 +30,8 @@ Examples:
 #[derive(Args, Debug)]
 #[command(before_help = EXAMPLES)]
 pub struct PlaygroundArguments {
-    /// A scenario file, or the name of a pattern or of a shipped scenario; default: the first lesson
+    /// A scenario file, or the name of a pattern or of a shipped scenario; default: the first
+    /// lesson
     #[arg(value_name = "SCENARIO")]
     scenario: Option<String>,
     /// The port on 127.0.0.1; default: any free one

@@ -1,10 +1,11 @@
 //! The running program: its name, its systems and its terminal.
 //!
-//! The program `elara` has the systems that come with elara, and your own program has yours. This is the only difference, so
-//! commands must take all names from here.
+//! The program `elara` has the systems that come with elara, and your own program has yours. This
+//! is the only difference, so commands must take all names from here.
 //!
-//! A command gets the system that runs a scenario only from [`Program::admit`], so none can skip the question about the
-//! commands in a file. The playground has no question: it refuses all commands.
+//! A command gets the system that runs a scenario only from [`Program::admit`], so none can skip
+//! the question about the commands in a file. The playground has no question: it refuses all
+//! commands.
 
 use std::env;
 use std::path::Path;
@@ -45,7 +46,8 @@ pub struct Program<'a> {
     pub server_files: &'a [(&'a str, &'a str)],
     pub terminal: Terminal,
     pub trust: Trust,
-    /// Whether anybody may have written the scenarios and their overrides, so that no trust applies.
+    /// Whether anybody may have written the scenarios and their overrides, so that no trust
+    /// applies.
     pub is_playground: bool,
 }
 
@@ -92,7 +94,8 @@ impl<'a> Program<'a> {
         Ok((scenario, system))
     }
 
-    /// Like [`parse_scenario`](Self::parse_scenario), for a text that was built from the command line alone.
+    /// Like [`parse_scenario`](Self::parse_scenario), for a text that was built from the command
+    /// line alone.
     pub fn parse_own_scenario(
         &self,
         name: &str,
@@ -130,7 +133,8 @@ impl<'a> Program<'a> {
         Ok(scenario)
     }
 
-    /// The system that runs a scenario, if the user trusts the scenario's commands. It may ask the user.
+    /// The system that runs a scenario, if the user trusts the scenario's commands. It may ask the
+    /// user.
     pub fn admit(
         &self,
         name: &str,
@@ -168,14 +172,16 @@ impl<'a> Program<'a> {
         })
     }
 
-    /// Writes a scenario to a file. If it was admitted, the file runs in this working directory without a question.
+    /// Writes a scenario to a file. If it was admitted, the file runs in this working directory
+    /// without a question.
     pub fn write_scenario(&self, path: &Path, scenario: &Scenario) -> Result<(), Failure> {
         files::write_atomically(path, &scenario.to_json())?;
         self.trust.remember(scenario, &self.terminal);
         Ok(())
     }
 
-    /// Maps a synonym to the name of its pattern, unless a system has a pattern with exactly this name.
+    /// Maps a synonym to the name of its pattern, unless a system has a pattern with exactly this
+    /// name.
     pub fn resolve_pattern(&self, name: &str) -> String {
         let descriptions = self.descriptions();
         let mut ablations = descriptions.iter().flat_map(|system| system.ablations);

@@ -153,7 +153,8 @@ impl ShrinkBar {
 
 const BAR_LENGTH: u64 = 1_000_000;
 
-/// Scales `done / total` to the length of the bar. The result is at least 1, because the time estimate divides by it.
+/// Scales `done / total` to the length of the bar. The result is at least 1, because the time
+/// estimate divides by it.
 fn position(done: u64, total: u64) -> u64 {
     let parts = u128::from(done) * u128::from(BAR_LENGTH) / u128::from(total.max(1));
     parts.clamp(1, BAR_LENGTH.into()) as u64

@@ -61,8 +61,8 @@ const GLOSSARY: &[(&str, &str, &[&str])] = &[
     ),
     (
         "unknown",
-        "A run that proves nothing, because something was not checked or an assumption was broken; or an operation that may have \
-         taken effect.",
+        "A run that proves nothing, because something was not checked or an assumption was broken; \
+         or an operation that may have taken effect.",
         &["inconclusive"],
     ),
     (
@@ -72,28 +72,32 @@ const GLOSSARY: &[(&str, &str, &[&str])] = &[
     ),
     (
         "coverage",
-        "How often a run reached the coverage points in the code of a system: rare branches that tests should reach.",
+        "How often a run reached the coverage points in the code of a system: rare branches that \
+         tests should reach.",
         &["coverage-point", "cover"],
     ),
     (
         "root-cause",
-        "The wrong decision behind a violation. elara shows the broken rules, and the faults that a failure needs.",
+        "The wrong decision behind a violation. elara shows the broken rules, and the faults that \
+         a failure needs.",
         &["cause"],
     ),
     (
         "outage",
-        "The time between two successful operations, if clients waited for most of it. Without faults, the longest one is \
-         about one slow operation.",
+        "The time between two successful operations, if clients waited for most of it. Without \
+         faults, the longest one is about one slow operation.",
         &["downtime", "longest-outage"],
     ),
     (
         "failover",
-        "The time from the moment when a leader stops, is paused or loses its majority, until the next is elected.",
+        "The time from the moment when a leader stops, is paused or loses its majority, until the \
+         next is elected.",
         &[],
     ),
     (
         "latency",
-        "The time that an operation takes. It covers only successes, which hides outages, unless `workload.rate` is set.",
+        "The time that an operation takes. It covers only successes, which hides outages, unless \
+         `workload.rate` is set.",
         &["p50", "p99", "coordinated-omission"],
     ),
     (
@@ -139,8 +143,8 @@ pub struct ListEntry {
     pub synonyms: &'static [&'static str],
     /// The purpose, in a sentence.
     pub about: String,
-    /// More text, in paragraphs. Indented lines are not wrapped. Empty for patterns, because [`patterns`](super::patterns) has
-    /// their text.
+    /// More text, in paragraphs. Indented lines are not wrapped. Empty for patterns, because
+    /// [`patterns`](super::patterns) has their text.
     pub text: String,
 }
 
@@ -302,7 +306,8 @@ fn describe_value(value: &Value, indent: usize, width: usize) -> String {
         |schema: &Value| schema["description"].as_str().unwrap_or_default().to_owned();
     let forms = value["anyOf"].as_array();
     for form in forms.map_or(slice::from_ref(value), Vec::as_slice) {
-        // If there are several forms, each has its own description. A single form was described with its key.
+        // If there are several forms, each has its own description. A single form was described
+        // with its key.
         let about = if forms.is_some() { description(form) } else { String::new() };
         let words = form["enum"].as_array().into_iter().flatten().map(Value::to_string);
         let mut words = words.collect::<Vec<_>>().join(", ");

@@ -1,8 +1,10 @@
-//! Selects the shard of a sweep for this process: the one that the user names, or the one of the scheduler's environment.
+//! Selects the shard of a sweep for this process: the one that the user names, or the one of the
+//! scheduler's environment.
 //!
-//! Each scheduler numbers the tasks of an array in its own way. Sources: the manual page `sbatch(1)` of Slurm, section
-//! "Output environment variables"; GitLab's "Predefined CI/CD variables reference"; Kubernetes' "Indexed Job for Parallel
-//! Processing with Static Work Assignment"; AWS Batch's "Array jobs".
+//! Each scheduler numbers the tasks of an array in its own way. Sources: the manual page
+//! `sbatch(1)` of Slurm, section "Output environment variables"; GitLab's "Predefined CI/CD
+//! variables reference"; Kubernetes' "Indexed Job for Parallel Processing with Static Work
+//! Assignment"; AWS Batch's "Array jobs".
 
 use std::num::NonZeroU64;
 
@@ -126,13 +128,17 @@ fn detect_shard(
             ));
         }
         (total, count) => total.or(count).ok_or_else(|| {
-            format!("{name} has the index of this shard, but the number of shards is unknown; write --shard auto/N")
+            format!(
+                "{name} has the index of this shard, but the number of shards is unknown; \
+                write --shard auto/N"
+            )
         })?,
     };
     let number = index.checked_sub(first).map(|distance| distance / step + 1);
     number.and_then(|number| Shard::new(number, total)).ok_or_else(|| {
         format!(
-            "--shard auto: {name} is {index}, which is not one of {total} indices from {first} on; write --shard I/N"
+            "--shard auto: {name} is {index}, which is not one of {total} indices from {first} on; \
+             write --shard I/N"
         )
     })
 }

@@ -109,7 +109,8 @@ fn timed_shrink(
     Ok((shrunk, start.elapsed()))
 }
 
-/// The best scenario so far, as it is in the output file. So the work is not lost if the process is killed.
+/// The best scenario so far, as it is in the output file. So the work is not lost if the process is
+/// killed.
 #[derive(Default)]
 struct SavedBest {
     scenario: Option<Scenario>,
@@ -118,7 +119,8 @@ struct SavedBest {
 }
 
 impl SavedBest {
-    /// The time between two writes, as a multiple of the time of the first. Runs of nodes in Rust may be quicker than a write.
+    /// The time between two writes, as a multiple of the time of the first. Runs of nodes in Rust
+    /// may be quicker than a write.
     const PAUSE_FACTOR: u32 = 20;
 
     fn update(&mut self, file: &Path, best: &Scenario, program: &Program<'_>) {
@@ -128,7 +130,10 @@ impl SavedBest {
         if !is_due || self.scenario.as_ref() == Some(best) || (file.exists() && !file.is_file()) {
             return;
         }
-        let about = "The best result so far of `elara shrink`, which has not finished. Shrink this file to go on.".into();
+        let about =
+            "The best result so far of `elara shrink`, which has not finished. Shrink this \
+            file to go on."
+                .into();
         // If the cause of an error lasts, the write of the record reports it.
         let is_written = program.write_scenario(file, &Scenario { about, ..best.clone() }).is_ok();
         self.scenario = is_written.then(|| best.clone());

@@ -1,6 +1,7 @@
 //! Standard output and standard error: whether they are terminals, and how wide.
 //!
-//! Reports and messages quote files that others may have written, so all output is made [`printable`].
+//! Reports and messages quote files that others may have written, so all output is made
+//! [`printable`].
 
 use std::io::{self, ErrorKind, IsTerminal, Write, stderr, stdout};
 
@@ -34,7 +35,8 @@ impl Terminal {
             ColorChoice::Auto if is_terminal && colors_wanted() => ColorMode::Ansi,
             ColorChoice::Auto | ColorChoice::Never => ColorMode::Plain,
         };
-        // For standard output only. `terminal_size_of` would be clearer, but WebAssembly does not have it.
+        // For standard output only. `terminal_size_of` would be clearer, but WebAssembly does not
+        // have it.
         let size = stdout().is_terminal().then(terminal_size::terminal_size).flatten();
         let width = size.map_or(WIDTH, |(width, _)| usize::from(width.0));
         Self {
@@ -144,8 +146,8 @@ pub fn print_to_stderr(text: &str) {
     let _ = stderr().lock().write_all(printable(text).as_bytes());
 }
 
-/// Escapes the characters with which a text could erase, hide or reorder what a terminal shows. Lines, tabs and colours stay.
-/// The escapes are those of JSON, so a JSON document keeps its value.
+/// Escapes the characters with which a text could erase, hide or reorder what a terminal shows.
+/// Lines, tabs and colours stay. The escapes are those of JSON, so a JSON document keeps its value.
 pub fn printable(text: &str) -> String {
     let mut shown = String::with_capacity(text.len());
     for (index, character) in text.char_indices() {
@@ -163,7 +165,8 @@ pub fn printable(text: &str) -> String {
     shown
 }
 
-/// Whether a text starts with a sequence that [`ColorMode::paint`] writes. None of them makes text invisible.
+/// Whether a text starts with a sequence that [`ColorMode::paint`] writes. None of them makes text
+/// invisible.
 fn starts_with_color(text: &str) -> bool {
     let Some(rest) = text.strip_prefix("\x1b[") else { return false };
     let end = rest.find(|c: char| !c.is_ascii_digit() && c != ';').unwrap_or(rest.len());

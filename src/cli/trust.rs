@@ -1,8 +1,9 @@
-//! Decides whether the commands in a scenario may run. Failure files are sent around, and their commands run with the rights of
-//! the user who replays them.
+//! Decides whether the commands in a scenario may run. Failure files are sent around, and their
+//! commands run with the rights of the user who replays them.
 //!
-//! The decision is about a command in a working directory, not about a file. So a file cannot claim to be trusted, a user can
-//! edit its other fields, and `./node` must be accepted again in a folder that came with somebody's archive.
+//! The decision is about a command in a working directory, not about a file. So a file cannot claim
+//! to be trusted, a user can edit its other fields, and `./node` must be accepted again in a folder
+//! that came with somebody's archive.
 
 mod store;
 
@@ -22,8 +23,8 @@ use crate::terminal::{Terminal, is_ci, printable};
 /// With the value 1, all commands run without a question.
 pub const TRUST_VARIABLE: &str = "ELARA_TRUST";
 
-/// The maximal number of characters of a scenario's commands that are shown at once. More could scroll their beginning off the
-/// screen.
+/// The maximal number of characters of a scenario's commands that are shown at once. More could
+/// scroll their beginning off the screen.
 const SHOWN_MAX: usize = 1000;
 
 /// The maximal number of spaces in a row that are shown as they are.
@@ -70,7 +71,8 @@ impl Trust {
         Self { has_option, allowed: Mutex::new(allowed.into()) }
     }
 
-    /// Shows the commands that come from a file, and asks the user about new ones. `name` is the name of the file.
+    /// Shows the commands that come from a file, and asks the user about new ones. `name` is the
+    /// name of the file.
     pub fn require(
         &self,
         name: &str,
@@ -92,8 +94,9 @@ impl Trust {
         Ok(())
     }
 
-    /// Saves the commands of a scenario that elara has written, so that the file runs without a question. A command that this
-    /// process was not allowed to run is left out: copying it must not make it trusted.
+    /// Saves the commands of a scenario that elara has written, so that the file runs without a
+    /// question. A command that this process was not allowed to run is left out: copying it must
+    /// not make it trusted.
     pub fn remember(&self, scenario: &Scenario, terminal: &Terminal) {
         let commands = scenario.commands();
         for allowed in self.allowed().iter_mut() {
@@ -129,7 +132,8 @@ impl Trust {
         }
         let problem = format!("{name} has {noun} that you have not accepted in this folder:");
         let question = format!(
-            "A command runs with your rights, and can read your files. Run {pronoun}, now and later? [y/N] "
+            "A command runs with your rights, and can read your files. Run {pronoun}, now and \
+             later? [y/N] "
         );
         let refusal = match ask(&problem, &listing, &question) {
             Some(true) => {
@@ -141,7 +145,8 @@ impl Trust {
                 let rest =
                     if listing.len() > SHOWN_MAX { "Read the rest in the file. " } else { "" };
                 format!(
-                    "{problem}\n{list}\n{rest}If you trust {pronoun}, add --trust, or set {TRUST_VARIABLE}=1"
+                    "{problem}\n{list}\n{rest}If you trust {pronoun}, add --trust, or set \
+                     {TRUST_VARIABLE}=1"
                 )
             }
         };
@@ -157,13 +162,14 @@ impl Trust {
 fn save(commands: &[&ShellCommand], terminal: &Terminal) {
     if let Err(reason) = commands.iter().copied().try_for_each(store::add) {
         terminal.notice(&format!(
-            "the command was not saved as accepted ({reason}); a file with it needs your answer, or --trust"
+            "the command was not saved as accepted ({reason}); a file with it needs your answer, \
+             or --trust"
         ));
     }
 }
 
-/// Shows the whole listing, page by page, and then asks. It uses the terminal, because standard input may be the scenario. `None`
-/// if nobody is there to answer.
+/// Shows the whole listing, page by page, and then asks. It uses the terminal, because standard
+/// input may be the scenario. `None` if nobody is there to answer.
 fn ask(problem: &str, mut listing: &str, question: &str) -> Option<bool> {
     // Some CI services give their jobs a terminal, on which a question would wait for ever.
     if !stderr().is_terminal() || is_ci() {
@@ -190,8 +196,8 @@ fn ask(problem: &str, mut listing: &str, question: &str) -> Option<bool> {
     Some(["y", "yes"].contains(&answer.trim().to_lowercase().as_str()))
 }
 
-/// Rejects an option that is also the name of a file: in a folder from somebody else, `*` may expand to `--trust`, and `*.json`
-/// to a `--set` with a command.
+/// Rejects an option that is also the name of a file: in a folder from somebody else, `*` may
+/// expand to `--trust`, and `*.json` to a `--set` with a command.
 pub fn check_options_are_typed() -> Result<(), Failure> {
     let mut words = env::args_os().skip(1).take_while(|word| word != "--");
     let found = words.find(|word| {
@@ -200,7 +206,8 @@ pub fn check_options_are_typed() -> Result<(), Failure> {
     let Some(word) = found else { return Ok(()) };
     let word = visible(&word.to_string_lossy());
     Err(Failure::Other(format!(
-        "`{word}` is an option and also a file here, so a pattern such as * may have added it; rename or remove that file"
+        "`{word}` is an option and also a file here, so a pattern such as * may have added it; \
+         rename or remove that file"
     )))
 }
 

@@ -1,6 +1,7 @@
 //! `elara watch`: runs scenarios again whenever something that they depend on has changed.
 //!
-//! Each run is a separate process. So a new build of this program is used immediately, and a change ends a long run.
+//! Each run is a separate process. So a new build of this program is used immediately, and a change
+//! ends a long run.
 
 #![allow(clippy::disallowed_types, reason = "files have the time of the wall clock")]
 
@@ -29,7 +30,8 @@ Examples:
   elara watch --node 'python3 node.py' -w lin-kv --node-count 5
 ";
 
-/// The interval between two checks of the files. After a change, they must stay the same for this time.
+/// The interval between two checks of the files. After a change, they must stay the same for this
+/// time.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 #[derive(Args, Debug)]
@@ -45,12 +47,14 @@ pub fn watch(arguments: &RunArguments, program: &Program<'_>) -> Result<Exit, Fa
         return Err(Failure::Other("standard input does not change; name a file".into()));
     }
     let to_failure = |error| Failure::Other(format!("cannot run {} again: {error}", program.name));
-    // The path is read once: after a rebuild, the operating system reports the executable as deleted.
+    // The path is read once: after a rebuild, the operating system reports the executable as
+    // deleted.
     let binary = env::current_exe().map_err(to_failure)?;
     let mut command_line: Vec<OsString> = env::args_os().skip(1).collect();
     let name = command_line.iter_mut().find(|word| *word == "watch");
     *name.expect("it is the name of this command") = "run".into();
-    // Each run checks this too, because a file may change. A refusal at the start ends this command.
+    // Each run checks this too, because a file may change. A refusal at the start ends this
+    // command.
     for name in &arguments.scenarios {
         if let Some((scenario, text)) = read_valid(name, arguments, program) {
             program.admit(
@@ -71,7 +75,8 @@ pub fn watch(arguments: &RunArguments, program: &Program<'_>) -> Result<Exit, Fa
         while versions(&watched) == before && !interrupt::is_interrupted() {
             if !has_exited && let Some(status) = run.try_wait().map_err(to_failure)? {
                 has_exited = true;
-                // Open the page only once; the user can reload it. An invalid scenario has not written a page yet.
+                // Open the page only once; the user can reload it. An invalid scenario has not
+                // written a page yet.
                 if status.code() != Some(Exit::BadInput as i32) {
                     command_line.retain(|word| !word.to_string_lossy().starts_with("--open"));
                 }

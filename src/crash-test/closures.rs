@@ -1,7 +1,7 @@
 //! A crash test as a plain `#[test]`, with closures in place of commands.
 //!
-//! A closure cannot be sent to another process. So the test program is started again on elara's kernel, comes to the same crash
-//! test, and there executes one of the closures: see `phase.rs`.
+//! A closure cannot be sent to another process. So the test program is started again on elara's
+//! kernel, comes to the same crash test, and there executes one of the closures: see `phase.rs`.
 
 mod phase;
 
@@ -22,18 +22,21 @@ use crate::search::{CrashOptions, KnownMistake, crash_test, printed_path, replay
 use crate::this_test::{command_of_this_test, test_name};
 use crate::{Commands, CrashFaults};
 
-/// Selects one state of one crash test. Its value is the number of the crash test, a colon, and a [`CrashCase`] as JSON.
+/// Selects one state of one crash test. Its value is the number of the crash test, a colon, and a
+/// [`CrashCase`] as JSON.
 const REPLAY: &str = "ELARA_REPLAY";
 
 /// Names the real folder into which a replay writes its state.
 const EXPORT: &str = "ELARA_EXPORT";
 
 thread_local! {
-    /// The outcomes of the crash tests that this thread has made. The harness gives each test a thread of its own.
+    /// The outcomes of the crash tests that this thread has made. The harness gives each test a
+    /// thread of its own.
     static OUTCOMES: RefCell<Vec<Outcome>> = const { RefCell::new(Vec::new()) };
 }
 
-/// The result of a closure of a [`CrashTest`]: `()`, or a `Result` whose error fails it as a panic does.
+/// The result of a closure of a [`CrashTest`]: `()`, or a `Result` whose error fails it as a panic
+/// does.
 pub trait ClosureResult {
     /// The error as text, if there is one.
     fn error(self) -> Option<String>;
@@ -54,9 +57,10 @@ impl<E: Display> ClosureResult for Result<(), E> {
 /// Lets power fail at every step of a closure, and checks the states that this can leave: all
 /// if they are few, and otherwise the likeliest.
 ///
-/// The closures use `std::fs` or any crate. They see the real files, but all that they write stays on a simulated disk. Each runs
-/// in a process of its own, in which the test function is executed again up to this crash test. So the code before it must do the
-/// same each time, and should be quick.
+/// The closures use `std::fs` or any crate. They see the real files, but all that they write stays
+/// on a simulated disk. Each runs in a process of its own, in which the test function is executed
+/// again up to this crash test. So the code before it must do the same each time, and should be
+/// quick.
 #[must_use = "nothing is tested before `expect_ok` or `report`"]
 pub struct CrashTest<'a> {
     closures: Closures<'a>,
@@ -70,8 +74,8 @@ pub struct CrashTest<'a> {
 }
 
 impl<'a> CrashTest<'a> {
-    /// `run` changes files, and acknowledges its work with `println!`. After each power failure, `check` gets the lines that
-    /// `run` had printed by then. It fails by a panic or an error.
+    /// `run` changes files, and acknowledges its work with `println!`. After each power failure,
+    /// `check` gets the lines that `run` had printed by then. It fails by a panic or an error.
     #[track_caller]
     pub fn new<R: ClosureResult, C: ClosureResult>(
         run: impl FnOnce() -> R + 'a,
@@ -149,7 +153,8 @@ impl<'a> CrashTest<'a> {
         self
     }
 
-    /// The seed of the order of threads and of the random bytes that the closures get; 1 by default.
+    /// The seed of the order of threads and of the random bytes that the closures get; 1 by
+    /// default.
     pub const fn seed(mut self, seed: u64) -> Self {
         self.seed = seed;
         self
@@ -164,8 +169,8 @@ impl<'a> CrashTest<'a> {
     /// Makes the test, and expects that every state passes. It prints how much was covered.
     ///
     /// # Panics
-    /// If a state fails, with the explanation and the command that replays it; if the verdict is unknown; and as
-    /// [`report`](Self::report).
+    /// If a state fails, with the explanation and the command that replays it; if the verdict is
+    /// unknown; and as [`report`](Self::report).
     #[track_caller]
     pub fn expect_ok(self) {
         let report = self.report();
@@ -249,7 +254,8 @@ fn real_check(commands: &Commands, folder: &Path) -> String {
     let (variables, check): (String, _) = (variables.collect(), commands.check.as_deref());
     let check = check.expect("a crash test has a check");
     format!(
-        "The state is in {folder}. To check it on the real kernel: (cd {folder} && {variables}{check}) < {input}"
+        "The state is in {folder}. To check it on the real kernel: (cd {folder} && \
+         {variables}{check}) < {input}"
     )
 }
 

@@ -1,8 +1,8 @@
 //! Finds the cause of a failure by experiments.
 //!
 //! 1. *Which loss matters?* The losses are reduced until none can be left out.
-//! 2. *Since when?* The power failure is moved back, with the same loss, as long as the recovery fails. The step before which it
-//!    passes is the one that relies on the lost data.
+//! 2. *Since when?* The power failure is moved back, with the same loss, as long as the recovery
+//!    fails. The step before which it passes is the one that relies on the lost data.
 //! 3. *Is a sync missing?* Only if the failure goes when the disk adds that sync before that step.
 //!
 //! ```text
@@ -24,7 +24,8 @@ use crate::states::StateSequence;
 use crate::step::{DiskStep, DiskStepKind};
 use crate::subject::{Complaint, CrashPoint, StateVerdict, Subject};
 
-/// The number of steps by which the power failure is moved back one at a time, before the distance doubles.
+/// The number of steps by which the power failure is moved back one at a time, before the distance
+/// doubles.
 const SINGLE_STEPS: usize = 8;
 
 /// The cause of a failure.
@@ -109,7 +110,8 @@ fn translate(losses: &[Loss], from: &Unsynced, to: &Unsynced) -> Vec<Loss> {
     losses.iter().filter_map(translate).collect()
 }
 
-/// Whether a loss has no end within a block that the file system writes as a whole. Tearing a sector is up to the device.
+/// Whether a loss has no end within a block that the file system writes as a whole. Tearing a
+/// sector is up to the device.
 fn is_aligned(loss: &Loss, view: &Unsynced) -> bool {
     let Some(file) = view.file_of(loss) else { return true };
     let is_end = |offset: &u64| {
@@ -201,7 +203,8 @@ impl Failing<'_> {
                 }
             }
             _ if lacks_sync => Mistake::MissingSync,
-            // A later step does the work. If another file was written before, that may have been it.
+            // A later step does the work. If another file was written before, that may have been
+            // it.
             (Some(last), _) if last.is_acknowledgement() && self.losses.is_empty() => {
                 let write = acknowledged_write(steps).map(|index| &steps[index]);
                 if cure.is_some_and(|cure| write.is_none_or(|write| write.path == cure.path)) {
@@ -218,8 +221,8 @@ impl Failing<'_> {
         }
     }
 
-    /// The sync with which the subject passes. A file that was renamed needs it before that: with a later one, the same code
-    /// would fail as soon as the rename replaces something.
+    /// The sync with which the subject passes. A file that was renamed needs it before that: with a
+    /// later one, the same code would fail as soon as the rename replaces something.
     fn prove_missing_sync(&self, view: &Unsynced) -> Option<ProvedSync> {
         let last = self.point.steps.checked_sub(1).filter(|_| !self.losses.is_empty())?;
         let renames_lost_file = |step: &DiskStep| match &self.losses[..] {
@@ -268,8 +271,8 @@ impl Failing<'_> {
         later.take(4 * SINGLE_STEPS).find(|(index, _)| passes(*index)).map(|(_, step)| step)
     }
 
-    /// Whether the journal of ext4 forbids these losses: it would lose more with a lost change, or a
-    /// later sync would have committed that change. It protects no data.
+    /// Whether the journal of ext4 forbids these losses: it would lose more with a lost change, or
+    /// a later sync would have committed that change. It protects no data.
     fn is_forbidden_on_ext4(&self, view: &Unsynced) -> bool {
         let file_system = FileSystem::Ext4;
         let journaled = Unsynced { file_system, ..view.clone() };
@@ -289,7 +292,8 @@ impl Failing<'_> {
             || self.losses.iter().any(is_committed)
     }
 
-    /// Whether the same things can be lost on a file system, with a failure. It may allow other shapes of them.
+    /// Whether the same things can be lost on a file system, with a failure. It may allow other
+    /// shapes of them.
     fn fails_on(&self, file_system: FileSystem, view: &Unsynced) -> bool {
         if file_system == self.point.file_system {
             return true;

@@ -99,7 +99,8 @@ pub(crate) struct LoggedCall {
     /// It makes the call again, on another disk in the same state.
     pub repeat: Box<dyn Fn(&mut SimulatedDisk) + Send + Sync>,
     pub ended: Instant,
-    /// The number of the disk's last call after it. Those that are free have no number of their own.
+    /// The number of the disk's last call after it. Those that are free have no number of their
+    /// own.
     pub number: u64,
     /// [`Execution::bytes`] after it.
     pub bytes: u64,

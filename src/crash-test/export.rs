@@ -1,7 +1,9 @@
-//! Writes the files of a simulated disk to the real one, so that a failure can be seen without elara.
+//! Writes the files of a simulated disk to the real one, so that a failure can be seen without
+//! elara.
 //!
-//! The names come from a program that is not trusted. Each is checked to be a single component, and each file, directory and link
-//! is created under a name that is new. So nothing is ever written through a link, or outside the destination.
+//! The names come from a program that is not trusted. Each is checked to be a single component, and
+//! each file, directory and link is created under a name that is new. So nothing is ever written
+//! through a link, or outside the destination.
 
 mod real;
 mod unix;
@@ -27,12 +29,14 @@ const SYMBOLIC_LINK: u32 = 0o120_000;
 /// The most bytes that are read at once.
 const CHUNK: u64 = 1 << 20;
 
-/// The ways in which an exported folder differs from the working directory. The paths begin with that of the folder.
+/// The ways in which an exported folder differs from the working directory. The paths begin with
+/// that of the folder.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Exported {
     /// The folder with the changes outside the working directory, if there are any.
     pub outside: Option<PathBuf>,
-    /// Symbolic links to real files and directories that were too large to copy. A write through one changes the original.
+    /// Symbolic links to real files and directories that were too large to copy. A write through
+    /// one changes the original.
     pub linked: Vec<PathBuf>,
     /// FIFOs and sockets, and real files that cannot be read.
     pub omitted: Vec<PathBuf>,
@@ -74,11 +78,13 @@ pub fn has_files(disk: &mut dyn DiskDriver) -> bool {
     !Disk::new(disk, &mut Effects::default()).names("").is_ok_and(|names| names.is_empty())
 }
 
-/// Writes the working directory of a program, or the disk of any other node, into the folder `to`. `folder` is the real directory
-/// in which a command has run: its untouched files are copied too. The disk is read, so its later random numbers differ.
+/// Writes the working directory of a program, or the disk of any other node, into the folder `to`.
+/// `folder` is the real directory in which a command has run: its untouched files are copied too.
+/// The disk is read, so its later random numbers differ.
 ///
 /// # Errors
-/// If `to` exists and is not empty, if it cannot be written, or if the simulated disk cannot be read.
+/// If `to` exists and is not empty, if it cannot be written, or if the simulated disk cannot be
+/// read.
 pub fn export(disk: &mut dyn DiskDriver, folder: Option<&Path>, to: &Path) -> io::Result<Exported> {
     check_destination(to)?;
     let folder = folder.map(Path::canonicalize).transpose()?;
@@ -109,13 +115,15 @@ struct Writer<'a> {
     files: BTreeMap<u64, PathBuf>,
     /// The directories that have attributes, each after those in it.
     directories: Vec<(PathBuf, Attributes)>,
-    /// The real files and directories that show in the working directory, each with its destination.
+    /// The real files and directories that show in the working directory, each with its
+    /// destination.
     untouched: Vec<(PathBuf, PathBuf)>,
     exported: Exported,
 }
 
 impl Writer<'_> {
-    /// Fills the empty directory `to` from one of the disk, and from the real one that shows through that.
+    /// Fills the empty directory `to` from one of the disk, and from the real one that shows
+    /// through that.
     fn entries(&mut self, directory: &str, real: Option<&Path>, to: &Path) -> io::Result<()> {
         let (mut taken, mut has_outside) = (BTreeSet::new(), false);
         for name in self.disk.names(directory).map_err(io::Error::other)? {
@@ -200,7 +208,8 @@ impl Writer<'_> {
     }
 }
 
-/// The name itself. But if this system would take it for more than an entry of a directory, such as `..`, it is escaped.
+/// The name itself. But if this system would take it for more than an entry of a directory, such as
+/// `..`, it is escaped.
 fn single_name(name: &[u8]) -> PathBuf {
     let path = unix::path(name);
     let is_plain =

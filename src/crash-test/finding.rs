@@ -9,7 +9,8 @@ use crate::subject::Complaint;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Mistake {
-    /// A file or a directory was not synced before a step that relies on it. With the sync, the failure is gone.
+    /// A file or a directory was not synced before a step that relies on it. With the sync, the
+    /// failure is gone.
     MissingSync,
     /// One write has survived in part. No sync can prevent that.
     TornWrite,
@@ -23,7 +24,8 @@ pub enum Mistake {
     IgnoredError,
     /// A call has failed. That, or the subject's reaction to it, has left a bad state.
     AfterError,
-    /// Nothing was lost, and several nodes have taken part, so the disk of none of them explains it. Only scenarios have it.
+    /// Nothing was lost, and several nodes have taken part, so the disk of none of them explains
+    /// it. Only scenarios have it.
     NoLoss,
     /// Something was lost, but no single sync makes the failure go.
     Unexplained,
@@ -85,7 +87,8 @@ pub struct CrashFinding {
     /// Whether the rules of ext4 forbid the state. A try that has passed there does not show that.
     #[serde(default)]
     pub is_forbidden_on_ext4: bool,
-    /// The steps of the explanation, the lost ones, and the last few before the power failure, in order.
+    /// The steps of the explanation, the lost ones, and the last few before the power failure, in
+    /// order.
     pub steps: Vec<ShownStep>,
 }
 

@@ -1,6 +1,7 @@
 //! Runs one command to its end, on a machine of its own: a kernel, a clock and a disk.
 //!
-//! It needs no event queue, because only two things can be due: the kernel's next step, and the end of a sync.
+//! It needs no event queue, because only two things can be due: the kernel's next step, and the end
+//! of a sync.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -242,14 +243,16 @@ impl LoneMachine<'_> {
         self.marks.push(StepMark { calls, ..last });
     }
 
-    /// Only whole lines count as printed: a buffer may end in the middle of one, and no check should have to expect that.
+    /// Only whole lines count as printed: a buffer may end in the middle of one, and no check
+    /// should have to expect that.
     fn add_output(&mut self, output: &[u8], errors: &[u8]) {
         self.tail.extend(errors.iter().chain(output));
         self.tail.drain(..self.tail.len().saturating_sub(TAIL_BYTES));
         if !self.run.acknowledges {
             return;
         }
-        // The greeting of the Antithesis SDK acknowledges nothing. Its second line break may come in a step of its own.
+        // The greeting of the Antithesis SDK acknowledges nothing. Its second line break may come
+        // in a step of its own.
         if output.starts_with(GREETING.as_bytes()) || (self.is_greeting && output == b"\n") {
             self.is_greeting = !output.ends_with(b"\n\n") && output != b"\n";
             return;
@@ -263,7 +266,8 @@ impl LoneMachine<'_> {
         self.acknowledge(format!("printed `{}`", printable_line(line, SHOWN_MAX)), end);
     }
 
-    /// Of the acknowledgements between two disk operations, the first and the last are steps, and any after which time passes.
+    /// Of the acknowledgements between two disk operations, the first and the last are steps, and
+    /// any after which time passes.
     fn acknowledge(&mut self, clause: String, printed: usize) {
         let is_output = |step: &DiskStep| step.is_acknowledgement();
         let is_third = self.steps.last_chunk::<2>().is_some_and(|last| last.iter().all(is_output));

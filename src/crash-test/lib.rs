@@ -6,12 +6,13 @@
 //!      Finding <-- proof: the same with the sync added <-- the first step <-- the one loss that matters
 //! ```
 //!
-//! A [`Subject`](subject::Subject) is anything that can fail at a chosen step with chosen losses: the recording of a command, or
-//! a scenario. All else here works on that interface.
+//! A [`Subject`](subject::Subject) is anything that can fail at a chosen step with chosen losses:
+//! the recording of a command, or a scenario. All else here works on that interface.
 //!
-//! Source: Pillai et al. 2014, *All File Systems Are Not Created Equal* (ALICE), for recording once and checking many states;
-//! Gu et al. 2025, *Scalable and Accurate Application-Level Crash-Consistency Testing via Representative Testing* (Pathfinder),
-//! for trying a few of each kind of crash point first.
+//! Source: Pillai et al. 2014, *All File Systems Are Not Created Equal* (ALICE), for recording once
+//! and checking many states; Gu et al. 2025, *Scalable and Accurate Application-Level
+//! Crash-Consistency Testing via Representative Testing* (Pathfinder), for trying a few of each
+//! kind of crash point first.
 //!
 //! **This crate is internal to elara.** Any release may change it; depend on `elara` instead.
 

@@ -1,4 +1,5 @@
-//! A disk that keeps a log of its calls. Replaying a prefix of the log gives the disk of that moment, without the program.
+//! A disk that keeps a log of its calls. Replaying a prefix of the log gives the disk of that
+//! moment, without the program.
 
 mod injector;
 

@@ -35,14 +35,15 @@ use crate::subject::{Complaint, CrashPoint, StateVerdict, Subject, Tested};
 /// The time between the end of one command and the start of the next.
 const PAUSE: Duration = Duration::from_secs(10);
 
-/// The number of further steps of its kernel in which a check must end once the user wants to stop. The failures so far are still
-/// diagnosed then, so only a check that seems endless is given up.
+/// The number of further steps of its kernel in which a check must end once the user wants to stop.
+/// The failures so far are still diagnosed then, so only a check that seems endless is given up.
 const STEPS_AFTER_STOP: u32 = 1000;
 
 /// The time of a sync. Other threads run meanwhile.
 const SYNC_TIME: Duration = Duration::from_millis(1);
 
-/// The greatest number of copies of the disk from which replays start, and the least number of calls between two.
+/// The greatest number of copies of the disk from which replays start, and the least number of
+/// calls between two.
 const CHECKPOINTS_MAX: u64 = 16;
 const CHECKPOINT_CALLS_MIN: usize = 500;
 
@@ -60,7 +61,8 @@ pub struct Commands {
     pub setup: Option<String>,
     /// Power fails after each of its steps.
     pub run: String,
-    /// It passes a state by exiting with 0. Its standard input has the lines that `run` had printed.
+    /// It passes a state by exiting with 0. Its standard input has the lines that `run` had
+    /// printed.
     pub check: Option<String>,
     /// The absolute path of the real directory in which they start. They cannot change it.
     pub folder: PathBuf,
@@ -84,7 +86,8 @@ pub enum CrashFaults {
     PowerFailure,
 }
 
-/// The verdicts about all states so far. Most are met many times, and a second thread waits for the first.
+/// The verdicts about all states so far. Most are met many times, and a second thread waits for the
+/// first.
 type Verdicts = Mutex<BTreeMap<u64, Arc<OnceLock<StateVerdict>>>>;
 
 /// All but the first disk that decides a recording.
@@ -122,7 +125,8 @@ impl Origin {
     }
 }
 
-/// The recorded execution of a command. To [test](Subject::test) it, its commands must have a check.
+/// The recorded execution of a command. To [test](Subject::test) it, its commands must have a
+/// check.
 pub struct RecordedCommand<'a> {
     stop: &'a (dyn Fn() -> bool + Sync),
     origin: Origin,
@@ -248,7 +252,8 @@ impl<'a> RecordedCommand<'a> {
         }
     }
 
-    /// A file that the command has changed in memory, such as one in `/tmp`: a power failure always loses it.
+    /// A file that the command has changed in memory, such as one in `/tmp`: a power failure always
+    /// loses it.
     #[must_use]
     pub fn file_in_memory(&self) -> Option<&str> {
         self.execution.file_in_memory.as_deref()

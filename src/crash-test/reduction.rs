@@ -5,7 +5,8 @@ use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::sorted::SortedSet;
 use elara_run::minimize::minimize;
 
-/// Real servers are too slow to try more losses than these one by one, if they are on several disks.
+/// Real servers are too slow to try more losses than these one by one, if they are on several
+/// disks.
 const SERVER_LOSSES_MAX: usize = 3;
 
 /// One loss of one node.
@@ -84,7 +85,8 @@ fn remove_by<K: Ord + Copy>(
     }))
 }
 
-/// Replaces the losses of parts of the file that `partial` names by the loss of all its writes, which needs no offsets.
+/// Replaces the losses of parts of the file that `partial` names by the loss of all its writes,
+/// which needs no offsets.
 fn with_whole_file(losses: &[ListedLoss], partial: &ListedLoss) -> Vec<ListedLoss> {
     let whole = |it: &ListedLoss| {
         let loss = Loss { part: LostPart::Tail(0), ..it.loss.clone() };

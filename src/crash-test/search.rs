@@ -1,10 +1,12 @@
-//! Lets power fail at every step of a command or a scenario, checks states that it can leave, and groups the failures.
+//! Lets power fail at every step of a command or a scenario, checks states that it can leave, and
+//! groups the failures.
 //!
 //! ```text
 //!   crash points, a few of each kind first --> pool of threads: states --> tally, in order --> diagnoses --> CrashReport
 //! ```
 //!
-//! So the report does not depend on the number of threads, and a test that is stopped early has seen every kind of step.
+//! So the report does not depend on the number of threads, and a test that is stopped early has
+//! seen every kind of step.
 
 mod commands;
 mod groups;
@@ -194,7 +196,8 @@ impl<'a> Tally<'a> {
         }
     }
 
-    /// Tests the items in parallel. `test` returns how much an item covers, or `None` if it was stopped. Returns the sum.
+    /// Tests the items in parallel. `test` returns how much an item covers, or `None` if it was
+    /// stopped. Returns the sum.
     fn work<T: Sync>(
         &mut self,
         items: &[T],

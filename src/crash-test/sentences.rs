@@ -11,18 +11,19 @@ use crate::subject::Complaint;
 /// The number of losses that an explanation names.
 pub(crate) const LOSSES_MAX: usize = 3;
 
-/// The number of the last steps before a power failure that a finding lists, and the most that it lists in all.
+/// The number of the last steps before a power failure that a finding lists, and the most that it
+/// lists in all.
 const LAST_STEPS: usize = 8;
 const SHOWN_STEPS_MAX: usize = 24;
 
-const TORN_WRITE: &str = "Broken rule: a write is not atomic, and no fsync makes it so. The recovery must accept a part of \
-                          it, or it must go to a place that is not in use yet.";
+const TORN_WRITE: &str = "Broken rule: a write is not atomic, and no fsync makes it so. The \
+    recovery must accept a part of it, or it must go to a place that is not in use yet.";
 const EARLY_ACKNOWLEDGEMENT: &str = "Broken rule: acknowledge only what is done.";
 const AFTER_ERROR: &str =
     "Broken rule: the state after an error, and after its handling, must be recoverable.";
 const NOT_ATOMIC: &str = "Broken rule: the state after every step must be recoverable.";
-const FAILED_SYNC: &str = "Broken rule: a failed fsync drops the unsynced data, and a later fsync does not bring them back. \
-                           Stop, or write them again.";
+const FAILED_SYNC: &str = "Broken rule: a failed fsync drops the unsynced data, and a later fsync \
+    does not bring them back. Stop, or write them again.";
 const FAILED_DIRECTORY_SYNC: &str =
     "Broken rule: after a failed fsync of a directory, its changes are not durable.";
 const FAILED_CLOSE: &str = "Broken rule: a close can fail, as on NFS, and drop the unsynced data. \
@@ -102,7 +103,8 @@ impl Evidence<'_> {
         })
     }
 
-    /// The steps of the explanation, and the latest of those that are lost or directly before the power failure.
+    /// The steps of the explanation, and the latest of those that are lost or directly before the
+    /// power failure.
     pub fn shown_steps(&self) -> Vec<ShownStep> {
         let (named, count) = (self.named_steps(), self.steps.len());
         let losses = self.view.effective(self.losses);
@@ -144,12 +146,14 @@ impl Evidence<'_> {
         self.steps.iter().rposition(|step| step.error.is_some() && step.repeats(first))
     }
 
-    /// The steps that matter of those whose effect a loss undoes. If a sync helps, these are the ones before it.
+    /// The steps that matter of those whose effect a loss undoes. If a sync helps, these are the
+    /// ones before it.
     fn origins(&self, loss: &Loss) -> Vec<usize> {
         self.origins_before(loss, self.missing.as_ref().map_or(self.steps.len(), |it| it.before))
     }
 
-    /// The steps whose effect a loss undoes, in order; of writes, only those before the index `end`.
+    /// The steps whose effect a loss undoes, in order; of writes, only those before the index
+    /// `end`.
     fn origins_before(&self, loss: &Loss, end: usize) -> Vec<usize> {
         if let Some(change) = self.view.change_of(loss) {
             return self.steps.iter().position(|it| it.call == change.call).into_iter().collect();
@@ -280,7 +284,8 @@ impl Evidence<'_> {
                 format!("{NOT_ATOMIC} This one is not{}, and no fsync helps.", self.until())
             }
             (Mistake::MissingSync | Mistake::NoLoss | Mistake::Unexplained, _) => format!(
-                "An fsync before that {noun} does not make the failure go, so its cause is not known."
+                "An fsync before that {noun} does not make the failure go, so its cause is not \
+                 known."
             ),
         }
     }

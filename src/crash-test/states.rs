@@ -4,7 +4,8 @@
 //! or two losses. So the states form one sequence, and a test takes as much of it as it can afford:
 //!
 //! 1. no loss, each recent loss alone, and a few large ones. Every crash point gets these;
-//! 2. further single losses, pairs, and losses in several files, those of the likeliest losses first;
+//! 2. further single losses, pairs, and losses in several files, those of the likeliest losses
+//!    first;
 //! 3. random states, and all others if there are not too many.
 //!
 //! `tests/long/exploring/crash_states.rs` compares the result with brute force.
@@ -34,7 +35,8 @@ const IN_COMBINATIONS: usize = 8;
 /// The number of the unlikely losses that pairs are made of, beside all likely ones.
 const IN_PAIRS: usize = 64;
 
-/// Many lists of losses leave the same state. This many are looked at for each state that is wanted.
+/// Many lists of losses leave the same state. This many are looked at for each state that is
+/// wanted.
 const LISTS_PER_STATE: usize = 16;
 
 /// Beyond this number of choices, nobody would wait for all of them.
@@ -148,8 +150,8 @@ impl<'a> StateSequence<'a> {
     }
 }
 
-/// The combinations with at most one loss of each list. All those of the first n losses of each list
-/// come before any other.
+/// The combinations with at most one loss of each list. All those of the first n losses of each
+/// list come before any other.
 fn across(axes: Vec<Vec<Loss>>) -> Lists<'static> {
     Box::new((1..=IN_COMBINATIONS).flat_map(move |count| {
         let empty: Lists<'static> = Box::new(iter::once(Vec::new()));

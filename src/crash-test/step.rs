@@ -1,4 +1,5 @@
-//! The steps of a subject: its changes of the disk, its syncs, and its acknowledgements. Power may fail after each.
+//! The steps of a subject: its changes of the disk, its syncs, and its acknowledgements. Power may
+//! fail after each.
 
 use std::fmt;
 use std::num::NonZeroUsize;
@@ -16,15 +17,18 @@ use serde::{Deserialize, Serialize};
 pub struct DiskStep {
     /// Its kind.
     pub kind: DiskStepKind,
-    /// The file or the directory; after a rename, the old path. Empty for the root, and for an acknowledgement.
+    /// The file or the directory; after a rename, the old path. Empty for the root, and for an
+    /// acknowledgement.
     pub path: String,
     /// The second path of a rename or an exchange.
     pub new_path: Option<String>,
     /// The file that it creates, resizes, writes or syncs.
     pub inode: Option<u64>,
-    /// The bytes that it writes or syncs; see [`CallEffect::bytes`](elara_base::node::unsynced::CallEffect::bytes).
+    /// The bytes that it writes or syncs; see
+    /// [`CallEffect::bytes`](elara_base::node::unsynced::CallEffect::bytes).
     pub bytes: Range<u64>,
-    /// The number of its disk call. A background sync has that of its start, and an acknowledgement that of the last call before.
+    /// The number of its disk call. A background sync has that of its start, and an acknowledgement
+    /// that of the last call before.
     pub call: u64,
     /// The fault that has made it fail, or has cut it short.
     pub error: Option<DiskError>,
@@ -46,7 +50,8 @@ pub enum DiskStepKind {
     SyncDirectory,
     /// A file is closed. That is a step only if it fails.
     Close,
-    /// The subject prints, replies or sends. The text is a clause in the past tense: `printed "ok 7"`, "acknowledged write 7".
+    /// The subject prints, replies or sends. The text is a clause in the past tense:
+    /// `printed "ok 7"`, "acknowledged write 7".
     Acknowledge(String),
     /// A message to another node, which may rely on it as on an acknowledgement; as a clause.
     Send(String),
@@ -225,7 +230,8 @@ pub(crate) fn directory_name(path: &str) -> String {
     }
 }
 
-/// A text without the parts that change from one occurrence to the next: numbers, digests, and the ends of temporary names.
+/// A text without the parts that change from one occurrence to the next: numbers, digests, and the
+/// ends of temporary names.
 #[must_use]
 pub fn masked(text: &str) -> String {
     let mask_name = |name: &str| {
@@ -301,7 +307,10 @@ impl FromStr for InjectedError {
             let kind = InjectedErrorKind::ALL.into_iter().find(|it| it.name() == name)?;
             Some(Self { step: step.parse::<NonZeroUsize>().ok()?.get(), kind })
         });
-        error.ok_or("expected a step, from 1, and an error: `3:EIO`, `3:ENOSPC`, `3:ENOSPC-once` or `3:close`")
+        error.ok_or(
+            "expected a step, from 1, and an error: `3:EIO`, `3:ENOSPC`, `3:ENOSPC-once` \
+            or `3:close`",
+        )
     }
 }
 

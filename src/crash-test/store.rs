@@ -19,7 +19,8 @@ use model::Model;
 /// The folder of the store, in the working directory.
 const FOLDER: &str = "test-store";
 
-/// The key that the check writes. It is no part of the model, because a check may be interrupted and made again.
+/// The key that the check writes. It is no part of the model, because a check may be interrupted
+/// and made again.
 const FURTHER_KEY: &[u8] = b"written-by-the-check";
 
 /// The result of a call of a store. `?` converts any error.
@@ -31,14 +32,15 @@ pub type StoreEntries = Vec<(Vec<u8>, Vec<u8>)>;
 /// A store that [`CrashTest::of_store`] can test. Keys are ASCII, and values are any bytes.
 #[allow(clippy::missing_errors_doc, reason = "the errors are those of the store")]
 pub trait KeyValueStore: Sized {
-    /// Opens the store in `folder`, and recovers it. The folder exists; if it is empty, the store is created.
+    /// Opens the store in `folder`, and recovers it. The folder exists; if it is empty, the store
+    /// is created.
     fn open(folder: &Path) -> StoreResult<Self>;
 
     /// The value of a key.
     fn get(&mut self, key: &[u8]) -> StoreResult<Option<Vec<u8>>>;
 
-    /// Commits a batch: makes all these changes or none, and returns when they are durable. No key occurs twice, and each key
-    /// that is deleted exists.
+    /// Commits a batch: makes all these changes or none, and returns when they are durable. No key
+    /// occurs twice, and each key that is deleted exists.
     fn commit(&mut self, puts: StoreEntries, deletes: Vec<Vec<u8>>) -> StoreResult<()>;
 
     /// All keys with their values, in any order.
@@ -50,24 +52,27 @@ pub trait KeyValueStore: Sized {
     }
 }
 
-/// The batches that a store gets, and its promises. By default it gets about 100 KiB, so configure it to flush after
-/// 16 KiB or so.
+/// The batches that a store gets, and its promises. By default it gets about 100 KiB, so configure
+/// it to flush after 16 KiB or so.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StoreWorkload {
     /// The number of batches; 8 by default.
     pub batches: usize,
-    /// The number of puts and deletes in each; 4 by default. With 1, a store needs no atomic batches.
+    /// The number of puts and deletes in each; 4 by default. With 1, a store needs no atomic
+    /// batches.
     pub batch_size: usize,
     /// The number of different keys; 16 by default.
     pub keys: usize,
-    /// The size of the largest value, in bytes; at least 8, and 8,192 by default. Values cannot be compressed.
+    /// The size of the largest value, in bytes; at least 8, and 8,192 by default. Values cannot be
+    /// compressed.
     pub value_bytes_max: usize,
     /// The number of batches after which the store is closed and opened again; 5 by default.
     pub reopens_after: usize,
-    /// Whether a commit promises to be durable; true by default. If not, any number of the last batches may be lost, but each as
-    /// a whole.
+    /// Whether a commit promises to be durable; true by default. If not, any number of the last
+    /// batches may be lost, but each as a whole.
     pub is_durable: bool,
-    /// Whether power may also fail while the store is created. By default it exists, and is durable, before the first failure.
+    /// Whether power may also fail while the store is created. By default it exists, and is
+    /// durable, before the first failure.
     pub crashes_creation: bool,
     /// The seed of the batches; 1 by default.
     pub seed: u64,
@@ -89,7 +94,8 @@ impl Default for StoreWorkload {
 }
 
 impl CrashTest<'_> {
-    /// The crash test of a key-value store: its commits must be atomic, durable and in order, and it must work after a recovery.
+    /// The crash test of a key-value store: its commits must be atomic, durable and in order, and
+    /// it must work after a recovery.
     ///
     /// # Panics
     /// If a size of the workload is 0, or a batch is larger than the number of keys.
@@ -190,7 +196,8 @@ fn check_get(
     }
 }
 
-/// A log that is continued behind a torn record loses the new records only when it is read the next time.
+/// A log that is continued behind a torn record loses the new records only when it is read the next
+/// time.
 fn check_kept<S: KeyValueStore>(
     store: S,
     expected: &BTreeMap<Vec<u8>, Vec<u8>>,

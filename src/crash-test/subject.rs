@@ -54,8 +54,8 @@ pub enum StateVerdict {
     Unknown(String),
 }
 
-/// A program or a node whose steps are known, and which can lose power after any of them. All methods are pure functions of
-/// their arguments, so results do not depend on threads.
+/// A program or a node whose steps are known, and which can lose power after any of them. All
+/// methods are pure functions of their arguments, so results do not depend on threads.
 pub trait Subject: Sync {
     /// Its name in a sentence: "n1", "The program".
     fn name(&self) -> String;
@@ -79,7 +79,8 @@ pub trait Subject: Sync {
     /// Lets power fail at this point with these losses, and tests the recovery.
     fn test(&self, point: &CrashPoint, losses: &[Loss]) -> Tested;
 
-    /// Whether two complaints are about the same failure. A subject that reports only one kind of failure leaves this as it is.
+    /// Whether two complaints are about the same failure. A subject that reports only one kind of
+    /// failure leaves this as it is.
     fn is_same_failure(&self, _: &Complaint, _: &Complaint) -> bool {
         true
     }

@@ -4,13 +4,15 @@ use std::{env, thread};
 
 use elara_base::command_line::quoted;
 
-/// The name of the current test: the harness names threads after their tests. `None` in the `main` of a program.
+/// The name of the current test: the harness names threads after their tests. `None` in the `main`
+/// of a program.
 #[must_use]
 pub fn test_name() -> Option<String> {
     thread::current().name().filter(|name| *name != "main").map(str::to_owned)
 }
 
-/// The command line with which this program comes here again: to the current test alone, or into `main` with the same arguments.
+/// The command line with which this program comes here again: to the current test alone, or into
+/// `main` with the same arguments.
 #[must_use]
 pub fn command_of_this_test() -> String {
     let program = env::current_exe().expect("a running program has a path");

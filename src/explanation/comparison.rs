@@ -1,5 +1,5 @@
-//! The explanations of two compared runs. An event that happens in both is in both explanations or in
-//! neither, so that it does not look like a difference.
+//! The explanations of two compared runs. An event that happens in both is in both explanations or
+//! in neither, so that it does not look like a difference.
 
 use elara_base::primitives::sorted::SortedSet;
 use elara_base::primitives::time::Instant;
@@ -70,8 +70,8 @@ fn with_twins(
     explanation
 }
 
-/// The explanation of a run without a violation: up to the end of the operations in the explanation of the
-/// failed run, or to its own end.
+/// The explanation of a run without a violation: up to the end of the operations in the explanation
+/// of the failed run, or to its own end.
 fn without_violation(
     (scenario, run): (&Scenario, &RunReport),
     failed: Option<(&RunReport, &Explanation)>,

@@ -34,8 +34,8 @@ pub fn describe(overview: &Overview, span: &FaultSpan, end: Instant) -> String {
     describe_fault(&struck.nodes, if has_ended { span.to.since(span.from) } else { Duration::ZERO })
 }
 
-/// Whether the span of a fault is the time for which its nodes are down, if it takes any down. It may
-/// also include repeated failures, or end because another fault keeps them down.
+/// Whether the span of a fault is the time for which its nodes are down, if it takes any down. It
+/// may also include repeated failures, or end because another fault keeps them down.
 fn is_one_outage(overview: &Overview, span: &FaultSpan) -> bool {
     let stops = span.stops_nodes() || matches!(span.fault, Fault::Stop { .. } | Fault::Damage(_));
     let is_down_once = |node: &NodeId| {
@@ -46,8 +46,8 @@ fn is_one_outage(overview: &Overview, span: &FaultSpan) -> bool {
     !stops || span.nodes.iter().all(is_down_once)
 }
 
-/// The reason why a fault had no effect: a node that is down cannot crash or be paused, a machine without power cannot lose it,
-/// and a running node cannot start.
+/// The reason why a fault had no effect: a node that is down cannot crash or be paused, a machine
+/// without power cannot lose it, and a running node cannot start.
 #[must_use]
 pub fn why_no_effect(overview: &Overview, span: &FaultSpan) -> Option<&'static str> {
     // Downtimes are in the order of their ends.
@@ -58,7 +58,8 @@ pub fn why_no_effect(overview: &Overview, span: &FaultSpan) -> Option<&'static s
         next.filter(|down| down.from < span.from)
     };
     let (at, starts) = (span.from, matches!(span.fault, Fault::Restart { .. }));
-    // A restart ends a downtime at the same instant, so for a restart the end of the downtime counts as down.
+    // A restart ends a downtime at the same instant, so for a restart the end of the downtime
+    // counts as down.
     let is_down =
         |node: &NodeId| last_downtime(*node).is_some_and(|it| at < it.to || starts && at == it.to);
     match span.fault {
@@ -67,7 +68,8 @@ pub fn why_no_effect(overview: &Overview, span: &FaultSpan) -> Option<&'static s
         | Fault::Machine { effect: MachineFault::Pause | MachineFault::Freeze, .. } => {
             span.nodes.iter().all(is_down).then_some("down already")
         }
-        // It has an effect if it takes the cache of a node that has crashed, or makes an outage longer.
+        // It has an effect if it takes the cache of a node that has crashed, or makes an outage
+        // longer.
         Fault::PowerFailure(_) => {
             let has_struck = || overview.power_losses.iter().any(|it| it.index == span.index);
             (span.nodes.iter().all(is_down) && !has_struck()).then_some("down already")

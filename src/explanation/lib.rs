@@ -64,9 +64,9 @@ pub struct Explanation {
 }
 
 impl Explanation {
-    /// The explanation of the violation `found`. The run must have its trace. If clients see violations
-    /// in their answers, the explanation explains the worst of these instead, unless `found` is the end
-    /// of a program, or its own report of a bug.
+    /// The explanation of the violation `found`. The run must have its trace. If clients see
+    /// violations in their answers, the explanation explains the worst of these instead, unless
+    /// `found` is the end of a program, or its own report of a bug.
     #[must_use]
     pub fn of(scenario: &Scenario, run: &RunReport, found: &ViolationReport) -> Self {
         let record = scenario.failure.as_ref();
@@ -176,7 +176,10 @@ impl Explanation {
     pub fn remarks(&self) -> Option<String> {
         let others = count_of(self.other_faults as u64, "other fault");
         let unisolated = (self.other_faults > 0).then(|| {
-            format!("Not shown: {others}. The cause is not isolated; `shrink` finds the faults that matter")
+            format!(
+                "Not shown: {others}. The cause is not isolated; `shrink` finds the faults \
+                that matter"
+            )
         });
         let remarks = self.contradiction().into_iter().chain(unisolated);
         remarks.reduce(|one, other| format!("{one}. {other}"))

@@ -1,6 +1,7 @@
 //! Guesses which events and findings matter for a violation.
 //!
-//! All heuristics of an explanation are in this module and its children. They pick, and have no words.
+//! All heuristics of an explanation are in this module and its children. They pick, and have no
+//! words.
 //!
 //! ```text
 //!   the checker's proof -> the handlers of its operations        (operations)

@@ -34,8 +34,9 @@ pub(super) fn contacted(words: &Words<'_>, operation: &TracedOperation<'_>) -> V
     servers
 }
 
-/// The event in which a server has sent the answer to an operation: the last data that the client got, if they come from the
-/// server that it asked last. A library may talk to several servers, so `None` if there is any doubt.
+/// The event in which a server has sent the answer to an operation: the last data that the client
+/// got, if they come from the server that it asked last. A library may talk to several servers, so
+/// `None` if there is any doubt.
 #[must_use]
 pub fn sent_answer<'a>(words: &Words<'a>, operation: &TracedOperation<'_>) -> Option<&'a Event> {
     let client = words.endpoint_of(operation.begin);

@@ -1,4 +1,5 @@
-//! The steps of an explanation. A step gets its sentence when it is made, and nothing can change it.
+//! The steps of an explanation. A step gets its sentence when it is made, and nothing can change
+//! it.
 
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::time::Instant;

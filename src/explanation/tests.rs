@@ -175,8 +175,8 @@ fn a_small_quorum_is_wrong_only_if_a_checker_of_the_run_forbids_it() {
     made.scenario.checks = Checks::Also(vec!["majority-election".into()]);
     assert_eq!(
         made.explanation().step_lines()[0],
-        "1. 7 ms, violation of majority-election: n2 becomes leader of generation 2 with the votes of n2 and n3 \
-         (2 of 5: not a majority)."
+        "1. 7 ms, violation of majority-election: n2 becomes leader of generation 2 with the votes \
+         of n2 and n3 (2 of 5: not a majority)."
     );
     made.run.overview.has_broken_assumption = true;
     assert_eq!(made.explanation().first_mistake(), None);

@@ -6,8 +6,8 @@
 //!   one pattern off    until a violation is found    by one of the checkers that the scenario names
 //! ```
 //!
-//! Both sides use the same seeds and faults, so only the pattern differs. The seed with the violation is always run with every
-//! pattern on too.
+//! Both sides use the same seeds and faults, so only the pattern differs. The seed with the
+//! violation is always run with every pattern on too.
 
 use std::ops::ControlFlow::{Break, Continue};
 
@@ -93,7 +93,8 @@ pub struct AblationRow {
     pub within_seeds: u64,
     /// The runs with every pattern on.
     pub on: RunsWithPattern,
-    /// The first violation by one of these checkers with the patterns off; `None` if none was found.
+    /// The first violation by one of these checkers with the patterns off; `None` if none was
+    /// found.
     pub off_result: Option<RunWithoutPattern>,
     /// Other checkers that found violations with the patterns off.
     pub also: SortedSet<String>,
@@ -136,7 +137,8 @@ pub struct RunWithoutPattern {
     pub difference: Option<String>,
 }
 
-/// Makes the paired runs of a scenario: one row for each entry of its `ablations`, or none if it was stopped.
+/// Makes the paired runs of a scenario: one row for each entry of its `ablations`, or none if it
+/// was stopped.
 ///
 /// # Errors
 /// As [`run_on`](elara_run::run_on).

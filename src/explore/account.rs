@@ -1,7 +1,7 @@
 //! A failure in the words of its explanation.
 //!
-//! Checkers name requests and entries by their ids. Only the trace says whose write an id is, and a search keeps no traces. So
-//! the few runs that a report shows are repeated with one.
+//! Checkers name requests and entries by their ids. Only the trace says whose write an id is, and a
+//! search keeps no traces. So the few runs that a report shows are repeated with one.
 
 use elara_explanation::Explanation;
 use elara_run::options::RunOptions;
@@ -24,7 +24,8 @@ pub struct Account {
     pub message: String,
     /// The first broken rule after the name of its checker, if that is another violation.
     pub first_broken: Option<String>,
-    /// The sentences of the explanation, then the other checkers that found violations, and why the run was stopped, if it was.
+    /// The sentences of the explanation, then the other checkers that found violations, and why the
+    /// run was stopped, if it was.
     pub explanation: Vec<String>,
     /// Those among them that rest on further runs.
     pub diagnosis: Vec<String>,
@@ -64,7 +65,8 @@ impl Account {
         Self::of(&traced, explanation.as_ref())
     }
 
-    /// The account of a run with its trace and its explanation. Without an explanation, it has the checkers' own words.
+    /// The account of a run with its trace and its explanation. Without an explanation, it has the
+    /// checkers' own words.
     #[must_use]
     pub fn of(run: &RunReport, explanation: Option<&Explanation>) -> Self {
         let violations = violations_by_harm(run);
@@ -91,7 +93,8 @@ impl Account {
     }
 }
 
-/// A sentence that names the other checkers with a violation, in the order of time; `None` if there are none.
+/// A sentence that names the other checkers with a violation, in the order of time; `None` if there
+/// are none.
 #[must_use]
 pub fn also_violated(run: &RunReport, checker: &str) -> Option<String> {
     let mut others: Vec<&str> = Vec::new();

@@ -1,11 +1,12 @@
 //! Groups the failures of a sweep by their causes.
 //!
-//! A bug usually breaks a rule inside the system first. Clients notice later, differently in each run. So the cause of a
-//! failure is the first internal rule that was broken. If only clients noticed, their answers depend on chance, so all wrong
-//! answers have one cause.
+//! A bug usually breaks a rule inside the system first. Clients notice later, differently in each
+//! run. So the cause of a failure is the first internal rule that was broken. If only clients
+//! noticed, their answers depend on chance, so all wrong answers have one cause.
 //!
-//! This signature was chosen by measurement, with 78 known bugs: 30 ablations and 48 mutants, 30 seeds each. The table shows how
-//! often two failures of the same bug share a group, and how often two failures of different bugs in one system do not.
+//! This signature was chosen by measurement, with 78 known bugs: 30 ablations and 48 mutants, 30
+//! seeds each. The table shows how often two failures of the same bug share a group, and how often
+//! two failures of different bugs in one system do not.
 //!
 //! ```text
 //! signature                                      same bug together   different bugs apart
@@ -53,7 +54,8 @@ pub struct CauseReport {
     pub example: Failure,
     /// The violation of the example, in one sentence.
     pub message: String,
-    /// The first rule that the example broke, after the name of its checker, if that is another violation.
+    /// The first rule that the example broke, after the name of its checker, if that is another
+    /// violation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub first_broken: Option<String>,
     /// The explanation of the example, one sentence each; that of its reduced run, if there is one.

@@ -1,11 +1,12 @@
-//! Names the loss that a violation needs, and the sync that is missing, for programs and Rust nodes alike.
+//! Names the loss that a violation needs, and the sync that is missing, for programs and Rust nodes
+//! alike.
 //!
 //! ```text
 //!   failing run --> its losses, as lists --> the fewest that still fail --> a node that has one --> elara_crash_test::diagnosis
 //! ```
 //!
-//! No loss of the reduced list can be left out. So if several nodes must lose something, the sync of any one of them is missing.
-//! The explanation is about the one that has answered a client.
+//! No loss of the reduced list can be left out. So if several nodes must lose something, the sync
+//! of any one of them is missing. The explanation is about the one that has answered a client.
 
 pub mod crash_points;
 mod reruns;
@@ -58,7 +59,8 @@ const RESTART_DELAYS: [Duration; 3] =
 /// How many runs a diagnosis may take. The result never depends on the time that they take.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DiagnosisEffort {
-    /// So few that nobody waits for them. A long run gets no diagnosis, and no run gets places in the source.
+    /// So few that nobody waits for them. A long run gets no diagnosis, and no run gets places in
+    /// the source.
     Brief,
     /// All that are needed.
     Whole,
@@ -69,8 +71,8 @@ pub(crate) fn event_cost(system: &dyn System) -> u64 {
     if system.runs_programs() { 20 } else { 1 }
 }
 
-/// Adds [`Explanation::experiments`] to the explanation of a run of this scenario, if its violation needs a
-/// loss. Returns the finding, if a mistake was found.
+/// Adds [`Explanation::experiments`] to the explanation of a run of this scenario, if its violation
+/// needs a loss. Returns the finding, if a mistake was found.
 pub fn add_diagnosis(
     system: &dyn System,
     scenario: &Scenario,
@@ -92,7 +94,8 @@ pub fn add_diagnosis(
     };
     let expanded = expand(scenario, run);
     let scenario = Scenario { seed: run.seed, without: run.without.clone(), ..expanded };
-    // A later power failure may cause the same failure again, but the explanation is not about that one.
+    // A later power failure may cause the same failure again, but the explanation is not about that
+    // one.
     let all = &run.overview.power_losses;
     let mut lost = losses::of_run(&scenario, run);
     lost.retain(|it| {
@@ -133,7 +136,8 @@ pub fn add_diagnosis(
     let preface = if diagnosis.as_ref().is_some_and(|it| it.losses.is_empty()) {
         Some("Further runs show that it needs no loss at all if power fails earlier.")
     } else {
-        // Unless the run was shrunk, the sentences are about an earlier power failure, or a smaller loss.
+        // Unless the run was shrunk, the sentences are about an earlier power failure, or a smaller
+        // loss.
         let is_reduced = losses::of_run(&cause.scenario, &cause.run) != lost;
         (is_reduced || effort == DiagnosisEffort::Brief)
             .then_some("Further runs show the cause in its simplest form.")
@@ -192,7 +196,8 @@ impl<'a> LossCause<'a> {
         Some(Self { reruns, scenario, losses, run })
     }
 
-    /// Whether a disk has lost data that it had reported as synced. An added sync would only hide that.
+    /// Whether a disk has lost data that it had reported as synced. An added sync would only hide
+    /// that.
     pub fn has_faulty_disk(&self) -> bool {
         self.run.overview.power_losses.iter().any(|it| it.loss.was_reported_durable)
     }
@@ -232,7 +237,8 @@ impl<'a> LossCause<'a> {
         subjects.into_iter().take(count).find_map(|subject| self.diagnose_node(subject, effort))
     }
 
-    /// The subject with the steps of a node since its previous power failure. `None` if there are none, or if one has failed.
+    /// The subject with the steps of a node since its previous power failure. `None` if there are
+    /// none, or if one has failed.
     fn subject(
         &self,
         all: &[(StepMoment, DiskStep)],
@@ -271,7 +277,8 @@ impl<'a> LossCause<'a> {
             subject.mode = SubjectMode::DiagnosisAtMoment;
         }
         let mut diagnosis = diagnose(&subject, &point, &own)?;
-        // The other mistakes are concluded from the last step and the losses of one disk, which must then be all that matters.
+        // The other mistakes are concluded from the last step and the losses of one disk, which
+        // must then be all that matters.
         let is_alone = own.len() == self.losses.len() && subject.mode == SubjectMode::Diagnosis;
         let is_proven = match diagnosis.finding.mistake {
             Mistake::MissingSync => true,
@@ -295,7 +302,8 @@ impl<'a> LossCause<'a> {
         Some((diagnosis, scenario))
     }
 
-    /// The sentence about the losses, except for those of one node in one fault; `None` if there are no others.
+    /// The sentence about the losses, except for those of one node in one fault; `None` if there
+    /// are no others.
     pub fn needs(&self, except: Option<(usize, NodeId)>) -> Option<String> {
         let all = &self.run.overview.power_losses;
         let mut clauses = Vec::new();

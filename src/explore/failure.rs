@@ -54,7 +54,8 @@ pub struct Failure {
 }
 
 impl Failure {
-    /// The predicate for a number of such runs. One that only lacks its expected violation has not failed in the usual sense.
+    /// The predicate for a number of such runs. One that only lacks its expected violation has not
+    /// failed in the usual sense.
     #[must_use]
     #[doc(hidden)]
     pub fn predicate(failures: &[Self]) -> &'static str {
@@ -107,16 +108,16 @@ pub(super) fn first_broken(run: &RunReport) -> Option<&ViolationReport> {
     })
 }
 
-/// The violations that no broken assumption explains: lost writes first, then wrong answers, then the others in the order of
-/// time.
+/// The violations that no broken assumption explains: lost writes first, then wrong answers, then
+/// the others in the order of time.
 pub(super) fn violations_by_harm(run: &RunReport) -> Vec<&ViolationReport> {
     let mut violations: Vec<_> = run.conclusive_violations().collect();
     violations.sort_by_key(|violation| violation.severity().min(Severity::NoAnswer));
     violations
 }
 
-/// The scenario that replays this failing run of `scenario`, with its seed, drawn faults, ablations and failure. `None` if the
-/// run is not a failure.
+/// The scenario that replays this failing run of `scenario`, with its seed, drawn faults, ablations
+/// and failure. `None` if the run is not a failure.
 ///
 /// # Panics
 /// If the run is not one of this scenario, so that its faults cannot be drawn.
@@ -147,7 +148,8 @@ pub fn failure_scenario(scenario: &Scenario, run: &RunReport) -> Option<Scenario
     Some(Scenario { failure: Some(failure), inputs: record_inputs(run), ..explicit })
 }
 
-/// The maximal length of a file name, in bytes. File systems allow 255, and the temporary file has a longer name.
+/// The maximal length of a file name, in bytes. File systems allow 255, and the temporary file has
+/// a longer name.
 const NAME_MAX: usize = 200;
 
 /// Replaces the characters of a scenario's name that are not safe in a file name.
@@ -157,7 +159,8 @@ pub fn sanitize_file_name(scenario: &str) -> String {
     scenario.trim_start_matches('.').chars().map(sanitize).collect()
 }
 
-/// The file name of a recorded failure: scenario, seed and ablations. A long name is cut, and ends with the run's digest.
+/// The file name of a recorded failure: scenario, seed and ablations. A long name is cut, and ends
+/// with the run's digest.
 #[must_use]
 pub fn file_name(run: &RunReport) -> String {
     let off: String =

@@ -1,7 +1,7 @@
 //! Explores many runs: finds failing seeds, and shrinks failures.
 //!
-//! Each run uses one thread and is independent of the others. This module selects the runs, makes them in parallel, and combines
-//! the results in an order that does not depend on timing.
+//! Each run uses one thread and is independent of the others. This module selects the runs, makes
+//! them in parallel, and combines the results in an order that does not depend on timing.
 //!
 //! ```text
 //! seeds, shard, remembered seeds --> queue --> pool of threads --> runs, in order --> SweepReport --> merge of shards

@@ -1,7 +1,7 @@
 //! Merges the results of a sweep's shards.
 //!
-//! Counts are added up. Reports of different sweeps, or with a missing shard, are rejected: their sum would look like a valid
-//! result.
+//! Counts are added up. Reports of different sweeps, or with a missing shard, are rejected: their
+//! sum would look like a valid result.
 
 use elara_base::primitives::sorted::SortedMap;
 
@@ -22,8 +22,8 @@ pub struct ShardReport {
 /// Merges the reports of all shards. `wall_ns` is that of the slowest one.
 ///
 /// # Errors
-/// If there are no reports, if a shard is missing or given twice, or if the reports are of different sweeps. The message names
-/// the files, and says what to do.
+/// If there are no reports, if a shard is missing or given twice, or if the reports are of
+/// different sweeps. The message names the files, and says what to do.
 pub fn merge(reports: &[ShardReport]) -> Result<SweepReport, String> {
     let Some((first, others)) = reports.split_first() else {
         return Err("there is nothing to merge".into());
@@ -55,7 +55,8 @@ pub fn fingerprint_notice(reports: &[ShardReport]) -> Option<String> {
         reports[..index].iter().find_map(|earlier| {
             let names = earlier.report.fingerprint.mismatch(&later.report.fingerprint)?;
             Some(format!(
-                "the machines of {} and {} differ in {names}, so a seed may fail on only one of them",
+                "the machines of {} and {} differ in {names}, so a seed may fail on only one of \
+                 them",
                 earlier.file, later.file
             ))
         })
@@ -67,7 +68,8 @@ fn check_same_sweep(one: &ShardReport, other: &ShardReport) -> Result<(), String
     let differs = |property: &str, left: &str, right: &str| {
         let (one, other) = (&one.file, &other.file);
         Err(format!(
-            "{one} and {other} are of different sweeps: {property} {left} and {right}; merge the shards of one sweep"
+            "{one} and {other} are of different sweeps: {property} {left} and {right}; merge the \
+             shards of one sweep"
         ))
     };
     if a.elara != b.elara {
@@ -103,7 +105,8 @@ fn check_all_shards(reports: &[ShardReport]) -> Result<(), String> {
             let first = &reports[0].file;
             let other = shard.of;
             return Err(format!(
-                "{first} is one of {count} shards, {file} is one of {other}; merge the shards of one sweep"
+                "{first} is one of {count} shards, {file} is one of {other}; merge the shards of \
+                 one sweep"
             ));
         }
         if let Some(other) = shards.insert(shard.index, part) {

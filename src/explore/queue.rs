@@ -32,7 +32,8 @@ impl SeedQueue {
         Self { seeds, shard, remembered }
     }
 
-    /// The number of positions. A remembered seed that is also in the range has two, and runs only at the first.
+    /// The number of positions. A remembered seed that is also in the range has two, and runs only
+    /// at the first.
     pub fn positions(&self) -> u64 {
         self.remembered.len() as u64 + self.seeds_in_shard()
     }

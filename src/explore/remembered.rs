@@ -1,7 +1,7 @@
 //! Failed seeds, one per line in a file beside the scenario. Sweeps run them first.
 //!
-//! Commit the file, like a regression test: if a fixed bug returns, the next sweep finds it within seconds. The file is sorted,
-//! and a seed that no longer fails stays until you remove it.
+//! Commit the file, like a regression test: if a fixed bug returns, the next sweep finds it within
+//! seconds. The file is sorted, and a seed that no longer fails stays until you remove it.
 
 use elara_base::system::inputs::Fingerprint;
 use serde::{Deserialize, Serialize};

@@ -1,7 +1,7 @@
 //! The seeds of a sweep, and their division into shards.
 //!
-//! Each of N shards takes every N-th seed. So all shards take equally long, and sweeps that stop early have all covered the
-//! beginning of the range.
+//! Each of N shards takes every N-th seed. So all shards take equally long, and sweeps that stop
+//! early have all covered the beginning of the range.
 
 use std::fmt;
 
@@ -40,7 +40,8 @@ impl fmt::Display for Seeds {
 }
 
 impl Seeds {
-    /// Parses a number of seeds (starting at 1), or a range in Rust's notation: `A..B` without `B`, `A..=B` with it.
+    /// Parses a number of seeds (starting at 1), or a range in Rust's notation: `A..B` without `B`,
+    /// `A..=B` with it.
     ///
     /// # Errors
     /// If it is neither, if the range is empty, or if it has more than [`SEEDS_MAX`] seeds.

@@ -1,5 +1,5 @@
-//! Shrinks a failing run to its cause: the shortest scenario, with as little randomness as possible, in which the same
-//! checker still finds a violation.
+//! Shrinks a failing run to its cause: the shortest scenario, with as little randomness as
+//! possible, in which the same checker still finds a violation.
 //!
 //! ```text
 //!   failing run -> cut after the violation -> made explicit: every fault, every operation
@@ -13,19 +13,23 @@
 //!       fix lost data, lost messages and targets, round times, remove faults and operations once more -> record, explanation
 //! ```
 //!
-//! All simplifications work the same way: make a simpler candidate, run it, and keep it if the same checker finds a violation
-//! that no broken assumption explains. A candidate need not resemble the original run: without one write, other messages are
-//! lost, elections may end differently, and the violation may have other details.
+//! All simplifications work the same way: make a simpler candidate, run it, and keep it if the same
+//! checker finds a violation that no broken assumption explains. A candidate need not resemble the
+//! original run: without one write, other messages are lost, elections may end differently, and the
+//! violation may have other details.
 //!
-//! The order makes the search fast. First the run is cut after the violation, so that most candidates take milliseconds. Large
-//! pieces are removed before small ones. Randomness is removed early, because a failure that does not depend on chance survives
-//! the later cuts. The first and the last cuts are also tried with other seeds: a cut that moves an election by a millisecond
+//! The order makes the search fast. First the run is cut after the violation, so that most
+//! candidates take milliseconds. Large pieces are removed before small ones. Randomness is removed
+//! early, because a failure that does not depend on chance survives the later cuts. The first and
+//! the last cuts are also tried with other seeds: a cut that moves an election by a millisecond
 //! often hides the failure only by chance.
 //!
-//! Runs of real programs may take seconds. They begin with the few, bold candidates of `slow`. Those of real servers end there.
+//! Runs of real programs may take seconds. They begin with the few, bold candidates of `slow`.
+//! Those of real servers end there.
 //!
-//! Source: Zeller and Hildebrandt 2002, *Simplifying and Isolating Failure-Inducing Input*; `MacIver` and Donaldson 2020,
-//! *Test-Case Reduction via Test-Case Generation*, for repeating all passes until nothing changes.
+//! Source: Zeller and Hildebrandt 2002, *Simplifying and Isolating Failure-Inducing Input*;
+//! `MacIver` and Donaldson 2020, *Test-Case Reduction via Test-Case Generation*, for repeating all
+//! passes until nothing changes.
 
 mod error;
 pub(crate) mod explicit;
@@ -70,13 +74,14 @@ use crate::variations::failure_rate;
 /// The default limit of runs.
 pub const RUNS_MAX_DEFAULT: u64 = 20_000;
 
-/// Returns whether this checker finds a violation when another program runs this scenario, or why that program cannot run it.
+/// Returns whether this checker finds a violation when another program runs this scenario, or why
+/// that program cannot run it.
 pub type OtherProgram<'a> = dyn Fn(&Scenario, &str) -> Result<bool, String> + Sync + 'a;
 
 /// The options of shrinking.
 pub struct ShrinkOptions<'a> {
-    /// The checker that must find a violation. `None`: the one of the recorded failure, or else the one whose violation harms
-    /// clients most.
+    /// The checker that must find a violation. `None`: the one of the recorded failure, or else the
+    /// one whose violation harms clients most.
     pub checker: Option<String>,
     /// The maximal number of runs.
     pub runs_max: u64,
@@ -124,14 +129,16 @@ pub struct ShrinkProgress<'a> {
 /// A shrunk failure.
 #[derive(Clone, Debug)]
 pub struct Shrunk {
-    /// The record: an explicit scenario with the failure, and with the explanation's summary as `about`.
+    /// The record: an explicit scenario with the failure, and with the explanation's summary as
+    /// `about`.
     pub scenario: Scenario,
     /// Its run.
     pub report: RunReport,
     /// The explanation of the run.
     #[doc(hidden)]
     pub explanation: Explanation,
-    /// The mistake behind the loss of data that the violation needs, if it needs one. The explanation has its sentences.
+    /// The mistake behind the loss of data that the violation needs, if it needs one. The
+    /// explanation has its sentences.
     #[doc(hidden)]
     pub finding: Option<CrashFinding>,
     /// The seed of the original run. The shrunk run may have another.
@@ -150,7 +157,8 @@ pub struct Shrunk {
     pub runs: u64,
     /// Whether nothing more can be removed. If not, the budget ran out.
     pub complete: bool,
-    /// A file name for the record: the scenario, the seed and the ablations of the original run, and the checker.
+    /// A file name for the record: the scenario, the seed and the ablations of the original run,
+    /// and the checker.
     pub file_name: String,
 }
 
@@ -165,8 +173,9 @@ impl Shrunk {
 /// Shrinks a failing run of this scenario, with its seed and its ablations.
 ///
 /// # Errors
-/// If the scenario cannot be run, here or in the other program; if the run does not fail, or fails in the other program too; if
-/// the nodes are not deterministic; or if it is stopped before the failure is reproduced.
+/// If the scenario cannot be run, here or in the other program; if the run does not fail, or fails
+/// in the other program too; if the nodes are not deterministic; or if it is stopped before the
+/// failure is reproduced.
 pub fn shrink(
     system: &dyn System,
     scenario: &Scenario,
@@ -297,7 +306,8 @@ impl Shrinker<'_> {
         self.report().overview.scenario_time(Instant::from_nanos(self.violation().at_ns))
     }
 
-    /// Tries each edit in order, and keeps those with which the scenario still fails. Returns whether it kept any.
+    /// Tries each edit in order, and keeps those with which the scenario still fails. Returns
+    /// whether it kept any.
     #[expect(clippy::needless_pass_by_value, reason = "each caller makes its list for this call")]
     fn apply_all(&mut self, edits: Vec<ScenarioEdit>) -> bool {
         let mut next = 0;
@@ -315,7 +325,8 @@ impl Shrinker<'_> {
         self.keep_first([all]) || self.apply_all(edits)
     }
 
-    /// Keeps the first of these scenarios that still fails, unless the best one comes before. Returns whether there is one.
+    /// Keeps the first of these scenarios that still fails, unless the best one comes before.
+    /// Returns whether there is one.
     fn keep_first(&mut self, candidates: impl IntoIterator<Item = Scenario>) -> bool {
         let mut distinct = Vec::new();
         for candidate in candidates.into_iter().take_while(|it| it != self.best()) {
@@ -331,8 +342,8 @@ impl Shrinker<'_> {
         self.first_failing(edits.len(), &|scenario, index| edits[index](scenario)).is_some()
     }
 
-    /// Removes as many of `len` items as possible. `keep` reduces a scenario to the given indices. Returns whether it removed
-    /// any.
+    /// Removes as many of `len` items as possible. `keep` reduces a scenario to the given indices.
+    /// Returns whether it removed any.
     fn minimize(&mut self, len: usize, keep: impl Fn(&mut Scenario, &[usize]) + Sync) -> bool {
         let kept = minimize::minimize(len, &mut |count, list| {
             self.first_failing(count, &|scenario, index| {
@@ -344,7 +355,8 @@ impl Shrinker<'_> {
         kept.len() < len
     }
 
-    /// Makes the first failing candidate the new best, and returns its index. Each candidate is tried with `self.seeds` seeds.
+    /// Makes the first failing candidate the new best, and returns its index. Each candidate is
+    /// tried with `self.seeds` seeds.
     fn first_failing(
         &mut self,
         count: usize,

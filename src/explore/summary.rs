@@ -1,7 +1,7 @@
 //! The result of a sweep, and the JSON document of `elara sweep` and `elara merge`.
 //!
-//! Merging the documents of all shards gives the same document as a sweep without shards, so nothing in it depends on the order
-//! of the runs.
+//! Merging the documents of all shards gives the same document as a sweep without shards, so
+//! nothing in it depends on the order of the runs.
 
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_base::system::inputs::Fingerprint;
@@ -93,7 +93,8 @@ pub struct SweepReport {
     pub wall_ns: u64,
     /// The number of runs with each kind of fault.
     pub faults: SortedMap<String, u64>,
-    /// The number of runs in which the nemesis held back each kind of fault, to keep the system's assumptions.
+    /// The number of runs in which the nemesis held back each kind of fault, to keep the system's
+    /// assumptions.
     pub held_back: SortedMap<String, u64>,
     /// All that the system has been through.
     #[serde(default)]
@@ -161,7 +162,8 @@ pub struct RememberedRuns {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub struct CheckerRuns {
-    /// Whether the system declares the property. Most other checkers are about other kinds of systems.
+    /// Whether the system declares the property. Most other checkers are about other kinds of
+    /// systems.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_declared: bool,
     /// The number of runs in which its property held.
@@ -387,7 +389,8 @@ mod tests {
         assert_eq!(forward, backward);
         assert_eq!(forward.unknown_because.len(), REASONS_MAX);
         assert!(forward.unknown_because_cut);
-        // Each reason occurs 6 or 7 times in 1,000 seeds, including those that came when the list was full.
+        // Each reason occurs 6 or 7 times in 1,000 seeds, including those that came when the list
+        // was full.
         assert!(forward.unknown_because.values().all(|reason| reason.runs >= 6));
     }
 

@@ -1,10 +1,12 @@
 //! Runs a scenario with many seeds, on all cores.
 //!
-//! The result does not depend on the number of threads: runs are evaluated in the order of the queue, and an early end (time
-//! limit, interruption, enough failures) cuts that order at one point.
+//! The result does not depend on the number of threads: runs are evaluated in the order of the
+//! queue, and an early end (time limit, interruption, enough failures) cuts that order at one
+//! point.
 //!
-//! About one seed in twenty is run twice, to check that runs are deterministic. The choice depends on the seed only, so every
-//! shard and every repetition chooses the same seeds. At the end, the example of each cause is run again for its explanation.
+//! About one seed in twenty is run twice, to check that runs are deterministic. The choice depends
+//! on the seed only, so every shard and every repetition chooses the same seeds. At the end, the
+//! example of each cause is run again for its explanation.
 
 use std::num::NonZeroU64;
 use std::ops::ControlFlow;
@@ -49,9 +51,11 @@ pub struct SweepOptions {
     pub failures_max: Option<NonZeroU64>,
     /// Seeds to run first, in the range or not.
     pub remembered: SortedSet<u64>,
-    /// The command that runs the scenario. ` --seed N` is added for each failure. Empty if there is none.
+    /// The command that runs the scenario. ` --seed N` is added for each failure. Empty if there is
+    /// none.
     pub command: String,
-    /// Whether the first seed of the range is run twice too, so that even a short sweep checks determinism.
+    /// Whether the first seed of the range is run twice too, so that even a short sweep checks
+    /// determinism.
     #[doc(hidden)]
     pub repeats_first: bool,
     /// Whether the first failures of each cause are rerun with fewer faults, to explain them and to
@@ -61,10 +65,12 @@ pub struct SweepOptions {
 
 /// Callbacks during a sweep.
 pub struct SweepObserver<'a> {
-    /// Called before and during each run, on the thread of that run. Returns the reason to stop, if there is one, and from then
-    /// on always returns one. A run that is under way is stopped, and counts only if it has found a violation.
+    /// Called before and during each run, on the thread of that run. Returns the reason to stop, if
+    /// there is one, and from then on always returns one. A run that is under way is stopped, and
+    /// counts only if it has found a violation.
     pub stop: &'a (dyn Fn() -> Option<Stopped> + Sync),
-    /// Called after each run, in the order of the queue, on the thread that called [`sweep_with_observer`].
+    /// Called after each run, in the order of the queue, on the thread that called
+    /// [`sweep_with_observer`].
     pub ended: &'a mut dyn FnMut(EndedRun<'_>),
 }
 

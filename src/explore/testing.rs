@@ -193,8 +193,8 @@ pub fn chosen_seed() -> Option<u64> {
 /// Replays a recorded failure on the system in which it was found.
 ///
 /// # Panics
-/// If the file has no recorded failure, or if the run differs from it. The message says whether the nodes are not deterministic
-/// or the code has changed.
+/// If the file has no recorded failure, or if the run differs from it. The message says whether the
+/// nodes are not deterministic or the code has changed.
 #[must_use]
 #[track_caller]
 pub fn replay_on(system: &dyn System, file: &str) -> RunReport {

@@ -19,7 +19,8 @@ pub(super) fn is_opaque_transfer(event: &HistoryEvent) -> bool {
         && !matches!(event.operation.value.elements(), [_, _, Value::Int(_)])
 }
 
-/// Whether a search for an order is likely to end: each transfer of unknown outcome doubles the states that it must try.
+/// Whether a search for an order is likely to end: each transfer of unknown outcome doubles the
+/// states that it must try.
 pub(super) fn is_searchable(history: &[HistoryEvent]) -> bool {
     let count = |phase| history.iter().filter(|it| it.phase == phase && is_transfer(it)).count();
     count(Phase::Invoke) - count(Phase::Ok) - count(Phase::Fail) <= UNKNOWN_TRANSFERS_MAX
@@ -43,7 +44,13 @@ pub(super) fn left_open(
         );
     } else if early > 0 && !matches!(initial, Some(Value::List(_))) {
         let transfers = count_of(early, "transfer");
-        open.insert(0, format!("{transfers} before the first read; `--initial [[ACCOUNT,BALANCE],...]` gives the balances"));
+        open.insert(
+            0,
+            format!(
+                "{transfers} before the first read; `--initial \
+            [[ACCOUNT,BALANCE],...]` gives the balances"
+            ),
+        );
     }
     open
 }

@@ -48,7 +48,8 @@ impl Recording {
         }
     }
 
-    /// Pairs invocations with completions. Each line has the process, the phase, the operation and its result.
+    /// Pairs invocations with completions. Each line has the process, the phase, the operation and
+    /// its result.
     fn pair_up(
         &self,
         lines: impl Iterator<Item = (u64, Phase, String, Option<String>)>,

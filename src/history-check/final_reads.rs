@@ -16,8 +16,8 @@ pub(crate) fn observes(event: &HistoryEvent) -> bool {
 
 impl Recording {
     /// The rule of the run that has written the history. In another tool's history the final reads
-    /// are marked. Without marks it is the answered read that began last, as in Jepsen's `set-full`:
-    /// any other may come from a node that is still catching up.
+    /// are marked. Without marks it is the answered read that began last, as in Jepsen's
+    /// `set-full`: any other may come from a node that is still catching up.
     pub(crate) fn patience(&self, history: &[HistoryEvent], level: &Level) -> Patience {
         if let Some(settling) = &self.remarks.settling {
             return Patience::stated(settling.clone());

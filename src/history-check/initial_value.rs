@@ -1,7 +1,7 @@
 //! Histories whose objects do not start with the model's initial value.
 //!
-//! A search simply starts from the given value. Checkers that look up the writer of each value treat reads of the initial value
-//! as reads of nil, so no operation may write it.
+//! A search simply starts from the given value. Checkers that look up the writer of each value
+//! treat reads of the initial value as reads of nil, so no operation may write it.
 
 use std::borrow::Cow;
 
@@ -13,7 +13,8 @@ use crate::recorded::RecordedError;
 use crate::{Events, Level, Recording};
 
 impl Recording {
-    /// For levels that look up the writer of each value: replaces the initial value by nil in all reads.
+    /// For levels that look up the writer of each value: replaces the initial value by nil in all
+    /// reads.
     pub(super) fn initial_as_nil<'a>(
         &self,
         history: &'a [HistoryEvent],
@@ -60,8 +61,8 @@ impl Recording {
 
     fn initial_written_error(&self, position: usize, initial: &Value) -> RecordedError {
         let message = format!(
-            "{initial} is written here, but it is also the initial value; write other values, or check the history with \
-             `--consistency linearizable`"
+            "{initial} is written here, but it is also the initial value; write other values, or \
+             check the history with `--consistency linearizable`"
         );
         self.error_at(self.origins[position].line, message)
     }
@@ -70,7 +71,8 @@ impl Recording {
         RecordedError { file: self.file.clone(), line, message }
     }
 
-    /// The apparent initial value: the first value that was read; for transactions, the first that was read and never written.
+    /// The apparent initial value: the first value that was read; for transactions, the first that
+    /// was read and never written.
     pub(super) fn apparent_initial(&self, level: &Level) -> Option<Value> {
         match &self.events {
             Events::Operations(history) => {

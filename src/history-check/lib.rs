@@ -5,7 +5,8 @@
 //!         entries              events for the model      verdict      plain data
 //! ```
 //!
-//! Reading is separate from checking, so a check that runs out of budget can be repeated without reading the file again.
+//! Reading is separate from checking, so a check that runs out of budget can be repeated without
+//! reading the file again.
 //!
 //! **This crate is internal to elara.** Any release may change it; depend on `elara` instead.
 
@@ -44,7 +45,8 @@ use crate::recorded::{Marks, RecordedError};
 use crate::remarks::Remarks;
 pub use crate::remarks::remarks_of;
 
-/// The result of a check, and the JSON document of `elara check --format json`: same fields, names and order.
+/// The result of a check, and the JSON document of `elara check --format json`: same fields, names
+/// and order.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct CheckReport {
@@ -66,12 +68,14 @@ pub struct CheckReport {
     pub anomalies: Vec<AnomalyReport>,
     /// Reasons why the verdict is unknown.
     pub unknown_because: Vec<String>,
-    /// The operations that the verdict says nothing about, and the properties that one might expect it to cover.
+    /// The operations that the verdict says nothing about, and the properties that one might expect
+    /// it to cover.
     pub not_checked: Vec<String>,
     /// Whether the search ran out of its budget, so a larger one may decide.
     #[serde(skip)]
     pub spent: bool,
-    /// How long the check took, in nanoseconds. Filled in by the command line; the only field that differs between equal checks.
+    /// How long the check took, in nanoseconds. Filled in by the command line; the only field that
+    /// differs between equal checks.
     pub wall_ns: u64,
 }
 
@@ -103,7 +107,8 @@ pub struct AnomalyReport {
     pub name: String,
     /// The problem, in a sentence.
     pub message: String,
-    /// The indices of the entries that show it: invocations of operations, completions of transactions.
+    /// The indices of the entries that show it: invocations of operations, completions of
+    /// transactions.
     pub operations: Vec<u64>,
     /// The evidence, in order.
     pub evidence: Vec<String>,
@@ -139,7 +144,8 @@ struct Origin {
 }
 
 impl Origin {
-    /// The position of the invocation of an event's operation: the reader made it the number of the request.
+    /// The position of the invocation of an event's operation: the reader made it the number of the
+    /// request.
     const fn invocation(event: &HistoryEvent) -> usize {
         event.request.sequence as usize
     }
@@ -152,7 +158,8 @@ pub struct Recording {
     model: Workload,
     events: Events,
     origins: Vec<Origin>,
-    /// The remarks of the history. Its level and its initial value are kept only if it names this model.
+    /// The remarks of the history. Its level and its initial value are kept only if it names this
+    /// model.
     remarks: Remarks,
     /// The function of each operation that is not in `events`.
     left_out: Vec<Arc<str>>,
@@ -223,7 +230,8 @@ impl Recording {
                 .is_some_and(is_ok)
         {
             hints.push(format!(
-                "if each object has the initial value {initial}, the history is correct: say `--initial {initial}`"
+                "if each object has the initial value {initial}, the history is correct: say \
+                 `--initial {initial}`"
             ));
         }
         if matches!(&self.events, Events::Operations(history) if history.iter().any(operations::is_nil_read))
@@ -232,8 +240,8 @@ impl Recording {
                 .is_some_and(|report| report.anomalies.is_empty() && !report.spent)
         {
             hints.push(
-                "Knossos takes a read of nil as \"not known\", and then there is no violation: say `--ignore-nil-reads` if your \
-                 client records such reads"
+                "Knossos takes a read of nil as \"not known\", and then there is no violation: say \
+                 `--ignore-nil-reads` if your client records such reads"
                     .to_owned(),
             );
         }
@@ -242,7 +250,8 @@ impl Recording {
             && retry(&constant_total(), assumed).is_some_and(is_ok)
         {
             hints.push(format!(
-                "all reads have the same total, which is what Jepsen's bank checks: for that say `--consistency {TOTAL}`",
+                "all reads have the same total, which is what Jepsen's bank checks: for that say \
+                 `--consistency {TOTAL}`",
             ));
         }
         hints

@@ -5,8 +5,8 @@
 //! | `send` | `[[:send key event]]`, then `[[:send key [offset event]]]` | `[key, event]`, then `[key, offset]` |
 //! | `poll` | `[[:poll]]`, then `[[:poll {key [[offset event] ...]}]]` | `[key, offset]`, then `[key, [[offset, event], ...]]` |
 //!
-//! Operations on several logs have no key, and the values of [`logs`]. Jepsen does not record from which offsets its consumers
-//! poll; [`with_offsets`] adds them.
+//! Operations on several logs have no key, and the values of [`logs`]. Jepsen does not record from
+//! which offsets its consumers poll; [`with_offsets`] adds them.
 
 use elara_base::history::{HistoryEvent, Operation, Phase, Value, functions, logs};
 use elara_base::primitives::ids::RequestId;
@@ -68,7 +68,8 @@ pub(super) fn key_and_value(
     })
 }
 
-/// The key and the value of an operation on several logs, if each pair is `[key, value]` with a value that fits.
+/// The key and the value of an operation on several logs, if each pair is `[key, value]` with a
+/// value that fits.
 fn of_logs(pairs: &[Value], fits: fn(&Value) -> bool) -> Option<(Value, Value)> {
     let pairs = pairs.iter().map(|pair| match pair.elements() {
         [key, value] if fits(value) => Some(Value::list([map_key(key), value.clone()])),
@@ -88,8 +89,8 @@ fn is_events(value: &Value) -> bool {
     }
 }
 
-/// Whether an event is the answer to a poll, without its events. Maelstrom's `history.edn` has its final polls like this, though
-/// they returned events.
+/// Whether an event is the answer to a poll, without its events. Maelstrom's `history.edn` has its
+/// final polls like this, though they returned events.
 fn lacks_result(event: &HistoryEvent) -> bool {
     event.phase == Phase::Ok
         && event.operation == Operation::new(functions::POLL, Value::Nil, Value::Nil)
@@ -97,8 +98,9 @@ fn lacks_result(event: &HistoryEvent) -> bool {
 
 /// The history with the offsets of Jepsen's polls in their invocations, as far as they are known.
 ///
-/// A consumer continues after the last event that it got. Its offsets are not known after an assignment that does not seek to the
-/// beginning, or after a poll that did not end ok. With a subscription they are never known: the system may move them.
+/// A consumer continues after the last event that it got. Its offsets are not known after an
+/// assignment that does not seek to the beginning, or after a poll that did not end ok. With a
+/// subscription they are never known: the system may move them.
 pub(super) fn with_offsets(history: &[HistoryEvent], origins: &[Origin]) -> Vec<HistoryEvent> {
     let mut completed = history.to_vec();
     // `None` for a subscriber.
@@ -152,8 +154,8 @@ pub(super) fn unpolled_events(history: &[HistoryEvent]) -> u64 {
     answers(functions::SEND).filter(|send| !is_polled(send)).count() as u64
 }
 
-/// The last poll, if its consumer has sought to the beginning and nothing was sent since. That is how Jepsen ends a test, after
-/// the system had time to recover.
+/// The last poll, if its consumer has sought to the beginning and nothing was sent since. That is
+/// how Jepsen ends a test, after the system had time to recover.
 pub(super) fn final_poll(history: &[HistoryEvent], origins: &[Origin]) -> Option<RequestId> {
     let is_poll = |event: &&HistoryEvent| event.operation.function == functions::POLL;
     let last = history.iter().rev().filter(is_poll).find(|event| event.phase == Phase::Ok)?;

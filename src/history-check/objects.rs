@@ -1,4 +1,5 @@
-//! Converts recorded entries to operations of sequential objects: checks the function, the key and the types of the values.
+//! Converts recorded entries to operations of sequential objects: checks the function, the key and
+//! the types of the values.
 
 use elara_base::history::{
     EndedBy, Function, FunctionName, HistoryEvent, Lateness, Operation, Phase, Value, ValueShape,
@@ -19,7 +20,8 @@ pub(super) struct Operations<'a> {
     objects: Objects,
     /// The line that decided whether there are many objects; 0 if an option did.
     decided_on_line: u64,
-    /// Operations in flight, each with its position and its prefilled result: see [`Self::parse_invocation`].
+    /// Operations in flight, each with its position and its prefilled result: see
+    /// [`Self::parse_invocation`].
     in_flight: SortedMap<u64, (usize, Operation, Value)>,
     at: Instant,
     pub history: Vec<HistoryEvent>,
@@ -66,7 +68,8 @@ impl<'a> Operations<'a> {
         Ok(())
     }
 
-    /// Returns the operation, and its result or nil: some tools write a read's result into its invocation afterwards.
+    /// Returns the operation, and its result or nil: some tools write a read's result into its
+    /// invocation afterwards.
     fn parse_invocation(&mut self, entry: &HistoryEntry) -> Result<(Operation, Value), String> {
         let function = FunctionName::from(self.function(entry)?);
         if self.is_about_logs() {
@@ -75,7 +78,8 @@ impl<'a> Operations<'a> {
         }
         let &Function { argument: shape, result: result_shape, import, .. } = function.definition();
         if self.objects == Objects::Guess {
-            // `[key, [from, to]]` could also be a compare-and-swap from `key` to a list, but that is rare.
+            // `[key, [from, to]]` could also be a compare-and-swap from `key` to a list, but that
+            // is rare.
             let has_key = matches!(&entry.value, Value::List(pair) if pair.len() == 2
                 && shape.fits(&pair[1]));
             self.objects = if has_key { Objects::Many } else { Objects::One };
@@ -92,8 +96,8 @@ impl<'a> Operations<'a> {
         let is_pair = matches!(&value, Value::List(pair) if pair.len() == 2);
         if is_pair && self.decided_on_line > 0 {
             return Err(format!(
-                "`{function}` is invoked with {value}; if that is a key, say `--objects many`, and if it is the answer, say \
-                 `--objects one`"
+                "`{function}` is invoked with {value}; if that is a key, say `--objects many`, and \
+                 if it is the answer, say `--objects one`"
             ));
         }
         let operation = Operation { function, key, value: Value::Nil };
@@ -115,7 +119,8 @@ impl<'a> Operations<'a> {
         };
         if key != invoked.key {
             return Err(format!(
-                "`{}` was invoked on key {} and is answered on key {key}; an answer names the same key",
+                "`{}` was invoked on key {} and is answered on key {key}; an answer names the same \
+                 key",
                 invoked.function, invoked.key
             ));
         }
@@ -125,7 +130,8 @@ impl<'a> Operations<'a> {
         }
         if *prefilled != Value::Nil && *prefilled != value {
             return Err(format!(
-                "`{}` was invoked with {prefilled} and is answered with {value}; expected nil in the invocation, or the answer",
+                "`{}` was invoked with {prefilled} and is answered with {value}; expected nil in \
+                 the invocation, or the answer",
                 invoked.function
             ));
         }
@@ -200,7 +206,8 @@ impl<'a> Operations<'a> {
             }
             (_, line) if line == entry.line => ", or [key, value] with several objects".into(),
             (_, line) => format!(
-                " without a key as on line {line}; if there are several objects, say `--objects many`"
+                " without a key as on line {line}; if there are several objects, say `--objects \
+                 many`"
             ),
         }
     }

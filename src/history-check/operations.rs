@@ -100,7 +100,8 @@ impl Recording {
             Some(position) if level.is_search() => Err(self.error_at(
                 self.origins[position].line,
                 format!(
-                    "`transfer` is invoked with {}; expected a map of `from`, `to` and `amount`, or say `--consistency {TOTAL}`",
+                    "`transfer` is invoked with {}; expected a map of `from`, `to` and `amount`, \
+                     or say `--consistency {TOTAL}`",
                     history[position].operation.value,
                 ),
             )),
@@ -289,8 +290,8 @@ pub(super) fn by_function<'a>(functions: impl Iterator<Item = &'a str>) -> Vec<S
         .collect()
 }
 
-/// If a history of several keys fails, checks each key alone, and counts those that fail. Returns the verdicts on the key that
-/// fails first.
+/// If a history of several keys fails, checks each key alone, and counts those that fail. Returns
+/// the verdicts on the key that fails first.
 fn first_key(
     report: &mut CheckReport,
     history: &[HistoryEvent],

@@ -21,17 +21,20 @@ use crate::{
 pub enum History {
     /// It can be checked.
     Recording(Box<Recording>),
-    /// It is from a run, and reading it gave the result: no model fits its system, or an answer has the wrong form.
+    /// It is from a run, and reading it gave the result: no model fits its system, or an answer has
+    /// the wrong form.
     Decided(Box<CheckReport>),
 }
 
 /// The number of entries from which the model is guessed.
 const GUESSED_FROM: usize = 10_000;
 
-/// Reads a history for a model. Without one, it takes the model that the history names, or the one that fits its functions.
+/// Reads a history for a model. Without one, it takes the model that the history names, or the one
+/// that fits its functions.
 ///
 /// # Errors
-/// The input is not a history, or not one of this model: see [`Reader`]. No model is given, and several fit or none.
+/// The input is not a history, or not one of this model: see [`Reader`]. No model is given, and
+/// several fit or none.
 pub fn read(
     file: &str,
     input: impl Read,
@@ -63,7 +66,8 @@ pub fn read(
     while let Some(entry) = entries.next().transpose()? {
         invocations += u64::from(entry.phase == Phase::Invoke);
         let HistoryEntry { index, line, marks, ref function, .. } = entry;
-        // The checker of the run has skipped them too. In any other history they show that the model is wrong.
+        // The checker of the run has skipped them too. In any other history they show that the
+        // model is wrong.
         if (is_declared || **function == *functions::RECONFIGURE)
             && models::function(&model, function).is_none()
         {
@@ -99,7 +103,8 @@ pub fn read(
 }
 
 fn without_model() -> CheckReport {
-    let reason = "no model checks what this system promises: the checkers of its run need more than the history";
+    let reason = "no model checks what this system promises: the checkers of its run need more \
+        than the history";
     CheckReport {
         model: "no model".to_owned(),
         consistency: "no level".to_owned(),
@@ -109,7 +114,8 @@ fn without_model() -> CheckReport {
     }
 }
 
-/// elara records an answer as it is. So in the history of a run, one of the wrong form is the fault of the system.
+/// elara records an answer as it is. So in the history of a run, one of the wrong form is the fault
+/// of the system.
 fn wrong_answer(
     model: &Workload,
     level: Option<Level>,

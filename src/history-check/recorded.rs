@@ -5,15 +5,17 @@
 //!          syntax                  meaning  order and concurrency
 //! ```
 //!
-//! The input is JSON (an object in each line, or one array) or EDN as Jepsen writes it; the first bytes show which. Entries
-//! are read one by one, also out of an array of any length, and each error names its line. Only the last event of each process
-//! stays in memory.
+//! The input is JSON (an object in each line, or one array) or EDN as Jepsen writes it; the first
+//! bytes show which. Entries are read one by one, also out of an array of any length, and each
+//! error names its line. Only the last event of each process stays in memory.
 //!
-//! The fields that affect the verdict are checked strictly: process, type, function, value and order. Other keys are ignored, and
-//! so are entries whose process is not a number, such as `:nemesis`. Those of the process `elara` are [remarks](Remark).
+//! The fields that affect the verdict are checked strictly: process, type, function, value and
+//! order. Other keys are ignored, and so are entries whose process is not a number, such as
+//! `:nemesis`. Those of the process `elara` are [remarks](Remark).
 //!
-//! Numbers beyond 64 bits, fractions, booleans, keywords, symbols and characters become strings. A set becomes the sorted list of
-//! its elements, a map the sorted list of its pairs. The tag of a tagged value is dropped.
+//! Numbers beyond 64 bits, fractions, booleans, keywords, symbols and characters become strings. A
+//! set becomes the sorted list of its elements, a map the sorted list of its pairs. The tag of a
+//! tagged value is dropped.
 
 mod bytes;
 mod edn;
@@ -70,7 +72,8 @@ pub struct Marks {
     pub rewinds: bool,
 }
 
-/// An entry of the process [`Remark::PROCESS`]: no operation, but a statement about the history, such as its model.
+/// An entry of the process [`Remark::PROCESS`]: no operation, but a statement about the history,
+/// such as its model.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Remark {
     /// The line in the file on which it begins; 0 if it is not from a file.
@@ -161,7 +164,8 @@ pub struct Reader<R> {
 }
 
 impl<R: Read> Reader<R> {
-    /// Reads `input`. The file name appears in errors; if it ends in `.edn`, ambiguous input is read as EDN.
+    /// Reads `input`. The file name appears in errors; if it ends in `.edn`, ambiguous input is
+    /// read as EDN.
     pub fn new(file: &str, input: R) -> Self {
         Self {
             file: file.to_owned(),
@@ -181,7 +185,8 @@ impl<R: Read> Reader<R> {
         self.ignored
     }
 
-    /// How many of the ignored entries are invocations. Jepsen's nemesis has none, so they may be operations of clients.
+    /// How many of the ignored entries are invocations. Jepsen's nemesis has none, so they may be
+    /// operations of clients.
     #[must_use]
     pub const fn ignored_invocations(&self) -> u64 {
         self.ignored_invocations

@@ -70,7 +70,8 @@ pub fn remarks_of(run: &RunReport) -> Vec<Remark> {
     remarks
 }
 
-/// For a run that names no workload: the levels that ask what the checkers of its system have asked.
+/// For a run that names no workload: the levels that ask what the checkers of its system have
+/// asked.
 fn promised_levels(run: &RunReport) -> Vec<(Workload, Level)> {
     let history = &run.recording.history;
     let has_run = |checker: &str| {
@@ -107,7 +108,8 @@ fn promised_levels(run: &RunReport) -> Vec<(Workload, Level)> {
     promised
 }
 
-/// The moment of the quiet phase from which all nodes run and are connected; the end of the run if some never are.
+/// The moment of the quiet phase from which all nodes run and are connected; the end of the run if
+/// some never are.
 fn quiet_since(run: &RunReport) -> Option<Instant> {
     let overview = &run.overview;
     let began = overview.phases.iter().find(|phase| phase.name == QUIET)?.from;
@@ -157,8 +159,9 @@ impl Remarks {
             }
             _ => {
                 return Err(format!(
-                    "the process `elara` says `{subject}` with {value}; expected `{MODEL}` and then `{CONSISTENCY}` with a \
-                     name, `{INITIAL}` with a value, or `{QUIET}` with nanoseconds"
+                    "the process `elara` says `{subject}` with {value}; expected `{MODEL}` and \
+                     then `{CONSISTENCY}` with a name, `{INITIAL}` with a value, or `{QUIET}` with \
+                     nanoseconds"
                 ));
             }
         }

@@ -50,7 +50,8 @@ pub(super) fn event(entry: &HistoryEntry) -> Result<TransactionEvent, String> {
                 .all(|(one, other)| is_same_step(one, other));
         if !is_same {
             return Err(format!(
-                "the transaction ends as {value}, but was invoked as {} on line {}; only the results of reads may differ",
+                "the transaction ends as {value}, but was invoked as {} on line {}; only the \
+                 results of reads may differ",
                 invoked.value, invoked.line
             ));
         }
@@ -61,8 +62,8 @@ pub(super) fn event(entry: &HistoryEntry) -> Result<TransactionEvent, String> {
 fn operations(value: &Value) -> Result<Vec<MicroOperation>, String> {
     txn::parse_operations(value).ok_or_else(|| {
         format!(
-            "the value is {value}; expected a list of [\"r\", key, value], [\"append\", key, element] \
-             or [\"w\", key, value]"
+            "the value is {value}; expected a list of [\"r\", key, value], [\"append\", key, \
+             element] or [\"w\", key, value]"
         )
     })
 }

@@ -1,9 +1,10 @@
-//! A journal: a simple append-only file that survives a power failure, for your own nodes. The consensus engines need more, so
-//! they use `Storage` of `elara-systems`.
+//! A journal: a simple append-only file that survives a power failure, for your own nodes. The
+//! consensus engines need more, so they use `Storage` of `elara-systems`.
 //!
-//! Its records have the format of the [write-ahead log](elara_patterns::write_ahead_log). Each record states how far the file
-//! was synced. So after a power failure, the journal drops an append that was never synced, and reports durable records that the
-//! disk has lost. It cannot detect damage to the last synced records, nor a missing file. To detect a missing file, check
+//! Its records have the format of the [write-ahead log](elara_patterns::write_ahead_log). Each
+//! record states how far the file was synced. So after a power failure, the journal drops an append
+//! that was never synced, and reports durable records that the disk has lost. It cannot detect
+//! damage to the last synced records, nor a missing file. To detect a missing file, check
 //! [`is_first_start`](elara_base::node::context::Machine::is_first_start).
 
 use elara_base::node::context::Disk;
@@ -23,12 +24,12 @@ pub struct Journal {
 impl Journal {
     /// Opens the journal `name`, or creates it. Also returns its records, all of which are durable.
     ///
-    /// The records are copied to a new file. After a failed sync, old records may exist only in the cache, and another sync of
-    /// the same file would not write them.
+    /// The records are copied to a new file. After a failed sync, old records may exist only in the
+    /// cache, and another sync of the same file would not write them.
     ///
     /// # Errors
-    /// `Lost` if a durable record is damaged; the file is not changed. Otherwise, disk errors. The node should stop, because it
-    /// cannot recover its state.
+    /// `Lost` if a durable record is damaged; the file is not changed. Otherwise, disk errors. The
+    /// node should stop, because it cannot recover its state.
     pub fn open(disk: &mut Disk<'_>, name: &str) -> Result<(Self, Vec<Vec<u8>>), DiskError> {
         let bytes = match disk.read_all(name) {
             Err(DiskError::NotFound) => Vec::new(),

@@ -1,12 +1,13 @@
-//! A key-value map on top of any replicated log. It turns a crate that only orders bytes into a service.
+//! A key-value map on top of any replicated log. It turns a crate that only orders bytes into a
+//! service.
 //!
 //! ```text
 //!     request -> command() -> bytes -> the log orders them -> apply() on every node -> the node with the client replies
 //! ```
 //!
-//! Reads go through the log too, so the map is linearizable if the log is correct. There are no sessions, so a client must not
-//! retry an update that got no response: it could execute twice. The shipped systems have sessions, and serve
-//! reads faster.
+//! Reads go through the log too, so the map is linearizable if the log is correct. There are no
+//! sessions, so a client must not retry an update that got no response: it could execute twice. The
+//! shipped systems have sessions, and serve reads faster.
 
 use elara_base::history::{Operation, Value, functions};
 use elara_base::node::context::Machine;
@@ -24,7 +25,8 @@ pub struct ReplicatedMap {
 }
 
 impl ReplicatedMap {
-    /// Converts a request to a command for the log. The client gets its response when the command is applied on this node.
+    /// Converts a request to a command for the log. The client gets its response when the command
+    /// is applied on this node.
     #[must_use]
     pub fn command(&mut self, request: Request) -> Vec<u8> {
         self.waiting.insert(request.id, request.token);
@@ -32,8 +34,9 @@ impl ReplicatedMap {
             .expect("ids and operations always serialize")
     }
 
-    /// Executes the next command of the log: `read`, `write`, `cas`, `delete`, `increment` or `append`. Returns the request id
-    /// for [`Claim::Apply`](elara_base::claim::Claim::Apply); `None` for a read.
+    /// Executes the next command of the log: `read`, `write`, `cas`, `delete`, `increment` or
+    /// `append`. Returns the request id for [`Claim::Apply`](elara_base::claim::Claim::Apply);
+    /// `None` for a read.
     ///
     /// # Panics
     /// If `command` is not from [`command`](Self::command).

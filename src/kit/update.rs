@@ -75,7 +75,8 @@ impl Update {
 }
 
 impl Change {
-    /// Computes the new value of the object and the response to the client. A missing object is nil.
+    /// Computes the new value of the object and the response to the client. A missing object is
+    /// nil.
     ///
     /// # Errors
     /// One of [`FAILURES`].

@@ -1,4 +1,5 @@
-//! The typed arguments of handlers. A type says how to decode a register, and how to show the argument in a trace of calls.
+//! The typed arguments of handlers. A type says how to decode a register, and how to show the
+//! argument in a trace of calls.
 
 mod data;
 

@@ -75,7 +75,8 @@ impl Buffers {
     }
 }
 
-/// The places of `count` bytes from `start` on: for each, its address, and which of these bytes are there.
+/// The places of `count` bytes from `start` on: for each, its address, and which of these bytes are
+/// there.
 fn pieces(
     parts: &[(Pointer, usize)],
     start: usize,

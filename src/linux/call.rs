@@ -1,8 +1,9 @@
 //! A system call in progress: all that its handler can reach, and the way to block.
 //!
-//! A handler that cannot finish returns the error of [`Call::block`]. It is called again, from its start and with the same
-//! arguments, when one of its queues was woken, its deadline has passed, or a signal has arrived; and sometimes for no reason. So
-//! it always checks its condition first, then its deadline, and then blocks. What it must remember is in [`Progress`].
+//! A handler that cannot finish returns the error of [`Call::block`]. It is called again, from its
+//! start and with the same arguments, when one of its queues was woken, its deadline has passed, or
+//! a signal has arrived; and sometimes for no reason. So it always checks its condition first, then
+//! its deadline, and then blocks. What it must remember is in [`Progress`].
 
 use std::any::Any;
 use std::os::fd::BorrowedFd;
@@ -22,7 +23,8 @@ use crate::processes::{Pid, Process, Thread};
 use crate::transport::{Mapping, Tracee, Tracer};
 use crate::wait_queue::WaitQueue;
 
-/// A system call of a thread. No thread or process appears or vanishes during it, unless its own handler sees to that.
+/// A system call of a thread. No thread or process appears or vanishes during it, unless its own
+/// handler sees to that.
 pub(crate) struct Call<'a> {
     pub kernel: &'a mut Kernel,
     pub machine: Machine<'a>,
@@ -51,11 +53,13 @@ pub(crate) struct Progress {
     deadline: Option<LocalTime>,
     /// Whether its deadline is a reading of the wall clock, so that a step of that clock moves it.
     follows_wall_clock: bool,
-    /// The first description that the call has looked up. As in Linux, it stays open if another thread closes its descriptor.
+    /// The first description that the call has looked up. As in Linux, it stays open if another
+    /// thread closes its descriptor.
     description: Option<(Fd, Rc<Description>)>,
 }
 
-/// The effect of a signal with a handler on a blocked call. See "Interruption of system calls" in signal(7).
+/// The effect of a signal with a handler on a blocked call. See "Interruption of system calls" in
+/// signal(7).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum OnSignal {
     /// The call begins again if the action has `SA_RESTART`, and fails with `EINTR` otherwise.
@@ -92,20 +96,22 @@ impl Call<'_> {
         self.kernel.clock.now()
     }
 
-    /// The time at which a timeout ends that began with the call. Each attempt of a call gets the same result.
+    /// The time at which a timeout ends that began with the call. Each attempt of a call gets the
+    /// same result.
     pub fn deadline(&mut self, timeout: Duration) -> LocalTime {
         let now = self.now();
         *self.progress.deadline.get_or_insert(now + timeout)
     }
 
-    /// The time at which a clock will show `reading`. If that clock is set meanwhile, the handler runs again.
+    /// The time at which a clock will show `reading`. If that clock is set meanwhile, the handler
+    /// runs again.
     pub fn deadline_at(&mut self, clock: ClockKind, reading: Duration) -> LocalTime {
         self.progress.follows_wall_clock = clock == ClockKind::Wall;
         self.kernel.clock.deadline_at(clock, reading)
     }
 
-    /// Blocks the thread until one of the queues is woken, or until the deadline. The handler must return the result: `BLOCKED`,
-    /// or `EINTR` or `ERESTARTSYS` if a signal interrupts the call.
+    /// Blocks the thread until one of the queues is woken, or until the deadline. The handler must
+    /// return the result: `BLOCKED`, or `EINTR` or `ERESTARTSYS` if a signal interrupts the call.
     #[must_use]
     pub fn block<'q>(
         &mut self,
@@ -124,8 +130,8 @@ impl Call<'_> {
         BLOCKED
     }
 
-    /// Blocks until the present step is over, so that the program's output so far is sent and the node's time has caught up. Call
-    /// it before an operation during which the whole node waits.
+    /// Blocks until the present step is over, so that the program's output so far is sent and the
+    /// node's time has caught up. Call it before an operation during which the whole node waits.
     pub fn end_step_first(&mut self) -> Result {
         if self.progress.has_blocked {
             return Ok(());
@@ -148,8 +154,9 @@ impl Call<'_> {
         self.block([&next_step], None, OnSignal::Wait)
     }
 
-    /// Fails the call for something that elara does not have. If the program then ends, the report names `what`: a noun phrase,
-    /// with advice if there is any, such as "`O_DIRECT` (use `fsync`)".
+    /// Fails the call for something that elara does not have. If the program then ends, the report
+    /// names `what`: a noun phrase, with advice if there is any, such as "`O_DIRECT` (use
+    /// `fsync`)".
     #[must_use]
     pub fn refuse(&mut self, what: impl Into<String>, error: Errno) -> Errno {
         self.kernel.refused = Some(what.into());
@@ -206,12 +213,14 @@ impl Call<'_> {
         }
     }
 
-    /// Opens a file under the lowest free descriptor. `flags` are those of `open`, with the access mode and `O_CLOEXEC`.
+    /// Opens a file under the lowest free descriptor. `flags` are those of `open`, with the access
+    /// mode and `O_CLOEXEC`.
     pub fn install(&mut self, file: impl File, flags: i32) -> Result<Fd> {
         self.install_description(Description::new(file, flags), flags & nix::libc::O_CLOEXEC != 0)
     }
 
-    /// Gives a description the lowest free descriptor. `EMFILE` if the process has reached its limit.
+    /// Gives a description the lowest free descriptor. `EMFILE` if the process has reached its
+    /// limit.
     pub fn install_description(
         &mut self,
         description: Rc<Description>,

@@ -1,4 +1,5 @@
-//! The handlers of system calls. Each has the name, the arguments and the errors of its manual page.
+//! The handlers of system calls. Each has the name, the arguments and the errors of its manual
+//! page.
 
 pub(crate) mod aio;
 pub(crate) mod attributes;

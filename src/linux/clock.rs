@@ -1,11 +1,11 @@
 //! The clocks of a node, as its programs see them.
 //!
-//! A program takes no time to compute. But each read of a clock and each system call takes a little, or a program that waits for
-//! a deadline in a loop would never end. So these clocks run ahead of the node's during a step, and the step ends when they are
-//! too far ahead.
+//! A program takes no time to compute. But each read of a clock and each system call takes a
+//! little, or a program that waits for a deadline in a loop would never end. So these clocks run
+//! ahead of the node's during a step, and the step ends when they are too far ahead.
 //!
-//! The clocks differ a little between the nodes, like real ones. Some languages derive their first random number from a clock,
-//! and nodes with the same random numbers may never elect a leader.
+//! The clocks differ a little between the nodes, like real ones. Some languages derive their first
+//! random number from a clock, and nodes with the same random numbers may never elect a leader.
 
 use std::time::Duration;
 
@@ -17,10 +17,12 @@ use nix::libc;
 use crate::errno::{EINVAL, Result};
 use crate::wait_queue::WaitQueue;
 
-/// The range of the monotonic clock at the start of a program. It excludes 0, which some programs take for "never".
+/// The range of the monotonic clock at the start of a program. It excludes 0, which some programs
+/// take for "never".
 const UPTIME: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(3_600));
 
-/// The maximum error of the wall clock at the start of a program, in addition to the one that the scenario sets.
+/// The maximum error of the wall clock at the start of a program, in addition to the one that the
+/// scenario sets.
 const ERROR_MAX: Duration = Duration::from_millis(1);
 
 /// A clock that timers and sleeps can use.
@@ -32,7 +34,8 @@ pub(crate) enum ClockKind {
 }
 
 impl ClockKind {
-    /// The clock with this id, such as `CLOCK_REALTIME`. `EINVAL` for others, such as those of processor time.
+    /// The clock with this id, such as `CLOCK_REALTIME`. `EINVAL` for others, such as those of
+    /// processor time.
     pub const fn of(id: i32) -> Result<Self> {
         match id {
             libc::CLOCK_REALTIME | libc::CLOCK_REALTIME_COARSE | libc::CLOCK_TAI => Ok(Self::Wall),
@@ -92,7 +95,8 @@ impl Clock {
         self.now + reading.saturating_sub(self.read(kind))
     }
 
-    /// Catches up with the node's clocks, and takes over a jump of its wall clock. The monotonic clock never goes back.
+    /// Catches up with the node's clocks, and takes over a jump of its wall clock. The monotonic
+    /// clock never goes back.
     pub fn update(&mut self, machine: &Machine<'_>) {
         let now = machine.now();
         self.now = self.now.max(now);

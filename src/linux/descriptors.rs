@@ -1,7 +1,8 @@
 //! Descriptors, and the objects behind them.
 //!
-//! As in POSIX, a descriptor refers to an open file [`Description`], which `dup` and `fork` share. The description has the flags,
-//! and a [`File`]: a regular file, a pipe, a socket and so on. Dropping the last reference closes it.
+//! As in POSIX, a descriptor refers to an open file [`Description`], which `dup` and `fork` share.
+//! The description has the flags, and a [`File`]: a regular file, a pipe, a socket and so on.
+//! Dropping the last reference closes it.
 
 use std::any::Any;
 use std::cell::Cell;
@@ -26,7 +27,8 @@ pub(crate) type Events = i16;
 pub(crate) const READABLE: Events = libc::POLLIN | libc::POLLRDNORM;
 pub(crate) const WRITABLE: Events = libc::POLLOUT | libc::POLLWRNORM;
 
-/// An object that a descriptor can refer to. The defaults are those of an object without the operation.
+/// An object that a descriptor can refer to. The defaults are those of an object without the
+/// operation.
 pub(crate) trait File: Any + Debug {
     /// The target of its link in `/proc/self/fd`, such as `pipe:[7]`.
     fn name(&self, call: &Call<'_>) -> Vec<u8>;
@@ -41,7 +43,8 @@ pub(crate) trait File: Any + Debug {
         Err(EINVAL)
     }
 
-    /// Writes, and returns the number of bytes, including those of [earlier attempts](crate::call::Progress::transferred).
+    /// Writes, and returns the number of bytes, including those of [earlier
+    /// attempts](crate::call::Progress::transferred).
     fn write(&self, _call: &mut Call<'_>, _transfer: &Transfer<'_>) -> Result<usize> {
         Err(EINVAL)
     }
@@ -65,8 +68,8 @@ pub(crate) trait File: Any + Debug {
         READABLE | WRITABLE
     }
 
-    /// The queues that are woken when there may be new events. They stay the same as long as the file is open. `None` if it is
-    /// always ready, as a regular file is.
+    /// The queues that are woken when there may be new events. They stay the same as long as the
+    /// file is open. `None` if it is always ready, as a regular file is.
     fn queues(&self) -> Option<Queues> {
         None
     }
@@ -93,7 +96,8 @@ impl Queues {
 #[derive(Debug)]
 pub(crate) struct Transfer<'a> {
     pub buffers: &'a Buffers,
-    /// The offset of `pread` or `pwrite`. Without it, the transfer uses and moves the file's position.
+    /// The offset of `pread` or `pwrite`. Without it, the transfer uses and moves the file's
+    /// position.
     pub offset: Option<u64>,
     /// The flags of the description, such as `O_APPEND`, and those that the call adds.
     pub flags: i32,
@@ -126,7 +130,8 @@ pub(crate) struct Status {
 }
 
 impl Status {
-    /// That of an object without a name. Its number comes from [`Kernel::new_inode`](crate::kernel::Kernel::new_inode).
+    /// That of an object without a name. Its number comes from
+    /// [`Kernel::new_inode`](crate::kernel::Kernel::new_inode).
     pub fn anonymous(mode: u32, inode: u64) -> Self {
         Self { device: 15, inode, mode, links: 1, user: USER, group: GROUP, ..Self::default() }
     }

@@ -1,13 +1,16 @@
 //! The object behind an `epoll` descriptor. See epoll(7).
 //!
-//! Each watched file has an [`Interest`], which observes the file's queues. A wake-up puts the interest at the end of the ready
-//! list, unless it is there already. A wait looks only at that list, so idle files cost nothing. The list is a superset: an
-//! interest whose file turns out to have no event is dropped from it.
+//! Each watched file has an [`Interest`], which observes the file's queues. A wake-up puts the
+//! interest at the end of the ready list, unless it is there already. A wait looks only at that
+//! list, so idle files cost nothing. The list is a superset: an interest whose file turns out to
+//! have no event is dropped from it.
 //!
-//! After its event is delivered, a level-triggered interest goes to the end of the list again, so that all get their turn even if
-//! the program takes few events at a time. An edge-triggered one returns only with the next wake-up. This gives Linux's order.
+//! After its event is delivered, a level-triggered interest goes to the end of the list again, so
+//! that all get their turn even if the program takes few events at a time. An edge-triggered one
+//! returns only with the next wake-up. This gives Linux's order.
 //!
-//! An interest does not keep its file open. It ends when the last descriptor of the description is closed, in any process.
+//! An interest does not keep its file open. It ends when the last descriptor of the description is
+//! closed, in any process.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
@@ -98,7 +101,8 @@ impl Observer for Interest {
 
 #[derive(Debug, Default)]
 struct Instance {
-    /// A number has several interests if it was closed and used again while a copy kept the first description open.
+    /// A number has several interests if it was closed and used again while a copy kept the first
+    /// description open.
     interests: RefCell<BTreeMap<Fd, Vec<Rc<Interest>>>>,
     ready: RefCell<VecDeque<Rc<Interest>>>,
     /// The interests of other instances in this one.
@@ -107,7 +111,8 @@ struct Instance {
 }
 
 impl Instance {
-    /// The length of the longest chain from this instance to those that it watches. `ELOOP` if one leads to `outer`.
+    /// The length of the longest chain from this instance to those that it watches. `ELOOP` if one
+    /// leads to `outer`.
     fn depth(&self, outer: &Self) -> Result<usize> {
         ensure(!std::ptr::eq(self, outer), ELOOP)?;
         let interests = self.interests.borrow();
@@ -229,7 +234,8 @@ impl Epoll {
         Ok(())
     }
 
-    /// Passes at most `count_max` events to `deliver`, and returns their number. If that fails, they remain.
+    /// Passes at most `count_max` events to `deliver`, and returns their number. If that fails,
+    /// they remain.
     pub fn take(
         &self,
         call: &Call<'_>,

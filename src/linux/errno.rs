@@ -6,16 +6,19 @@ use nix::libc;
 
 use crate::host_error;
 
-/// Why a system call has no result: an error of errno(3), or one of two values that never reach a program.
+/// Why a system call has no result: an error of errno(3), or one of two values that never reach a
+/// program.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Errno(i32);
 
 pub(crate) type Result<T = ()> = std::result::Result<T, Errno>;
 
-/// The thread is blocked, and its handler will run again. Only [`Call::block`](crate::call::Call::block) returns it.
+/// The thread is blocked, and its handler will run again. Only
+/// [`Call::block`](crate::call::Call::block) returns it.
 pub(crate) const BLOCKED: Errno = Errno(600);
 
-/// A signal has interrupted the call. It begins again if the signal's action has `SA_RESTART`, and fails with `EINTR` otherwise.
+/// A signal has interrupted the call. It begins again if the signal's action has `SA_RESTART`, and
+/// fails with `EINTR` otherwise.
 pub(crate) const ERESTARTSYS: Errno = Errno(512);
 
 macro_rules! errors {
@@ -36,7 +39,8 @@ impl Errno {
         Self(number)
     }
 
-    /// The error of a call that elara has made for itself. If the machine is to blame, the whole run fails.
+    /// The error of a call that elara has made for itself. If the machine is to blame, the whole
+    /// run fails.
     fn of_own_call(number: i32) -> Self {
         host_error::report_errno(number);
         Self(number)

@@ -1,7 +1,8 @@
 //! The file tree of a node.
 //!
-//! A program sees one tree. It can read the real machine's files, where its interpreter and its libraries are. But whatever it
-//! writes, at any path, is the node's own: a real file is copied before its first change, and a removed one is only hidden.
+//! A program sees one tree. It can read the real machine's files, where its interpreter and its
+//! libraries are. But whatever it writes, at any path, is the node's own: a real file is copied
+//! before its first change, and a removed one is only hidden.
 //!
 //! ```text
 //!   /node, or a command's real folder    the first working directory: the root of the simulated disk
@@ -10,8 +11,9 @@
 //!   all else                             the real machine's, below the simulated disk
 //! ```
 //!
-//! Names and attributes are in elara's memory, and each change of them is also made on the disk, from which the next start builds
-//! the tree again. Content is only on the disk, so reads and writes take its time and suffer its faults.
+//! Names and attributes are in elara's memory, and each change of them is also made on the disk,
+//! from which the next start builds the tree again. Content is only on the disk, so reads and
+//! writes take its time and suffer its faults.
 
 mod cache;
 mod change;
@@ -96,7 +98,8 @@ pub(crate) struct Files {
     /// The background syncs, by the numbers of their tickets.
     syncs: BTreeMap<u64, Rc<RunningSync>>,
     closed: disk::Closed,
-    /// Whether this step has used the disk. Its operations lie in the future, and a crash may still undo them.
+    /// Whether this step has used the disk. Its operations lie in the future, and a crash may still
+    /// undo them.
     pub is_ahead: bool,
     /// When the disk last failed a call, unless the program has recovered from that.
     failed_at: Option<LocalTime>,
@@ -116,7 +119,8 @@ pub(crate) struct Directories {
 }
 
 impl Files {
-    /// Reads the tree from the node's disk. `folder` is the [working directory](working_directory) of a command.
+    /// Reads the tree from the node's disk. `folder` is the [working directory](working_directory)
+    /// of a command.
     pub fn mount(
         machine: &mut Machine<'_>,
         page_cache: PageCache,
@@ -160,7 +164,8 @@ impl Files {
         self.failed_at.is_some()
     }
 
-    /// Writes the stores of a command to the disk. Call it before anything that could depend on them, with no content borrowed.
+    /// Writes the stores of a command to the disk. Call it before anything that could depend on
+    /// them, with no content borrowed.
     pub fn write_stores(&mut self, machine: &mut Machine<'_>) {
         if std::mem::take(&mut self.owes_stores) {
             let mut disk = machine.disk();
@@ -191,7 +196,8 @@ impl Files {
     }
 }
 
-/// The inode behind a description. An object outside the tree, such as a pipe, gets a generated one.
+/// The inode behind a description. An object outside the tree, such as a pipe, gets a generated
+/// one.
 pub(crate) fn inode_of(description: &Rc<Description>) -> Rc<Inode> {
     match description.downcast::<OpenFile>() {
         Some(file) => Rc::clone(&file.inode),

@@ -58,7 +58,8 @@ pub enum StartError {
     Program(String),
 }
 
-/// The work of a program until all its threads were blocked, or until the node's time had to catch up.
+/// The work of a program until all its threads were blocked, or until the node's time had to catch
+/// up.
 #[derive(Debug)]
 pub struct Step {
     /// The bytes that it has written to its standard output.
@@ -75,7 +76,8 @@ pub struct Step {
     pub next_after: Option<Duration>,
     /// How the program has ended, if it has.
     pub end: Option<ProgramEnd>,
-    /// The last thing that it has asked for and that elara does not have, with advice. It may be the reason why the program ends.
+    /// The last thing that it has asked for and that elara does not have, with advice. It may be
+    /// the reason why the program ends.
     pub refused: Option<String>,
 }
 
@@ -135,7 +137,8 @@ impl Kernel {
     /// If the disk cannot be read, the program cannot be executed, or the machine forbids tracing.
     pub fn start(launch: Launch, machine: &mut Machine<'_>) -> Result<Self, StartError> {
         assert_eq!(launch.host_names.len(), machine.cluster_size(), "each node has a name");
-        // Each part has its own stream, so that another choice of the scheduler changes no random number of the program.
+        // Each part has its own stream, so that another choice of the scheduler changes no random
+        // number of the program.
         let seed = machine.random().word();
         let [mut boot, entropy, scheduling, networking] =
             [0, 1, 2, 3].map(|part| Stream::new(seed, Purpose::Kernel, part, 0));
@@ -244,7 +247,8 @@ impl Kernel {
         self.network.listens_on(port)
     }
 
-    /// The path of the first regular file that the program has changed in the node's memory, as in `/tmp`, and not on its disk.
+    /// The path of the first regular file that the program has changed in the node's memory, as in
+    /// `/tmp`, and not on its disk.
     #[must_use]
     pub fn first_file_in_memory(&self) -> Option<String> {
         self.files.first_in_memory.as_ref().map(|path| String::from_utf8_lossy(path).into_owned())

@@ -1,7 +1,9 @@
-//! The kernel on which elara runs real programs: Linux's system calls, on the clocks, the network and the disk of a node.
+//! The kernel on which elara runs real programs: Linux's system calls, on the clocks, the network
+//! and the disk of a node.
 //!
-//! The real kernel gives a program only memory and a processor. Everything else exists here: processes and signals, descriptors,
-//! files and sockets. So a run depends on nothing but its seed, and a program cannot reach the real machine.
+//! The real kernel gives a program only memory and a processor. Everything else exists here:
+//! processes and signals, descriptors, files and sockets. So a run depends on nothing but its seed,
+//! and a program cannot reach the real machine.
 //!
 //! ```text
 //!   program --system call--> transport --> table --> calls/ --> processes, signals, descriptors,
@@ -10,10 +12,12 @@
 //!      +------ a result, a signal <-- scheduler <-- a value, an error, or "blocks until ..."
 //! ```
 //!
-//! One thread runs at a time, until its next system call. A handler that cannot finish names what it waits for, and runs again
-//! from its start when that has changed. When all threads are blocked, the [`Step`] is over, and virtual time may pass.
+//! One thread runs at a time, until its next system call. A handler that cannot finish names what
+//! it waits for, and runs again from its start when that has changed. When all threads are blocked,
+//! the [`Step`] is over, and virtual time may pass.
 //!
-//! To add a system call, change its row in `table.rs`, write its handler in `calls/`, and a probe in `tests/linux/probes`.
+//! To add a system call, change its row in `table.rs`, write its handler in `calls/`, and a probe
+//! in `tests/linux/probes`.
 //!
 //! **This crate is internal to elara.** Any release may change it; depend on `elara` instead.
 

@@ -1,4 +1,5 @@
-//! The memory of a program, from which handlers read their arguments and to which they write their results.
+//! The memory of a program, from which handlers read their arguments and to which they write their
+//! results.
 //!
 //! Both processors are little-endian, with pointers and `long` of 64 bits.
 
@@ -70,7 +71,8 @@ macro_rules! integers {
 
 integers!(u8 i16 u16 i32 u32 i64 u64 usize);
 
-/// A structure of C, whose fields are known by their offsets. Use `offset_of!` where the C library has the kernel's layout.
+/// A structure of C, whose fields are known by their offsets. Use `offset_of!` where the C library
+/// has the kernel's layout.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Structure(pub Vec<u8>);
 
@@ -116,7 +118,8 @@ impl Structure {
     }
 }
 
-/// The memory of a stopped process. Every method fails with `EFAULT` where the program itself could not read or write.
+/// The memory of a stopped process. Every method fails with `EFAULT` where the program itself could
+/// not read or write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Memory(pub Pid);
 
@@ -171,7 +174,8 @@ impl Memory {
         self.write(at, &Structure::zeroed(16).set_timespec(0, time).0)
     }
 
-    /// Reads a string without its final zero. `ENAMETOOLONG` if there is no zero among the first `size_max` bytes.
+    /// Reads a string without its final zero. `ENAMETOOLONG` if there is no zero among the first
+    /// `size_max` bytes.
     pub fn string(self, at: Pointer, size_max: usize) -> Result<Vec<u8>> {
         let mut text = Vec::new();
         while text.len() < size_max {

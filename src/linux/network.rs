@@ -6,8 +6,8 @@
 //!                         timeouts)           (never block)        +----> this node, at once
 //! ```
 //!
-//! A socket is closed by dropping it, without access to the kernel. So each protocol has a table that its sockets share with the
-//! [`Network`].
+//! A socket is closed by dropping it, without access to the kernel. So each protocol has a table
+//! that its sockets share with the [`Network`].
 
 mod address;
 mod common;
@@ -146,8 +146,8 @@ impl Network {
         }
     }
 
-    /// Handles the timeouts that have passed, and the packets within the node. It is called after each system call, so it must be
-    /// cheap if there is nothing to do.
+    /// Handles the timeouts that have passed, and the packets within the node. It is called after
+    /// each system call, so it must be cheap if there is nothing to do.
     pub fn advance(&mut self, now: LocalTime) {
         // The messages may hold the last reference to a TCP socket.
         self.unix.drop_discarded();

@@ -1,7 +1,8 @@
 //! Pipes, with and without a name. See pipe(7) and fifo(7).
 //!
-//! As in Linux, a pipe holds a number of pages, not of bytes. It counts as writable while a whole page is free. So a program that
-//! has polled can write `PIPE_BUF` bytes without blocking, and these bytes stay together.
+//! As in Linux, a pipe holds a number of pages, not of bytes. It counts as writable while a whole
+//! page is free. So a program that has polled can write `PIPE_BUF` bytes without blocking, and
+//! these bytes stay together.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -32,7 +33,8 @@ struct Pages {
 }
 
 impl Pages {
-    /// How many of the first bytes of a write go to the last page: all that do not fill a page of their own, or none.
+    /// How many of the first bytes of a write go to the last page: all that do not fill a page of
+    /// their own, or none.
     fn mergeable(&self, length: usize) -> usize {
         let odd = length % PAGE;
         if self.lengths.back().is_some_and(|last| last + odd <= PAGE) { odd } else { 0 }
@@ -189,8 +191,8 @@ pub(crate) struct PipeEnd {
     origin: Origin,
     reads: bool,
     writes: bool,
-    /// The number of times that the other side was opened before this end, if it was closed then. This end then waits for its
-    /// partner, and sees no hang-up yet.
+    /// The number of times that the other side was opened before this end, if it was closed then.
+    /// This end then waits for its partner, and sees no hang-up yet.
     partners_before: Option<u64>,
 }
 
@@ -306,8 +308,8 @@ pub(crate) fn pair(inode: u64) -> [PipeEnd; 2] {
         .map(|access| PipeEnd::new(&pipe, Origin::Anonymous { inode }, access))
 }
 
-/// Opens a named pipe with the flags of `open`, which may block until the other end is opened. `node` is its entry in the file
-/// tree, and supplies only the name and the status.
+/// Opens a named pipe with the flags of `open`, which may block until the other end is opened.
+/// `node` is its entry in the file tree, and supplies only the name and the status.
 pub(crate) fn open_named(
     call: &mut Call<'_>,
     pipe: &Rc<Pipe>,

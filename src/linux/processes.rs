@@ -1,6 +1,7 @@
 //! Processes and threads, from their creation to their end.
 //!
-//! A process that must end is only marked as dying, and ends between two system calls. So no handler sees one vanish.
+//! A process that must end is only marked as dying, and ends between two system calls. So no
+//! handler sees one vanish.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -25,7 +26,8 @@ use crate::transport::{Request, Tracee};
 /// The id of a process or a thread. The first thread of a process has the id of the process.
 pub(crate) type Pid = i32;
 
-/// The parent of the first process and of all orphans. It exists only as this number, and reaps its children at once.
+/// The parent of the first process and of all orphans. It exists only as this number, and reaps its
+/// children at once.
 pub(crate) const INIT: Pid = 1;
 
 /// How a process has ended.
@@ -69,7 +71,8 @@ pub(crate) struct Process {
     pub pending: PendingSignals,
     pub timers: ProcessTimers,
     pub aio_contexts: Vec<Rc<AioContext>>,
-    /// The signals that its parent gets when it ends, and that it gets when its parent ends; 0 for none.
+    /// The signals that its parent gets when it ends, and that it gets when its parent ends; 0 for
+    /// none.
     pub exit_signal: i32,
     pub parent_death_signal: i32,
     pub nice: i32,
@@ -103,7 +106,8 @@ pub(crate) struct Thread {
     /// Its own mask, while a call such as `ppoll` has replaced that.
     pub saved_mask: Option<SignalSet>,
     pub pending: PendingSignals,
-    /// The futex that is cleared and woken at its end, and the list of the robust futexes that it holds.
+    /// The futex that is cleared and woken at its end, and the list of the robust futexes that it
+    /// holds.
     pub exit_futex: Pointer,
     pub robust_list: Pointer,
     pub processor_time: Duration,
@@ -127,7 +131,8 @@ pub(crate) enum ThreadState {
         request: Request,
         is_over: bool,
     },
-    /// It waits for a change of memory. It was parked at this [progress](crate::scheduler::Scheduler::progress).
+    /// It waits for a change of memory. It was parked at this
+    /// [progress](crate::scheduler::Scheduler::progress).
     Spinning {
         after: u64,
     },
@@ -268,7 +273,8 @@ impl Kernel {
         self.threads.insert(thread.id, thread);
     }
 
-    /// Forgets a thread, and releases the futexes that it holds. Its real thread is the caller's business.
+    /// Forgets a thread, and releases the futexes that it holds. Its real thread is the caller's
+    /// business.
     pub(crate) fn remove_thread(&mut self, tid: Pid) -> Thread {
         self.release_futexes(tid);
         self.scheduler.remove(tid);
@@ -332,7 +338,8 @@ impl Kernel {
         self.notify_parent(pid, ChildEvent::Ended(end));
     }
 
-    /// Reports a change of a process to its parent. A zombie is reaped at once if its parent will not wait for it.
+    /// Reports a change of a process to its parent. A zombie is reaped at once if its parent will
+    /// not wait for it.
     pub(crate) fn notify_parent(&mut self, pid: Pid, event: ChildEvent) {
         self.process_changes.wake();
         let process = self.process_mut(pid);

@@ -1,6 +1,7 @@
 //! Decides which thread runs, and for how long.
 //!
-//! Threads change only at system calls. No single way to choose finds all races, so each start of a node draws a [`Strategy`].
+//! Threads change only at system calls. No single way to choose finds all races, so each start of a
+//! node draws a [`Strategy`].
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,7 +11,8 @@ use elara_base::primitives::random::Stream;
 use crate::processes::Pid;
 use crate::transport::Request;
 
-/// The mean number of calls between two points at which priorities change, and between two choices of the starving thread.
+/// The mean number of calls between two points at which priorities change, and between two choices
+/// of the starving thread.
 const CALLS_PER_CHANGE: u64 = 200;
 
 /// The starving thread is held up after one call in this many, for at most this long.
@@ -24,12 +26,15 @@ const NAP: (Duration, Duration) = (Duration::from_micros(100), Duration::from_mi
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Strategy {
-    /// Any thread runs next, for at most this many calls. Short turns interleave finely; long ones let a thread get far ahead.
+    /// Any thread runs next, for at most this many calls. Short turns interleave finely; long ones
+    /// let a thread get far ahead.
     Turns(u64),
-    /// The thread with the highest priority runs. At a few points it falls to the lowest. Source: Burckhardt et al., "A
-    /// Randomized Scheduler with Probabilistic Guarantees of Finding Bugs" (PCT, ASPLOS 2010).
+    /// The thread with the highest priority runs. At a few points it falls to the lowest. Source:
+    /// Burckhardt et al., "A Randomized Scheduler with Probabilistic Guarantees of Finding Bugs"
+    /// (PCT, ASPLOS 2010).
     Priorities,
-    /// As with long turns. But one thread runs only when no other can, and even then it is sometimes held up.
+    /// As with long turns. But one thread runs only when no other can, and even then it is
+    /// sometimes held up.
     Starvation,
 }
 
@@ -128,7 +133,8 @@ impl Scheduler {
         self.turn = 0;
     }
 
-    /// For how long a thread is held up after a call. `has_result` means that it has blocked or returned more than 0.
+    /// For how long a thread is held up after a call. `has_result` means that it has blocked or
+    /// returned more than 0.
     pub fn nap_after(
         &mut self,
         thread: Pid,

@@ -1,7 +1,8 @@
 //! Signals: their actions, the pending ones, and their delivery.
 //!
-//! A signal without a handler takes effect as soon as a thread does not block it. So a pending signal that is not blocked always
-//! has a handler. It interrupts its thread's call, and the handler runs before the thread's next instruction.
+//! A signal without a handler takes effect as soon as a thread does not block it. So a pending
+//! signal that is not blocked always has a handler. It interrupts its thread's call, and the
+//! handler runs before the thread's next instruction.
 //!
 //! Source: signal(7).
 
@@ -288,7 +289,8 @@ impl Kernel {
         }
     }
 
-    /// The signals whose handlers a thread must run. One for its process goes to the first thread that does not block it.
+    /// The signals whose handlers a thread must run. One for its process goes to the first thread
+    /// that does not block it.
     fn deliverable(&self, tid: Pid) -> SignalSet {
         let thread = self.thread(tid);
         let mut shared = self.process(thread.process).pending.set().0;
@@ -316,7 +318,8 @@ impl Kernel {
         Some(taken)
     }
 
-    /// Makes a thread continue in the handlers of its signals. The first decides whether an `interrupted` call is repeated.
+    /// Makes a thread continue in the handlers of its signals. The first decides whether an
+    /// `interrupted` call is repeated.
     pub(crate) fn deliver_signals(&mut self, tid: Pid, mut interrupted: Option<&Request>) {
         let pid = self.thread(tid).process;
         while self.is_interrupted(tid)

@@ -1,7 +1,8 @@
 //! The table of all system calls. The dispatch, the seccomp filter and the page
 //! `docs/reference/system-calls.md` are made from it.
 //!
-//! A call without a row, such as one of a newer Linux, fails with `ENOSYS`. Only the native ones reach the real kernel.
+//! A call without a row, such as one of a newer Linux, fails with `ENOSYS`. Only the native ones
+//! reach the real kernel.
 
 mod rows;
 
@@ -30,11 +31,13 @@ enum Treatment {
         show: fn(Memory, [u64; 6], Option<usize>) -> String,
         has_output: fn() -> bool,
     },
-    /// The real kernel executes it, without a stop. Contains the reason why that is safe and repeatable.
+    /// The real kernel executes it, without a stop. Contains the reason why that is safe and
+    /// repeatable.
     Native(&'static str),
     /// It fails. Contains advice, which the report shows if the program then ends.
     Refused(Errno, &'static str),
-    /// It fails with `ENOSYS`, as on an older Linux, and programs are prepared for that. Contains what they do instead.
+    /// It fails with `ENOSYS`, as on an older Linux, and programs are prepared for that. Contains
+    /// what they do instead.
     Absent(&'static str),
 }
 

@@ -1,7 +1,8 @@
 //! Pseudo-terminals. See pty(7) and termios(3).
 //!
-//! The line discipline is a small one: raw input, or lines with erase, kill and end of file; echo; the keys that send signals;
-//! and the translations `ICRNL` and `ONLCR`. There is no flow control, no timer (`VTIME`), no `SIGHUP` and no job control.
+//! The line discipline is a small one: raw input, or lines with erase, kill and end of file; echo;
+//! the keys that send signals; and the translations `ICRNL` and `ONLCR`. There is no flow control,
+//! no timer (`VTIME`), no `SIGHUP` and no job control.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -37,7 +38,8 @@ struct Discipline {
     settings: Structure,
     /// The line that is being typed.
     line: Vec<u8>,
-    /// The input of the slave. One read returns at most one part, and an empty part is an end of file.
+    /// The input of the slave. One read returns at most one part, and an empty part is an end of
+    /// file.
     input: VecDeque<Vec<u8>>,
     /// The input of the master.
     output: Vec<u8>,
@@ -199,7 +201,8 @@ impl Terminals {
     }
 }
 
-/// The status of a file in `/dev/pts`. `ttyname` compares that of the path with that of the descriptor.
+/// The status of a file in `/dev/pts`. `ttyname` compares that of the path with that of the
+/// descriptor.
 pub(crate) fn slave_status(number: usize) -> Status {
     let special_device = libc::makedev(136, number as u32);
     Status {

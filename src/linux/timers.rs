@@ -78,7 +78,8 @@ pub(crate) struct SignalTimer {
 pub(crate) type ProcessTimers = BTreeMap<TimerId, SignalTimer>;
 
 impl SignalTimer {
-    /// The clock on which it counts. As in Linux, a step of the wall clock does not affect a timer that was set to a duration.
+    /// The clock on which it counts. As in Linux, a step of the wall clock does not affect a timer
+    /// that was set to a duration.
     fn counts_on(&self) -> Option<ClockKind> {
         self.clock.map(|clock| if self.is_absolute { clock } else { ClockKind::Monotonic })
     }

@@ -1,11 +1,14 @@
-//! The way to a program's real threads, with `ptrace`: resume one until it stops, and have it make a system call.
+//! The way to a program's real threads, with `ptrace`: resume one until it stops, and have it make
+//! a system call.
 //!
-//! A seccomp filter stops a thread at each call that is not [native](crate::table). The real kernel then skips the call. Only
-//! elara decides which real calls a thread makes: `mmap` of a file, `clone`, `execveat`, `exit` and those for a signal's frame.
-//! It makes them in the [stub](stub), a few pages that every process has.
+//! A seccomp filter stops a thread at each call that is not [native](crate::table). The real kernel
+//! then skips the call. Only elara decides which real calls a thread makes: `mmap` of a file,
+//! `clone`, `execveat`, `exit` and those for a signal's frame. It makes them in the [stub](stub), a
+//! few pages that every process has.
 //!
-//! A real process has three descriptors: a socket over which elara lends it files, the last such file, and the stub's memory. Its
-//! real parent is elara, it blocks no real signal, and all processes of a node are in one real process group.
+//! A real process has three descriptors: a socket over which elara lends it files, the last such
+//! file, and the stub's memory. Its real parent is elara, it blocks no real signal, and all
+//! processes of a node are in one real process group.
 
 mod arch;
 mod debugging;
@@ -46,7 +49,8 @@ use crate::host_error;
 use crate::memory::{Memory, Pointer};
 use crate::usage::{self, TimeAccount, processor_time};
 
-/// The real descriptors of every process: the socket, the stub's memory, and the file that was last lent.
+/// The real descriptors of every process: the socket, the stub's memory, and the file that was last
+/// lent.
 const CONTROL_FD: u64 = 0;
 const STUB_FD: u64 = 1;
 const LENT_FD: u64 = 2;
@@ -68,8 +72,8 @@ pub(crate) enum Halt {
     Call(Request),
     /// It cannot execute an instruction.
     Fault(Box<siginfo_t>),
-    /// It is in a loop that changes nothing, so only another thread or a signal can end that. It has not moved if it
-    /// was parked in this loop, and has only gone round once more.
+    /// It is in a loop that changes nothing, so only another thread or a signal can end that. It
+    /// has not moved if it was parked in this loop, and has only gone round once more.
     Spins {
         has_moved: bool,
     },
@@ -95,7 +99,8 @@ pub(crate) struct Mapping {
 #[derive(Debug)]
 pub(crate) struct Tracee {
     id: RealPid,
-    /// The id of its process. That thread stays until the process ends, so that the memory can be reached.
+    /// The id of its process. That thread stays until the process ends, so that the memory can be
+    /// reached.
     leader: RealPid,
     /// The address of the stub.
     stub: Pointer,
@@ -122,7 +127,8 @@ impl Tracee {
         arch::restart(&mut self.registers, request);
     }
 
-    /// Executes the instruction at which it has faulted, if that reads the processor's time counter. The counter has nanoseconds.
+    /// Executes the instruction at which it has faulted, if that reads the processor's time
+    /// counter. The counter has nanoseconds.
     pub fn emulate_counter(&mut self, counter: u64) -> bool {
         let memory = self.memory();
         arch::emulate_counter(&mut self.registers, memory, counter).is_some()
@@ -143,7 +149,8 @@ pub(crate) struct Tracer {
     living: BTreeSet<RealPid>,
     /// Those among them that elara has killed.
     killed: BTreeSet<RealPid>,
-    /// The file that each process still has as [`LENT_FD`]. A library is mapped in several parts, and lent only for the first.
+    /// The file that each process still has as [`LENT_FD`]. A library is mapped in several parts,
+    /// and lent only for the first.
     lent: BTreeMap<RealPid, real_calls::FileKey>,
     /// A new thread whose first stop came before its parent's report.
     newborn: Option<RealPid>,
@@ -207,7 +214,8 @@ impl Tracer {
     /// Waits for the next stop of a thread, or for its end.
     fn wait(&mut self, id: RealPid) -> Result<WaitStatus> {
         loop {
-            // The end of a leader is reported only after those of its other threads, so this must take them too.
+            // The end of a leader is reported only after those of its other threads, so this must
+            // take them too.
             let status = self.wait_for_any()?;
             // After `execve`, a thread has the id of its leader.
             let is_exec = matches!(status, WaitStatus::PtraceEvent(_, _, libc::PTRACE_EVENT_EXEC));
@@ -290,8 +298,9 @@ impl Tracer {
         }
     }
 
-    /// Runs a thread in the stub until it traps or has loaded a program, and returns its real registers. It may make no call but
-    /// `request`: a program can overwrite its stub. It first gets `signal`.
+    /// Runs a thread in the stub until it traps or has loaded a program, and returns its real
+    /// registers. It may make no call but `request`: a program can overwrite its stub. It first
+    /// gets `signal`.
     fn run_to_trap(
         &mut self,
         tracee: &mut Tracee,

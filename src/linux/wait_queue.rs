@@ -1,8 +1,9 @@
 //! The changes that a blocked thread waits for.
 //!
-//! An object such as a pipe has a [`WaitQueue`] for each kind of change. A queue only counts its wake-ups. A blocked thread
-//! remembers the counts that it saw, and its handler runs again when one differs. So waking needs no access to the kernel, and an
-//! object can wake its peer when it is dropped. A needless wake-up is harmless.
+//! An object such as a pipe has a [`WaitQueue`] for each kind of change. A queue only counts its
+//! wake-ups. A blocked thread remembers the counts that it saw, and its handler runs again when one
+//! differs. So waking needs no access to the kernel, and an object can wake its peer when it is
+//! dropped. A needless wake-up is harmless.
 
 use std::cell::{Cell, RefCell};
 use std::rc::{Rc, Weak};

@@ -1,21 +1,23 @@
 //! Bloom Filter: skips files that do not have a key, without reading them.
 //!
-//! **Problem**: A key may be in any of many sorted files, and most of them do not have it. Reading a block of each file only to
-//! find nothing makes reads slow, above all reads of keys that do not exist.
+//! **Problem**: A key may be in any of many sorted files, and most of them do not have it. Reading
+//! a block of each file only to find nothing makes reads slow, above all reads of keys that do not
+//! exist.
 //!
-//! **Rule**: Keep a small bit array in memory for each file. To add a key, hash it, and set a few bits at positions that follow
-//! from the hash. To look up a key, test the same bits. If one of them is 0, the file does not have the key: skip the file. If
-//! all are 1, the file may have the key: read it. With 10 bits per key and 7 positions, 1 % of the absent keys are false
-//! positives.
+//! **Rule**: Keep a small bit array in memory for each file. To add a key, hash it, and set a few
+//! bits at positions that follow from the hash. To look up a key, test the same bits. If one of
+//! them is 0, the file does not have the key: skip the file. If all are 1, the file may have the
+//! key: read it. With 10 bits per key and 7 positions, 1 % of the absent keys are false positives.
 //!
-//! **Invariant**: `bounded-resources`: a read touches few files. `linearizability`: there are no false negatives, which would
-//! hide writes.
+//! **Invariant**: `bounded-resources`: a read touches few files. `linearizability`: there are no
+//! false negatives, which would hide writes.
 //!
-//! **What your code must do**: Never change the hash function, because the filters are stored with their files. Add every key of
-//! the file, including deleted keys (tombstones).
+//! **What your code must do**: Never change the hash function, because the filters are stored with
+//! their files. Add every key of the file, including deleted keys (tombstones).
 //!
-//! **Source**: Bloom, *Space/Time Trade-offs in Hash Coding with Allowable Errors*, CACM 13(7), 1970. Two hashes instead of many:
-//! Kirsch and Mitzenmacher, *Less Hashing, Same Performance*, ESA 2006.
+//! **Source**: Bloom, *Space/Time Trade-offs in Hash Coding with Allowable Errors*, CACM
+//! 13(7), 1970. Two hashes instead of many: Kirsch and Mitzenmacher, *Less Hashing, Same
+//! Performance*, ESA 2006.
 
 use std::hash::Hasher;
 

@@ -1,17 +1,21 @@
 //! Clock-Bound Wait: a result stays hidden until its timestamp is in the past on every clock.
 //!
-//! **Problem**: A transaction ends, and its client tells a colleague, who starts the next one at a server whose clock is slow.
-//! The servers have exchanged no message, so the second transaction gets an earlier timestamp, and does not see the first.
+//! **Problem**: A transaction ends, and its client tells a colleague, who starts the next one at a
+//! server whose clock is slow. The servers have exchanged no message, so the second transaction
+//! gets an earlier timestamp, and does not see the first.
 //!
-//! **Rule**: Each clock states how far it may be off, so a reading is an interval that contains true time. Take the *upper*
-//! end of the interval as the timestamp of a transaction. Then wait until the *lower* end of a new reading has passed it:
-//! from then on every server takes a greater timestamp, whatever its clock shows.
+//! **Rule**: Each clock states how far it may be off, so a reading is an interval that contains
+//! true time. Take the *upper* end of the interval as the timestamp of a transaction. Then wait
+//! until the *lower* end of a new reading has passed it: from then on every server takes a greater
+//! timestamp, whatever its clock shows.
 //!
-//! **Invariant**: `external-consistency`, `strict-serializable`: a transaction that begins after another one has ended sees it.
+//! **Invariant**: `external-consistency`, `strict-serializable`: a transaction that begins after
+//! another one has ended sees it.
 //!
-//! **What your code must do**: Wait before you release the locks *and* before you answer: others must not see the result earlier
-//! either. Every server that makes a result visible must wait, also one that finishes the work of a failed server. The bound must
-//! be true: a clock that is further off than it states breaks the guarantee, and this code cannot detect that.
+//! **What your code must do**: Wait before you release the locks *and* before you answer: others
+//! must not see the result earlier either. Every server that makes a result visible must wait, also
+//! one that finishes the work of a failed server. The bound must be true: a clock that is further
+//! off than it states breaks the guarantee, and this code cannot detect that.
 //!
 //! **Source**: Joshi (2023), ch. 24; Corbett et al., *Spanner* (2012), section 4.1.2 (commit wait).
 
@@ -41,7 +45,8 @@ impl<T> ClockBoundWait<T> {
         self.waiting.insert((time, self.arrivals), result);
     }
 
-    /// Removes the next result whose time is before `earliest`, the lower end of a new reading. Call it until it returns `None`.
+    /// Removes the next result whose time is before `earliest`, the lower end of a new reading.
+    /// Call it until it returns `None`.
     pub fn pop_passed(&mut self, earliest: WallTime) -> Option<T> {
         self.waiting.pop_first_if(|&(time, _)| time < earliest).map(|(_, result)| result)
     }
@@ -81,7 +86,8 @@ mod tests {
         wait.add(at(100), ());
         let earliest = truth - off - 20;
         assert_eq!(wait.pop_passed(at(earliest)), Some(()));
-        // The slowest clock shows 121 now; the latest end of its interval is never before true time.
+        // The slowest clock shows 121 now; the latest end of its interval is never before true
+        // time.
         let latest = truth - 20 + off;
         assert!(latest > 100);
     }

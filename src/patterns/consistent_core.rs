@@ -1,12 +1,13 @@
 //! Consistent Core: a few nodes decide what all others must agree on.
 //!
-//! **Problem**: Hundreds of nodes must agree on who has which part of the data, but consensus among hundreds is slow. If each
-//! node decides alone, two nodes that cannot reach each other decide differently, and both own the same data.
+//! **Problem**: Hundreds of nodes must agree on who has which part of the data, but consensus among
+//! hundreds is slow. If each node decides alone, two nodes that cannot reach each other decide
+//! differently, and both own the same data.
 //!
-//! **Rule**: Three or five nodes, the *core*, keep the decisions that all must agree on in a replicated log. The others are its
-//! clients: they report that they are alive, get partitions, and watch the changes. They act only on decisions of the core, and
-//! only while their lease is valid. So the large cluster needs no quorum, and continues for a while when the core is not
-//! available.
+//! **Rule**: Three or five nodes, the *core*, keep the decisions that all must agree on in a
+//! replicated log. The others are its clients: they report that they are alive, get partitions, and
+//! watch the changes. They act only on decisions of the core, and only while their lease is valid.
+//! So the large cluster needs no quorum, and continues for a while when the core is not available.
 //!
 //! ```text
 //!   core   c1 === c2 === c3       live members and owners of partitions, in a replicated log
@@ -16,13 +17,15 @@
 //!   data nodes  d1  d2  d3 ... d300       the data
 //! ```
 //!
-//! **Invariant**: `ownership-cover`: no two nodes own a partition under the same token, and in the end each partition has an
-//! owner.
+//! **Invariant**: `ownership-cover`: no two nodes own a partition under the same token, and in the
+//! end each partition has an owner.
 //!
-//! **What your code must do**: Execute reports in the order of the log, and take the time from the log entry, not from a local
-//! clock. Keep the data itself out of the core: it orders all changes in one log, which is slow.
+//! **What your code must do**: Execute reports in the order of the log, and take the time from the
+//! log entry, not from a local clock. Keep the data itself out of the core: it orders all changes
+//! in one log, which is slow.
 //!
-//! **Source**: Joshi (2023), ch. 25; Burrows, *The Chubby Lock Service* (2006); Hunt et al., *ZooKeeper* (2010), §1.
+//! **Source**: Joshi (2023), ch. 25; Burrows, *The Chubby Lock Service* (2006); Hunt et al.,
+//! *ZooKeeper* (2010), §1.
 
 use std::time::Duration;
 
@@ -41,7 +44,8 @@ pub struct OwnerChange<M> {
     pub owner: Option<Grant<M>>,
 }
 
-/// The state of a core for a cluster with members `M`: the live members, and the owner of each partition.
+/// The state of a core for a cluster with members `M`: the live members, and the owner of each
+/// partition.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct ConsistentCore<M> {
     /// The number of partitions; their ids start at 0.
@@ -60,8 +64,9 @@ impl<M: Copy + Ord> ConsistentCore<M> {
         Self { partitions, owners: LeaseTable::new(lease), changes }
     }
 
-    /// A member reports that it is alive, at the time `requested_at` on its own clock. It may release a partition:
-    /// `released` is `(partition, token)`. It gets free partitions as long as no other member has fewer.
+    /// A member reports that it is alive, at the time `requested_at` on its own clock. It may
+    /// release a partition: `released` is `(partition, token)`. It gets free partitions as long as
+    /// no other member has fewer.
     pub fn report(
         &mut self,
         member: M,

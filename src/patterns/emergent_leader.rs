@@ -1,24 +1,29 @@
 //! Emergent Leader: the oldest member leads the cluster, without an election.
 //!
-//! **Problem**: A cluster of equal nodes needs one coordinator, and should rarely change it. After a network partition, only one
-//! side may continue.
+//! **Problem**: A cluster of equal nodes needs one coordinator, and should rarely change it. After
+//! a network partition, only one side may continue.
 //!
-//! **Rule**: The *view* lists the members by age, and the oldest one is the leader. The leader adds new members at the end and
-//! removes failed ones, so a new member never replaces it. When members become unreachable, each node waits until the set of
-//! missing nodes is stable. Then the side with more than half of the configured nodes continues. (If both sides have exactly
-//! half, the side with the first configured node does.) The nodes of the other side *go down*: they leave the cluster, and join
-//! again later as its youngest members. The majority waits twice as long before it removes them, so they are down by then.
+//! **Rule**: The *view* lists the members by age, and the oldest one is the leader. The leader adds
+//! new members at the end and removes failed ones, so a new member never replaces it. When members
+//! become unreachable, each node waits until the set of missing nodes is stable. Then the side with
+//! more than half of the configured nodes continues. (If both sides have exactly half, the side
+//! with the first configured node does.) The nodes of the other side *go down*: they leave the
+//! cluster, and join again later as its youngest members. The majority waits twice as long before
+//! it removes them, so they are down by then.
 //!
-//! **Invariant**: `leader-agreement`: nodes with the same view have the same leader, and a node follows another leader only after
-//! it has removed the old one from its view. `ownership-cover`: eventually there is one leader. For a while, two views may have
-//! two leaders, for example after a long pause. If two leaders would do harm, use a lease from a consistent core.
+//! **Invariant**: `leader-agreement`: nodes with the same view have the same leader, and a node
+//! follows another leader only after it has removed the old one from its view. `ownership-cover`:
+//! eventually there is one leader. For a while, two views may have two leaders, for example after a
+//! long pause. If two leaders would do harm, use a lease from a consistent core.
 //!
-//! **What your code must do**: Count the majority of the *configured* nodes, not of the nodes that are reachable now. The
-//! reachable nodes become fewer with each failure. When only two are left and lose their link, both would continue. Choose a
-//! `stable_after` that is longer than the minority needs to detect the partition: an isolated node must detect the loss of nearly
-//! all others, which takes longer than detecting one failure.
+//! **What your code must do**: Count the majority of the *configured* nodes, not of the nodes that
+//! are reachable now. The reachable nodes become fewer with each failure. When only two are left
+//! and lose their link, both would continue. Choose a `stable_after` that is longer than the
+//! minority needs to detect the partition: an isolated node must detect the loss of nearly all
+//! others, which takes longer than detecting one failure.
 //!
-//! **Source**: Joshi (2023), ch. 29. The split rule is that of Akka's split brain resolver (keep majority), with fixed nodes.
+//! **Source**: Joshi (2023), ch. 29. The split rule is that of Akka's split brain resolver (keep
+//! majority), with fixed nodes.
 
 use std::time::Duration;
 
@@ -58,13 +63,15 @@ impl View {
         self.members.contains(&member)
     }
 
-    /// Whether a member with this view accepts `other`: it must be newer, and published by a member of this view.
+    /// Whether a member with this view accepts `other`: it must be newer, and published by a member
+    /// of this view.
     #[must_use]
     pub fn accepts(&self, other: &Self) -> bool {
         other.number > self.number && self.contains(other.publisher)
     }
 
-    /// The members of the next view: without those for which `has_left` holds, and with `joining` at the end.
+    /// The members of the next view: without those for which `has_left` holds, and with `joining`
+    /// at the end.
     #[must_use]
     pub fn next_members(
         &self,
@@ -98,7 +105,8 @@ pub struct SplitRule {
 }
 
 impl SplitRule {
-    /// A rule for the configured nodes. The same nodes must be missing for `stable_after` before it decides.
+    /// A rule for the configured nodes. The same nodes must be missing for `stable_after` before it
+    /// decides.
     #[must_use]
     pub fn new(configured: Vec<NodeId>, stable_after: Duration, now: LocalTime) -> Self {
         Self { configured, stable_after, missing: Vec::new(), stable_since: now }
@@ -107,7 +115,8 @@ impl SplitRule {
     /// Decides, given the configured nodes that are missing now, in order.
     pub fn decide(&mut self, missing: Vec<NodeId>, now: LocalTime) -> SplitDecision {
         if missing != self.missing {
-            // The minority must be down before the majority continues, so further missing nodes must not restart its timer.
+            // The minority must be down before the majority continues, so further missing nodes
+            // must not restart its timer.
             let had_majority = self.has_majority();
             self.missing = missing;
             if had_majority || self.has_majority() {

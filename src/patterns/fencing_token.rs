@@ -1,11 +1,14 @@
-//! Fencing Token: an increasing number that lets a resource reject requests from former lease holders.
+//! Fencing Token: an increasing number that lets a resource reject requests from former lease
+//! holders.
 //!
-//! **Problem**: A holder checks that its lease is valid, and sends a write. The message is delayed, or the process is paused
-//! before it sends. Meanwhile the lease expires, and another node acquires it. Then the late write arrives and destroys what the
-//! new holder has written. No clock prevents this: the lease was valid when the holder checked it.
+//! **Problem**: A holder checks that its lease is valid, and sends a write. The message is delayed,
+//! or the process is paused before it sends. Meanwhile the lease expires, and another node acquires
+//! it. Then the late write arrives and destroys what the new holder has written. No clock prevents
+//! this: the lease was valid when the holder checked it.
 //!
-//! **Rule**: Each grant has a number, the *fencing token*, that is greater than all earlier ones. The holder sends it with each
-//! request. The resource remembers the greatest token that it has seen, and rejects smaller ones.
+//! **Rule**: Each grant has a number, the *fencing token*, that is greater than all earlier ones.
+//! The holder sends it with each request. The resource remembers the greatest token that it has
+//! seen, and rejects smaller ones.
 //!
 //! ```text
 //!   holder A   gets token 7    write (7) ------- delayed ------.
@@ -15,11 +18,12 @@
 //!
 //! **Invariant**: `mutual-exclusion`: the tokens that a resource accepts never decrease.
 //!
-//! **What your code must do**: Show a new token to the resource *before* you read from it. Otherwise the last write of the
-//! previous holder may still arrive. Save the greatest token on disk, together with the data.
+//! **What your code must do**: Show a new token to the resource *before* you read from it.
+//! Otherwise the last write of the previous holder may still arrive. Save the greatest token on
+//! disk, together with the data.
 //!
-//! **Source**: Burrows, *The Chubby Lock Service* (2006), §2.4 (*sequencers*); Kleppmann, *Designing Data-Intensive Applications*
-//! (2017), ch. 8.
+//! **Source**: Burrows, *The Chubby Lock Service* (2006), §2.4 (*sequencers*); Kleppmann,
+//! *Designing Data-Intensive Applications* (2017), ch. 8.
 
 /// The greatest token that a protected resource has seen.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -1,17 +1,19 @@
 //! Fixed Partitions: a key stays in its partition forever, and whole partitions move between nodes.
 //!
-//! **Problem**: If a key is stored on the node `hash(key) % nodes`, a new node moves nearly every key. Until all keys are copied,
-//! clients look for many of them on the wrong node.
+//! **Problem**: If a key is stored on the node `hash(key) % nodes`, a new node moves nearly every
+//! key. Until all keys are copied, clients look for many of them on the wrong node.
 //!
-//! **Rule**: Choose the number of partitions once, much greater than the number of nodes will ever be. The partition of a key is
-//! its hash modulo that number, and never changes. A table assigns partitions to nodes. When nodes join or leave, as few
-//! partitions as possible move, each as a whole.
+//! **Rule**: Choose the number of partitions once, much greater than the number of nodes will ever
+//! be. The partition of a key is its hash modulo that number, and never changes. A table assigns
+//! partitions to nodes. When nodes join or leave, as few partitions as possible move, each as a
+//! whole.
 //!
-//! **Invariant**: `mapping-stability`: a key always maps to the same partition, and few partitions move when nodes join or leave.
+//! **Invariant**: `mapping-stability`: a key always maps to the same partition, and few partitions
+//! move when nodes join or leave.
 //!
-//! **What your code must do**: Use a hash function that never changes: it is part of the data's format. Keep the table in a
-//! consistent store, and increment its *epoch* with each change. A request contains the epoch that its sender knows, and a node
-//! with another epoch rejects it.
+//! **What your code must do**: Use a hash function that never changes: it is part of the data's
+//! format. Keep the table in a consistent store, and increment its *epoch* with each change. A
+//! request contains the epoch that its sender knows, and a node with another epoch rejects it.
 //!
 //! **Source**: Joshi (2023), ch. 19; DeCandia et al., *Dynamo* (2007), section 6.2.
 
@@ -66,7 +68,8 @@ impl<N: Ord + Copy> FixedPartitions<N> {
             let loads = || nodes.iter().map(|node| (load[node], *node));
             let (min_load, emptiest) = loads().min().expect("there is a node");
             let (max_load, fullest) = loads().max().expect("there is a node");
-            // The partitions of nodes that leave must move. Then move from the fullest node until the load is even.
+            // The partitions of nodes that leave must move. Then move from the fullest node until
+            // the load is even.
             let orphaned = self.owners.iter().position(|owner| !nodes.contains(owner));
             let surplus = || self.owners.iter().position(|owner| *owner == fullest);
             let Some(partition) =

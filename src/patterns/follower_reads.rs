@@ -1,18 +1,21 @@
 //! Follower Reads: followers serve reads too, each with a stated consistency guarantee.
 //!
-//! **Problem**: The leader may be overloaded or far away. The followers have the data too, but their state may be stale.
+//! **Problem**: The leader may be overloaded or far away. The followers have the data too, but
+//! their state may be stale.
 //!
-//! **Rule**: Each guarantee has its own check. *Linearizable*: the follower asks the leader for its commit index. The leader
-//! first proves that it still leads: a majority must answer a round of heartbeats that *started after the read arrived*. The
-//! follower waits until it has applied that index, and then reads. *Bounded staleness*: read only if the state was up to date at
-//! some time within the bound, measured by the follower's own clock. *Session*: read only if the follower has applied at least
-//! the index in the client's token, so clients read their own writes.
+//! **Rule**: Each guarantee has its own check. *Linearizable*: the follower asks the leader for its
+//! commit index. The leader first proves that it still leads: a majority must answer a round of
+//! heartbeats that *started after the read arrived*. The follower waits until it has applied that
+//! index, and then reads. *Bounded staleness*: read only if the state was up to date at some time
+//! within the bound, measured by the follower's own clock. *Session*: read only if the follower has
+//! applied at least the index in the client's token, so clients read their own writes.
 //!
-//! **Invariant**: `linearizability`, `session-guarantees`; `no-dirty-read`: reads never see uncommitted entries.
+//! **Invariant**: `linearizability`, `session-guarantees`; `no-dirty-read`: reads never see
+//! uncommitted entries.
 //!
-//! **What your code must do**: A new leader's commit index may be behind what its predecessor acknowledged: use the index of its
-//! own first entry, if that is higher. Wait until this index is *applied*, not only committed. Answer all waiting clients when
-//! leadership changes.
+//! **What your code must do**: A new leader's commit index may be behind what its predecessor
+//! acknowledged: use the index of its own first entry, if that is higher. Wait until this index is
+//! *applied*, not only committed. Answer all waiting clients when leadership changes.
 //!
 //! **Source**: Joshi (2023), ch. 16; the read index: Ongaro's dissertation (2014), §6.4.
 
@@ -23,7 +26,8 @@ use elara_base::primitives::ids::LogIndex;
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::LocalTime;
 
-/// A round of heartbeats that proves leadership. Rounds are numbered in the order in which they start.
+/// A round of heartbeats that proves leadership. Rounds are numbered in the order in which they
+/// start.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Round(pub u64);
 
@@ -49,15 +53,16 @@ impl<T> Default for ReadIndex<T> {
 }
 
 impl<T> ReadIndex<T> {
-    /// Adds a read at `index`: the leader's commit index, or that of its own first entry if that is higher. The read needs a
-    /// round that starts after `started`, the last started round.
+    /// Adds a read at `index`: the leader's commit index, or that of its own first entry if that is
+    /// higher. The read needs a round that starts after `started`, the last started round.
     pub fn add(&mut self, started: Round, index: LogIndex, item: T) {
         let required = started.next();
         assert!(self.pending.back().is_none_or(|last| last.0 <= required), "rounds start in order");
         self.pending.push_back((required, index, item));
     }
 
-    /// Removes the next read that the round `proven` confirms, and returns it with its index. Call it until it returns `None`.
+    /// Removes the next read that the round `proven` confirms, and returns it with its index. Call
+    /// it until it returns `None`.
     pub fn pop_confirmed(&mut self, proven: Round) -> Option<(LogIndex, T)> {
         if self.pending.front()?.0 > proven {
             return None;
@@ -123,9 +128,10 @@ impl<T> WaitForIndex<T> {
 
 /// The staleness of a replica's state.
 ///
-/// It uses only the replica's own clock, so message delays do not matter. The replica sends its current time to the leader. The
-/// leader then proves its leadership in a later round, and returns that time with its commit index. Once the replica has applied
-/// that index, its state is known to have been up to date after that time.
+/// It uses only the replica's own clock, so message delays do not matter. The replica sends its
+/// current time to the leader. The leader then proves its leadership in a later round, and returns
+/// that time with its commit index. Once the replica has applied that index, its state is known to
+/// have been up to date after that time.
 #[derive(Clone, Debug, Default)]
 pub struct Freshness {
     fresh_since: Option<LocalTime>,

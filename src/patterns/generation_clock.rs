@@ -1,19 +1,23 @@
-//! Generation Clock: each leader has a higher number than the last one, and messages from older leaders are rejected.
+//! Generation Clock: each leader has a higher number than the last one, and messages from older
+//! leaders are rejected.
 //!
-//! **Problem**: A leader is paused or cut off, and the others elect a new one. The old leader comes back, still believes that it
-//! leads, and overwrites the new leader's entries.
+//! **Problem**: A leader is paused or cut off, and the others elect a new one. The old leader comes
+//! back, still believes that it leads, and overwrites the new leader's entries.
 //!
-//! **Rule**: Increment the *generation* at each election. Every message and log record contains the generation of its leader. A
-//! node rejects a message with a lower generation than its own. When it sees a higher one, it adopts it and stops leading.
+//! **Rule**: Increment the *generation* at each election. Every message and log record contains the
+//! generation of its leader. A node rejects a message with a lower generation than its own. When it
+//! sees a higher one, it adopts it and stops leading.
 //!
-//! **Invariant**: `election-safety`: at most one leader per generation. A node's generation never decreases, even after a
-//! restart.
+//! **Invariant**: `election-safety`: at most one leader per generation. A node's generation never
+//! decreases, even after a restart.
 //!
-//! **What your code must do**: Write a new generation to disk before you send any message that depends on it, or after a power
-//! failure the node may accept a leader that it has already rejected. Clear the vote when the generation changes.
+//! **What your code must do**: Write a new generation to disk before you send any message that
+//! depends on it, or after a power failure the node may accept a leader that it has already
+//! rejected. Clear the vote when the generation changes.
 //!
-//! **Source**: Joshi, *Patterns of Distributed Systems* (2023), ch. 9. *Term* in Raft (Ongaro and Ousterhout 2014, §5.1),
-//! *ballot* in Paxos, *view* in Viewstamped Replication, *epoch* in Zab and Kafka.
+//! **Source**: Joshi, *Patterns of Distributed Systems* (2023), ch. 9. *Term* in Raft (Ongaro and
+//! Ousterhout 2014, §5.1), *ballot* in Paxos, *view* in Viewstamped Replication, *epoch* in Zab and
+//! Kafka.
 
 use elara_base::primitives::ids::Generation;
 

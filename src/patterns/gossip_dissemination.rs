@@ -1,11 +1,13 @@
-//! Gossip Dissemination: each node repeatedly exchanges news with a few random others, until all nodes have it.
+//! Gossip Dissemination: each node repeatedly exchanges news with a few random others, until all
+//! nodes have it.
 //!
-//! **Problem**: In a large cluster, a node cannot send every change to all others. And a broadcast that is sent only once does
-//! not reach all of them if messages are lost.
+//! **Problem**: In a large cluster, a node cannot send every change to all others. And a broadcast
+//! that is sent only once does not reach all of them if messages are lost.
 //!
-//! **Rule**: Each node owns one record, and increments its version with each change. In each round, a node sends a *digest* to a
-//! few random nodes: the versions of all the records that it has. The receiver replies with the records that are newer on its
-//! side, and requests those that are newer on the sender's. A record replaces one with a lower version.
+//! **Rule**: Each node owns one record, and increments its version with each change. In each round,
+//! a node sends a *digest* to a few random nodes: the versions of all the records that it has. The
+//! receiver replies with the records that are newer on its side, and requests those that are newer
+//! on the sender's. A record replaces one with a lower version.
 //!
 //! ```text
 //!   n1                                           n2
@@ -14,14 +16,17 @@
 //!    |---- record of n1 ------------------------->|
 //! ```
 //!
-//! **Invariant**: `convergence`: with high probability, a change reaches all nodes within [`rounds`] rounds, if few messages are
-//! lost and the node that made the change survives the first rounds.
+//! **Invariant**: `convergence`: with high probability, a change reaches all nodes within
+//! [`rounds`] rounds, if few messages are lost and the node that made the change survives the first
+//! rounds.
 //!
-//! **What your code must do**: Choose the peers at random in each round, from all nodes, including those that seem to be down:
-//! this is how the two sides of a partition find each other again. Never change the record of another node. Never delete the
-//! record of a node that has stopped: another node still has it and would send it back.
+//! **What your code must do**: Choose the peers at random in each round, from all nodes, including
+//! those that seem to be down: this is how the two sides of a partition find each other again.
+//! Never change the record of another node. Never delete the record of a node that has stopped:
+//! another node still has it and would send it back.
 //!
-//! **Source**: Joshi (2023), ch. 28; Demers et al., *Epidemic Algorithms for Replicated Database Maintenance* (1987).
+//! **Source**: Joshi (2023), ch. 28; Demers et al., *Epidemic Algorithms for Replicated Database
+//! Maintenance* (1987).
 
 use elara_base::primitives::ids::NodeId;
 
@@ -54,7 +59,8 @@ pub struct Records<S> {
 }
 
 impl<S: Clone> Records<S> {
-    /// Contains only the node's own record. `generation` must be positive, and higher than at earlier starts.
+    /// Contains only the node's own record. `generation` must be positive, and higher than at
+    /// earlier starts.
     #[must_use]
     pub fn new(own_node: NodeId, generation: u64, state: S) -> Self {
         assert!(generation > 0, "generation 0 means that there is no record");
@@ -88,8 +94,8 @@ impl<S: Clone> Records<S> {
         self.records.iter().map(|record| version_of(record.as_ref())).collect()
     }
 
-    /// Compares a digest with this node's records. Returns the records that are newer here, and the nodes whose records are
-    /// older.
+    /// Compares a digest with this node's records. Returns the records that are newer here, and the
+    /// nodes whose records are older.
     #[must_use]
     pub fn compare(&self, digest: &[Version]) -> (Vec<Record<S>>, Vec<NodeId>) {
         let (mut newer, mut wanted) = (Vec::new(), Vec::new());
@@ -113,8 +119,9 @@ impl<S: Clone> Records<S> {
 
     /// Adopts newer records, and returns the nodes that they belong to.
     ///
-    /// If this node's own record comes back with a higher version, the record is from an earlier start and the generation has
-    /// decreased since (for example because it comes from a clock). So the node starts a generation above that of the record.
+    /// If this node's own record comes back with a higher version, the record is from an earlier
+    /// start and the generation has decreased since (for example because it comes from a clock). So
+    /// the node starts a generation above that of the record.
     pub fn merge(&mut self, records: Vec<Record<S>>) -> Vec<NodeId> {
         let mut updated = Vec::new();
         for record in records {
@@ -155,8 +162,9 @@ fn version_of<S>(record: Option<&Record<S>>) -> Version {
     record.map_or(Version::default(), |record| record.version)
 }
 
-/// The number of rounds in which a change reaches practically all nodes, even if 5 % of the messages are lost: log2(nodes),
-/// because the number of informed nodes about doubles in each round, plus a margin of 6.
+/// The number of rounds in which a change reaches practically all nodes, even if 5 % of the
+/// messages are lost: log2(nodes), because the number of informed nodes about doubles in each
+/// round, plus a margin of 6.
 #[must_use]
 pub const fn rounds(nodes: usize) -> u32 {
     6 + (nodes as u64).next_power_of_two().ilog2()
@@ -223,7 +231,8 @@ mod tests {
         assert_eq!(other.get(NodeId(0)).expect("it is known").version.generation, 9);
     }
 
-    /// The number of rounds until a change of n1 reaches all nodes, if messages are lost with this probability.
+    /// The number of rounds until a change of n1 reaches all nodes, if messages are lost with this
+    /// probability.
     fn rounds_to_reach_all(nodes: usize, loss: Probability, stream: &mut Stream) -> u32 {
         // Only the record of n1 matters here: the others would spread in the same way.
         let mut all = vec![node(0, 1); nodes];

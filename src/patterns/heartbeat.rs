@@ -1,9 +1,11 @@
 //! Heartbeat: a node sends a message at a fixed interval, so the others notice when it fails.
 //!
-//! **Problem**: A silent node may have crashed, or it may have nothing to send. The other nodes cannot tell the difference.
+//! **Problem**: A silent node may have crashed, or it may have nothing to send. The other nodes
+//! cannot tell the difference.
 //!
-//! **Rule**: The sender sends a *heartbeat* at a fixed interval, even if it has nothing else to send. The receiver has a timer
-//! for each sender, and every heartbeat restarts it. When the timer exceeds the timeout, the receiver suspects the sender.
+//! **Rule**: The sender sends a *heartbeat* at a fixed interval, even if it has nothing else to
+//! send. The receiver has a timer for each sender, and every heartbeat restarts it. When the timer
+//! exceeds the timeout, the receiver suspects the sender.
 //!
 //! ```text
 //!   leader     heartbeat    heartbeat    crash
@@ -11,13 +13,16 @@
 //!   follower    restart      restart ------ timeout -----> suspects the leader
 //! ```
 //!
-//! **Invariant**: `failure-detector-completeness`: a crashed node is suspected after the timeout. `progress`: a crashed leader
-//! is replaced. Safety must never depend on a suspicion: a slow node may be alive.
+//! **Invariant**: `failure-detector-completeness`: a crashed node is suspected after the timeout.
+//! `progress`: a crashed leader is replaced. Safety must never depend on a suspicion: a slow node
+//! may be alive.
 //!
-//! **What your code must do**: Send the heartbeats from a periodic timer, and do not let them wait for the disk: a slow disk
-//! would look like a crash. Choose a timeout of several intervals plus a round trip. Use a monotonic clock, not the wall clock.
-//! A leader can monitor its followers too (*check quorum*): start a follower's timer when you send it a heartbeat, and stop the
-//! timer when the response arrives. Other messages do not count: a follower may send them although it receives no heartbeats.
+//! **What your code must do**: Send the heartbeats from a periodic timer, and do not let them wait
+//! for the disk: a slow disk would look like a crash. Choose a timeout of several intervals plus a
+//! round trip. Use a monotonic clock, not the wall clock. A leader can monitor its followers too
+//! (*check quorum*): start a follower's timer when you send it a heartbeat, and stop the timer when
+//! the response arrives. Other messages do not count: a follower may send them although it receives
+//! no heartbeats.
 //!
 //! **Source**: Joshi (2023), ch. 7. Check quorum: Ongaro's dissertation (2014), §6.2.
 

@@ -1,18 +1,19 @@
 //! High-Water Mark: the index of the last log entry that a majority has stored.
 //!
-//! **Problem**: A leader may crash before it has replicated its last entries. The next leader lacks them, so no client may see
-//! them.
+//! **Problem**: A leader may crash before it has replicated its last entries. The next leader lacks
+//! them, so no client may see them.
 //!
-//! **Rule**: The leader tracks the last index that each follower has stored. The high-water mark is the highest index that a
-//! majority has reached. Entries up to the mark are *committed*: apply them, and answer their clients. The leader sends the mark
-//! to its followers with the next message. A follower advances its own mark only as far as the message proved that the logs
-//! match.
+//! **Rule**: The leader tracks the last index that each follower has stored. The high-water mark is
+//! the highest index that a majority has reached. Entries up to the mark are *committed*: apply
+//! them, and answer their clients. The leader sends the mark to its followers with the next
+//! message. A follower advances its own mark only as far as the message proved that the logs match.
 //!
 //! **Invariant**: `no-dirty-read`, `state-machine-safety`; a running node never decreases its mark.
 //!
-//! **What your code must do**: Count a node only after it has synced the entry to disk. Count only entries of the leader's own
-//! generation; all earlier entries are then committed too (Raft §5.4.2, fig. 8). Never truncate the log to a saved mark after a
-//! restart: the mark lags behind, and there are acknowledged entries above it (Kafka before KIP-101).
+//! **What your code must do**: Count a node only after it has synced the entry to disk. Count only
+//! entries of the leader's own generation; all earlier entries are then committed too (Raft §5.4.2,
+//! fig. 8). Never truncate the log to a saved mark after a restart: the mark lags behind, and there
+//! are acknowledged entries above it (Kafka before KIP-101).
 //!
 //! **Source**: Joshi (2023), ch. 10. *Commit index* in Raft.
 
@@ -46,7 +47,8 @@ impl HighWaterMark {
         Some(majority_index)
     }
 
-    /// The leader sent its mark in a message that verified this log through `verified`. Returns the new mark if it advanced.
+    /// The leader sent its mark in a message that verified this log through `verified`. Returns the
+    /// new mark if it advanced.
     pub fn learn(&mut self, leader_mark: LogIndex, verified: LogIndex) -> Option<LogIndex> {
         self.advance(leader_mark.min(verified))
     }

@@ -1,18 +1,22 @@
 //! Hybrid Clock: timestamps that respect causality, and stay close to the time of day.
 //!
-//! **Problem**: The wall clocks of two servers disagree, so a later write may get the earlier timestamp. A counter that travels
-//! with the messages orders causes and effects, but does not show the time of day: no client can read the state at ten o'clock.
+//! **Problem**: The wall clocks of two servers disagree, so a later write may get the earlier
+//! timestamp. A counter that travels with the messages orders causes and effects, but does not show
+//! the time of day: no client can read the state at ten o'clock.
 //!
-//! **Rule**: A timestamp is a time in milliseconds, followed by a counter. A new one is the time of the wall clock, or one more
-//! than the greatest timestamp that the clock has issued or seen, whichever is later. The clock reserves timestamps: it saves a
-//! limit on the disk, issues timestamps up to this limit, and after a restart only later ones.
+//! **Rule**: A timestamp is a time in milliseconds, followed by a counter. A new one is the time of
+//! the wall clock, or one more than the greatest timestamp that the clock has issued or seen,
+//! whichever is later. The clock reserves timestamps: it saves a limit on the disk, issues
+//! timestamps up to this limit, and after a restart only later ones.
 //!
-//! **Invariant**: `clock-condition`: a cause has a smaller timestamp than its effect. `clock-bounds`: a timestamp is close to
-//! true time, and a clock never goes back, not even after a restart.
+//! **Invariant**: `clock-condition`: a cause has a smaller timestamp than its effect.
+//! `clock-bounds`: a timestamp is close to true time, and a clock never goes back, not even after a
+//! restart.
 //!
-//! **What your code must do**: Let the clock observe the timestamp of each message that you act on. Refuse one that is further
-//! ahead than clocks can differ: one clock that is far ahead would advance all others, and they never go back. Make each
-//! reservation durable before you issue a timestamp from it, and start the clock from it after a restart.
+//! **What your code must do**: Let the clock observe the timestamp of each message that you act on.
+//! Refuse one that is further ahead than clocks can differ: one clock that is far ahead would
+//! advance all others, and they never go back. Make each reservation durable before you issue a
+//! timestamp from it, and start the clock from it after a restart.
 //!
 //! **Source**: Joshi (2023), ch. 23; Kulkarni, Demirbas et al., *Logical Physical Clocks* (2014).
 
@@ -21,8 +25,8 @@ use std::time::Duration;
 
 use elara_base::primitives::time::{WallTime, nanos};
 
-/// The size of the counter, in the lower bits of a timestamp. If it overflows, it carries into the time, so timestamps still
-/// grow.
+/// The size of the counter, in the lower bits of a timestamp. If it overflows, it carries into the
+/// time, so timestamps still grow.
 const COUNTER_BITS: u32 = 16;
 const NANOS_PER_MILLI: u64 = 1_000_000;
 /// How far ahead a clock reserves timestamps: each reservation costs a sync.
@@ -108,14 +112,15 @@ impl HybridClock {
         Self { last: reserved, reserved }
     }
 
-    /// A clock that needs no reservations, because all its timestamps are in a log. After a restart, [`observe`](Self::observe)
-    /// them again.
+    /// A clock that needs no reservations, because all its timestamps are in a log. After a
+    /// restart, [`observe`](Self::observe) them again.
     #[must_use]
     pub const fn without_reservations() -> Self {
         Self { last: HybridTime(0), reserved: HybridTime::MAX }
     }
 
-    /// The new limit, if the next timestamp would exceed the reserved one. Save it, then pass it to [`reserve`](Self::reserve).
+    /// The new limit, if the next timestamp would exceed the reserved one. Save it, then pass it to
+    /// [`reserve`](Self::reserve).
     #[must_use]
     pub fn reservation(&self, wall_time: WallTime) -> Option<HybridTime> {
         let next = HybridTime::at(wall_time).max(self.last.next());

@@ -1,19 +1,23 @@
 //! Idempotent Receiver: a retried request gets the saved response, and is not executed again.
 //!
-//! **Problem**: A client that gets no response retries its request. But perhaps only the response was lost, and the request was
-//! executed.
+//! **Problem**: A client that gets no response retries its request. But perhaps only the response
+//! was lost, and the request was executed.
 //!
-//! **Rule**: Each client registers a session and numbers its requests. The server saves each response under the session and the
-//! number. When the same number arrives again, it returns the saved response. Each request also contains the client's *floor*,
-//! the lowest number without a response. The server deletes the responses below it.
+//! **Rule**: Each client registers a session and numbers its requests. The server saves each
+//! response under the session and the number. When the same number arrives again, it returns the
+//! saved response. Each request also contains the client's *floor*, the lowest number without a
+//! response. The server deletes the responses below it.
 //!
-//! **Invariant**: `at-most-once`: each request changes the state at most once, however often it arrives.
+//! **Invariant**: `at-most-once`: each request changes the state at most once, however often it
+//! arrives.
 //!
-//! **What your code must do**: Replicate the session table: it is part of the state machine and its snapshots. Check for
-//! duplicates when a command is *applied*, not when it is proposed, because two copies may both be in the log. Expire sessions by
-//! the timestamps that the leader writes into log entries, so that all replicas delete a session at the same index. Keep sessions
-//! longer than any message can be delayed: late copies of a client's first requests would open its expired session again, and
-//! execute twice. For an unknown session, report an unknown outcome: the request may have been executed.
+//! **What your code must do**: Replicate the session table: it is part of the state machine and its
+//! snapshots. Check for duplicates when a command is *applied*, not when it is proposed, because
+//! two copies may both be in the log. Expire sessions by the timestamps that the leader writes into
+//! log entries, so that all replicas delete a session at the same index. Keep sessions longer than
+//! any message can be delayed: late copies of a client's first requests would open its expired
+//! session again, and execute twice. For an unknown session, report an unknown outcome: the request
+//! may have been executed.
 //!
 //! **Source**: Joshi (2023), ch. 15; Ongaro's dissertation (2014), §6.3.
 
@@ -23,7 +27,8 @@ use elara_base::primitives::ids::RequestId;
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::nanos;
 
-/// The timestamp of a log entry, in nanoseconds. It never decreases, and is the same on all replicas.
+/// The timestamp of a log entry, in nanoseconds. It never decreases, and is the same on all
+/// replicas.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct LogTime(pub u64);
 

@@ -1,23 +1,29 @@
-//! Key-Range Partitions: neighbouring keys are in the same partition, and a partition that grows is split.
+//! Key-Range Partitions: neighbouring keys are in the same partition, and a partition that grows is
+//! split.
 //!
-//! **Problem**: A hash scatters neighbours over all partitions, so a client that reads an interval of keys must ask every node.
-//! But fixed intervals fill unevenly, because the distribution of the keys is not known in advance.
+//! **Problem**: A hash scatters neighbours over all partitions, so a client that reads an interval
+//! of keys must ask every node. But fixed intervals fill unevenly, because the distribution of the
+//! keys is not known in advance.
 //!
-//! **Rule**: A partition is a *range*, an interval of keys. A key is in the last range that begins at or before it. When a range
-//! has too many keys, it is split in the middle, and either half may move to another node.
+//! **Rule**: A partition is a *range*, an interval of keys. A key is in the last range that begins
+//! at or before it. When a range has too many keys, it is split in the middle, and either half may
+//! move to another node.
 //!
-//! **Invariant**: `ownership-cover`: each key is in exactly one range, and only its owner accepts writes.
+//! **Invariant**: `ownership-cover`: each key is in exactly one range, and only its owner accepts
+//! writes.
 //!
-//! **What your code must do**: Replicate each range by a log, and split it by a command in that log, so that all replicas split
-//! at the same entry. Each change increments the range's *epoch*. A request contains the epoch that its sender knows, and is
-//! rejected if that epoch is stale: the client must look up the new owner, and must not write to the old one.
+//! **What your code must do**: Replicate each range by a log, and split it by a command in that
+//! log, so that all replicas split at the same entry. Each change increments the range's *epoch*. A
+//! request contains the epoch that its sender knows, and is rejected if that epoch is stale: the
+//! client must look up the new owner, and must not write to the old one.
 //!
 //! **Source**: Joshi (2023), ch. 20; Chang et al., *Bigtable* (2006), section 5.
 
 use elara_base::primitives::ids::Generation;
 use elara_base::primitives::sorted::SortedMap;
 
-/// A range of keys. Keys are numbers here. For text keys, take their first bytes as a number: this preserves their order.
+/// A range of keys. Keys are numbers here. For text keys, take their first bytes as a number: this
+/// preserves their order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct KeyInterval {
     /// The first key.
@@ -69,7 +75,8 @@ impl KeyRanges {
         self.ranges.remove(&first)
     }
 
-    /// Splits a range: `at` is the first key of the upper half. Returns `false` if no range contains `at`, or one begins there.
+    /// Splits a range: `at` is the first key of the upper half. Returns `false` if no range
+    /// contains `at`, or one begins there.
     pub fn split(&mut self, at: u64) -> bool {
         let Some(whole) = self.find(at).filter(|whole| whole.first < at) else { return false };
         let epoch = whole.epoch.next();

@@ -1,20 +1,24 @@
 //! Lamport Clock: numbers events so that a cause always has a lower number than its effect.
 //!
-//! **Problem**: Two nodes write the same key, one after the other, and the store keeps the value with the higher timestamp. If
-//! the clock of the second node is slow, the later write gets the lower timestamp and is lost.
+//! **Problem**: Two nodes write the same key, one after the other, and the store keeps the value
+//! with the higher timestamp. If the clock of the second node is slow, the later write gets the
+//! lower timestamp and is lost.
 //!
-//! **Rule**: Use a counter instead of the clock. Each node has one, and increments it for each write. Before a node writes, it
-//! reads the timestamp of the last write, and raises its own counter to that value if it is lower. Lamport does this with
-//! every message; here only writes need an order. So every write has a higher number than all writes that it can depend on. Two
+//! **Rule**: Use a counter instead of the clock. Each node has one, and increments it for each
+//! write. Before a node writes, it reads the timestamp of the last write, and raises its own
+//! counter to that value if it is lower. Lamport does this with every message; here only writes
+//! need an order. So every write has a higher number than all writes that it can depend on. Two
 //! nodes may use the same number for concurrent writes; the node's id breaks the tie.
 //!
-//! **Invariant**: `clock-condition`: if one event could have influenced another, its timestamp is lower. The converse does
-//! not hold: a lower timestamp does not prove that an event happened first.
+//! **Invariant**: `clock-condition`: if one event could have influenced another, its timestamp is
+//! lower. The converse does not hold: a lower timestamp does not prove that an event happened
+//! first.
 //!
-//! **What your code must do**: Never use a timestamp twice: save it to disk before you send it, and continue from the highest
-//! saved one after a restart.
+//! **What your code must do**: Never use a timestamp twice: save it to disk before you send it, and
+//! continue from the highest saved one after a restart.
 //!
-//! **Source**: Joshi (2023), ch. 22; Lamport, *Time, Clocks, and the Ordering of Events in a Distributed System*, 1978.
+//! **Source**: Joshi (2023), ch. 22; Lamport, *Time, Clocks, and the Ordering of Events in a
+//! Distributed System*, 1978.
 
 use elara_base::primitives::ids::NodeId;
 

@@ -1,9 +1,11 @@
 //! Leader and Followers: one node orders all updates, and the others replicate them.
 //!
-//! **Problem**: If every node accepts updates, they arrive in different orders on different nodes, and the replicas diverge.
+//! **Problem**: If every node accepts updates, they arrive in different orders on different nodes,
+//! and the replicas diverge.
 //!
-//! **Rule**: The nodes elect one leader. Clients send all updates to it, and it replicates them to the followers. A follower that
-//! does not hear from the leader becomes a candidate and asks for votes. With a majority of the votes, it leads a new generation.
+//! **Rule**: The nodes elect one leader. Clients send all updates to it, and it replicates them to
+//! the followers. A follower that does not hear from the leader becomes a candidate and asks for
+//! votes. With a majority of the votes, it leads a new generation.
 //!
 //! ```text
 //!            election timeout                    majority of votes
@@ -14,15 +16,17 @@
 //!                        newer generation, quorum lost, removed
 //! ```
 //!
-//! A node that lost its disk may have forgotten its votes. As a `Learner`, it does not vote until the leader readmits it.
+//! A node that lost its disk may have forgotten its votes. As a `Learner`, it does not vote until
+//! the leader readmits it.
 //!
-//! **Invariant**: `election-safety`: each generation has at most one leader. `leader-append-only`: a leader never overwrites
-//! its log.
+//! **Invariant**: `election-safety`: each generation has at most one leader. `leader-append-only`:
+//! a leader never overwrites its log.
 //!
-//! **What your code must do**: Write generation and vote to disk before you send them. Answer all waiting clients after a
-//! step-down.
+//! **What your code must do**: Write generation and vote to disk before you send them. Answer all
+//! waiting clients after a step-down.
 //!
-//! **Source**: Joshi (2023), ch. 6; Ongaro and Ousterhout (2014), fig. 4; pre-vote: Ongaro's dissertation (2014), §9.6.
+//! **Source**: Joshi (2023), ch. 6; Ongaro and Ousterhout (2014), fig. 4; pre-vote: Ongaro's
+//! dissertation (2014), §9.6.
 
 use elara_base::primitives::ids::NodeId;
 pub use elara_base::primitives::role::{Role, RoleEvent};

@@ -1,22 +1,25 @@
 //! Lease: an exclusive right that expires, unless its holder renews it.
 //!
-//! **Problem**: The holder of an exclusive right, for example to serve a partition, may crash, and then no other node ever gets
-//! the right. But if the right is simply taken away, a holder that was only paused goes on using it.
+//! **Problem**: The holder of an exclusive right, for example to serve a partition, may crash, and
+//! then no other node ever gets the right. But if the right is simply taken away, a holder that was
+//! only paused goes on using it.
 //!
-//! **Rule**: The grantor gives rights for a limited time, and the holder renews its lease long before the end. The holder counts
-//! from the time of its *request*, and stops after three quarters of the lease. So it stops before the grantor ends the lease,
-//! even if its clock is a little slow.
+//! **Rule**: The grantor gives rights for a limited time, and the holder renews its lease long
+//! before the end. The holder counts from the time of its *request*, and stops after three quarters
+//! of the lease. So it stops before the grantor ends the lease, even if its clock is a little slow.
 //!
 //! ```text
 //!   grantor     renews A's lease -------------------------| it ends: B gets the right
 //!   holder A    |- request --- valid --------| stops
 //! ```
 //!
-//! **Invariant**: `linearizability`, if holders answer from memory: only the current holder answers.
+//! **Invariant**: `linearizability`, if holders answer from memory: only the current holder
+//! answers.
 //!
-//! **What your code must do**: Replicate the table of leases, and take the time from log entries. Then a lease expires at the
-//! same entry on all replicas, and no lease expires while the replicas have no leader. Check [`HeldLease::is_valid`] again after
-//! each wait. A request in flight may still arrive after the lease has expired: protect the resource with a fencing token.
+//! **What your code must do**: Replicate the table of leases, and take the time from log entries.
+//! Then a lease expires at the same entry on all replicas, and no lease expires while the replicas
+//! have no leader. Check [`HeldLease::is_valid`] again after each wait. A request in flight may
+//! still arrive after the lease has expired: protect the resource with a fencing token.
 //!
 //! **Source**: Joshi (2023), ch. 26; Gray and Cheriton, *Leases* (1989).
 
@@ -30,7 +33,8 @@ use crate::idempotent_receiver::LogTime;
 /// A lease. All rights of a holder end with it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Lease {
-    /// The time of the holder's request, on its own clock. The grantor returns this time, and the holder counts from it.
+    /// The time of the holder's request, on its own clock. The grantor returns this time, and the
+    /// holder counts from it.
     pub requested_at: LocalTime,
     /// When it expires, in log time.
     pub expires_at: LogTime,

@@ -1,20 +1,24 @@
 //! Low-Water Mark: the index up to which the log can be deleted.
 //!
-//! **Problem**: The log grows forever, but recovery and slow followers still need some of its old entries.
+//! **Problem**: The log grows forever, but recovery and slow followers still need some of its old
+//! entries.
 //!
-//! **Rule**: Save a snapshot of the state from time to time. The low-water mark is the index of the newest *durable* snapshot.
-//! Delete whole log segments that end at or before it, oldest first. Keep the index and generation of the last deleted entry,
-//! because a leader still sends them as the "previous entry" of the next one.
+//! **Rule**: Save a snapshot of the state from time to time. The low-water mark is the index of the
+//! newest *durable* snapshot. Delete whole log segments that end at or before it, oldest first.
+//! Keep the index and generation of the last deleted entry, because a leader still sends them as
+//! the "previous entry" of the next one.
 //!
-//! **Invariant**: `recovery-equivalence`: snapshot and log have no gap between them. `bounded-resources`: the disk usage is
-//! limited. `progress`: a slow follower gets either log entries or a snapshot.
+//! **Invariant**: `recovery-equivalence`: snapshot and log have no gap between them.
+//! `bounded-resources`: the disk usage is limited. `progress`: a slow follower gets either log
+//! entries or a snapshot.
 //!
-//! **What your code must do**: Advance the mark only when the snapshot and its directory are synced. Send a snapshot to a
-//! follower that needs deleted entries. If a follower has already deleted the previous entry that a leader's message names, it
-//! accepts the message: deleted entries are committed, so they match.
+//! **What your code must do**: Advance the mark only when the snapshot and its directory are
+//! synced. Send a snapshot to a follower that needs deleted entries. If a follower has already
+//! deleted the previous entry that a leader's message names, it accepts the message: deleted
+//! entries are committed, so they match.
 //!
-//! **Source**: Joshi, chapter 5; Ongaro and Ousterhout, *In Search of an Understandable Consensus Algorithm* (extended), 2014,
-//! section 7. Also: log compaction point, purge index, retention.
+//! **Source**: Joshi, chapter 5; Ongaro and Ousterhout, *In Search of an Understandable Consensus
+//! Algorithm* (extended), 2014, section 7. Also: log compaction point, purge index, retention.
 
 use elara_base::primitives::ids::{Generation, LogIndex};
 
@@ -32,12 +36,14 @@ pub struct Boundary {
 pub struct LowWaterMark(LogIndex);
 
 impl LowWaterMark {
-    /// Advances the mark to `index`, once the snapshot at this index is durable. The mark never decreases.
+    /// Advances the mark to `index`, once the snapshot at this index is durable. The mark never
+    /// decreases.
     pub fn advance(&mut self, index: LogIndex) {
         self.0 = self.0.max(index);
     }
 
-    /// The number of segments that can be deleted, given the last index of each segment, oldest first.
+    /// The number of segments that can be deleted, given the last index of each segment, oldest
+    /// first.
     pub fn removable_segments(&self, last_indices: impl IntoIterator<Item = LogIndex>) -> usize {
         last_indices.into_iter().take_while(|&last| last <= self.0).count()
     }

@@ -1,19 +1,23 @@
 //! Majority Quorum: every decision needs more than half of the cluster's nodes.
 //!
-//! **Problem**: If a decision needs all nodes, one failure blocks the cluster. If it needs only a few, two groups that cannot
-//! reach each other may decide differently (*split brain*), or a decision is lost with the nodes that made it.
+//! **Problem**: If a decision needs all nodes, one failure blocks the cluster. If it needs only a
+//! few, two groups that cannot reach each other may decide differently (*split brain*), or a
+//! decision is lost with the nodes that made it.
 //!
-//! **Rule**: A decision needs more than half of the *configured* nodes, no matter how many are reachable. Any two majorities
-//! share at least one node, and this node takes part in only one of two conflicting decisions. While the members change, a
-//! decision needs a majority of the old and of the new members (joint consensus).
+//! **Rule**: A decision needs more than half of the *configured* nodes, no matter how many are
+//! reachable. Any two majorities share at least one node, and this node takes part in only one of
+//! two conflicting decisions. While the members change, a decision needs a majority of the old and
+//! of the new members (joint consensus).
 //!
-//! **Invariant**: `leader-completeness`, `state-machine-safety` and `durability` rely on the shared node.
+//! **Invariant**: `leader-completeness`, `state-machine-safety` and `durability` rely on the shared
+//! node.
 //!
-//! **What your code must do**: Store the replies per node, so that a duplicate counts once. Count only entries that are synced to
-//! disk, also on the leader itself. Change the members only with a log entry.
+//! **What your code must do**: Store the replies per node, so that a duplicate counts once. Count
+//! only entries that are synced to disk, also on the leader itself. Change the members only with a
+//! log entry.
 //!
-//! **Source**: Joshi (2023), ch. 8; joint consensus: Ongaro and Ousterhout, *In Search of an Understandable Consensus Algorithm*
-//! (2014), §6. `VoteResult` is that of etcd's `quorum` package.
+//! **Source**: Joshi (2023), ch. 8; joint consensus: Ongaro and Ousterhout, *In Search of an
+//! Understandable Consensus Algorithm* (2014), §6. `VoteResult` is that of etcd's `quorum` package.
 
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::sorted::SortedSet;
@@ -97,10 +101,11 @@ impl Voters {
         }
     }
 
-    /// The highest position that a majority has reached: the (n/2 + 1)-th largest; `None` without members. In etcd, this is
-    /// `CommittedIndex`.
+    /// The highest position that a majority has reached: the (n/2 + 1)-th largest; `None` without
+    /// members. In etcd, this is `CommittedIndex`.
     ///
-    /// This runs at each acknowledgement, so it allocates only if there are more than eight members.
+    /// This runs at each acknowledgement, so it allocates only if there are more than eight
+    /// members.
     #[must_use]
     pub fn quorum_position<P: Ord + Copy>(&self, position: impl Fn(NodeId) -> P) -> Option<P> {
         let count = self.members.len();
@@ -187,7 +192,8 @@ impl JointQuorum {
         }
     }
 
-    /// A copy with only the members for which `is_counted` holds. Only ablations use it, to count just the reachable nodes.
+    /// A copy with only the members for which `is_counted` holds. Only ablations use it, to count
+    /// just the reachable nodes.
     #[must_use]
     pub fn filtered(&self, is_counted: impl Fn(NodeId) -> bool) -> Self {
         let keep = |set: &Voters| Voters {

@@ -1,19 +1,24 @@
-//! Manifest: a log records which files belong to the store, so that several files are replaced atomically.
+//! Manifest: a log records which files belong to the store, so that several files are replaced
+//! atomically.
 //!
-//! **Problem**: A merge (compaction) writes new files and deletes the old ones that they replace. No file system does this
-//! atomically. After a power failure, the directory may contain all the new files and some of the old ones. A tombstone that was
-//! merged away is gone, but an old file with the deleted value is still there: the key is back.
+//! **Problem**: A merge (compaction) writes new files and deletes the old ones that they replace.
+//! No file system does this atomically. After a power failure, the directory may contain all the
+//! new files and some of the old ones. A tombstone that was merged away is gone, but an old file
+//! with the deleted value is still there: the key is back.
 //!
-//! **Rule**: A file belongs to the store only if the manifest says so. The manifest is a log of *version edits*: one record adds
-//! and removes any number of files atomically. On restart, replay the edits, and delete every file that is not live.
+//! **Rule**: A file belongs to the store only if the manifest says so. The manifest is a log of
+//! *version edits*: one record adds and removes any number of files atomically. On restart, replay
+//! the edits, and delete every file that is not live.
 //!
-//! **Invariant**: `recovery-equivalence`: the files after a restart are those of the last durable edit.
+//! **Invariant**: `recovery-equivalence`: the files after a restart are those of the last durable
+//! edit.
 //!
-//! **What your code must do**: Keep this order: sync the new files and their directory; then append the edit and sync it; only
-//! then delete the old files, and the part of the write-ahead log that the new files cover. Never reuse a live file's number.
+//! **What your code must do**: Keep this order: sync the new files and their directory; then append
+//! the edit and sync it; only then delete the old files, and the part of the write-ahead log that
+//! the new files cover. Never reuse a live file's number.
 //!
-//! **Source**: `LevelDB`, `doc/impl.md` (MANIFEST, version edits). What happens without the right order: Pillai et al., *All File
-//! Systems Are Not Created Equal*, OSDI 2014.
+//! **Source**: `LevelDB`, `doc/impl.md` (MANIFEST, version edits). What happens without the right
+//! order: Pillai et al., *All File Systems Are Not Created Equal*, OSDI 2014.
 
 use elara_base::primitives::ids::LogIndex;
 use elara_base::primitives::sorted::SortedSet;
@@ -29,7 +34,8 @@ pub struct VersionEdit {
     pub added: Vec<FileNumber>,
     /// The files that are no longer live.
     pub removed: Vec<FileNumber>,
-    /// The files contain all changes through this index, so the write-ahead log can be deleted up to it.
+    /// The files contain all changes through this index, so the write-ahead log can be deleted up
+    /// to it.
     pub flushed: LogIndex,
 }
 

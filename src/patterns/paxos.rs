@@ -1,19 +1,22 @@
 //! Paxos: nodes agree on one value, even if several propose values at once and some of them crash.
 //!
-//! **Problem**: A proposer that writes a value to a majority may crash halfway, and the next one cannot tell whether that value
-//! was already chosen. If it then writes another value, the nodes disagree.
+//! **Problem**: A proposer that writes a value to a majority may crash halfway, and the next one
+//! cannot tell whether that value was already chosen. If it then writes another value, the nodes
+//! disagree.
 //!
-//! **Rule**: Each attempt has a unique *ballot number* and two phases. *Prepare*: the proposer sends its ballot to the acceptors.
-//! Each acceptor promises to reject lower ballots, and returns the proposal that it accepted last, if there is one. *Accept*:
-//! after promises from a majority, the proposer asks the acceptors to accept a value. This must be the value with the highest
-//! ballot among the returned proposals; only if there are none, the proposer may choose its own. A value is *chosen* when a
-//! majority has accepted it in the same ballot.
+//! **Rule**: Each attempt has a unique *ballot number* and two phases. *Prepare*: the proposer
+//! sends its ballot to the acceptors. Each acceptor promises to reject lower ballots, and returns
+//! the proposal that it accepted last, if there is one. *Accept*: after promises from a majority,
+//! the proposer asks the acceptors to accept a value. This must be the value with the highest
+//! ballot among the returned proposals; only if there are none, the proposer may choose its own. A
+//! value is *chosen* when a majority has accepted it in the same ballot.
 //!
-//! **Invariant**: `consensus`: at most one value is chosen. Any two majorities share an acceptor, so a proposer with a majority
-//! of promises learns of every value that may have been chosen.
+//! **Invariant**: `consensus`: at most one value is chosen. Any two majorities share an acceptor,
+//! so a proposer with a majority of promises learns of every value that may have been chosen.
 //!
-//! **What your code must do**: Write promises and accepted proposals to disk before you reply. Never use a ballot number twice.
-//! Let only one node propose at a time, or two proposers may outbid each other forever.
+//! **What your code must do**: Write promises and accepted proposals to disk before you reply.
+//! Never use a ballot number twice. Let only one node propose at a time, or two proposers may
+//! outbid each other forever.
 //!
 //! **Source**: Lamport, *Paxos Made Simple*, 2001, section 2; Joshi (2023), ch. 11.
 
@@ -22,7 +25,8 @@ use elara_base::primitives::sorted::SortedSet;
 
 use crate::majority_quorum::majority;
 
-/// The number of an attempt. The node breaks ties, so no two nodes share a number. The default is lower than all others.
+/// The number of an attempt. The node breaks ties, so no two nodes share a number. The default is
+/// lower than all others.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct BallotNumber {
     /// The round, which increases with each attempt.
@@ -132,7 +136,8 @@ impl<V: Clone> Proposer<V> {
         self.promised_by.insert(acceptor);
     }
 
-    /// The value to propose: one that may have been chosen, or else `own_value`. `None` without a majority of promises.
+    /// The value to propose: one that may have been chosen, or else `own_value`. `None` without a
+    /// majority of promises.
     pub fn value(&self, own_value: impl FnOnce() -> V) -> Option<V> {
         let is_ready = self.promised_by.len() >= self.majority;
         is_ready
@@ -174,8 +179,8 @@ mod tests {
         assert!(ballot(4, C) < first && first < second);
     }
 
-    /// "P1a. An acceptor can accept a proposal numbered n iff it has not responded to a prepare request having a number
-    /// greater than n."
+    /// "P1a. An acceptor can accept a proposal numbered n iff it has not responded to a prepare
+    /// request having a number greater than n."
     #[test]
     fn an_acceptor_keeps_its_promise() {
         let mut acceptor = Acceptor::default();
@@ -186,8 +191,9 @@ mod tests {
         assert_eq!(acceptor.prepare(ballot(3, C)), Ok(Some(&proposal(ballot(2, A), 'a'))));
     }
 
-    /// "P2c. ... either (a) no acceptor in S has accepted any proposal numbered less than n, or (b) v is the value of the
-    /// highest-numbered proposal among all proposals numbered less than n accepted by the acceptors in S."
+    /// "P2c. ... either (a) no acceptor in S has accepted any proposal numbered less than n, or (b)
+    /// v is the value of the highest-numbered proposal among all proposals numbered less than n
+    /// accepted by the acceptors in S."
     #[test]
     fn a_proposer_adopts_the_value_with_the_highest_ballot() {
         let mut proposer = Proposer::new(5);
@@ -203,7 +209,8 @@ mod tests {
         assert_eq!(free.value(|| 'o'), Some('o'));
     }
 
-    /// "P2. If a proposal with value v is chosen, then every higher-numbered proposal that is chosen has value v."
+    /// "P2. If a proposal with value v is chosen, then every higher-numbered proposal that is
+    /// chosen has value v."
     #[test]
     fn a_chosen_value_survives_a_crash_of_its_proposer() {
         let mut acceptors = [Acceptor::default(), Acceptor::default(), Acceptor::default()];

@@ -1,21 +1,23 @@
 //! Phi-accrual failure detector: suspects a node when its silence is unusually long for that node.
 //!
-//! **Problem**: A fixed timeout never fits. If it suits a quiet network, healthy nodes are suspected in a network with jitter. If
-//! it suits the jitter, crashes are detected late.
+//! **Problem**: A fixed timeout never fits. If it suits a quiet network, healthy nodes are
+//! suspected in a network with jitter. If it suits the jitter, crashes are detected late.
 //!
-//! **Rule**: Measure the intervals between the heartbeats of each node, and compute a suspicion level, *phi*, from the time since
-//! the last heartbeat. At phi 1, one in ten suspicions is wrong; at phi 2, one in a hundred; at phi 8, one in a hundred million.
-//! Suspect the node when phi exceeds a threshold. This file assumes that the intervals are exponentially distributed, which fits
-//! heartbeats that spread by gossip. Then phi depends only on their mean: phi = t / (mean * ln 10). (The paper assumes a normal
-//! distribution, which also uses the variance.)
+//! **Rule**: Measure the intervals between the heartbeats of each node, and compute a suspicion
+//! level, *phi*, from the time since the last heartbeat. At phi 1, one in ten suspicions is wrong;
+//! at phi 2, one in a hundred; at phi 8, one in a hundred million. Suspect the node when phi
+//! exceeds a threshold. This file assumes that the intervals are exponentially distributed, which
+//! fits heartbeats that spread by gossip. Then phi depends only on their mean: phi = t / (mean * ln
+//! 10). (The paper assumes a normal distribution, which also uses the variance.)
 //!
-//! **Invariant**: `failure-detector-accuracy`: a live node is trusted, even over a link with jitter.
-//! `failure-detector-completeness`: phi grows without limit, so a crashed node is eventually suspected.
+//! **Invariant**: `failure-detector-accuracy`: a live node is trusted, even over a link with
+//! jitter. `failure-detector-completeness`: phi grows without limit, so a crashed node is
+//! eventually suspected.
 //!
 //! **What your code must do**: Use a monotonic clock. Start with an estimate of the interval.
 //!
-//! **Source**: Hayashibara et al., *The φ Accrual Failure Detector* (2004); with the exponential distribution: Lakshman and
-//! Malik, *Cassandra* (2010), §5.3.1.
+//! **Source**: Hayashibara et al., *The φ Accrual Failure Detector* (2004); with the exponential
+//! distribution: Lakshman and Malik, *Cassandra* (2010), §5.3.1.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -37,7 +39,8 @@ pub struct PhiAccrual {
 }
 
 impl PhiAccrual {
-    /// A detector that suspects the node above phi = `threshold`. It starts with `estimate` as the mean interval.
+    /// A detector that suspects the node above phi = `threshold`. It starts with `estimate` as the
+    /// mean interval.
     #[must_use]
     pub fn new(threshold: u64, estimate: Duration, now: LocalTime) -> Self {
         assert!(!estimate.is_zero(), "the estimated interval is positive");
@@ -51,8 +54,8 @@ impl PhiAccrual {
 
     /// Records a heartbeat.
     ///
-    /// The interval is capped at the current timeout. So one outage raises the mean only a little, but a node that has become
-    /// permanently slower is trusted again after a while.
+    /// The interval is capped at the current timeout. So one outage raises the mean only a little,
+    /// but a node that has become permanently slower is trusted again after a while.
     pub fn on_heartbeat(&mut self, now: LocalTime) {
         let interval = now.since(self.last_heartbeat).min(self.timeout());
         self.intervals.push_back(interval);
@@ -110,7 +113,8 @@ mod tests {
     #[test]
     fn one_interval_in_ten_exceeds_phi_1() {
         let (detector, now) = after(&[100], 50);
-        // One interval in ten is longer than ln 10 times the mean of 100 ms, one in a hundred longer than twice that.
+        // One interval in ten is longer than ln 10 times the mean of 100 ms, one in a hundred
+        // longer than twice that.
         assert_eq!(detector.phi(at(now)), 0);
         assert_eq!(detector.phi(at(now + 231)) / 1_000, 1);
         assert_eq!(detector.phi(at(now + 461)) / 1_000, 2);

@@ -1,20 +1,26 @@
-//! Replicated Log: all nodes have the same commands at the same log indices, and execute them in that order.
+//! Replicated Log: all nodes have the same commands at the same log indices, and execute them in
+//! that order.
 //!
-//! **Problem**: Replicas stay equal only if they execute the same commands in the same order, even when the leader changes.
+//! **Problem**: Replicas stay equal only if they execute the same commands in the same order, even
+//! when the leader changes.
 //!
-//! **Rule**: Each log entry has an index, and the generation of the leader that created it. When the leader sends new entries, it
-//! adds the index and generation of the entry *before* them. A follower rejects the message if its own log does not have that
-//! previous entry, and the leader retries with earlier entries. If an existing entry *conflicts* with a new one (same index,
-//! other generation), the follower truncates its log from there on. It never truncates without a conflict: a delayed message may
-//! contain only entries that the follower already has.
+//! **Rule**: Each log entry has an index, and the generation of the leader that created it. When
+//! the leader sends new entries, it adds the index and generation of the entry *before* them. A
+//! follower rejects the message if its own log does not have that previous entry, and the leader
+//! retries with earlier entries. If an existing entry *conflicts* with a new one (same index, other
+//! generation), the follower truncates its log from there on. It never truncates without a
+//! conflict: a delayed message may contain only entries that the follower already has.
 //!
-//! **Invariant**: `log-matching`: if two logs have the same generation at an index, they are equal up to it.
+//! **Invariant**: `log-matching`: if two logs have the same generation at an index, they are equal
+//! up to it.
 //!
-//! **What your code must do**: Sync accepted entries to disk before you acknowledge them, and a truncation before the next
-//! append. Acknowledge only the index that the message *verified*, not the last index of the log: later entries may conflict.
+//! **What your code must do**: Sync accepted entries to disk before you acknowledge them, and a
+//! truncation before the next append. Acknowledge only the index that the message *verified*, not
+//! the last index of the log: later entries may conflict.
 //!
-//! **Source**: Joshi (2023), ch. 12; Ongaro and Ousterhout (2014), §5.3, including the faster search for the conflict. The
-//! position of the last deleted entry is the *last included index* and *term* of §7.
+//! **Source**: Joshi (2023), ch. 12; Ongaro and Ousterhout (2014), §5.3, including the faster
+//! search for the conflict. The position of the last deleted entry is the *last included index* and
+//! *term* of §7.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -148,10 +154,12 @@ impl<C> ReplicatedLog<C> {
         self.last_index()
     }
 
-    /// Checks that this log has the entry before the leader's new entries. Deleted entries match, because they are committed.
+    /// Checks that this log has the entry before the leader's new entries. Deleted entries match,
+    /// because they are committed.
     ///
     /// # Errors
-    /// The highest index up to which the logs may match. On a conflict, all entries of the conflicting generation are skipped.
+    /// The highest index up to which the logs may match. On a conflict, all entries of the
+    /// conflicting generation are skipped.
     pub fn check(&self, previous: Position) -> Result<(), Mismatch> {
         if previous.index < self.base.index {
             return Ok(());
@@ -239,7 +247,8 @@ mod tests {
 
     #[test]
     fn a_conflict_skips_the_whole_generation() {
-        // Raft §5.3: the follower's entries of generation 2 are at 2, 3 and 4; the leader has 3 at index 4.
+        // Raft §5.3: the follower's entries of generation 2 are at 2, 3 and 4; the leader has 3 at
+        // index 4.
         let conflict = log(&[1, 2, 2, 2]).check(at(4, 3));
         assert_eq!(conflict, Err(Mismatch { hint: LogIndex(1) }));
     }

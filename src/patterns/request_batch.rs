@@ -1,14 +1,17 @@
 //! Request Batch: sends many requests in one message, and syncs them together.
 //!
-//! **Problem**: Each message and each disk sync has a fixed cost, which limits the throughput of small requests.
+//! **Problem**: Each message and each disk sync has a fixed cost, which limits the throughput of
+//! small requests.
 //!
-//! **Rule**: Collect requests in a batch. Send it when it is full, or when its first request has waited for the *linger* time. If
-//! no other batch is in flight, do not wait at all. Each request in the batch gets its own response.
+//! **Rule**: Collect requests in a batch. Send it when it is full, or when its first request has
+//! waited for the *linger* time. If no other batch is in flight, do not wait at all. Each request
+//! in the batch gets its own response.
 //!
-//! **Invariant**: `bounded-resources`; a batch keeps the order of its requests, and no request waits longer than the linger time.
+//! **Invariant**: `bounded-resources`; a batch keeps the order of its requests, and no request
+//! waits longer than the linger time.
 //!
-//! **What your code must do**: Set a timer when [`SendTime::After`] is returned, and send the batch when it fires. When
-//! leadership is lost, reject the requests in the batch.
+//! **What your code must do**: Set a timer when [`SendTime::After`] is returned, and send the batch
+//! when it fires. When leadership is lost, reject the requests in the batch.
 //!
 //! **Source**: Joshi (2023), ch. 31; *group commit* in databases.
 

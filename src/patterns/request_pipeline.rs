@@ -1,16 +1,19 @@
 //! Request Pipeline: sends the next requests before the response to the first arrives.
 //!
-//! **Problem**: If each request waits for the previous response, the throughput is limited to one request per round trip.
+//! **Problem**: If each request waits for the previous response, the throughput is limited to one
+//! request per round trip.
 //!
-//! **Rule**: Send requests without waiting for responses, up to a *window* of requests in flight. Responses are cumulative: each
-//! one also acknowledges all earlier requests. If the receiver rejects a request, an earlier one was lost. Then go back to the
-//! last acknowledged request, and probe with one request at a time until one is accepted (*go-back-N*).
+//! **Rule**: Send requests without waiting for responses, up to a *window* of requests in flight.
+//! Responses are cumulative: each one also acknowledges all earlier requests. If the receiver
+//! rejects a request, an earlier one was lost. Then go back to the last acknowledged request, and
+//! probe with one request at a time until one is accepted (*go-back-N*).
 //!
-//! **Invariant**: `bounded-resources`: at most a window of requests is in flight. Requests are processed in order, because the
-//! receiver rejects a request after a gap.
+//! **Invariant**: `bounded-resources`: at most a window of requests is in flight. Requests are
+//! processed in order, because the receiver rejects a request after a gap.
 //!
-//! **What your code must do**: Match responses to requests by their log index, not by their order of arrival. Begin each new
-//! generation with a probe. Send a message periodically even if the window is full, because responses may be lost.
+//! **What your code must do**: Match responses to requests by their log index, not by their order
+//! of arrival. Begin each new generation with a probe. Send a message periodically even if the
+//! window is full, because responses may be lost.
 //!
 //! **Source**: Joshi (2023), ch. 32; for Raft: Ongaro's dissertation (2014), §10.2.2.
 

@@ -1,16 +1,19 @@
 //! Request Waiting List: keeps client requests until the cluster has processed them.
 //!
-//! **Problem**: A leader can answer a client only after other nodes have replied. It must not block until then.
+//! **Problem**: A leader can answer a client only after other nodes have replied. It must not block
+//! until then.
 //!
-//! **Rule**: Store each pending request under a key that identifies the event that it waits for. When the event occurs, remove
-//! the request and answer its client. When its deadline passes, or leadership is lost, remove it with an error. In a replicated
-//! log, the key is the index *and* the generation of the entry: after a change of leader, another command may be committed at the
-//! same index.
+//! **Rule**: Store each pending request under a key that identifies the event that it waits for.
+//! When the event occurs, remove the request and answer its client. When its deadline passes, or
+//! leadership is lost, remove it with an error. In a replicated log, the key is the index *and* the
+//! generation of the entry: after a change of leader, another command may be committed at the same
+//! index.
 //!
-//! **Invariant**: `durability`: no request is acknowledged before it is committed. Each request is completed once, by its own
-//! entry.
+//! **Invariant**: `durability`: no request is acknowledged before it is committed. Each request is
+//! completed once, by its own entry.
 //!
-//! **What your code must do**: Answer an expired or failed request with *unknown*, not *failed*: it may still take effect.
+//! **What your code must do**: Answer an expired or failed request with *unknown*, not *failed*: it
+//! may still take effect.
 //!
 //! **Source**: Joshi (2023), ch. 14.
 

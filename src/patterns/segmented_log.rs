@@ -1,21 +1,23 @@
 //! Segmented Log: splits the log into several files, so that old ones can be deleted.
 //!
-//! **Problem**: A single log file grows forever. Recovery must read all of it, and deleting old records means rewriting the file.
+//! **Problem**: A single log file grows forever. Recovery must read all of it, and deleting old
+//! records means rewriting the file.
 //!
-//! **Rule**: Write the log into *segments*, files of limited size. When a record does not fit into the active segment, *roll* to
-//! a new one: sync the old file, create the next one with its header, sync it and the directory, and only then append. The header
-//! contains the id of the log and the position of the previous record, so recovery detects gaps, overlaps and files of other
-//! logs. Delete only whole segments: the oldest after a snapshot, the newest when the log is truncated.
+//! **Rule**: Write the log into *segments*, files of limited size. When a record does not fit into
+//! the active segment, *roll* to a new one: sync the old file, create the next one with its header,
+//! sync it and the directory, and only then append. The header contains the id of the log and the
+//! position of the previous record, so recovery detects gaps, overlaps and files of other logs.
+//! Delete only whole segments: the oldest after a snapshot, the newest when the log is truncated.
 //!
-//! **Invariant**: `recovery-equivalence` across new and deleted segments; `bounded-resources`: old segments can be deleted, so
-//! the log does not fill the disk. Only the last segment may end with a torn record: a later segment proves that the earlier ones
-//! were synced.
+//! **Invariant**: `recovery-equivalence` across new and deleted segments; `bounded-resources`: old
+//! segments can be deleted, so the log does not fill the disk. Only the last segment may end with a
+//! torn record: a later segment proves that the earlier ones were synced.
 //!
-//! **What your code must do**: Perform the disk operations in the order of the rule. Give each new log a unique id, or it may
-//! adopt files of an earlier one.
+//! **What your code must do**: Perform the disk operations in the order of the rule. Give each new
+//! log a unique id, or it may adopt files of an earlier one.
 //!
-//! **Source**: Joshi, chapter 4. Also: log rolling, log rotation; Kreps, Narkhede, Rao, *Kafka: a Distributed Messaging System
-//! for Log Processing*, 2011.
+//! **Source**: Joshi, chapter 4. Also: log rolling, log rotation; Kreps, Narkhede, Rao, *Kafka: a
+//! Distributed Messaging System for Log Processing*, 2011.
 
 mod header;
 
@@ -67,7 +69,8 @@ impl Segment {
         LogIndex(self.header.previous.index.0 + self.slots.len() as u64)
     }
 
-    /// The tail of the log if it ended at `index`, a record of this segment or the one before its first.
+    /// The tail of the log if it ended at `index`, a record of this segment or the one before its
+    /// first.
     fn tail_at(&self, index: LogIndex) -> LogTail {
         let Some(position) = index.0.checked_sub(self.first().0) else {
             return self.header.previous;
@@ -84,7 +87,8 @@ impl Segment {
     }
 }
 
-/// The segments of a log, oldest first. It tracks which segment has which record; your code reads and writes the files.
+/// The segments of a log, oldest first. It tracks which segment has which record; your code reads
+/// and writes the files.
 ///
 /// Invariant: there is at least one segment, and no gap between two of them.
 #[derive(Clone, Debug)]
@@ -126,8 +130,9 @@ impl SegmentedLog {
         self.tail
     }
 
-    /// Whether a record of `record_bytes` needs a new segment, if `pending_bytes` are still to be appended before it. A record
-    /// never spans segments; one that is too large gets its own segment.
+    /// Whether a record of `record_bytes` needs a new segment, if `pending_bytes` are still to be
+    /// appended before it. A record never spans segments; one that is too large gets its own
+    /// segment.
     #[must_use]
     pub fn must_roll(&self, pending_bytes: u64, record_bytes: u64) -> bool {
         let bytes = self.active().bytes + pending_bytes;
@@ -147,7 +152,8 @@ impl SegmentedLog {
         self.segments.push(Segment::new(self.next_header()));
     }
 
-    /// Adds records that were written to the active segment. They take `bytes`, and the log now ends with `tail`.
+    /// Adds records that were written to the active segment. They take `bytes`, and the log now
+    /// ends with `tail`.
     pub fn append(&mut self, slots: &mut Vec<RecordSlot>, bytes: u64, tail: LogTail) {
         let active = self.segments.last_mut().expect("a log has at least one segment");
         active.slots.append(slots);
@@ -156,8 +162,9 @@ impl SegmentedLog {
         assert_eq!(self.active().last(), tail.index, "records are appended without gaps");
     }
 
-    /// Truncates the log: removes the records from `from` on. Returns the segments to delete, newest first, so that a power
-    /// failure in between leaves no gap. Then truncate the file of the active segment to its `bytes`.
+    /// Truncates the log: removes the records from `from` on. Returns the segments to delete,
+    /// newest first, so that a power failure in between leaves no gap. Then truncate the file of
+    /// the active segment to its `bytes`.
     ///
     /// # Panics
     /// If there is no record `from`.
@@ -184,7 +191,8 @@ impl SegmentedLog {
         self.segments.drain(..count).collect()
     }
 
-    /// The generation of record `index`, or of the record before the log's first one; `None` outside the log.
+    /// The generation of record `index`, or of the record before the log's first one; `None`
+    /// outside the log.
     #[must_use]
     pub fn generation_at(&self, index: LogIndex) -> Option<Generation> {
         let before = self.segments[0].header.previous;
@@ -201,7 +209,8 @@ impl SegmentedLog {
 mod tests {
     use super::*;
 
-    /// A log with `counts[n]` records in segment n, of 100 bytes each, and room for 1,000 bytes in a segment.
+    /// A log with `counts[n]` records in segment n, of 100 bytes each, and room for 1,000 bytes in
+    /// a segment.
     fn log(counts: &[usize]) -> SegmentedLog {
         let header = SegmentHeader { log: LogId(7), number: 1, previous: LogTail::default() };
         let mut log = SegmentedLog::new(vec![Segment::new(header)], 1_000);

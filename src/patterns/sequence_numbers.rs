@@ -1,20 +1,25 @@
 //! Sequence Numbers: order all versions of a key, so that a reader finds the right one.
 //!
-//! **Problem**: A store that never overwrites data in place has several versions of a key, in memory and in several files. The
-//! newest file does not always have the newest version, because a merge (compaction) copies old versions into new files.
+//! **Problem**: A store that never overwrites data in place has several versions of a key, in
+//! memory and in several files. The newest file does not always have the newest version, because a
+//! merge (compaction) copies old versions into new files.
 //!
-//! **Rule**: Give each change the next sequence number. A deletion is a version too (a *tombstone*). A snapshot is only a
-//! sequence number: its reader sees, for each key, the version with the highest number that is not above the snapshot.
+//! **Rule**: Give each change the next sequence number. A deletion is a version too (a
+//! *tombstone*). A snapshot is only a sequence number: its reader sees, for each key, the version
+//! with the highest number that is not above the snapshot.
 //!
-//! **Invariant**: `linearizability`: a read returns the last write before it, and a deleted key stays deleted.
+//! **Invariant**: `linearizability`: a read returns the last write before it, and a deleted key
+//! stays deleted.
 //!
-//! **What your code must do**: Use the index in the write-ahead log as the sequence number, so that recovery assigns the same
-//! one. Search memory first, then the files of level 0 from newest to oldest, then the merged files level by level. In this
-//! order, the versions of a key only get older, so the first version found is the newest. Keep old versions while a snapshot
-//! needs them (`tombstone_retention`).
+//! **What your code must do**: Use the index in the write-ahead log as the sequence number, so that
+//! recovery assigns the same one. Search memory first, then the files of level 0 from newest to
+//! oldest, then the merged files level by level. In this order, the versions of a key only get
+//! older, so the first version found is the newest. Keep old versions while a snapshot needs them
+//! (`tombstone_retention`).
 //!
-//! **Source**: Reed, *Naming and Synchronization in a Decentralized Computer System*, 1978 (versions with times); O'Neil et al.,
-//! *The Log-Structured Merge-Tree*, Acta Informatica 33, 1996. `LevelDB` and `RocksDB` call it sequence number too.
+//! **Source**: Reed, *Naming and Synchronization in a Decentralized Computer System*, 1978
+//! (versions with times); O'Neil et al., *The Log-Structured Merge-Tree*, Acta Informatica
+//! 33, 1996. `LevelDB` and `RocksDB` call it sequence number too.
 
 use std::cmp::Reverse;
 use std::ops::Bound;
@@ -73,7 +78,8 @@ impl Memtable {
         }
     }
 
-    /// The version that `snapshot` sees; `None` if the memtable has none, though a file may have one.
+    /// The version that `snapshot` sees; `None` if the memtable has none, though a file may have
+    /// one.
     #[must_use]
     pub fn get(&self, key: &[u8], snapshot: LogIndex) -> Option<KeyVersion<'_>> {
         let (key, versions) = self.keys.get_key_value(key)?;

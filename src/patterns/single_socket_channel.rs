@@ -1,24 +1,28 @@
-//! Single-Socket Channel: a leader sends everything to a follower on one connection, which keeps the order.
+//! Single-Socket Channel: a leader sends everything to a follower on one connection, which keeps
+//! the order.
 //!
-//! **Problem**: TCP keeps the order within one connection only, so if a leader uses several, or resends blindly, its messages
-//! reach a follower out of order, twice, or not at all. A follower that appends what arrives then has a different log from its
-//! leader's.
+//! **Problem**: TCP keeps the order within one connection only, so if a leader uses several, or
+//! resends blindly, its messages reach a follower out of order, twice, or not at all. A follower
+//! that appends what arrives then has a different log from its leader's.
 //!
-//! **Rule**: The leader has one connection to each follower, and sends everything over it, heartbeats too. Its messages
-//! (*frames*) are numbered, and the receiver delivers them in this order. If a frame is not acknowledged in time, the connection
-//! is broken: the sender opens another one, finds out which log entries the receiver has, and continues from there. Each
-//! connection has a higher number than the last, its *epoch* (not the leader's term). Frames of older epochs are rejected.
+//! **Rule**: The leader has one connection to each follower, and sends everything over it,
+//! heartbeats too. Its messages (*frames*) are numbered, and the receiver delivers them in this
+//! order. If a frame is not acknowledged in time, the connection is broken: the sender opens
+//! another one, finds out which log entries the receiver has, and continues from there. Each
+//! connection has a higher number than the last, its *epoch* (not the leader's term). Frames of
+//! older epochs are rejected.
 //!
-//! **Invariant**: `ordered-channel`: the receiver delivers frames in the order of sending, without a gap. So once the two logs
-//! are reconciled, the follower's stays a prefix of the leader's, which implies `log-matching`. An acknowledgement also covers
-//! everything that was sent before.
+//! **Invariant**: `ordered-channel`: the receiver delivers frames in the order of sending, without
+//! a gap. So once the two logs are reconciled, the follower's stays a prefix of the leader's, which
+//! implies `log-matching`. An acknowledgement also covers everything that was sent before.
 //!
-//! **What your code must do**: Never use an epoch twice. At the receiver, sync a new epoch to disk before you process its first
-//! frame: copies of old frames may arrive after a restart. Use the first frame to find the last entry that both logs share. Send
-//! heartbeats, so that a broken connection is noticed.
+//! **What your code must do**: Never use an epoch twice. At the receiver, sync a new epoch to disk
+//! before you process its first frame: copies of old frames may arrive after a restart. Use the
+//! first frame to find the last entry that both logs share. Send heartbeats, so that a broken
+//! connection is noticed.
 //!
-//! **Source**: Joshi (2023), ch. 30. Zab, the protocol of ZooKeeper, relies on such channels: Junqueira, Reed and Serafini
-//! (2011), section III.
+//! **Source**: Joshi (2023), ch. 30. Zab, the protocol of ZooKeeper, relies on such channels:
+//! Junqueira, Reed and Serafini (2011), section III.
 
 use std::time::Duration;
 
@@ -62,7 +66,8 @@ impl ChannelSender {
         Frame { epoch: self.epoch, sequence: self.sent, content }
     }
 
-    /// Records an acknowledgement of all frames through `sequence`. Returns whether it belongs to this connection.
+    /// Records an acknowledgement of all frames through `sequence`. Returns whether it belongs to
+    /// this connection.
     pub fn on_ack(&mut self, epoch: u64, sequence: u64, now: LocalTime) -> bool {
         if epoch == self.epoch && sequence > self.acknowledged {
             (self.acknowledged, self.waiting_since) = (sequence, now);

@@ -1,10 +1,12 @@
-//! Singular Update Queue: executes one update at a time, with its writes, before the next one begins.
+//! Singular Update Queue: executes one update at a time, with its writes, before the next one
+//! begins.
 //!
-//! **Problem**: An update reads the state, decides, and writes to a disk or to another node. If a second update begins during the
-//! write, both decide from the same old state, and one of them is lost.
+//! **Problem**: An update reads the state, decides, and writes to a disk or to another node. If a
+//! second update begins during the write, both decide from the same old state, and one of them is
+//! lost.
 //!
-//! **Rule**: Only one update is running. Later ones wait in a queue, in the order of their arrival. When the running update has
-//! finished its writes, the next one begins, and reads the new state.
+//! **Rule**: Only one update is running. Later ones wait in a queue, in the order of their arrival.
+//! When the running update has finished its writes, the next one begins, and reads the new state.
 //!
 //! ```text
 //!   add 1   | reads 5 ... writes 6 |
@@ -13,9 +15,9 @@
 //!
 //! **Invariant**: `linearizability` and `consensus`: each update sees the result of the one before.
 //!
-//! **What your code must do**: Read the state and decide when an update begins to run, not when it arrives. Call
-//! [`UpdateQueue::finish`] after a failure too, or the queue blocks forever. Reads need not wait if they may return the state
-//! before the running update.
+//! **What your code must do**: Read the state and decide when an update begins to run, not when it
+//! arrives. Call [`UpdateQueue::finish`] after a failure too, or the queue blocks forever. Reads
+//! need not wait if they may return the state before the running update.
 //!
 //! **Source**: Joshi (2023), ch. 13. Also: actor, event loop, single-writer principle.
 

@@ -1,12 +1,14 @@
-//! State Watch: a client is notified of each change of a state, in order, and resumes after an interruption.
+//! State Watch: a client is notified of each change of a state, in order, and resumes after an
+//! interruption.
 //!
-//! **Problem**: Clients must react to changes. A client that polls sees a change late, and misses changes in between: if a lock
-//! moves from A to B and back to A, the client sees no change.
+//! **Problem**: Clients must react to changes. A client that polls sees a change late, and misses
+//! changes in between: if a lock moves from A to B and back to A, the client sees no change.
 //!
-//! **Rule**: Each change has a *revision*, one more than that of the change before. The server keeps the most recent changes. The
-//! client sends the last revision that it knows, and gets the changes that follow. So it can resume at any other server: one that
-//! is behind the client does not answer until it has caught up. If a server has discarded (*compacted*) a change that the client
-//! lacks, it reports this, and the client reads the whole state again.
+//! **Rule**: Each change has a *revision*, one more than that of the change before. The server
+//! keeps the most recent changes. The client sends the last revision that it knows, and gets the
+//! changes that follow. So it can resume at any other server: one that is behind the client does
+//! not answer until it has caught up. If a server has discarded (*compacted*) a change that the
+//! client lacks, it reports this, and the client reads the whole state again.
 //!
 //! ```text
 //!   client                     server: revisions 1 to 7, of which 4 to 7 are kept
@@ -17,15 +19,17 @@
 //!     | after 9? ------------> |    this server is behind: it waits
 //! ```
 //!
-//! **Invariant**: `watch-completeness`: every change, in order, once, without a gap; or a notification that some are missing.
+//! **Invariant**: `watch-completeness`: every change, in order, once, without a gap; or a
+//! notification that some are missing.
 //!
-//! **What your code must do**: Record changes when they are committed, as part of the replicated state: then a revision means the
-//! same change on every server. Resend the changes until the client acknowledges them. If changes were compacted, assume that you
-//! lost every lock or lease in between, and discard your cached state. Reject a state that is older than yours: its server is
+//! **What your code must do**: Record changes when they are committed, as part of the replicated
+//! state: then a revision means the same change on every server. Resend the changes until the
+//! client acknowledges them. If changes were compacted, assume that you lost every lock or lease in
+//! between, and discard your cached state. Reject a state that is older than yours: its server is
 //! behind.
 //!
-//! **Source**: Joshi (2023), ch. 27; Hunt et al., *Wait-free Coordination for Internet-scale Systems* (2010), §2.1; the watch API
-//! of etcd, which resumes by revision.
+//! **Source**: Joshi (2023), ch. 27; Hunt et al., *Wait-free Coordination for Internet-scale
+//! Systems* (2010), §2.1; the watch API of etcd, which resumes by revision.
 
 use std::collections::VecDeque;
 
@@ -84,13 +88,14 @@ impl<C: Clone> ChangeHistory<C> {
 /// The position of a client in the sequence of changes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct WatchPosition {
-    /// The revision of the last change that it has acted on, or of the whole state that it began with.
+    /// The revision of the last change that it has acted on, or of the whole state that it began
+    /// with.
     pub through: u64,
 }
 
 impl WatchPosition {
-    /// Takes the changes that follow the revision `after`. Returns the new ones, each with its revision; `None` if changes before
-    /// them are missing. Then ignore the whole message.
+    /// Takes the changes that follow the revision `after`. Returns the new ones, each with its
+    /// revision; `None` if changes before them are missing. Then ignore the whole message.
     pub fn advance<C>(&mut self, after: u64, changes: Vec<C>) -> Option<Vec<(u64, C)>> {
         let skipped = self.through.checked_sub(after)?;
         let new: Vec<(u64, C)> = (after + 1..).zip(changes).skip(skipped as usize).collect();

@@ -1,12 +1,15 @@
-//! SWIM failure detector: each node pings one other node per period, and a suspected node can refute the suspicion.
+//! SWIM failure detector: each node pings one other node per period, and a suspected node can
+//! refute the suspicion.
 //!
-//! **Problem**: If every node monitors all others, the load grows with the square of the cluster size. And a healthy node must
-//! not be declared dead because of one bad link or a short pause.
+//! **Problem**: If every node monitors all others, the load grows with the square of the cluster
+//! size. And a healthy node must not be declared dead because of one bad link or a short pause.
 //!
-//! **Rule**: In each period, a node pings the next node of a shuffled list. If no ack arrives, it asks a few other nodes to ping
-//! the target too (*indirect ping*). If they get no ack either, the target is *suspected*, and gossip spreads the suspicion. It
-//! contains the target's *incarnation*, a number that only the target itself can increment. When the target learns of the
-//! suspicion, it announces a higher incarnation, which refutes the suspicion. If it does not do so in time, it counts as failed.
+//! **Rule**: In each period, a node pings the next node of a shuffled list. If no ack arrives, it
+//! asks a few other nodes to ping the target too (*indirect ping*). If they get no ack either, the
+//! target is *suspected*, and gossip spreads the suspicion. It contains the target's *incarnation*,
+//! a number that only the target itself can increment. When the target learns of the suspicion, it
+//! announces a higher incarnation, which refutes the suspicion. If it does not do so in time, it
+//! counts as failed.
 //!
 //! ```text
 //!   alive, incarnation i  -- suspect j, j >= i -->  suspected, j  -- timeout -->  failed
@@ -14,15 +17,17 @@
 //!            +------------- alive, k > j -----------------+--------------------------+
 //! ```
 //!
-//! **Invariant**: `failure-detector-completeness`: a crashed node is soon pinged by some node, and cannot answer.
-//! `failure-detector-accuracy`: a live node has time to refute a suspicion.
+//! **Invariant**: `failure-detector-completeness`: a crashed node is soon pinged by some node, and
+//! cannot answer. `failure-detector-accuracy`: a live node has time to refute a suspicion.
 //!
-//! **What your code must do**: Send the pings, and spread suspicions and incarnations by gossip. Make a period at least three
-//! times as long as the longest round trip, or healthy nodes are suspected. Choose a refutation timeout in which the suspicion
-//! can reach the node and the refutation can reach all others. After a restart, start with a higher incarnation than before.
+//! **What your code must do**: Send the pings, and spread suspicions and incarnations by gossip.
+//! Make a period at least three times as long as the longest round trip, or healthy nodes are
+//! suspected. Choose a refutation timeout in which the suspicion can reach the node and the
+//! refutation can reach all others. After a restart, start with a higher incarnation than before.
 //!
-//! **Source**: Das, Gupta and Motivala, *SWIM* (2002), §3.1 (pings), §4.2 (suspicion), §4.3 (order of the pings). In the paper,
-//! failures are also spread, and are final. Here, each node decides for itself, and a higher incarnation brings a node back.
+//! **Source**: Das, Gupta and Motivala, *SWIM* (2002), §3.1 (pings), §4.2 (suspicion), §4.3 (order
+//! of the pings). In the paper, failures are also spread, and are final. Here, each node decides
+//! for itself, and a higher incarnation brings a node back.
 
 use std::time::Duration;
 
@@ -58,8 +63,8 @@ impl Swim {
         Self { timeout, order, next, unanswered: Vec::new(), peers }
     }
 
-    /// Starts a period, and returns the next `count` nodes to ping (1 in the paper). At the end of a pass there may be fewer,
-    /// because every node is pinged once before any is pinged again.
+    /// Starts a period, and returns the next `count` nodes to ping (1 in the paper). At the end of
+    /// a pass there may be fewer, because every node is pinged once before any is pinged again.
     pub fn ping_next(&mut self, count: usize, random: &mut Stream) -> &[NodeId] {
         if self.next == self.order.len() {
             random.shuffle(&mut self.order);
@@ -71,13 +76,15 @@ impl Swim {
         &self.unanswered
     }
 
-    /// The pinged nodes that have not answered. In the middle of a period, ask others to ping them. At its end, suspect them.
+    /// The pinged nodes that have not answered. In the middle of a period, ask others to ping them.
+    /// At its end, suspect them.
     #[must_use]
     pub fn unanswered(&self) -> &[NodeId] {
         &self.unanswered
     }
 
-    /// An ack from `node` arrived, directly or through another node. Returns whether it was still expected.
+    /// An ack from `node` arrived, directly or through another node. Returns whether it was still
+    /// expected.
     pub fn on_ack(&mut self, node: NodeId) -> bool {
         let unanswered_before = self.unanswered.len();
         self.unanswered.retain(|&pinged| pinged != node);
@@ -90,7 +97,8 @@ impl Swim {
         self.peers[node.index()].incarnation
     }
 
-    /// A node suspects `node` in this incarnation. Suspicions of earlier incarnations are already refuted.
+    /// A node suspects `node` in this incarnation. Suspicions of earlier incarnations are already
+    /// refuted.
     pub fn suspect(&mut self, node: NodeId, incarnation: u64, now: LocalTime) {
         let peer = &mut self.peers[node.index()];
         if incarnation > peer.incarnation {
@@ -122,7 +130,8 @@ impl Swim {
     }
 }
 
-/// The incarnation with which a node in `incarnation` refutes a suspicion of `suspected`; `None` if it is already refuted.
+/// The incarnation with which a node in `incarnation` refutes a suspicion of `suspected`; `None` if
+/// it is already refuted.
 #[must_use]
 pub fn refute(incarnation: u64, suspected: u64) -> Option<u64> {
     (suspected >= incarnation).then_some(suspected + 1)

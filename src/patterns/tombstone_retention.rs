@@ -1,20 +1,22 @@
 //! Tombstone Retention: decides which old versions and deletions a merge (compaction) may drop.
 //!
-//! **Problem**: Old versions and tombstones (deletions) fill the disk, and a merge of sorted files is the time to drop them. But
-//! if a tombstone is dropped too early, an older value in a file outside the merge is visible again. And snapshots may still need
-//! old versions.
+//! **Problem**: Old versions and tombstones (deletions) fill the disk, and a merge of sorted files
+//! is the time to drop them. But if a tombstone is dropped too early, an older value in a file
+//! outside the merge is visible again. And snapshots may still need old versions.
 //!
-//! **Rule**: For each key, keep the newest version, and the version that each open snapshot sees. Drop a tombstone only if all
-//! snapshots see it and no older file outside the merge may have the key: then it hides nothing.
+//! **Rule**: For each key, keep the newest version, and the version that each open snapshot sees.
+//! Drop a tombstone only if all snapshots see it and no older file outside the merge may have the
+//! key: then it hides nothing.
 //!
 //! **Invariant**: `linearizability`: a deleted key stays deleted.
 //!
-//! **What your code must do**: Process the versions of a key from newest to oldest, all in the same merge. If you are not sure
-//! whether an older file has the key, assume that it does.
+//! **What your code must do**: Process the versions of a key from newest to oldest, all in the same
+//! merge. If you are not sure whether an older file has the key, assume that it does.
 //!
-//! **Source**: O'Neil et al., *The Log-Structured Merge-Tree*, Acta Informatica 33, 1996, section 2.3 (deletions). The rule is
-//! that of `LevelDB`'s `DoCompactionWork`, with a version for each snapshot as in `RocksDB`. Also: grace period of tombstones
-//! (Cassandra, where other replicas take the role of the older files).
+//! **Source**: O'Neil et al., *The Log-Structured Merge-Tree*, Acta Informatica 33, 1996, section
+//! 2.3 (deletions). The rule is that of `LevelDB`'s `DoCompactionWork`, with a version for each
+//! snapshot as in `RocksDB`. Also: grace period of tombstones (Cassandra, where other replicas take
+//! the role of the older files).
 
 use elara_base::primitives::ids::LogIndex;
 
@@ -85,7 +87,8 @@ mod tests {
         assert!(!MergedVersion { may_hide_older: false, ..TOMBSTONE }.is_needed());
     }
 
-    /// The snapshot still sees the deleted value, so the merge keeps the value, and the tombstone must hide it.
+    /// The snapshot still sees the deleted value, so the merge keeps the value, and the tombstone
+    /// must hide it.
     #[test]
     fn a_tombstone_is_kept_while_an_older_snapshot_is_open() {
         let last = MergedVersion { may_hide_older: false, ..TOMBSTONE };

@@ -1,25 +1,29 @@
 //! Two-Phase Commit: a transaction over several partitions takes effect on all of them, or on none.
 //!
-//! **Problem**: A transfer takes money from one partition and puts it into another. Each may refuse or fail, and a coordinator
-//! that fails between the two writes leaves half a transfer behind.
+//! **Problem**: A transfer takes money from one partition and puts it into another. Each may refuse
+//! or fail, and a coordinator that fails between the two writes leaves half a transfer behind.
 //!
-//! **Rule**: First all participants *prepare*: they lock the keys and promise that they can commit the transaction, even after a
-//! crash. If all vote yes, the coordinator writes the decision to the log of one participant, and then all apply it. A
-//! participant that voted yes must not decide alone, however long it waits: it asks the participant whose log holds the decision.
+//! **Rule**: First all participants *prepare*: they lock the keys and promise that they can commit
+//! the transaction, even after a crash. If all vote yes, the coordinator writes the decision to the
+//! log of one participant, and then all apply it. A participant that voted yes must not decide
+//! alone, however long it waits: it asks the participant whose log holds the decision.
 //!
-//! **Invariant**: `atomic-commitment`: all participants reach the same decision, and it is *commit* only if all voted yes.
-//! `snapshot-read`: no client reads half a transaction.
+//! **Invariant**: `atomic-commitment`: all participants reach the same decision, and it is *commit*
+//! only if all voted yes. `snapshot-read`: no client reads half a transaction.
 //!
-//! **What your code must do**: Make a promise and a decision durable before you send them, best in a replicated log: then a
-//! failed coordinator blocks no participant. If that log has no decision yet, any participant may write *abort* there. The first
-//! decision counts, so a later commit is rejected. Messages may arrive twice: do not prepare a finished transaction again.
+//! **What your code must do**: Make a promise and a decision durable before you send them, best in
+//! a replicated log: then a failed coordinator blocks no participant. If that log has no decision
+//! yet, any participant may write *abort* there. The first decision counts, so a later commit is
+//! rejected. Messages may arrive twice: do not prepare a finished transaction again.
 //!
-//! **Source**: Joshi (2023), ch. 21; Gray, *Notes on Data Base Operating Systems* (1978); Bernstein, Hadzilacos and Goodman
-//! (1987), ch. 7. Without a decision, abort: *presumed abort*, Mohan et al. (1986).
+//! **Source**: Joshi (2023), ch. 21; Gray, *Notes on Data Base Operating Systems* (1978);
+//! Bernstein, Hadzilacos and Goodman (1987), ch. 7. Without a decision, abort: *presumed abort*,
+//! Mohan et al. (1986).
 
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
 
-/// Tracks the responses that a coordinator still needs: votes in the first phase, acknowledgements in the second.
+/// Tracks the responses that a coordinator still needs: votes in the first phase, acknowledgements
+/// in the second.
 #[derive(Clone, Debug)]
 pub struct Coordinator<P> {
     missing: SortedSet<P>,
@@ -32,7 +36,8 @@ impl<P: Ord> Coordinator<P> {
         Self { missing: participants.into_iter().collect() }
     }
 
-    /// Records a response. Returns whether all participants have responded: only then may the coordinator decide to commit.
+    /// Records a response. Returns whether all participants have responded: only then may the
+    /// coordinator decide to commit.
     pub fn on_response(&mut self, participant: &P) -> bool {
         self.missing.remove(participant);
         self.missing.is_empty()
@@ -44,14 +49,14 @@ impl<P: Ord> Coordinator<P> {
     }
 }
 
-/// The transactions of a participant: `X` is the id of a transaction, ordered by its start; `W` is the work that the participant
-/// promised to do; `D` is the record of a decision to commit.
+/// The transactions of a participant: `X` is the id of a transaction, ordered by its start; `W` is
+/// the work that the participant promised to do; `D` is the record of a decision to commit.
 ///
 /// All of it is part of the participant's durable state.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Participant<X, W, D> {
-    /// The transactions for which it voted yes, and which it has not finished yet. Their keys are locked. Without a known
-    /// decision, they are *in doubt*.
+    /// The transactions for which it voted yes, and which it has not finished yet. Their keys are
+    /// locked. Without a known decision, they are *in doubt*.
     pub prepared: SortedMap<X, W>,
     /// The decisions to commit that were made here, until all participants have applied them.
     pub decided: SortedMap<X, D>,
@@ -88,8 +93,9 @@ impl<X: Ord + Copy, W, D: Clone> Participant<X, W, D> {
         self.ended.insert(transaction);
     }
 
-    /// Decides a transaction, on the participant whose log holds the decision. Returns the decision: the earlier one if there is
-    /// one, otherwise the proposal (`None` means abort). A transaction that is not prepared here can only be aborted.
+    /// Decides a transaction, on the participant whose log holds the decision. Returns the
+    /// decision: the earlier one if there is one, otherwise the proposal (`None` means abort). A
+    /// transaction that is not prepared here can only be aborted.
     pub fn decide(&mut self, transaction: X, proposal: Option<D>) -> Option<D> {
         if let Some(decision) = self.decided.get(&transaction) {
             return Some(decision.clone());
@@ -102,7 +108,8 @@ impl<X: Ord + Copy, W, D: Clone> Participant<X, W, D> {
         commit
     }
 
-    /// Ends a transaction that is decided. Returns the work that was promised, to be applied if the decision is to commit.
+    /// Ends a transaction that is decided. Returns the work that was promised, to be applied if the
+    /// decision is to commit.
     pub fn finish(&mut self, transaction: X) -> Option<W> {
         self.ended.insert(transaction);
         self.prepared.remove(&transaction)

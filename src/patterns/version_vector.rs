@@ -1,20 +1,24 @@
 //! Version Vector: detects concurrent updates, so that none of them is lost.
 //!
-//! **Problem**: Two clients read the same shopping cart, and each adds an item, on two different nodes. Neither cart is newer
-//! than the other, so a store that keeps only the "newer" one loses an acknowledged item.
+//! **Problem**: Two clients read the same shopping cart, and each adds an item, on two different
+//! nodes. Neither cart is newer than the other, so a store that keeps only the "newer" one loses an
+//! acknowledged item.
 //!
-//! **Rule**: Count the writes of each node separately. A *version vector* has one counter per node, and covers all writes up to
-//! these counters. A client gets the vector with the values that it reads, and returns it with its next write. The new value
-//! replaces only the values that the vector covers. The remaining values are *siblings*: return all of them, and let the next
-//! writer merge them.
+//! **Rule**: Count the writes of each node separately. A *version vector* has one counter per node,
+//! and covers all writes up to these counters. A client gets the vector with the values that it
+//! reads, and returns it with its next write. The new value replaces only the values that the
+//! vector covers. The remaining values are *siblings*: return all of them, and let the next writer
+//! merge them.
 //!
-//! **Invariant**: `no-lost-update`: an acknowledged value is returned until a client that has read it replaces it.
+//! **Invariant**: `no-lost-update`: an acknowledged value is returned until a client that has read
+//! it replaces it.
 //!
-//! **What your code must do**: Save a counter to disk before the value leaves the node: if a counter is used twice, a new value
-//! looks like an old one. For the same reason, a node that lost its disk needs a new id. Merge siblings without losing data.
+//! **What your code must do**: Save a counter to disk before the value leaves the node: if a
+//! counter is used twice, a new value looks like an old one. For the same reason, a node that lost
+//! its disk needs a new id. Merge siblings without losing data.
 //!
-//! **Source**: Joshi (2023), ch. 18; DeCandia et al., *Dynamo*, 2007, section 4.4. Each value keeps the id of its write, its
-//! *dot*: Preguiça et al., *Dotted Version Vectors*, 2012.
+//! **Source**: Joshi (2023), ch. 18; DeCandia et al., *Dynamo*, 2007, section 4.4. Each value keeps
+//! the id of its write, its *dot*: Preguiça et al., *Dotted Version Vectors*, 2012.
 
 use std::cmp::Ordering;
 
@@ -119,7 +123,8 @@ impl<V: Clone> Siblings<V> {
         dot
     }
 
-    /// Merges the state of another replica. If a replica has seen a write but lacks its value, the value was replaced.
+    /// Merges the state of another replica. If a replica has seen a write but lacks its value, the
+    /// value was replaced.
     pub fn merge(&mut self, other: &Self) {
         self.values.retain(|dot, _| other.values.contains_key(dot) || !other.seen.covers(*dot));
         for (&dot, value) in &other.values {

@@ -1,19 +1,23 @@
 //! Versioned Value: a write adds a version, and readers choose the version that they see.
 //!
-//! **Problem**: If a write replaces the old value, a client that reads several keys one after the other may mix two states: one
-//! account from before a transfer, and the other account from after it.
+//! **Problem**: If a write replaces the old value, a client that reads several keys one after the
+//! other may mix two states: one account from before a transfer, and the other account from after
+//! it.
 //!
-//! **Rule**: Store each value under its key *and* its version, which only grows. A reader chooses a version, and gets the latest
-//! value of each key up to this version. The reader needs no locks, and writers need not wait for it.
+//! **Rule**: Store each value under its key *and* its version, which only grows. A reader chooses a
+//! version, and gets the latest value of each key up to this version. The reader needs no locks,
+//! and writers need not wait for it.
 //!
 //! **Invariant**: `snapshot-read`: a read of several keys returns a consistent snapshot.
 //!
-//! **What your code must do**: Give all writes of one transaction the same version, greater than any version that was read: a
-//! lower one would change a snapshot that a reader has already seen. A deletion is a version too. From time to time, choose a
-//! *horizon*: a version below which nobody reads any more. For each key, keep the newest version up to the horizon, and delete
-//! the older ones. Refuse reads below the horizon.
+//! **What your code must do**: Give all writes of one transaction the same version, greater than
+//! any version that was read: a lower one would change a snapshot that a reader has already seen. A
+//! deletion is a version too. From time to time, choose a *horizon*: a version below which nobody
+//! reads any more. For each key, keep the newest version up to the horizon, and delete the older
+//! ones. Refuse reads below the horizon.
 //!
-//! **Source**: Joshi (2023), ch. 17; Bernstein and Goodman, *Multiversion Concurrency Control* (1983).
+//! **Source**: Joshi (2023), ch. 17; Bernstein and Goodman, *Multiversion Concurrency Control*
+//! (1983).
 
 use elara_base::primitives::sorted::SortedMap;
 
@@ -43,7 +47,8 @@ impl<K: Ord + Clone, T: Ord + Copy + Default, V> VersionedStore<K, T, V> {
         visible.next_back().and_then(|(_, value)| value.as_ref())
     }
 
-    /// Deletes the versions of a key that no read at or above the horizon can see: all versions up to it, except the newest.
+    /// Deletes the versions of a key that no read at or above the horizon can see: all versions up
+    /// to it, except the newest.
     pub fn compact(&mut self, key: &K, horizon: T) {
         let (first, last) = ((key.clone(), T::default()), (key.clone(), horizon));
         let mut old: Vec<(K, T)> =

@@ -1,22 +1,26 @@
 //! Write-Ahead Log: saves each change to a log on disk before it is acknowledged.
 //!
-//! **Problem**: After a power failure, a node must still have every change that it acknowledged. Writing and syncing all its data
-//! structures for each change would be too slow, and would not be atomic.
+//! **Problem**: After a power failure, a node must still have every change that it acknowledged.
+//! Writing and syncing all its data structures for each change would be too slow, and would not be
+//! atomic.
 //!
-//! **Rule**: Append each change to a log file as one record with a checksum, and sync the file before you acknowledge the change.
-//! After a restart, replay the log. The log may end with a *torn append*: records that were never synced, because the power
-//! failed during the write. Truncate the log there. But if an invalid record was already synced, the disk is damaged: do not
-//! truncate, or you delete acknowledged changes. Get them from another replica.
+//! **Rule**: Append each change to a log file as one record with a checksum, and sync the file
+//! before you acknowledge the change. After a restart, replay the log. The log may end with a *torn
+//! append*: records that were never synced, because the power failed during the write. Truncate the
+//! log there. But if an invalid record was already synced, the disk is damaged: do not truncate, or
+//! you delete acknowledged changes. Get them from another replica.
 //!
-//! **Invariant**: `durability`, `recovery-equivalence`: recovery restores every durable record, and invents none.
+//! **Invariant**: `durability`, `recovery-equivalence`: recovery restores every durable record, and
+//! invents none.
 //!
-//! **What your code must do**: Sync before you send any message that acknowledges a record. Sync the truncation before the next
-//! append, or the old bytes may come back after the new records. Write replayed records again, unless they are proven to be
-//! durable: after an earlier failed sync, they may exist only in the cache.
+//! **What your code must do**: Sync before you send any message that acknowledges a record. Sync
+//! the truncation before the next append, or the old bytes may come back after the new records.
+//! Write replayed records again, unless they are proven to be durable: after an earlier failed
+//! sync, they may exist only in the cache.
 //!
-//! **Source**: Joshi, chapter 3. Also: redo log, commit log, journal; Gray, *Notes on Data Base Operating Systems*, 1978; Mohan
-//! et al., *ARIES*, ACM TODS 17(1), 1992. After a failed sync: Rebello et al., *Can Applications Recover from fsync Failures?*,
-//! USENIX ATC 2020.
+//! **Source**: Joshi, chapter 3. Also: redo log, commit log, journal; Gray, *Notes on Data Base
+//! Operating Systems*, 1978; Mohan et al., *ARIES*, ACM TODS 17(1), 1992. After a failed sync:
+//! Rebello et al., *Can Applications Recover from fsync Failures?*, USENIX ATC 2020.
 //!
 //! # Details
 //!
@@ -116,8 +120,8 @@ impl<'a> Iterator for Replay<'a> {
 pub(crate) mod tests {
     use super::*;
 
-    /// A log with `groups` of records, synced after each group, and the offset of each record. Record i has the payload "payload
-    /// i".
+    /// A log with `groups` of records, synced after each group, and the offset of each record.
+    /// Record i has the payload "payload i".
     pub fn log(groups: &[usize]) -> (Vec<u8>, Vec<usize>) {
         let (mut bytes, mut tail, mut offsets) = (Vec::new(), LogTail::default(), Vec::new());
         for &group in groups {
@@ -179,7 +183,8 @@ pub(crate) mod tests {
 
     #[test]
     fn an_old_record_in_reused_space_is_not_replayed() {
-        // Both logs have an intact record 2 of the same generation; only the chain distinguishes them.
+        // Both logs have an intact record 2 of the same generation; only the chain distinguishes
+        // them.
         let (old, offsets) = log(&[1, 1]);
         let mut recycled = Vec::new();
         let record = RecordView {

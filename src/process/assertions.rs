@@ -1,4 +1,5 @@
-//! The assertions of the Antithesis SDK. Outside of Antithesis, the SDK writes them as lines of JSON to a file.
+//! The assertions of the Antithesis SDK. Outside of Antithesis, the SDK writes them as lines of
+//! JSON to a file.
 //!
 //! Source of the format: <https://antithesis.com/docs/using_antithesis/sdk/fallback/>.
 
@@ -90,7 +91,8 @@ fn failure(assertion: &Json, message: String) -> Incident {
 }
 
 impl SdkLine {
-    /// Passes the line on to the checkers and the coverage. Returns the text that belongs to the log instead.
+    /// Passes the line on to the checkers and the coverage. Returns the text that belongs to the
+    /// log instead.
     pub(crate) fn report(self, machine: &mut Machine<'_>) -> Option<String> {
         match self {
             Self::Failed(incident) => machine.report(incident),

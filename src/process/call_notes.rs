@@ -4,7 +4,8 @@ use std::cell::Cell;
 
 thread_local!(static IS_ENABLED: Cell<bool> = const { Cell::new(false) });
 
-/// Executes `run`. Meanwhile, the traces of programs on this thread get a note about each system call.
+/// Executes `run`. Meanwhile, the traces of programs on this thread get a note about each system
+/// call.
 pub fn with_call_notes<T>(run: impl FnOnce() -> T) -> T {
     let before = IS_ENABLED.replace(true);
     let result = run();

@@ -1,7 +1,7 @@
 //! Claims and coverage points of programs: messages to `elara`.
 //!
-//! With them, elara's checkers of elections and logs check programs too. The crate `elara-sdk` writes these messages for
-//! services in Rust.
+//! With them, elara's checkers of elections and logs check programs too. The crate `elara-sdk`
+//! writes these messages for services in Rust.
 
 use elara_base::claim::{Claim, Role};
 use elara_base::primitives::digest::Digest;

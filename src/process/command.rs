@@ -1,8 +1,9 @@
 //! The command of a program: how it is started, and a check before the run that it can be.
 //!
-//! A command that does not exist is a mistake in the input. Without this check it would look like a program that ends at once,
-//! which is a violation. The command is never executed here: its first words are read as a shell reads them. If only a shell can
-//! find out what they mean, as in `$HOME/node`, the command passes.
+//! A command that does not exist is a mistake in the input. Without this check it would look like a
+//! program that ends at once, which is a violation. The command is never executed here: its first
+//! words are read as a shell reads them. If only a shell can find out what they mean, as in
+//! `$HOME/node`, the command passes.
 
 use std::env;
 use std::ffi::OsString;
@@ -31,8 +32,9 @@ const KEYWORDS: [&str; 21] = [
     "set", "trap", "ulimit", "umask", "unset", "until", "wait", "while",
 ];
 
-/// The launch of a shell's command line on a machine of its own, for a crash test. It starts in the real directory `folder`.
-/// It gets the user's `PATH`, and `environment`, whose entries are `NAME=value`.
+/// The launch of a shell's command line on a machine of its own, for a crash test. It starts in the
+/// real directory `folder`. It gets the user's `PATH`, and `environment`, whose entries are
+/// `NAME=value`.
 #[must_use]
 pub fn launch(command: &str, folder: &Path, environment: &[String]) -> Launch {
     Launch {
@@ -74,7 +76,8 @@ pub(crate) fn launch_node(
     Launch {
         arguments: in_shell(&format!("exec env {command}")),
         plain_words: without_shell(&command),
-        // `elara-sdk` does nothing without this variable, and `elara-tokio` sets it to the name of a service.
+        // `elara-sdk` does nothing without this variable, and `elara-tokio` sets it to the name of
+        // a service.
         environment: search_path().into_iter().chain(["ELARA_NODE=".to_owned()]).collect(),
         host_names,
         aliases: Vec::new(),
@@ -100,7 +103,8 @@ fn in_shell(command: &str) -> Vec<String> {
     ["/bin/sh", "-c", command].map(str::to_owned).into()
 }
 
-/// The words of a command if a shell would only execute them; otherwise none. A shell's start takes longer than many a program.
+/// The words of a command if a shell would only execute them; otherwise none. A shell's start takes
+/// longer than many a program.
 fn without_shell(command: &str) -> Vec<String> {
     let (words, is_complete) = plain_words(command);
     let is_variable = |word: &&String| {
@@ -113,8 +117,9 @@ fn without_shell(command: &str) -> Vec<String> {
     if is_complete && is_program { words } else { Vec::new() }
 }
 
-/// Converts file names in a command to absolute paths, because the program runs in another folder. A name within quotes is taken
-/// for a word of an inner command, as in `sh -c '...'`, so its path is quoted for both shells.
+/// Converts file names in a command to absolute paths, because the program runs in another folder.
+/// A name within quotes is taken for a word of an inner command, as in `sh -c '...'`, so its path
+/// is quoted for both shells.
 fn with_absolute_paths(command: &str, folder: &Path) -> String {
     let mut open_quote = None;
     let full = |word: &str| {
@@ -172,8 +177,8 @@ pub(crate) fn check_program(command: &str) -> Result<(), String> {
     Ok(())
 }
 
-/// The words of a command without their quotes, up to the first one that a shell would expand or interpret. Also whether that is
-/// the whole command.
+/// The words of a command without their quotes, up to the first one that a shell would expand or
+/// interpret. Also whether that is the whole command.
 fn plain_words(command: &str) -> (Vec<String>, bool) {
     let (mut words, mut word, mut open_quote) = (Vec::new(), None::<String>, None);
     for character in command.chars().chain([' ']) {

@@ -29,8 +29,8 @@ use crate::test_output::TestOutput;
 /// The context of every handler that runs a program.
 pub(crate) type GuestContext<'a> = PartContext<'a, ProgramMessage, Timer>;
 
-/// The shortest delay of a timer. On a fast clock, a timer may fire a nanosecond early. If it were set again for that nanosecond,
-/// which is none in true time, it would fire for ever.
+/// The shortest delay of a timer. On a fast clock, a timer may fire a nanosecond early. If it were
+/// set again for that nanosecond, which is none in true time, it would fire for ever.
 const DELAY_MIN: Duration = Duration::from_micros(1);
 
 /// A program that runs, or has run.
@@ -111,7 +111,8 @@ impl Guest {
         }
     }
 
-    /// Asks the program to stop, with the signal of this name or else `SIGTERM`. A step must follow.
+    /// Asks the program to stop, with the signal of this name or else `SIGTERM`. A step must
+    /// follow.
     pub fn request_stop(&mut self, signal: Option<&str>) {
         self.is_stopping = true;
         if let Some(kernel) = &mut self.kernel {
@@ -146,8 +147,9 @@ impl Guest {
         }
     }
 
-    /// Runs the program, sends its packets, and sets the timer for its next step. `None` if it has ended before. If it ends now,
-    /// [`finish`](Self::finish) or [`kill`](Self::kill) must follow. The caller logs its lines.
+    /// Runs the program, sends its packets, and sets the timer for its next step. `None` if it has
+    /// ended before. If it ends now, [`finish`](Self::finish) or [`kill`](Self::kill) must follow.
+    /// The caller logs its lines.
     pub fn step(&mut self, ctx: &mut GuestContext<'_>) -> Option<Activity> {
         let Step { output, errors, line_order, assertions, packets, next_after, end, refused } =
             self.kernel.as_mut()?.step(ctx.machine());
@@ -191,8 +193,8 @@ impl Guest {
         })
     }
 
-    /// Like [`step`](Self::step), for a command whose last line of output counts even without a line break.
-    /// All its lines are logged.
+    /// Like [`step`](Self::step), for a command whose last line of output counts even without a
+    /// line break. All its lines are logged.
     pub fn step_command(&mut self, ctx: &mut GuestContext<'_>) -> Option<Activity> {
         self.step_client(ctx, |_| false)
     }
@@ -226,7 +228,8 @@ impl Guest {
         self.last_words.add(ctx.now(), &line, None);
     }
 
-    /// Whether the disk has failed a call of the running program, which has not recovered from that.
+    /// Whether the disk has failed a call of the running program, which has not recovered from
+    /// that.
     pub fn has_disk_error(&self) -> bool {
         self.kernel.as_ref().is_some_and(Kernel::has_disk_error)
     }
@@ -243,7 +246,8 @@ impl Guest {
         }
     }
 
-    /// Takes note of the end. Returns it as a crash, with the program's last words, and whether a disk error may have caused it.
+    /// Takes note of the end. Returns it as a crash, with the program's last words, and whether a
+    /// disk error may have caused it.
     pub fn finish(&mut self, end: &ProgramEnd, host_names: &[String]) -> (Incident, bool) {
         let kernel = self.kernel.take().expect("a program ends once");
         (self.has_ended, self.last_places) = (true, kernel.places());
@@ -252,8 +256,8 @@ impl Guest {
         (Incident::new(IncidentKind::Crash, text, signature), kernel.has_disk_error())
     }
 
-    /// Whether this is the end that it has been asked for. Any exit code will do, and so will the signal of the request. A crash
-    /// will not.
+    /// Whether this is the end that it has been asked for. Any exit code will do, and so will the
+    /// signal of the request. A crash will not.
     pub fn is_shutdown(&self, end: &ProgramEnd) -> bool {
         self.is_stopping && end.crash_signal().is_none()
     }
@@ -275,7 +279,8 @@ impl Guest {
         self.kernel = None;
     }
 
-    /// Kills the program, and returns the last packets of its connections. They wait in the memory of its machine.
+    /// Kills the program, and returns the last packets of its connections. They wait in the memory
+    /// of its machine.
     pub fn last_messages(
         &mut self,
         memory: Option<&PageCache>,

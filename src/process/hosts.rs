@@ -117,8 +117,10 @@ const TOPOLOGY: OptionSchema = OptionSchema {
 
 /// A program for Maelstrom.
 pub static MAELSTROM: Description = Description {
-    about: "A program in any language, as in Maelstrom: `elara run --node COMMAND --workload NAME`.",
-    text: "It reads messages on standard input and writes messages to standard output. Its folder is elara's disk.",
+    about: "A program in any language, as in Maelstrom: `elara run --node COMMAND --workload \
+        NAME`.",
+    text: "It reads messages on standard input and writes messages to standard output. Its folder \
+        is elara's disk.",
     options: &[PROGRAM_OPTION, SERVICE_DELAY, TOPOLOGY],
     generation_name: "term",
     message_names: &[PACKET_NAMES],
@@ -139,10 +141,12 @@ pub static SERVERS: Description = Description {
     ..MAELSTROM
 };
 
-/// A service on tokio. Its program is a test that uses the crate `elara-tokio`, which also writes its scenario.
+/// A service on tokio. Its program is a test that uses the crate `elara-tokio`, which also writes
+/// its scenario.
 pub static SERVICE: Description = Description {
     about: "A service on tokio, with the clients of its test.",
-    text: "The test of a service writes its scenario: when it fails, or with `write_scenario`. The program is the test itself.",
+    text: "The test of a service writes its scenario: when it fails, or with `write_scenario`. The \
+        program is the test itself.",
     options: &[PROGRAM_OPTION],
     generation_name: "term",
     message_names: &[PACKET_NAMES],

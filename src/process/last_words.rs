@@ -1,6 +1,8 @@
-//! The likely reason why a program has ended: the error that it printed, and the thing that elara refused it.
+//! The likely reason why a program has ended: the error that it printed, and the thing that elara
+//! refused it.
 //!
-//! Both may lie some steps before the end, since a step ends whenever the program's clock is a millisecond ahead.
+//! Both may lie some steps before the end, since a step ends whenever the program's clock is a
+//! millisecond ahead.
 
 use std::time::Duration;
 
@@ -50,8 +52,8 @@ impl LastWords {
         [Some(end.to_owned()), error, refused].into_iter().flatten().collect()
     }
 
-    /// The kernel's clause about the end, and as much of the error as is equal in all runs with the same bug. Of a panic in Rust,
-    /// that is its place.
+    /// The kernel's clause about the end, and as much of the error as is equal in all runs with the
+    /// same bug. Of a panic in Rust, that is its place.
     #[must_use]
     pub fn signature(&self, end: &str, nodes: &[String]) -> String {
         let error = self.errors.as_ref().and_then(|(_, text)| error_message(text));

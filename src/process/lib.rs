@@ -1,19 +1,23 @@
-//! Programs in any language as nodes: they read messages from standard input and write messages to standard output.
+//! Programs in any language as nodes: they read messages from standard input and write messages to
+//! standard output.
 //!
-//! The messages are those of Maelstrom, so a node for Maelstrom runs here unchanged. But here the program runs in virtual time,
-//! one thread at a time, and its files are on elara's disk. So runs are deterministic, power can fail, and failures can be
-//! shrunk.
+//! The messages are those of Maelstrom, so a node for Maelstrom runs here unchanged. But here the
+//! program runs in virtual time, one thread at a time, and its files are on elara's disk. So runs
+//! are deterministic, power can fail, and failures can be shrunk.
 //!
 //! - [`hosts`]: the ways in which programs are nodes, with their checkers.
-//! - [`protocol`]: the messages. [`operations`]: those of services on tokio. [`names`] and [`topology`]: the cluster, as
-//!   programs see it.
-//! - [`program`]: the node. It runs the program on the kernel of `elara-linux`. [`command`]: how it is started.
+//! - [`protocol`]: the messages. [`operations`]: those of services on tokio. [`names`] and
+//!   [`topology`]: the cluster, as programs see it.
+//! - [`program`]: the node. It runs the program on the kernel of `elara-linux`. [`command`]: how it
+//!   is started.
 //!   [`last_words`]: why it has ended.
-//! - [`servers`]: real servers, which speak their own protocols, with their set-up and their clients. `guest`: the running
-//!   program, in a node, a server or a client.
+//! - [`servers`]: real servers, which speak their own protocols, with their set-up and their
+//!   clients. `guest`: the running program, in a node, a server or a client.
 //! - [`services`]: the key-value stores and the timestamp oracle that programs can use.
-//! - [`call_notes`]: names the system call at which two runs differ. [`source`]: places in a program's code.
-//! - `claims`: what programs report to elara's checkers. [`assertions`]: those of the Antithesis SDK.
+//! - [`call_notes`]: names the system call at which two runs differ. [`source`]: places in a
+//!   program's code.
+//! - `claims`: what programs report to elara's checkers. [`assertions`]: those of the Antithesis
+//!   SDK.
 //!
 //! **This crate is internal to elara.** Any release may change it; depend on `elara` instead.
 

@@ -1,4 +1,5 @@
-//! Splits a stream into lines. A step of a program may end in the middle of a line, or of a character.
+//! Splits a stream into lines. A step of a program may end in the middle of a line, or of a
+//! character.
 
 use crate::protocol::LINE_BYTES_MAX;
 
@@ -7,7 +8,8 @@ use crate::protocol::LINE_BYTES_MAX;
 pub(crate) struct LineBuffer(Vec<u8>);
 
 impl LineBuffer {
-    /// Adds bytes, and returns the lines that they complete. A line is also complete if it is too long, or `is_last`.
+    /// Adds bytes, and returns the lines that they complete. A line is also complete if it is too
+    /// long, or `is_last`.
     pub fn add(&mut self, bytes: &[u8], is_last: bool) -> Vec<String> {
         let rest = bytes.iter().rev().position(|&byte| byte == b'\n');
         self.0.extend(bytes);

@@ -7,7 +7,8 @@ use elara_base::primitives::ids::NodeId;
 /// The names of the nodes of a cluster.
 #[derive(Clone, Debug)]
 pub enum NodeNames {
-    /// These, by node id. They are those of the scenario, so a program and a report mean the same node by a name.
+    /// These, by node id. They are those of the scenario, so a program and a report mean the same
+    /// node by a name.
     Listed(Rc<[String]>),
     /// `n1`, `n2` and so on. A service on tokio computes them from the index of a node.
     Numbered,

@@ -1,7 +1,7 @@
 //! The lines in which a service on tokio gets the operations of clients, and replies to them.
 //!
-//! Both ends are elara's own code, so the lines are short JSON arrays that begin with the reply token. A Maelstrom message would
-//! take longer to write and to parse than many operations take.
+//! Both ends are elara's own code, so the lines are short JSON arrays that begin with the reply
+//! token. A Maelstrom message would take longer to write and to parse than many operations take.
 
 use elara_base::history::{Operation, Value};
 use elara_base::node::{Reply, ReplyToken, Request};
@@ -26,7 +26,8 @@ pub fn decode_request(line: &str) -> Option<(ReplyToken, Operation)> {
     Some((ReplyToken { client, attempt }, operation))
 }
 
-/// The line for a reply. It also begins with a line break, because the service may have written a part of a line.
+/// The line for a reply. It also begins with a line break, because the service may have written a
+/// part of a line.
 #[must_use]
 pub fn encode_reply(token: ReplyToken, reply: Reply) -> String {
     let (kind, value, version) = match reply {

@@ -39,14 +39,16 @@ pub struct ProgramSettings {
     pub protocol: Protocol,
     /// The names of the nodes.
     pub names: NodeNames,
-    /// One of [`TOPOLOGIES`](crate::topology::TOPOLOGIES), if the message `topology` follows `init`.
+    /// One of [`TOPOLOGIES`](crate::topology::TOPOLOGIES), if the message `topology` follows
+    /// `init`.
     pub topology: Option<&'static str>,
     /// The minimum and maximum delay of a message to or from a service such as `lin-kv`.
     pub service_delay: (Duration, Duration),
 }
 
 impl ProgramSettings {
-    /// The settings of a service on tokio: it may write log lines to its output, and gets the operations of clients unchanged.
+    /// The settings of a service on tokio: it may write log lines to its output, and gets the
+    /// operations of clients unchanged.
     #[must_use]
     pub fn of_service(command: String) -> Self {
         let (protocol, names) = (Protocol::Service, NodeNames::Numbered);
@@ -88,7 +90,8 @@ impl SharedState {
         self.requests.insert(token, (node, operation));
     }
 
-    /// The operation that a reply with this token answers; `None` if there is none, or if it has been answered.
+    /// The operation that a reply with this token answers; `None` if there is none, or if it has
+    /// been answered.
     fn take_request(&mut self, token: ReplyToken) -> Option<Operation> {
         let (node, operation) = self.requests.remove(&token)?;
         self.unanswered.remove(&node);

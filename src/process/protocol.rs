@@ -1,6 +1,7 @@
 //! The messages of programs: JSON lines, as in Maelstrom.
 //!
-//! A message has a source, a destination and a body. The body has a type, and ids that match a response to its request. Source:
+//! A message has a source, a destination and a body. The body has a type, and ids that match a
+//! response to its request. Source:
 //! <https://github.com/jepsen-io/maelstrom/blob/main/doc/protocol.md>.
 
 pub mod checker;
@@ -19,7 +20,8 @@ use serde_json::{Value as Json, json};
 /// The destination of a program's claims.
 pub const ELARA: &str = "elara";
 
-/// The length of a line on standard output, in bytes. Without a limit, a program that never ends its line would fill the memory.
+/// The length of a line on standard output, in bytes. Without a limit, a program that never ends
+/// its line would fill the memory.
 pub(crate) const LINE_BYTES_MAX: usize = 16 << 20;
 
 /// The way in which a program gets its requests.
@@ -27,11 +29,13 @@ pub(crate) const LINE_BYTES_MAX: usize = 16 << 20;
 pub enum Protocol {
     /// As Maelstrom's messages.
     Maelstrom,
-    /// For services on tokio: requests and replies are [`operations`](crate::operations), and the output may have other lines.
+    /// For services on tokio: requests and replies are [`operations`](crate::operations), and the
+    /// output may have other lines.
     Service,
 }
 
-/// The fields of an object, each as its sender wrote it. Of two with the same name, the last one counts.
+/// The fields of an object, each as its sender wrote it. Of two with the same name, the last one
+/// counts.
 type RawFields<'a> = BTreeMap<String, &'a RawValue>;
 
 /// A message between programs, or between a client and a program.
@@ -79,7 +83,8 @@ impl Message {
         Ok(Self { source, destination, kind, body })
     }
 
-    /// The message as a line for a program. Maelstrom numbers all messages, and some programs require that `id`.
+    /// The message as a line for a program. Maelstrom numbers all messages, and some programs
+    /// require that `id`.
     #[must_use]
     pub fn line(&self, id: u64) -> String {
         let (source, destination) = (json!(self.source), json!(self.destination));
@@ -92,14 +97,16 @@ impl Message {
         serde_json::from_str(&self.body).unwrap_or_default()
     }
 
-    /// Checks that elara can read the body. Between nodes that does not matter, because the body stays text.
+    /// Checks that elara can read the body. Between nodes that does not matter, because the body
+    /// stays text.
     ///
     /// # Errors
     /// A clause about the sender.
     pub(crate) fn check_readable(&self) -> Result<(), String> {
         serde_json::from_str::<Json>(&self.body).map(drop).map_err(|_| {
             format!(
-                "sent {} a body that is nested more than 127 levels deep, or has an invalid number or text: {}",
+                "sent {} a body that is nested more than 127 levels deep, or has an invalid number \
+                 or text: {}",
                 excerpt(&self.destination),
                 excerpt(&self.body)
             )

@@ -7,7 +7,8 @@
 //!
 //! - [`init`]: the new disk of a server.
 //! - `server`: a server under its supervisor. `logs`: the meaning of its log.
-//! - `setup`: the first administrator waits for the servers, and runs the set-up. Clients and faults begin after that.
+//! - `setup`: the first administrator waits for the servers, and runs the set-up. Clients and
+//!   faults begin after that.
 //! - `client`: a program that executes one operation after the other. `results`: its answers.
 //! - `check`: the command that must succeed after the faults. `forbid`: notices as violations.
 //! - `exceptions`: the uncaught exceptions of servers and clients.
@@ -72,7 +73,8 @@ pub fn check(deployment: &Deployment) -> Result<(), String> {
             deployment.folder
         ));
     }
-    // A command with a `PATH` of its own, or one that `init` may create, can only be found when it starts.
+    // A command with a `PATH` of its own, or one that `init` may create, can only be found when it
+    // starts.
     let has_path = |line: &CommandLine| line.environment.iter().any(|(name, _)| name == "PATH");
     let mut commands = Vec::new();
     if !has_path(&deployment.client) {
@@ -110,7 +112,8 @@ fn install_hint(deployment: &Deployment) -> Option<String> {
     Some(format!("To install what the scenario needs: {install}"))
 }
 
-/// Whether a shell, a loader or an interpreter says with this line that it lacks a program or a library.
+/// Whether a shell, a loader or an interpreter says with this line that it lacks a program or a
+/// library.
 fn tells_of_missing_program(line: &str) -> bool {
     let signs = [
         "error while loading shared libraries",
@@ -174,7 +177,8 @@ impl Site {
     fn fill(&self, text: &str, machine: NodeId, server: NodeId) -> String {
         let address = |machine| address_of(machine).to_string();
         let placeholders = Placeholders { deployment: &self.deployment, machine, server, address };
-        // The texts of a scenario were checked. Only a command that tests readiness can fail, because it was filled before.
+        // The texts of a scenario were checked. Only a command that tests readiness can fail,
+        // because it was filled before.
         placeholders.fill(text).unwrap_or_else(|_| text.to_owned())
     }
 

@@ -1,4 +1,5 @@
-//! Services that programs can use: the key-value stores `lin-kv`, `seq-kv` and `lww-kv`, and the timestamp oracle `lin-tso`.
+//! Services that programs can use: the key-value stores `lin-kv`, `seq-kv` and `lww-kv`, and the
+//! timestamp oracle `lin-tso`.
 //!
 //! They are not nodes: they are always reachable, and never fail. Source: Maelstrom's services,
 //! <https://github.com/jepsen-io/maelstrom/blob/main/doc/services.md>.
@@ -21,8 +22,8 @@ pub struct Services {
     timestamp: u64,
 }
 
-/// A last-writer-wins store, whose replicas respond without coordination. The write with the highest timestamp wins, and the
-/// clocks of the replicas differ, so writes can be lost.
+/// A last-writer-wins store, whose replicas respond without coordination. The write with the
+/// highest timestamp wins, and the clocks of the replicas differ, so writes can be lost.
 #[derive(Debug, Default)]
 struct LwwStore {
     /// The timestamp and value of each key, on each replica.
@@ -132,8 +133,9 @@ impl LwwStore {
 }
 
 impl Store {
-    /// Executes a request on this version if that changes nothing, and otherwise on the latest one. So a compare-and-set that
-    /// fails, or that writes the value that it expects, does not show that a value is current.
+    /// Executes a request on this version if that changes nothing, and otherwise on the latest one.
+    /// So a compare-and-set that fails, or that writes the value that it expects, does not show
+    /// that a value is current.
     fn handle(&mut self, client: &str, request: &Json, mut version: u64) -> Json {
         assert!(version <= self.latest && self.latest - version <= LAG_MAX, "the version is kept");
         let values = self.values.entry(key_of(request)).or_default();

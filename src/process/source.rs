@@ -1,4 +1,5 @@
-//! Places in the source code of a program. A run records only files and addresses, because looking them up is slow.
+//! Places in the source code of a program. A run records only files and addresses, because looking
+//! them up is slow.
 
 mod symbols;
 
@@ -50,10 +51,12 @@ const TOOLS: [&str; 22] = [
 /// The number of functions in a place. The innermost ones often serve all files of a program.
 const FUNCTIONS_MAX: usize = 4;
 
-/// The beginnings of the names of Node.js's functions. Its file does not tell: many a program is called `node`.
+/// The beginnings of the names of Node.js's functions. Its file does not tell: many a program is
+/// called `node`.
 const NODE_JS: [&str; 3] = ["uv_", "node::", "v8::"];
 
-/// The beginnings of the names of functions that only pass a request on to the kernel: in Rust and C++, and in Go.
+/// The beginnings of the names of functions that only pass a request on to the kernel: in Rust and
+/// C++, and in Go.
 const LIBRARY_FUNCTIONS: [&str; 19] = [
     "std::",
     "core::",
@@ -94,11 +97,13 @@ const LIBRARY_SOURCES: [&str; 10] = [
 const STARTERS: [&str; 5] =
     ["lang_start", "__rust_begin_short_backtrace", "__libc_start", "start_thread", "runtime.main"];
 
-/// Executes `rerun`, in which the program of a node on this thread must cause the call of its disk with this number. Returns the
-/// innermost functions of the program's own code that have led to the call, as in
-/// `put at io.c:6, called from save at db.c:17, from main at db.c:21`. Lines may be missing.
+/// Executes `rerun`, in which the program of a node on this thread must cause the call of its disk
+/// with this number. Returns the innermost functions of the program's own code that have led to the
+/// call, as in `put at io.c:6, called from save at db.c:17, from main at db.c:21`. Lines may be
+/// missing.
 ///
-/// `None` unless that is certain: without symbols or `addr2line`, in an interpreter, or if no system call has caused it.
+/// `None` unless that is certain: without symbols or `addr2line`, in an interpreter, or if no
+/// system call has caused it.
 pub fn place_of_disk_call(node: NodeId, call: u64, rerun: impl FnOnce()) -> Option<String> {
     let watched = Rc::new(WatchedCall { number: call, backtrace: RefCell::default() });
     let before = WATCHED.replace(Some((node, Rc::clone(&watched))));
@@ -121,7 +126,8 @@ pub fn name_frames(frames: Vec<&mut StackFrame>) {
         frame.source = symbols.first().map(|Symbol { function, line }| match line {
             Some(line) => format!("{function} ({})", short(line)),
             None if has_symbol_table(&frame.file) => function.clone(),
-            // A stripped file has only its exported names, and the nearest may be that of another function.
+            // A stripped file has only its exported names, and the nearest may be that of another
+            // function.
             None => format!("{}+{:#x}, near {function}", frame.file, frame.address),
         });
     }
@@ -154,7 +160,8 @@ fn own_functions(backtrace: &[StackFrame]) -> Vec<String> {
             if frame.is_guess && Path::new(source).extension().is_none_or(|it| it != "go") {
                 return functions;
             }
-            // The file that has made the system call contains the C library, whose functions have no lines.
+            // The file that has made the system call contains the C library, whose functions have
+            // no lines.
             let may_be_library = frame.file == backtrace[0].file && !name.contains("::");
             match line {
                 Some(line) => functions.push(format!("{function} at {}", short(&line))),
@@ -186,7 +193,8 @@ fn stem(file: &str) -> &str {
     name.trim_end_matches(|it: char| it.is_ascii_digit())
 }
 
-/// A path without the part that depends on the machine: from the last `src` on, or else only its last name.
+/// A path without the part that depends on the machine: from the last `src` on, or else only its
+/// last name.
 fn short(path: &str) -> &str {
     let start = path.rfind("/src/").or_else(|| path.rfind('/'));
     start.map_or(path, |at| &path[at + 1..])

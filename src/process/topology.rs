@@ -1,7 +1,8 @@
-//! The neighbours that the workload `broadcast` suggests to each node. They do not restrict the network.
+//! The neighbours that the workload `broadcast` suggests to each node. They do not restrict the
+//! network.
 //!
-//! Source: Maelstrom's option `--topology`. The neighbours are listed in its order, because some programs take the first one for
-//! their parent.
+//! Source: Maelstrom's option `--topology`. The neighbours are listed in its order, because some
+//! programs take the first one for their parent.
 
 /// The names of the topologies; the first is the default.
 pub const TOPOLOGIES: [&str; 7] = ["grid", "line", "total", "tree", "tree2", "tree3", "tree4"];

@@ -1,5 +1,5 @@
-//! The report of paired runs as text: a row for each pattern that was switched off, with its naive replacement and the command
-//! that shows the violation.
+//! The report of paired runs as text: a row for each pattern that was switched off, with its naive
+//! replacement and the command that shows the violation.
 
 use elara_explore::ablate::{AblationReport, AblationRow};
 
@@ -89,7 +89,8 @@ fn result_without_pattern(row: &AblationRow) -> String {
     }
 }
 
-/// The naive replacement of the pattern: the first sentence of its description, or all of it if the report is verbose.
+/// The naive replacement of the pattern: the first sentence of its description, or all of it if the
+/// report is verbose.
 fn naive_design(row: &AblationRow, style: Style) -> String {
     let text = match style.detail {
         Detail::Verbose => &row.naive,

@@ -1,10 +1,12 @@
 //! The animation of a run: the cluster and its state, frame by frame.
 //!
-//! An animation has panels: the cluster, up to two [views](StateView) of its state, and the answers that clients got. Each panel
-//! follows the trace, and draws itself as SVG at chosen moments. So all layout is here. The player of a page only exchanges
-//! shapes and moves the dots of messages, and [`diagram`](crate::diagram) writes the last frame of the same panels to a file.
+//! An animation has panels: the cluster, up to two [views](StateView) of its state, and the answers
+//! that clients got. Each panel follows the trace, and draws itself as SVG at chosen moments. So
+//! all layout is here. The player of a page only exchanges shapes and moves the dots of messages,
+//! and [`diagram`](crate::diagram) writes the last frame of the same panels to a file.
 //!
-//! An animation has its own time (`pace`), because the decisive steps of a run take a millisecond, and the waits between them seconds.
+//! An animation has its own time (`pace`), because the decisive steps of a run take a millisecond,
+//! and the waits between them seconds.
 //!
 //! A [`Lesson`] chooses the views itself, adds the panels `messages` and `memory`, and has its own
 //! captions.
@@ -143,7 +145,8 @@ impl Script<'_> {
         &self.run.recording.trace
     }
 
-    /// The events up to the end of the animation, if that is known. No panel needs room for later ones.
+    /// The events up to the end of the animation, if that is known. No panel needs room for later
+    /// ones.
     fn shown(&self) -> &[Event] {
         &self.trace()[..self.trace().partition_point(|event| event.at <= self.end)]
     }

@@ -1,5 +1,5 @@
-//! The part of the text report about random faults: those that a swarm drew, those that were held back, and the nodes that were
-//! healed.
+//! The part of the text report about random faults: those that a swarm drew, those that were held
+//! back, and the nodes that were healed.
 
 use elara_run::report::{Exposure, RunReport};
 

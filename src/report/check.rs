@@ -1,4 +1,5 @@
-//! The result of a check as text: the answer in the first line, then what was checked, and the evidence.
+//! The result of a check as text: the answer in the first line, then what was checked, and the
+//! evidence.
 
 use elara_history_check::{AnomalyReport, CheckReport};
 use elara_run::report::RunVerdict;

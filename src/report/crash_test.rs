@@ -1,5 +1,6 @@
-//! The report of a crash test as text. The first line has the verdict and the coverage. Each mistake follows, with the explanation of
-//! one state that shows it, and the command that replays that state.
+//! The report of a crash test as text. The first line has the verdict and the coverage. Each
+//! mistake follows, with the explanation of one state that shows it, and the command that replays
+//! that state.
 
 pub mod page;
 
@@ -11,7 +12,8 @@ use crate::text::{Detail, Page, Style, TextColor, count_of, one_line};
 
 /// The maximal number of mistakes, and of things at risk, in a report that is not verbose.
 const LISTED_MAX: usize = 20;
-/// The maximal number of characters that are shown of a line of the check, and of the tested command.
+/// The maximal number of characters that are shown of a line of the check, and of the tested
+/// command.
 const QUOTED_MAX: usize = 200;
 
 /// The commands with which a reader can go on.
@@ -121,7 +123,8 @@ pub(crate) fn known(report: &CrashReport) -> Vec<String> {
     report.known.iter().map(|it| format!("{}. {}", it.summary(), it.finding.conclusion)).collect()
 }
 
-/// The sentences about a mistake: those before the output of the check, and those after it. The latter begin with the conclusion.
+/// The sentences about a mistake: those before the output of the check, and those after it. The
+/// latter begin with the conclusion.
 pub(crate) fn sentences(group: &FailureGroup) -> (Vec<String>, Vec<String>) {
     let mut before: Vec<String> = group.finding.lines(true).iter().map(|it| safe(it)).collect();
     before.extend(group.spread().map(|it| safe(&it)));
@@ -134,7 +137,8 @@ pub(crate) fn check_output(group: &FailureGroup) -> impl Iterator<Item = String>
     group.finding.complaint.output.iter().map(|line| printable_line(line, QUOTED_MAX))
 }
 
-/// Sentences quote the names of files and the output of programs, which must not even choose colours.
+/// Sentences quote the names of files and the output of programs, which must not even choose
+/// colours.
 pub(crate) fn safe(text: &str) -> String {
     printable_line(text, usize::MAX)
 }

@@ -1,7 +1,8 @@
 //! The picture of a run for a file: what went wrong, above the steps of its explanation.
 //!
-//! A short run is shown by the last frame of its [animation](crate::animation), so a file and a page have one layout. A long run is drawn
-//! as an overview of its leaders and of the clients' operations (`overview`). The same run always gives the same bytes.
+//! A short run is shown by the last frame of its [animation](crate::animation), so a file and a
+//! page have one layout. A long run is drawn as an overview of its leaders and of the clients'
+//! operations (`overview`). The same run always gives the same bytes.
 
 pub(crate) mod canvas;
 mod legend;
@@ -41,7 +42,8 @@ pub fn still(run: &RunReport, scene: &Scene) -> String {
     framed(scene, last_frame(run, scene))
 }
 
-/// Draws the cluster and the answers on the left, and the views on the right. Returns the canvas, its width and its height.
+/// Draws the cluster and the answers on the left, and the views on the right. Returns the canvas,
+/// its width and its height.
 fn last_frame(run: &RunReport, scene: &Scene) -> (Canvas, i32, i32) {
     let animation = Animation::of(run, scene);
     let (mut canvas, width) = (Canvas::default(), 2 * (Animation::WIDTH + EDGE));
@@ -59,7 +61,8 @@ fn last_frame(run: &RunReport, scene: &Scene) -> (Canvas, i32, i32) {
     (canvas, width, bottoms[0].max(bottoms[1]) + 10)
 }
 
-/// Writes the steps of the explanation in two columns, from `top` on. Returns the position below them.
+/// Writes the steps of the explanation in two columns, from `top` on. Returns the position below
+/// them.
 fn steps(scene: &Scene, canvas: &mut Canvas, (width, top): (i32, i32)) -> i32 {
     let (half, mut ends) = ((width - 2 * EDGE) / 2, [top, top]);
     for (number, step) in scene.explanation.iter().enumerate() {
@@ -99,16 +102,18 @@ pub(crate) fn svg(
 ) -> String {
     let (title, about) = (escaped(title), escaped(about));
     format!(
-        "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {width} {height}\" width=\"{width}\" height=\"{height}\" \
-         role=\"img\">\n<title>{title}</title>\n<desc>{about}</desc>\n<style>\n{STYLE}{style}</style>\n{DEFINITIONS}\
-         <rect x=\".5\" y=\".5\" width=\"{}\" height=\"{}\" rx=\"8\" class=\"ground\"/>\n{}</svg>\n",
+        "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 {width} {height}\" \
+         width=\"{width}\" height=\"{height}\" role=\"img\">\n<title>{title}</title>\n\
+         <desc>{about}</desc>\n<style>\n{STYLE}{style}</style>\n{DEFINITIONS}<rect x=\".5\" \
+         y=\".5\" width=\"{}\" height=\"{}\" rx=\"8\" class=\"ground\"/>\n{}</svg>\n",
         width - 1,
         height - 1,
         canvas.into_body()
     )
 }
 
-/// Whether the run is drawn as an overview: it has many operations, is long, and goes on for long after the first fault.
+/// Whether the run is drawn as an overview: it has many operations, is long, and goes on for long
+/// after the first fault.
 fn is_long(scene: &Scene) -> bool {
     let end = if scene.violation.is_empty() { scene.length_ns } else { scene.focus_ns };
     let absences = scene.absences.iter().map(|it| it.from_ns);

@@ -17,7 +17,8 @@ struct Line<'a> {
     error: &'a str,
 }
 
-/// The remarks and the events, in the order of time. Remarks are entries like those of Jepsen's nemesis, which its checkers skip.
+/// The remarks and the events, in the order of time. Remarks are entries like those of Jepsen's
+/// nemesis, which its checkers skip.
 fn lines<'a>(history: &'a [HistoryEvent], remarks: &'a [Remark]) -> Vec<Line<'a>> {
     let remarks = remarks.iter().map(|Remark { subject, value, time, .. }| Line {
         process: None,
@@ -78,7 +79,8 @@ pub fn edn(history: &[HistoryEvent], remarks: &[Remark]) -> String {
         let function =
             if is_keyword { format!(":{function}") } else { json!(function).to_string() };
         text += &format!(
-            "{{:index {index}, :process {process}, :type :{phase}, :f {function}, :value {value}, :time {time}"
+            "{{:index {index}, :process {process}, :type :{phase}, :f {function}, :value {value}, \
+             :time {time}"
         );
         text.extend(due.map(|due| format!(", :due {due}")));
         if !error.is_empty() {
@@ -147,8 +149,10 @@ mod tests {
         );
         assert_eq!(
             edn(&history, &[]),
-            "{:index 0, :process 3, :type :invoke, :f :cas, :value [7 [1 \"b\\\"c\"]], :time 12345}\n\
-             {:index 1, :process 3, :type :info, :f :read, :value nil, :time 12345, :error \"timeout\"}\n"
+            "{:index 0, :process 3, :type :invoke, :f :cas, :value [7 [1 \"b\\\"c\"]], :time \
+             12345}\n\
+             {:index 1, :process 3, :type :info, :f :read, :value nil, :time 12345, :error \
+             \"timeout\"}\n"
         );
     }
 }

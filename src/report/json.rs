@@ -67,12 +67,13 @@ mod tests {
         let value: serde_json::Value = serde_json::from_str(&text).expect("it is JSON");
         let keys: Vec<&str> =
             value.as_object().expect("it is an object").keys().map(String::as_str).collect();
-        let documented = "elara scenario system seed without verdict as-expected violations unknown-because held \
-                        nothing-to-check digest virtual-ns wall-ns events messages disk faults held-back exposure operations \
-                        measured measured-operations availability throughput longest-outage longest-write-outage \
-                        latency-of latency-ns latency-before-faults-ns latency-during-faults-ns latency-after-faults-ns \
-                        groups leaderless-ns failover first-detection full-detection false-suspicions \
-                        messages-per-operation fsyncs-per-operation coverage never-reached replay";
+        let documented = "elara scenario system seed without verdict as-expected violations \
+            unknown-because held nothing-to-check digest virtual-ns wall-ns events messages disk \
+            faults held-back exposure operations measured measured-operations availability \
+            throughput longest-outage longest-write-outage latency-of latency-ns \
+            latency-before-faults-ns latency-during-faults-ns latency-after-faults-ns groups \
+            leaderless-ns failover first-detection full-detection false-suspicions \
+            messages-per-operation fsyncs-per-operation coverage never-reached replay";
         assert_eq!(keys, documented.split(' ').collect::<Vec<_>>());
         assert_eq!(value["disk"]["lost-sectors"], 4);
         assert_eq!(value["verdict"], "violation");
@@ -84,8 +85,8 @@ mod tests {
         let sweep = sample::sweep();
         let text = document(std::slice::from_ref(&sweep));
         let value: serde_json::Value = serde_json::from_str(&text).expect("it is JSON");
-        let documented = "elara scenario seeds runs ok violations unknown causes failures checkers events virtual-ns wall-ns \
-                        coverage never-reached";
+        let documented = "elara scenario seeds runs ok violations unknown causes failures checkers \
+            events virtual-ns wall-ns coverage never-reached";
         for key in documented.split(' ') {
             assert!(!value[key].is_null(), "{key}");
         }

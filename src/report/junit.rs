@@ -1,11 +1,13 @@
 //! The report as `JUnit` XML, which CI services show.
 //!
-//! Runs are one suite with a test case for each. A sweep is its own suite: one case for all runs together, and one for each cause
-//! of failures, each reason for an unknown verdict, and each seed that is not deterministic. Nobody would read ten thousand cases
-//! that passed. A cause has the same name in each sweep, so CI can show when it first appeared.
+//! Runs are one suite with a test case for each. A sweep is its own suite: one case for all runs
+//! together, and one for each cause of failures, each reason for an unknown verdict, and each seed
+//! that is not deterministic. Nobody would read ten thousand cases that passed. A cause has the
+//! same name in each sweep, so CI can show when it first appeared.
 //!
-//! Readers of this format differ. GitLab shows the text of a failure but not its `message`, so the text repeats it. It also keeps
-//! only one case of each name, so names are unique. Jenkins takes the part before the last dot of a class for its package.
+//! Readers of this format differ. GitLab shows the text of a failure but not its `message`, so the
+//! text repeats it. It also keeps only one case of each name, so names are unique. Jenkins takes
+//! the part before the last dot of a class for its package.
 
 use elara_crash_test::report::CrashReport;
 use elara_explanation::Explanation;
@@ -245,7 +247,8 @@ fn case(run: &RunReport, explanation: Option<&Explanation>, xml: &mut String) {
     problem((tag, &kind), &message, &text, xml);
 }
 
-/// The name of a scenario, with the patterns that were off. Otherwise CI would merge the results with and without a pattern.
+/// The name of a scenario, with the patterns that were off. Otherwise CI would merge the results
+/// with and without a pattern.
 fn title(scenario: &str, without: &[String]) -> String {
     match without {
         [] => scenario.to_owned(),
@@ -282,7 +285,8 @@ mod tests {
         let lost = escaped("c0's write of <7> is lost");
         let rule = "broken rule: election-safety: e1 and w1 both lead generation 2";
         let text = format!(
-            "Violation: {lost} (durability).\n{rule}\nruns: 2\nreplay: elara run coast.json --seed 7</failure>"
+            "Violation: {lost} (durability).\n{rule}\nruns: 2\nreplay: elara run coast.json --seed \
+             7</failure>"
         );
         let failure = format!("<failure type=\"durability\" message=\"{lost}\">{text}");
         assert!(xml.contains(&failure), "{xml}");

@@ -121,7 +121,8 @@ impl Exit {
         if self.severity() >= other.severity() { self } else { other }
     }
 
-    /// The rank by which [`more_severe`](Self::more_severe) compares. It differs from the order of the numeric codes.
+    /// The rank by which [`more_severe`](Self::more_severe) compares. It differs from the order of
+    /// the numeric codes.
     #[must_use]
     pub const fn severity(self) -> u8 {
         match self {

@@ -1,7 +1,7 @@
 //! Markdown for a terminal: the text without its markup.
 
-/// Removes markup, headings and pictures. Each paragraph and each item of a list is one line, for the caller to wrap. Code blocks
-/// keep their lines, indented by two spaces.
+/// Removes markup, headings and pictures. Each paragraph and each item of a list is one line, for
+/// the caller to wrap. Code blocks keep their lines, indented by two spaces.
 #[must_use]
 pub fn plain(markdown: &str) -> String {
     let mut lines: Vec<String> = Vec::new();

@@ -1,5 +1,5 @@
-//! Describes how clients' operations ended. The history has a reason as an identifier, such as `no-leader`; reports have it in
-//! words.
+//! Describes how clients' operations ended. The history has a reason as an identifier, such as
+//! `no-leader`; reports have it in words.
 
 use elara_run::report::{OperationCounts, RunReport};
 
@@ -22,7 +22,8 @@ pub fn failure_reasons(run: &RunReport) -> String {
     if texts.is_empty() { String::new() } else { format!("failed: {}", texts.join(", ")) }
 }
 
-/// The reason in words, to follow a number of operations. Any other reason is shown as it is, in parentheses.
+/// The reason in words, to follow a number of operations. Any other reason is shown as it is, in
+/// parentheses.
 fn describe_reason(reason: &str) -> String {
     match reason {
         "cas-mismatch" => "CAS operations found another value".to_owned(),

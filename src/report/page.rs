@@ -1,7 +1,8 @@
 //! The pages of `--report`: one HTML file that needs no other file.
 //!
-//! The script and the style are the files in `page/` (`page/main.js` says how to call them). The data is compressed JSON:
-//! events repeat the same fields and texts, so compression makes it about ten times smaller.
+//! The script and the style are the files in `page/` (`page/main.js` says how to call them). The
+//! data is compressed JSON: events repeat the same fields and texts, so compression makes it about
+//! ten times smaller.
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use elara_base::primitives::sorted::SortedSet;
@@ -49,7 +50,8 @@ pub(crate) const MODULES: [&str; 20] = [
 /// The end of all JSON keys whose value is a seed: `seed` and `first-seed`.
 const SEED_KEY_SUFFIX: &str = "seed\":";
 
-/// The maximal number of operations on the page of a recorded history, besides those that are evidence.
+/// The maximal number of operations on the page of a recorded history, besides those that are
+/// evidence.
 const OPERATIONS_MAX: usize = 20_000;
 
 /// Higher levels take longer, and save little.
@@ -93,7 +95,8 @@ impl Serialize for RunPage<'_> {
     }
 }
 
-/// An event for the page: its fields as in a trace, its words, and its importance. The page's default for a field is left out.
+/// An event for the page: its fields as in a trace, its words, and its importance. The page's
+/// default for a field is left out.
 fn record(it: &SceneEvent, run: &RunReport, scene: &Scene) -> Record {
     let Record(mut fields) = Record::of(&it.event, run);
     let Sentence { subject, clause, detail } = &it.sentence;
@@ -141,7 +144,8 @@ pub struct ComparePage<'a> {
 pub struct SweepPage<'a> {
     /// The result for each scenario.
     sweep: &'a [SweepReport],
-    /// For each scenario, the run of each cause's example, in the order of the causes. Empty if the runs are not at hand.
+    /// For each scenario, the run of each cause's example, in the order of the causes. Empty if the
+    /// runs are not at hand.
     examples: Vec<Vec<RunPage<'a>>>,
     /// For each sweep, the table of its metrics.
     metrics: Vec<Vec<Vec<String>>>,
@@ -166,7 +170,8 @@ impl<'a> SweepPage<'a> {
 pub struct CheckPage<'a> {
     /// The verdict, as `--format json` prints it.
     pub check: &'a CheckReport,
-    /// The operations, in the order of their invocations. If there are too many, those around the first violation.
+    /// The operations, in the order of their invocations. If there are too many, those around the
+    /// first violation.
     pub operations: Vec<&'a OperationReport>,
     /// The number of operations that are left out.
     pub omitted: usize,
@@ -195,7 +200,8 @@ impl<'a> CheckPage<'a> {
     }
 }
 
-/// The data of a page as JSON, also for other pages that show runs. A seed that JavaScript would round is written as a string.
+/// The data of a page as JSON, also for other pages that show runs. A seed that JavaScript would
+/// round is written as a string.
 #[must_use]
 pub fn data(page: &impl Serialize) -> String {
     let json = serde_json::to_string(page).expect("plain data can be written as JSON");

@@ -1,11 +1,13 @@
-//! The trace of a run for [Perfetto](https://ui.perfetto.dev) and other viewers of Chrome's JSON trace events.
+//! The trace of a run for [Perfetto](https://ui.perfetto.dev) and other viewers of Chrome's JSON
+//! trace events.
 //!
-//! Nodes and clients do one thing at a time: these are slices on a thread. Faults, background syncs and downtimes may overlap:
-//! these are asynchronous slices. An arrow connects the handler or the operation that sent a message with the one that received
-//! it.
+//! Nodes and clients do one thing at a time: these are slices on a thread. Faults, background syncs
+//! and downtimes may overlap: these are asynchronous slices. An arrow connects the handler or the
+//! operation that sent a message with the one that received it.
 //!
-//! Viewers only attach an arrow to a slice if its end is strictly inside, and they drop overlapping slices on a thread. So a
-//! slice is at least three nanoseconds long, and the next one begins after its end.
+//! Viewers only attach an arrow to a slice if its end is strictly inside, and they drop overlapping
+//! slices on a thread. So a slice is at least three nanoseconds long, and the next one begins after
+//! its end.
 
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_run::report::{Claim, Endpoint, Event, Fact, HistoryEvent, Phase, RunReport};
@@ -207,7 +209,8 @@ impl TraceWriter<'_> {
         }
     }
 
-    /// The roles of nodes, each until the next one or until the node stopped. Each group of a node has its own thread.
+    /// The roles of nodes, each until the next one or until the node stopped. Each group of a node
+    /// has its own thread.
     fn add_roles(&mut self) {
         let overview = &self.run.overview;
         let mut last_thread_id = (overview.cluster.size() + overview.clients.len()) as u32 + 2;
@@ -309,7 +312,8 @@ fn timestamp_us(nanos: u64) -> f64 {
     (nanos as f64).mul_add(10.0, 1.0) / 10_000.0
 }
 
-/// A length in microseconds, minus half a nanosecond, so that a slice does not overlap with the next one.
+/// A length in microseconds, minus half a nanosecond, so that a slice does not overlap with the
+/// next one.
 fn duration_us(nanos: u64) -> f64 {
     (nanos as f64).mul_add(10.0, -5.0) / 10_000.0
 }

@@ -1,4 +1,5 @@
-//! Hand-written reports for the tests of all formats: a split brain, a sweep that lost writes, and two paired runs.
+//! Hand-written reports for the tests of all formats: a split brain, a sweep that lost writes, and
+//! two paired runs.
 
 use std::time::Duration;
 
@@ -83,7 +84,8 @@ pub fn split_brain() -> RunReport {
     }
 }
 
-/// Two of 80 runs lost writes for the same reason, one never reached its subject, and one was not deterministic.
+/// Two of 80 runs lost writes for the same reason, one never reached its subject, and one was not
+/// deterministic.
 pub fn sweep() -> SweepReport {
     let failure = |seed: u64, file: Option<&str>| Failure {
         severity: Severity::InternalRule,
@@ -269,14 +271,14 @@ pub fn ablation() -> AblationReport {
         system: "raft-kv".into(),
         scenario: "west-coast-partition".into(),
         off: vec!["majority-quorum".into()],
-        naive: "A node needs a majority only of the members that it can reach, and not of all members. Both sides of \
-                a partition elect a leader and commit."
+        naive: "A node needs a majority only of the members that it can reach, and not of all \
+            members. Both sides of a partition elect a leader and commit."
             .into(),
         violates: vec!["state-machine-safety".into(), "durability".into()],
         within_seeds: 3,
         on: RunsWithPattern { runs: 20, ..RunsWithPattern::default() },
         off_result: Some(RunWithoutPattern {
-difference: None,
+            difference: None,
             runs_to_find: 2,
             seed: 2,
             checker: "state-machine-safety".into(),
@@ -328,7 +330,8 @@ pub fn traced() -> RunReport {
     run(&scenario, &options).expect("it can be run")
 }
 
-/// The run of [`split_brain`], with a trace of these facts of `e2`. Each has its time in nanoseconds, and its cause.
+/// The run of [`split_brain`], with a trace of these facts of `e2`. Each has its time in
+/// nanoseconds, and its cause.
 pub fn with_trace(facts: impl IntoIterator<Item = (u64, u64, Fact)>) -> RunReport {
     let event = |(number, (at, cause, fact))| {
         let (at, node) = (Instant::from_nanos(at), Some(NodeId(1)));

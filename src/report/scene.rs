@@ -1,7 +1,8 @@
-//! The data from which the page and the diagram of a run are drawn: nodes, leaders, faults, client operations, and the events
-//! around the violation.
+//! The data from which the page and the diagram of a run are drawn: nodes, leaders, faults, client
+//! operations, and the events around the violation.
 //!
-//! A [`Scene`] has a limited size, however long the run was. The events that are left out are counted.
+//! A [`Scene`] has a limited size, however long the run was. The events that are left out are
+//! counted.
 
 mod events;
 mod operations;
@@ -57,8 +58,8 @@ pub struct Scene {
     pub checker: String,
     /// Whether clients see the violation in their answers.
     pub is_seen: bool,
-    /// The numbers of the events of the first mistake, the latest one first; empty if the explanation has
-    /// none.
+    /// The numbers of the events of the first mistake, the latest one first; empty if the
+    /// explanation has none.
     pub causes: Vec<u64>,
     /// The patterns that were off, each with its naive replacement.
     pub off: Vec<String>,
@@ -78,8 +79,9 @@ pub struct Scene {
     pub operations: Vec<SceneOperation>,
     /// The time around which all events are shown.
     pub around_ns: u64,
-    /// All events around that time and around the steps of the explanation, in order. The rest of the run is reduced to faults,
-    /// elections, and the latest claims of each node before the next complete part. A page writes them with their fields.
+    /// All events around that time and around the steps of the explanation, in order. The rest of
+    /// the run is reduced to faults, elections, and the latest claims of each node before the next
+    /// complete part. A page writes them with their fields.
     #[serde(skip)]
     pub events: Vec<SceneEvent>,
     /// The changes of the nodes' states at these events.
@@ -136,7 +138,8 @@ impl Scene {
         Self::around(run, explanation, None)
     }
 
-    /// Like [`Scene::of`], but shows all events around `at`, if given, instead of those around the focus.
+    /// Like [`Scene::of`], but shows all events around `at`, if given, instead of those around the
+    /// focus.
     #[must_use]
     pub fn around(run: &RunReport, explanation: Option<&Explanation>, at: Option<Instant>) -> Self {
         let words = run.words();
@@ -245,7 +248,8 @@ impl Scene {
         self.evidence.iter().filter_map(|(_, event)| *event)
     }
 
-    /// The end of the key events: the focus, or the end of an operation that proves the violation and succeeds after it.
+    /// The end of the key events: the focus, or the end of an operation that proves the violation
+    /// and succeeds after it.
     pub(super) fn end_ns(&self) -> u64 {
         let is_proof = |it: &&SceneOperation| it.proves.is_some() && it.outcome == Some(Phase::Ok);
         self.operations.iter().filter(is_proof).map(|it| it.to_ns).fold(self.focus_ns, u64::max)

@@ -1,7 +1,9 @@
-//! The trace of a run for [`ShiViz`](https://bestchai.bitbucket.io/shiviz/), which draws the happens-before graph.
+//! The trace of a run for [`ShiViz`](https://bestchai.bitbucket.io/shiviz/), which draws the
+//! happens-before graph.
 //!
-//! The first line is the regular expression by which `ShiViz` reads the rest. The second line, its delimiter between runs, is
-//! empty. The vector clock of an event merges the clock of the previous event on its host with that of its cause.
+//! The first line is the regular expression by which `ShiViz` reads the rest. The second line, its
+//! delimiter between runs, is empty. The vector clock of an event merges the clock of the previous
+//! event on its host with that of its cause.
 
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::words::Words;
@@ -94,8 +96,8 @@ mod tests {
     use super::*;
     use crate::sample;
 
-    /// `ShiViz` requires that the clock of a host counts its events one by one, only refers to existing events, and includes
-    /// their clocks.
+    /// `ShiViz` requires that the clock of a host counts its events one by one, only refers to
+    /// existing events, and includes their clocks.
     #[test]
     fn vector_clocks_are_consistent() {
         let run = sample::traced();

@@ -1,4 +1,5 @@
-//! The report of a shrunk failure: its size before and after, its explanation, and how to replay it.
+//! The report of a shrunk failure: its size before and after, its explanation, and how to replay
+//! it.
 
 use elara_explore::shrink::{Shrunk, Size};
 use serde_json::{Value, json};
@@ -50,7 +51,8 @@ pub fn text(shrunk: &Shrunk, saved: &SavedRecord, style: Style) -> String {
     let end = match (shrunk.complete, is_random) {
         (true, false) => "no fault and no operation can be left out",
         (true, true) => {
-            "no fault can be left out; the operations stay random, because their script does not fail"
+            "no fault can be left out; the operations stay random, because their script does not \
+             fail"
         }
         (false, _) => "stopped at the limit of runs or time; a shorter one may exist",
     };

@@ -1,5 +1,6 @@
-//! The report of a sweep as text: a summary of all runs, and for each cause of failures an example with the command that replays
-//! it. The first line is the verdict. The worst few groups have the steps of their explanations.
+//! The report of a sweep as text: a summary of all runs, and for each cause of failures an example
+//! with the command that replays it. The first line is the verdict. The worst few groups have the
+//! steps of their explanations.
 
 pub(crate) mod distributions;
 
@@ -17,7 +18,8 @@ use crate::text::{
 };
 use crate::{chaos, metrics};
 
-/// The maximal number of listed causes, of listed failures of one cause, and of listed reasons for unknown verdicts.
+/// The maximal number of listed causes, of listed failures of one cause, and of listed reasons for
+/// unknown verdicts.
 const LISTED_MAX: usize = 20;
 /// The number of groups whose steps are shown without `-v`.
 const EXPLAINED_MAX: usize = 2;
@@ -418,8 +420,8 @@ mod tests {
         let style = Style { detail: Detail::Quiet, ..Style::default() };
         let mut sweep = sample::sweep();
         sweep.not_deterministic.clear();
-        let expected = "coast seeds 1 to 100: 2 of 80 runs failed; for example: c0's write of <7> is lost (durability)\n  \
-                        replay: elara run coast.json --seed 7\n";
+        let expected = "coast seeds 1 to 100: 2 of 80 runs failed; for example: c0's write of <7> \
+            is lost (durability)\n  replay: elara run coast.json --seed 7\n";
         assert_eq!(render(&sweep, style), expected);
         sweep.failures.clear();
         sweep.causes.clear();

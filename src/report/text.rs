@@ -1,5 +1,6 @@
-//! The report of a run as text, in reading order: the verdict in one sentence, the explanation, the timeline, and the next command. A
-//! verbose report also has the scenario, the phases, all counts, and the checkers' own evidence.
+//! The report of a run as text, in reading order: the verdict in one sentence, the explanation, the
+//! timeline, and the next command. A verbose report also has the scenario, the phases, all counts,
+//! and the checkers' own evidence.
 
 mod course;
 pub(crate) mod notices;
@@ -97,8 +98,8 @@ const NAME_COLUMNS: usize = 12;
 /// The number of rows of a terminal in which a report should fit, unless it is verbose.
 pub const ROWS_MAX: usize = 35;
 
-/// The report of one run, with the explanation of its violation and the next command if there are any. The first line is the verdict.
-/// It is not wrapped, so that scripts get all of it.
+/// The report of one run, with the explanation of its violation and the next command if there are
+/// any. The first line is the verdict. It is not wrapped, so that scripts get all of it.
 #[must_use]
 pub fn render(
     run: &RunReport,
@@ -238,7 +239,8 @@ fn head(run: &RunReport, explanation: Option<&Explanation>, style: Style) -> Str
         parts.push(expectation(run));
     }
     let mut notes = Vec::new();
-    // These reasons explain an unknown verdict. After any other verdict they matter little, and need -v.
+    // These reasons explain an unknown verdict. After any other verdict they matter little, and
+    // need -v.
     if run.verdict == RunVerdict::Unknown || style.detail == Detail::Verbose {
         let others =
             run.unknown_because.iter().skip(usize::from(run.verdict == RunVerdict::Unknown));
@@ -387,7 +389,8 @@ pub(super) fn one_line(text: &str) -> String {
     text.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
-/// Compares the verdict with the one that the scenario expects, and names the patterns that were off where that matters.
+/// Compares the verdict with the one that the scenario expects, and names the patterns that were
+/// off where that matters.
 pub(super) fn expectation(run: &RunReport) -> String {
     match (&run.overview.expect, run.as_expected) {
         (_, true) if run.verdict == RunVerdict::Ok && !run.without.is_empty() => {

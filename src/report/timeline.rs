@@ -1,7 +1,8 @@
-//! The timeline of a run as text: a row for the faults, one for each node, and one for each group of clients.
+//! The timeline of a run as text: a row for the faults, one for each node, and one for each group
+//! of clients.
 //!
-//! If several groups (replicated logs) have leaders, a leader's row shows the number of its group, so that the leaders of
-//! different groups do not look like a split brain.
+//! If several groups (replicated logs) have leaders, a leader's row shows the number of its group,
+//! so that the leaders of different groups do not look like a split brain.
 //!
 //! It is as wide as the page, and has at most 24 rows for nodes. A larger cluster has rows only for
 //! the nodes to which something happened.
@@ -17,7 +18,8 @@ use crate::text::{ColorMode, Style, TextColor, count_of, span};
 
 /// The number of labels on the axis.
 const TICKS: u64 = 5;
-/// The minimal and the maximal width of the names. A longer name loses its middle, because names often differ at their ends.
+/// The minimal and the maximal width of the names. A longer name loses its middle, because names
+/// often differ at their ends.
 const NAME_WIDTHS: (usize, usize) = (10, 20);
 /// The maximal number of nodes with a row.
 const NODES_MAX: usize = 24;
@@ -196,7 +198,8 @@ impl Chart<'_> {
         }
     }
 
-    /// The sign of a node that leads. For several groups it is `+`, unless one of them has a second leader: that matters more.
+    /// The sign of a node that leads. For several groups it is `+`, unless one of them has a second
+    /// leader: that matters more.
     fn leadership(&self, node: NodeId, cell: &Range<u64>) -> Option<char> {
         let leaders = self.overview.leaders.iter().filter(|it| overlaps(it.from, it.to, cell));
         let (own, others): (Vec<&LeaderSpan>, Vec<_>) = leaders.partition(|it| it.node == node);

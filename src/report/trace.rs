@@ -17,7 +17,8 @@ pub(super) const EXACT_INTEGER_MAX: u64 = 1 << 53;
 
 type Fields = Vec<(&'static str, Value)>;
 
-/// The fields of one event, in order: its number and time, what caused it, where it happened, its kind, and those of that kind.
+/// The fields of one event, in order: its number and time, what caused it, where it happened, its
+/// kind, and those of that kind.
 pub(super) struct Record(pub Fields);
 
 impl Serialize for Record {

@@ -235,8 +235,8 @@ pub(super) fn options(scenario: &Scenario, config: &SystemConfig) -> CheckerOpti
     }
 }
 
-/// The greatest error that a clock may have or state within this time, by the scenario's settings or
-/// during a fault.
+/// The greatest error that a clock may have or state within this time, by the scenario's settings
+/// or during a fault.
 fn clock_error_max(scenario: &Scenario, within: Duration) -> Duration {
     let in_faults = scenario.faults.iter().filter_map(|scheduled| match scheduled.fault {
         Fault::Machine { effect: MachineFault::Clock(clock), .. } => clock.bound,
@@ -268,8 +268,9 @@ pub(super) fn voters(scenario: &Scenario, config: &SystemConfig) -> SortedSet<No
     }
 }
 
-/// The time limit of the `progress` checker: the recovery time, three attempts of a client, and one more attempt for each node
-/// that the quiet phase leaves faulty. A lossy network may need more attempts.
+/// The time limit of the `progress` checker: the recovery time, three attempts of a client, and one
+/// more attempt for each node that the quiet phase leaves faulty. A lossy network may need more
+/// attempts.
 pub(super) fn progress_within(scenario: &Scenario, config: &SystemConfig) -> Duration {
     time_limit(scenario, config, unlucky_attempts(scenario))
 }

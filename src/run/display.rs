@@ -1,5 +1,6 @@
-//! The short form of a report, for assertions about one. It has the checkers' own words, because a report without a trace has no
-//! explanation: `explore::account` repeats a run for that. The long forms are in `report`.
+//! The short form of a report, for assertions about one. It has the checkers' own words, because a
+//! report without a trace has no explanation: `explore::account` repeats a run for that. The long
+//! forms are in `report`.
 
 use std::fmt;
 

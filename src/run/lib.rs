@@ -1,5 +1,6 @@
-//! Runs a scenario. [`run`] is the one function behind the command line, the tests and every search over seeds: it looks up the
-//! system, switches patterns off, selects the checkers, simulates and returns a report.
+//! Runs a scenario. [`run`] is the one function behind the command line, the tests and every search
+//! over seeds: it looks up the system, switches patterns off, selects the checkers, simulates and
+//! returns a report.
 //!
 //! **This crate is internal to elara.** Any release may change it; depend on `elara` instead.
 
@@ -108,8 +109,9 @@ impl RunError {
 /// Runs a scenario once.
 ///
 /// # Errors
-/// If the scenario is not valid ([`Scenario::validate`]); if its system does not have a pattern that should be off; if its
-/// nemesis draws too many faults; if the run should stop at a checker that does not run; or if this machine cannot run its nodes.
+/// If the scenario is not valid ([`Scenario::validate`]); if its system does not have a pattern
+/// that should be off; if its nemesis draws too many faults; if the run should stop at a checker
+/// that does not run; or if this machine cannot run its nodes.
 pub fn run(scenario: &Scenario, options: &RunOptions) -> Result<RunReport, RunError> {
     run_on(systems::shipped(&scenario.system)?, scenario, options)
 }
@@ -126,7 +128,8 @@ pub fn run_on(
     run_until(system, scenario, options, &|| false)
 }
 
-/// Like [`run_on`], but stops the run when `stop` returns true. It is called about once in a thousand events.
+/// Like [`run_on`], but stops the run when `stop` returns true. It is called about once in a
+/// thousand events.
 ///
 /// # Errors
 /// As [`run`].
@@ -164,8 +167,8 @@ pub fn run_explained(
     Ok(run)
 }
 
-/// Runs a scenario without validating it. The shrinker makes thousands of short runs, and validating a long script takes as
-/// long as a run.
+/// Runs a scenario without validating it. The shrinker makes thousands of short runs, and
+/// validating a long script takes as long as a run.
 ///
 /// # Errors
 /// As [`run`], except for those of [`Scenario::validate`].
@@ -330,8 +333,9 @@ fn simulate<T>(
     };
     let mut simulation = simulation_options(system, scenario, options);
     (simulation.runs_programs, simulation.swarm) = (system.runs_programs(), swarm);
-    // Three recovery times: to recover if there was no quiet phase, for the last operations, and for the audit's reads.
-    // Real servers get only the two that `progress` needs, because their time is expensive.
+    // Three recovery times: to recover if there was no quiet phase, for the last operations, and
+    // for the audit's reads. Real servers get only the two that `progress` needs, because their
+    // time is expensive.
     simulation.audit_max =
         if scenario.system.deployment.is_some() { 2 } else { 3 } * assumptions.repair;
     if scenario.has_eventual_level() {

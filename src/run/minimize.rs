@@ -1,4 +1,5 @@
-//! Delta debugging: removes the items of a list that a failure does not need, whatever the items are.
+//! Delta debugging: removes the items of a list that a failure does not need, whatever the items
+//! are.
 //!
 //! ```text
 //!   . . . . . . . .     without all of them     does not fail
@@ -8,17 +9,18 @@
 //!   o o o .             without this one        until no single item can be removed
 //! ```
 //!
-//! The result is *1-minimal*: it fails, but not if any single item is removed. It need not be the smallest failing list, which
-//! takes exponential time to find (Zeller and Hildebrandt 2002, *Simplifying and Isolating Failure-Inducing Input*, section 3.3).
-//! Pieces are removed from the end, because late events are more often effects than causes.
+//! The result is *1-minimal*: it fails, but not if any single item is removed. It need not be the
+//! smallest failing list, which takes exponential time to find (Zeller and Hildebrandt 2002,
+//! *Simplifying and Isolating Failure-Inducing Input*, section 3.3). Pieces are removed from the
+//! end, because late events are more often effects than causes.
 
-/// Called with `count` and `candidate`. Tries the lists `candidate(0)` to `candidate(count - 1)` in order, and returns the
-/// index of the first one that still fails.
+/// Called with `count` and `candidate`. Tries the lists `candidate(0)` to `candidate(count - 1)` in
+/// order, and returns the index of the first one that still fails.
 pub type FindFirst<'a> =
     &'a mut dyn FnMut(usize, &(dyn Fn(usize) -> Vec<usize> + Sync)) -> Option<usize>;
 
-/// Returns the indices, below `len`, of the items that must stay. If `find_first` stops early because the budget is spent, that
-/// is the best result so far.
+/// Returns the indices, below `len`, of the items that must stay. If `find_first` stops early
+/// because the budget is spent, that is the best result so far.
 pub fn minimize(len: usize, find_first: FindFirst<'_>) -> Vec<usize> {
     let mut kept: Vec<usize> = (0..len).collect();
     let mut size = len;
@@ -26,7 +28,8 @@ pub fn minimize(len: usize, find_first: FindFirst<'_>) -> Vec<usize> {
         size = size.min(kept.len());
         let before = kept.len();
         remove_pieces(&mut kept, size, find_first);
-        // An item may become removable after an earlier one is gone, so single items are tried until none can be removed.
+        // An item may become removable after an earlier one is gone, so single items are tried
+        // until none can be removed.
         if size > 1 || kept.len() == before {
             size /= 2;
         }
@@ -34,7 +37,8 @@ pub fn minimize(len: usize, find_first: FindFirst<'_>) -> Vec<usize> {
     kept
 }
 
-/// Goes through the list once, from the end, and removes each piece of this size that the failure does not need.
+/// Goes through the list once, from the end, and removes each piece of this size that the failure
+/// does not need.
 fn remove_pieces(kept: &mut Vec<usize>, size: usize, find_first: FindFirst<'_>) {
     let mut end = kept.len();
     while end > 0 {
@@ -79,7 +83,8 @@ mod tests {
 
     #[test]
     fn no_single_remaining_item_can_be_removed() {
-        // Fails with an odd number, at least three, of multiples of seven, so removing a single one never works.
+        // Fails with an odd number, at least three, of multiples of seven, so removing a single one
+        // never works.
         let fails = |list: &[usize]| {
             let count = list.iter().filter(|item| *item % 7 == 0).count();
             count >= 3 && count % 2 == 1

@@ -136,7 +136,8 @@ fn swarm_of(scenario: &Scenario, entries: &[SwarmEntry], seed: u64) -> Result<Sw
     if let Some(kind) = system.survives.iter().find(|kind| !known.contains(kind)) {
         let hint = name_hint(kind, known);
         return Err(RunError::new(format!(
-            "`survives` in the description of {name} has `{kind}`, which is no kind of fault; {hint}"
+            "`survives` in the description of {name} has `{kind}`, which is no kind of fault; \
+             {hint}"
         )));
     }
     let (mut scope, mut kinds) = (scope_of(scenario), Vec::new());
@@ -156,7 +157,8 @@ fn swarm_of(scenario: &Scenario, entries: &[SwarmEntry], seed: u64) -> Result<Sw
     Swarm::draw(seed, scope, &kinds).ok_or_else(|| {
         let kinds = if kinds == [DEFAULT_KINDS] { system.survives } else { &kinds }.join(", ");
         RunError::new(format!(
-            "a swarm of {kinds} draws nothing: {name} relies on their absence, or the cluster is too small"
+            "a swarm of {kinds} draws nothing: {name} relies on their absence, or the cluster is \
+             too small"
         ))
     })
 }

@@ -53,7 +53,9 @@ pub(crate) fn diverging_calls<'a>(_: [(&'a [Event], &Event); 2]) -> Option<[&'a 
 }
 
 pub(crate) fn first_disks(_: &Deployment) -> Result<Arc<[FirstDisk]>, String> {
-    Err("real servers need the feature `programs`, and Linux on x86-64 or arm64; see docs/guides/docker.md".to_owned())
+    Err("real servers need the feature `programs`, and Linux on x86-64 or arm64; see \
+        docs/guides/docker.md"
+        .to_owned())
 }
 
 pub(crate) fn catch_host_error<T>(run: impl FnOnce() -> T) -> (T, Option<String>) {

@@ -19,8 +19,8 @@ pub struct RunOptions {
     pub without: Vec<String>,
     /// Whether the report keeps the trace. Memory grows with the length of the run.
     pub keep_trace: bool,
-    /// Whether the report keeps the trace without the contents of messages and timers. That is faster, and enough
-    /// for an explanation.
+    /// Whether the report keeps the trace without the contents of messages and timers. That is
+    /// faster, and enough for an explanation.
     pub keep_events: bool,
     /// Whether the report keeps the operations of the clients.
     pub keep_history: bool,
@@ -28,8 +28,9 @@ pub struct RunOptions {
     /// `keep_trace`, the report also keeps their states after each handler.
     #[doc(hidden)]
     pub states_from: Option<Instant>,
-    /// Stops at the first violation of this checker, without running the others. Searches use it: they only need to know whether
-    /// the violation still occurs. A checker that decides at the end of a run stops nothing early.
+    /// Stops at the first violation of this checker, without running the others. Searches use it:
+    /// they only need to know whether the violation still occurs. A checker that decides at the end
+    /// of a run stops nothing early.
     pub stop_at: Option<String>,
     /// Stops the run after this number of events, even if the `limits` of the scenario allow more.
     pub events_max: Option<u64>,

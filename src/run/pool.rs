@@ -5,7 +5,8 @@
 //! collector    puts the results in order before it looks at them
 //! ```
 //!
-//! So the number of threads changes only the duration. Calls for items after the one that ends the work are wasted.
+//! So the number of threads changes only the duration. Calls for items after the one that ends the
+//! work are wasted.
 
 use std::any::Any;
 use std::num::NonZeroUsize;
@@ -40,8 +41,8 @@ impl Pool {
         Self { jobs }
     }
 
-    /// Calls `work` for the items `0..count` in parallel, and `consume` with the results, in order and on this thread. Stops at
-    /// the first item in this order for which either function breaks.
+    /// Calls `work` for the items `0..count` in parallel, and `consume` with the results, in order
+    /// and on this thread. Stops at the first item in this order for which either function breaks.
     ///
     /// # Panics
     /// With the panic of `work`, unless an earlier item has ended the work.

@@ -11,7 +11,8 @@ use elara_simulation::outcome::NodeSnapshot;
 pub struct RunRecording {
     /// Every event.
     pub trace: Vec<Event>,
-    /// Texts for some events, by event number, such as the content of a message or the name of a timer.
+    /// Texts for some events, by event number, such as the content of a message or the name of a
+    /// timer.
     #[doc(hidden)]
     pub texts: SortedMap<u64, String>,
     /// The memory of nodes after each handler, for a lesson or a page.

@@ -61,7 +61,10 @@ impl fmt::Display for ReplayMismatch {
         f.write_str(match self {
             Self::Changed(change) => change,
             Self::NotDeterministic => "the nodes are not deterministic",
-            Self::Unexplained => "no recorded input has changed, so the cause may be another processor or another build of elara",
+            Self::Unexplained => {
+                "no recorded input has changed, so the cause may be another \
+                processor or another build of elara"
+            }
         })
     }
 }

@@ -1,7 +1,8 @@
 //! The data of a run, from which all reports are made.
 //!
-//! [`RunReport`] is the JSON document of `elara run --format json`: same fields, names and order. [`Overview`] has further data
-//! for the text report, and [`RunRecording`] the trace and the history, if requested.
+//! [`RunReport`] is the JSON document of `elara run --format json`: same fields, names and order.
+//! [`Overview`] has further data for the text report, and [`RunRecording`] the trace and the
+//! history, if requested.
 //!
 //! Types of other modules are re-exported because reports import run data from here only.
 
@@ -97,7 +98,8 @@ pub struct RunReport {
     /// Limits of an Ok, as clauses: a node that is lost for good, or a level that is switched off.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub caveats: Vec<String>,
-    /// Why the run was stopped before its end, if it was. Then it is unknown, unless it has a violation.
+    /// Why the run was stopped before its end, if it was. Then it is unknown, unless it has a
+    /// violation.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[doc(hidden)]
     pub stopped: Option<EarlyStop>,
@@ -235,7 +237,8 @@ pub struct Overview {
     pub cluster: Cluster,
     /// The system that ran.
     pub system: Option<&'static Description>,
-    /// Whether the nodes are real servers. Their clients are programs, and their claims come from their logs.
+    /// Whether the nodes are real servers. Their clients are programs, and their claims come from
+    /// their logs.
     pub has_servers: bool,
     /// The condition that each running node waits for at the end.
     pub waiting: Vec<(NodeId, String)>,
@@ -365,8 +368,8 @@ impl RunReport {
         audit.map_or(Instant::MAX, |audit| audit.from)
     }
 
-    /// The operations that clients invoked before the audit, with their positions in the history. Excludes the administrators',
-    /// which are in the fault schedule.
+    /// The operations that clients invoked before the audit, with their positions in the history.
+    /// Excludes the administrators', which are in the fault schedule.
     pub fn invoked(&self) -> impl Iterator<Item = (usize, &HistoryEvent)> {
         let (clients, until) = (self.overview.clients.len(), self.audit());
         self.recording.history.iter().enumerate().filter(move |(_, event)| {
@@ -374,7 +377,8 @@ impl RunReport {
         })
     }
 
-    /// The words for the events of this run, and the index of its trace. This takes a pass over the trace, so do it once.
+    /// The words for the events of this run, and the index of its trace. This takes a pass over the
+    /// trace, so do it once.
     #[must_use]
     #[doc(hidden)]
     pub fn words(&self) -> Words<'_> {
@@ -382,14 +386,16 @@ impl RunReport {
         self.overview.words().with_trace(trace, texts)
     }
 
-    /// The node or client at which an event happened, if any. The loss of a message happens at its sender.
+    /// The node or client at which an event happened, if any. The loss of a message happens at its
+    /// sender.
     #[must_use]
     #[doc(hidden)]
     pub fn endpoint_of(&self, event: &Event) -> Option<Endpoint> {
         event.endpoint(self.overview.cluster.size(), |number| self.recording.event(number))
     }
 
-    /// Replaces each `node#0` in your own words by the node's name. A report's texts have names already.
+    /// Replaces each `node#0` in your own words by the node's name. A report's texts have names
+    /// already.
     #[must_use]
     pub fn with_names(&self, text: &str) -> String {
         self.overview.with_names(text)
@@ -430,7 +436,8 @@ impl Overview {
         Endpoint(self.cluster.size() as u32 + client.0)
     }
 
-    /// The name of an endpoint: a node's name, `c0`, `c1` ..., or `administrator`, `administrator-2` ...
+    /// The name of an endpoint: a node's name, `c0`, `c1` ..., or `administrator`,
+    /// `administrator-2` ...
     #[must_use]
     pub fn endpoint_name(&self, endpoint: Endpoint) -> String {
         self.words().endpoint(endpoint)

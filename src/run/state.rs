@@ -34,7 +34,8 @@ pub(crate) fn lines(dump: &StateDump, words: &Words<'_>) -> Vec<String> {
         sections.push((format!("In its last step, {name} noted"), notes.collect()));
         let after = dump.states.iter().find(|(other, _)| *other == node);
         if dump.is_late {
-            let hint = "the run was too long to keep the state before it; `run` in place of `replay` shows it";
+            let hint = "the run was too long to keep the state before it; `run` in place of \
+                `replay` shows it";
             sections.push((
                 format!("The changes of {name} in its last step are missing"),
                 vec![hint.into()],

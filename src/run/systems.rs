@@ -1,6 +1,7 @@
 //! Systems under test. A system creates the nodes of a run from the settings of a scenario.
 //!
-//! elara's own systems are found by name. Library users build theirs in code, with [`OwnSystem`]; both run in the same way.
+//! elara's own systems are found by name. Library users build theirs in code, with [`OwnSystem`];
+//! both run in the same way.
 
 use std::fmt;
 use std::sync::Arc;
@@ -66,7 +67,8 @@ pub trait System: Sync {
         checkers.iter().map(|checker| checker.property()).chain(invariants).collect()
     }
 
-    /// Whether its nodes are real programs on elara's kernel. Their runs take far longer, and the kernel calls their disks.
+    /// Whether its nodes are real programs on elara's kernel. Their runs take far longer, and the
+    /// kernel calls their disks.
     #[doc(hidden)]
     fn runs_programs(&self) -> bool {
         false

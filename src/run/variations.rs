@@ -82,7 +82,9 @@ impl VariationReport {
 
     fn worth(&self) -> String {
         let Some(FailureRate { failed, runs }) = self.recorded else {
-            return "The record does not say how many failed with the bug, so this may be luck; `shrink` measures that.".into();
+            return "The record does not say how many failed with the bug, so this may be luck; \
+                `shrink` measures that."
+                .into();
         };
         let is_convincing = failed.saturating_mul(self.runs - self.unknown)
             >= runs.max(1).saturating_mul(CONVINCING_FAILURES);

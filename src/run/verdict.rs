@@ -1,9 +1,9 @@
 //! The verdict on a run: one pure function of the checkers' results and the circumstances.
 //!
-//! Each violation gets one status: it counts, it is [known], or it is [excused](excuses) for a stated
-//! reason. A run has a *violation* if one counts. Otherwise it is *unknown* if an excuse or a
-//! [gap](gaps) leaves a doubt, and else *ok*. Commands, sweeps, tests and the shrinker all read this
-//! answer from the report.
+//! Each violation gets one status: it counts, it is [known], or it is [excused](excuses) for a
+//! stated reason. A run has a *violation* if one counts. Otherwise it is *unknown* if an excuse or
+//! a [gap](gaps) leaves a doubt, and else *ok*. Commands, sweeps, tests and the shrinker all read
+//! this answer from the report.
 
 mod damage;
 mod excuses;

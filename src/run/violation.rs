@@ -57,7 +57,8 @@ impl ViolationReport {
         matches!(self.status, ViolationStatus::Excused(_))
     }
 
-    /// Whether another violation, of any run, is the same failure: it has the same checker and the same signature.
+    /// Whether another violation, of any run, is the same failure: it has the same checker and the
+    /// same signature.
     #[must_use]
     pub fn is_same_failure(&self, other: &Self) -> bool {
         (&self.checker, &self.found.signature) == (&other.checker, &other.found.signature)

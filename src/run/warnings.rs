@@ -1,7 +1,9 @@
-//! Settings of a scenario that defeat its purpose. The scenario is valid and runs, but its author has probably made a mistake.
+//! Settings of a scenario that defeat its purpose. The scenario is valid and runs, but its author
+//! has probably made a mistake.
 //!
-//! A time limit gets a warning only if it is too short even for fast messages, so a scenario can still test a slow
-//! network. With such a limit, a system that answers late or never is not to blame, and the run is *unknown*.
+//! A time limit gets a warning only if it is too short even for fast messages, so a scenario can
+//! still test a slow network. With such a limit, a system that answers late or never is not to
+//! blame, and the run is *unknown*.
 
 use std::time::Duration;
 
@@ -53,7 +55,8 @@ pub(super) fn why_times_cannot_work(scenario: &Scenario, config: &SystemConfig) 
     Warnings::about_times(scenario, config).0.into_iter().next()
 }
 
-/// The latencies of fast messages and fast disk writes, and the error bound that clocks state at the start.
+/// The latencies of fast messages and fast disk writes, and the error bound that clocks state at
+/// the start.
 fn fast_latencies(scenario: &Scenario) -> LatencyBounds {
     let Scenario { network, disk, clock, cpu, .. } = scenario;
     LatencyBounds {
@@ -179,7 +182,8 @@ impl Warnings {
             ("this network and these disks", "disk")
         };
         let message = format!(
-            "with {cause}, an update of {} takes {}, and `workload.timeout` is {}: clients give up before they are answered",
+            "with {cause}, an update of {} takes {}, and `workload.timeout` is {}: clients give up \
+             before they are answered",
             system.name,
             rounded_text(update),
             duration_text(timeout)
@@ -206,7 +210,8 @@ impl Warnings {
         let think = workload.pause().tenth_percentile();
         if workload.script.is_none() && think >= *duration {
             let message = format!(
-                "clients pause for {} after each operation, and the run lasts {}: each client invokes at most one operation",
+                "clients pause for {} after each operation, and the run lasts {}: each client \
+                 invokes at most one operation",
                 rounded_text(think),
                 duration_text(*duration)
             );
@@ -214,8 +219,8 @@ impl Warnings {
         }
     }
 
-    /// After the quiet phase clients only read, so writes are tested only if the system recovers within it. Clients that are
-    /// commands have no such phases.
+    /// After the quiet phase clients only read, so writes are tested only if the system recovers
+    /// within it. Clients that are commands have no such phases.
     fn check_quiet_phase(&mut self, scenario: &Scenario, config: &SystemConfig) {
         // The quiet phase of a run that was written down may have ended on evidence.
         let has_faults =
@@ -227,7 +232,8 @@ impl Warnings {
             if scenario.system.deployment.is_some() { usual.min(SERVERS_RECOVERY) } else { usual };
         if has_faults && answers_clients && scenario.quiet < usual {
             let message = format!(
-                "{} usually takes longer than {} to recover from faults: if it never accepts writes again, nobody notices",
+                "{} usually takes longer than {} to recover from faults: if it never accepts \
+                 writes again, nobody notices",
                 if scenario.system.description.has_setup {
                     "a cluster"
                 } else {
@@ -304,8 +310,8 @@ impl Warnings {
             if every > window && !generator.in_turn {
                 let (every, window) = (rounded_text(every), duration_text(window));
                 let message = format!(
-                    "the first one comes after {every}, and the time for random faults is {window}: \
-                     most runs have none"
+                    "the first one comes after {every}, and the time for random faults is \
+                     {window}: most runs have none"
                 );
                 self.add(&[&format!("nemesis[{index}].every"), "duration"], message);
             }

@@ -31,7 +31,8 @@ impl Overview {
     #[doc(hidden)]
     pub fn left_open(&self) -> Option<&'static str> {
         (self.workload == Some(BANK) && !self.levels.iter().any(Level::is_search)).then_some(
-            "whether each transfer took effect; `--set workload.consistency=linearizable` checks that",
+            "whether each transfer took effect; `--set workload.consistency=linearizable` checks \
+             that",
         )
     }
 }

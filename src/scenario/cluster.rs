@@ -28,7 +28,8 @@ impl Object for Cluster {
         keys.object("the cluster", "The nodes, and the regions they are in.");
         keys.key(
             "nodes",
-            "the nodes' names, or how many there are (then they are called n1, n2 ..., for programs n0, n1 ...)",
+            "the nodes' names, or how many there are (then they are called n1, n2 ..., for \
+             programs n0, n1 ...)",
         )
         .synonyms(&["size", "count", "servers", "replicas"])
         .required(&mut self.names, NAMES);
@@ -163,7 +164,8 @@ fn read_regions(json: &Json, cluster: &Cluster) -> Decoded<Vec<Region>> {
     Ok(regions)
 }
 
-/// Names appear in reports and paths, so they must be short and simple. They must also differ from the roles, such as `leader`.
+/// Names appear in reports and paths, so they must be short and simple. They must also differ from
+/// the roles, such as `leader`.
 pub fn check_name(id: u32, kind: &str, name: &str) -> Decoded<()> {
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_".contains(&byte);
     let has_valid_start = name.starts_with(|c: char| c.is_ascii_alphanumeric());

@@ -1,4 +1,5 @@
-//! Codecs for the values in a scenario. A codec reads a value, writes it, and gives its JSON Schema.
+//! Codecs for the values in a scenario. A codec reads a value, writes it, and gives its JSON
+//! Schema.
 
 use std::time::Duration;
 

@@ -14,11 +14,12 @@ use crate::keys::{Context, Keys};
 use crate::schema::{self, reference};
 use crate::values::{duration, duration_text, duration_within, range};
 
-/// The maximal mean, median or minimum of a distribution with a tail. Its largest sample still fits 64-bit nanoseconds.
+/// The maximal mean, median or minimum of a distribution with a tail. Its largest sample still fits
+/// 64-bit nanoseconds.
 const TAIL_MAX: Duration = Duration::from_secs(3_600);
 
-/// The maximal `sigma` of a log-normal distribution, in thousandths. The largest sample is e^(4.9 sigma) times the median,
-/// which is 2.4 million times at this limit.
+/// The maximal `sigma` of a log-normal distribution, in thousandths. The largest sample is e^(4.9
+/// sigma) times the median, which is 2.4 million times at this limit.
 const SIGMA_MAX: u32 = 3_000;
 
 /// The maximal `alpha` of a Pareto distribution, in thousandths.
@@ -132,7 +133,8 @@ fn write(distribution: &Distribution, cluster: &Cluster) -> Value {
     }
 }
 
-/// Reads a range from which each node draws a value: a single value, or `{"uniform": [minimum, maximum]}`.
+/// Reads a range from which each node draws a value: a single value, or
+/// `{"uniform": [minimum, maximum]}`.
 pub fn value_or_range(
     decode: impl Fn(&Json) -> Decoded<i64>,
 ) -> impl Fn(&Json) -> Decoded<(i64, i64)> {

@@ -1,4 +1,5 @@
-//! The keys for the verdict on a run: checkers, coverage, the expected verdict, paired runs, and the recorded failure.
+//! The keys for the verdict on a run: checkers, coverage, the expected verdict, paired runs, and
+//! the recorded failure.
 
 use std::time::Duration;
 

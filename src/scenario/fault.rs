@@ -1,8 +1,9 @@
 //! The faults of a scenario: the table of their kinds, and the timeline.
 //!
-//! A fault is an object. One key names the kind of fault; others give its properties and its time: `at` and `for` in the
-//! timeline, `every` and a random `for` in the nemesis. The table [`FAULTS`] is the only list of the kinds: the parser, the
-//! schema, `elara list faults` and `elara explain` read it.
+//! A fault is an object. One key names the kind of fault; others give its properties and its time:
+//! `at` and `for` in the timeline, `every` and a random `for` in the nemesis. The table [`FAULTS`]
+//! is the only list of the kinds: the parser, the schema, `elara list faults` and `elara explain`
+//! read it.
 
 mod intervention;
 mod table;
@@ -177,11 +178,19 @@ fn power_keys(failure: &mut PowerFailure, keys: &mut Keys<'_>) {
         "power first fails again after exactly this many disk operations of the restarted node",
     )
     .optional(&mut failure.again_after_operations, ORDINAL);
-    keys.key("loses", "for some nodes, exactly what they lose, such as `rename count.new`; the seed draws it for the others")
-        .synonyms(&["losses", "lose", "lost"])
-        .omit_default(&mut failure.loses, LOSES);
-    keys.key("aim", "if its nodes have nothing unsynced, it waits at most this long for a moment at which one has; default 0s")
-        .omit_default(&mut failure.aim, DURATION);
+    keys.key(
+        "loses",
+        "for some nodes, exactly what they lose, such as `rename count.new`; the \
+        seed draws it for the others",
+    )
+    .synonyms(&["losses", "lose", "lost"])
+    .omit_default(&mut failure.loses, LOSES);
+    keys.key(
+        "aim",
+        "if its nodes have nothing unsynced, it waits at most this long for a moment \
+        at which one has; default 0s",
+    )
+    .omit_default(&mut failure.aim, DURATION);
 }
 
 const MEMBERS: Codec<Target> = Codec::new(

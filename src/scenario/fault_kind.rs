@@ -5,7 +5,8 @@ use crate::fault::{FAULTS, FaultSpec, Timing};
 use crate::json::{Json, JsonContent, JsonEntry, shorten};
 use crate::suggest;
 
-/// The only fault name that is also a key of other faults. `{"kill": ..., "restart": ...}` is a misspelled crash, not a restart.
+/// The only fault name that is also a key of other faults. `{"kill": ..., "restart": ...}` is a
+/// misspelled crash, not a restart.
 const RESTART: &str = "restart";
 
 /// The kind of fault that the object's keys name.

@@ -1,8 +1,9 @@
 //! Parses JSON into a tree in which every value has its position.
 //!
-//! `serde_json` checks the syntax (and rejects more than 128 levels), so the parser here can assume valid JSON. It keeps what
-//! serde drops: positions, duplicate keys, and the spelling of numbers. Each value and key has an id. An error only carries that
-//! id, and its path is looked up when it is needed.
+//! `serde_json` checks the syntax (and rejects more than 128 levels), so the parser here can assume
+//! valid JSON. It keeps what serde drops: positions, duplicate keys, and the spelling of numbers.
+//! Each value and key has an id. An error only carries that id, and its path is looked up when it
+//! is needed.
 
 use std::fmt::Write;
 

@@ -1,4 +1,5 @@
-//! The keys of an object. One function per object lists them, and serves for reading, writing and the schema.
+//! The keys of an object. One function per object lists them, and serves for reading, writing and
+//! the schema.
 //!
 //! That function binds each key to a field of a struct:
 //!
@@ -7,7 +8,8 @@
 //! keys.key("handler", "how long each handler keeps its node busy").defaulted(&mut cpu.handler, DURATION);
 //! ```
 //!
-//! To add a key, add a line to this function. Constraints between several keys are checked at its end, by [`Keys::check`].
+//! To add a key, add a line to this function. Constraints between several keys are checked at its
+//! end, by [`Keys::check`].
 
 use std::cell::{Cell, OnceCell};
 use std::time::Duration;
@@ -144,8 +146,8 @@ pub struct Key<'k, 'a> {
 }
 
 impl<'a> Keys<'a> {
-    /// Reads an object. Reports the first of these problems: not an object, an unknown or duplicate key, a missing key, an
-    /// invalid value.
+    /// Reads an object. Reports the first of these problems: not an object, an unknown or duplicate
+    /// key, a missing key, an invalid value.
     pub fn read(
         json: &Json,
         context: &Context<'_>,
@@ -222,7 +224,8 @@ impl<'a> Keys<'a> {
         });
     }
 
-    /// Checks several values together, or derives others from them. Skipped if a value is missing or invalid.
+    /// Checks several values together, or derives others from them. Skipped if a value is missing
+    /// or invalid.
     pub fn check(&mut self, check: impl FnOnce(&Json, &Context<'_>) -> Decoded<()>) {
         if let Self::Read(reader) = self
             && reader.missing.is_none()
@@ -248,7 +251,8 @@ impl Key<'_, '_> {
         }
     }
 
-    /// If the key is missing, `value` keeps its current value as the default. The key is always written.
+    /// If the key is missing, `value` keeps its current value as the default. The key is always
+    /// written.
     pub fn defaulted<T>(self, value: &mut T, codec: Codec<T>) {
         if let Some(read) = self.bind(Presence::Optional, Some(value), codec) {
             *value = read;
@@ -284,7 +288,8 @@ impl Key<'_, '_> {
         self.bind_nested(Presence::Required, visit);
     }
 
-    /// Like [`nested`](Self::nested), but the key may be missing. The current values are the defaults of the inner keys.
+    /// Like [`nested`](Self::nested), but the key may be missing. The current values are the
+    /// defaults of the inner keys.
     pub fn amended(self, visit: impl FnOnce(&mut Keys<'_>)) {
         self.bind_nested(Presence::Optional, visit);
     }

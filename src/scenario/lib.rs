@@ -5,9 +5,9 @@
 //!            json.rs    overrides.rs   cluster.rs, network.rs, fault.rs ...
 //! ```
 //!
-//! Reading is strict: anything unknown is an error, because a run would look clean if a fault were silently ignored. Each key is
-//! defined once, for reading, for writing and for the JSON Schema (see `keys.rs`). To add a key, add a line to the function that
-//! lists the keys of its object.
+//! Reading is strict: anything unknown is an error, because a run would look clean if a fault were
+//! silently ignored. Each key is defined once, for reading, for writing and for the JSON Schema
+//! (see `keys.rs`). To add a key, add a line to the function that lists the keys of its object.
 //!
 //! **This crate is internal to elara.** Any release may change it; depend on `elara` instead.
 
@@ -98,7 +98,8 @@ use crate::values::{duration_within, text};
 /// The version of the format, the value of the key `elara`.
 const FORMAT_VERSION: u64 = 1;
 
-/// The maximal size of a scenario file, in bytes: enough for a recorded failure with a hundred thousand faults.
+/// The maximal size of a scenario file, in bytes: enough for a recorded failure with a hundred
+/// thousand faults.
 pub const SIZE_MAX: u64 = 16 << 20;
 
 /// The seed if neither the scenario nor the command line has one.
@@ -152,7 +153,8 @@ pub struct Scenario {
     pub budget: Budget,
     /// The time in which faults happen. Then all faults are healed, and the quiet phase begins.
     pub duration: Duration,
-    /// The length of the quiet phase, without faults. Clients continue, which shows whether the system makes progress again.
+    /// The length of the quiet phase, without faults. Clients continue, which shows whether the
+    /// system makes progress again.
     pub quiet: Duration,
     /// The nodes that the quiet phase heals; `None` means all, unless a swarm chooses.
     #[doc(hidden)]
@@ -200,8 +202,9 @@ pub struct Scenario {
 }
 
 impl Scenario {
-    /// A scenario without faults and clients, like a file with the required keys only: seed 1, ten seconds, the quiet phase
-    /// that the system needs, and the default checkers of the system. Set the rest by struct update.
+    /// A scenario without faults and clients, like a file with the required keys only: seed 1, ten
+    /// seconds, the quiet phase that the system needs, and the default checkers of the system. Set
+    /// the rest by struct update.
     #[must_use]
     #[doc(hidden)]
     pub fn new(name: &str, system: SystemChoice, cluster: Cluster) -> Self {
@@ -240,8 +243,8 @@ impl Scenario {
         }
     }
 
-    /// Reads a scenario of one of elara's systems from the bytes of a file, and applies the overrides (`PATH=VALUE`). `file` is
-    /// the name in error messages.
+    /// Reads a scenario of one of elara's systems from the bytes of a file, and applies the
+    /// overrides (`PATH=VALUE`). `file` is the name in error messages.
     ///
     /// # Errors
     /// The first problem, with its location and the fix.
@@ -284,7 +287,8 @@ impl Scenario {
         Self::parse_with(&systems, "scenario", self.to_json().as_bytes(), &[change.to_owned()])
     }
 
-    /// Finds the location for the warning `problem`: the first of `paths` that the file sets, or else the whole scenario.
+    /// Finds the location for the warning `problem`: the first of `paths` that the file sets, or
+    /// else the whole scenario.
     ///
     /// # Errors
     /// If the bytes are not a scenario.
@@ -385,14 +389,22 @@ impl Scenario {
             "whether random faults respect the system's `assumptions` (default) or are `unlimited`",
         )
         .defaulted(&mut self.budget, word());
-        keys.key("tail", "the nodes that the quiet phase heals: `all`, or a majority (`core`); default: all, or drawn by a swarm")
-            .omit_none(&mut self.tail, word());
+        keys.key(
+            "tail",
+            "the nodes that the quiet phase heals: `all`, or a majority (`core`); \
+            default: all, or drawn by a swarm",
+        )
+        .omit_none(&mut self.tail, word());
     }
 
     fn expectation_keys(&mut self, keys: &mut Keys<'_>) {
         keys.key("without", "the patterns that are off").defaulted(&mut self.without, PATTERNS);
-        keys.key("checks", "the checkers: a list adds to the default ones; `safety`, `all-but` and `only` remove some")
-            .defaulted(&mut self.checks, CHECKS);
+        keys.key(
+            "checks",
+            "the checkers: a list adds to the default ones; `safety`, `all-but` and \
+            `only` remove some",
+        )
+        .defaulted(&mut self.checks, CHECKS);
         keys.check(|json, _| self.check_levels(json));
         keys.key(
             "watch",

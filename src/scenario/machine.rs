@@ -11,7 +11,8 @@ use crate::named::Named;
 use crate::schema::{self, reference};
 use crate::values::{integer, signed_duration, signed_duration_text};
 
-/// The maximal drift, in parts per million: a clock that runs at one and a half times the true speed.
+/// The maximal drift, in parts per million: a clock that runs at one and a half times the true
+/// speed.
 pub const DRIFT_MAX: i64 = 500_000;
 
 const OFFSET_RANGE: Codec<(i64, i64)> = Codec::new(
@@ -48,18 +49,24 @@ impl Object for DiskOptions {
         keys.key("capacity", "bytes on the disk; no limit if left out")
             .optional(&mut self.capacity, SIZE);
         keys.publish(|context| self.file_system = context.system.get().file_system);
-        keys.key("file-system", "the rules for unsynced changes; default `ext4` for programs and services on tokio, else `posix`")
-            .synonyms(&["filesystem", "fs", "model"])
-            .defaulted(&mut self.file_system, word());
+        keys.key(
+            "file-system",
+            "the rules for unsynced changes; default `ext4` for programs and \
+            services on tokio, else `posix`",
+        )
+        .synonyms(&["filesystem", "fs", "model"])
+        .defaulted(&mut self.file_system, word());
         keys.publish(|_| self.tearing = Self::of(self.file_system).tearing);
         keys.key(
             "survival",
-            "the odds in favour of unsynced data in a power failure: with 0 none survive, with 1 all; default 0.5",
+            "the odds in favour of unsynced data in a power failure: with 0 none survive, with 1 \
+             all; default 0.5",
         )
         .defaulted(&mut self.survival, PROBABILITY);
         keys.key(
             "tearing",
-            "the chance that a power failure tears one of the unsynced sectors; default 0 on `ext4`, 0.5 on `posix`",
+            "the chance that a power failure tears one of the unsynced sectors; default 0 on \
+             `ext4`, 0.5 on `posix`",
         )
         .defaulted(&mut self.tearing, PROBABILITY);
     }

@@ -1,4 +1,5 @@
-//! The keys of the faults that operators cause: `stop`, `upgrade`, `restore`, `damage` and `administer`.
+//! The keys of the faults that operators cause: `stop`, `upgrade`, `restore`, `damage` and
+//! `administer`.
 
 use std::time::Duration;
 
@@ -159,9 +160,13 @@ pub fn damage_keys(damage: &mut FileDamage, keys: &mut Keys<'_>) {
     .required(&mut damage.kind, word());
     keys.key("offset", "the first damaged byte; drawn if left out")
         .optional(&mut damage.offset, SIZE);
-    keys.key("bytes", "how many; default 1 for `flip`, 512 for `zero`; for `truncate`, how many are cut off the end")
-        .synonyms(&["length", "size", "bits"])
-        .optional(&mut damage.bytes, SIZE);
+    keys.key(
+        "bytes",
+        "how many; default 1 for `flip`, 512 for `zero`; for `truncate`, how many \
+        are cut off the end",
+    )
+    .synonyms(&["length", "size", "bits"])
+    .optional(&mut damage.bytes, SIZE);
     keys.check(|json, _| {
         let (problem, hint) = match (damage.kind, damage.offset, damage.bytes) {
             (DamageKind::Remove, Some(_), _) | (DamageKind::Remove, _, Some(_)) => {

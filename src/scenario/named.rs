@@ -1,4 +1,5 @@
-//! Values that a file names with one word. Each type has one table for reading, writing and the schema.
+//! Values that a file names with one word. Each type has one table for reading, writing and the
+//! schema.
 
 use serde_json::{Value, json};
 

@@ -34,8 +34,12 @@ impl Object for NetworkOptions {
             "how long a message between a client and a node takes; default: as `delay`",
         )
         .optional(&mut self.client_delay, DISTRIBUTION);
-        keys.key("queue", "the size of the queue, in bytes; when it is full, messages are dropped; default: no limit")
-            .optional(&mut self.link.queue_bytes, SIZE);
+        keys.key(
+            "queue",
+            "the size of the queue, in bytes; when it is full, messages are dropped; \
+            default: no limit",
+        )
+        .optional(&mut self.link.queue_bytes, SIZE);
         keys.key("ordered", "whether nodes use connections, which keep messages in order")
             .omit_default(&mut self.ordered, FLAG);
         keys.key("links", "overrides for links between regions; later entries win")
@@ -123,7 +127,8 @@ fn link_keys(links: &mut Vec<RegionLink>, keys: &mut Keys<'_>) {
     });
 }
 
-/// Returns `(from, to, both_ways)`. `None` unless the entry has either `between` with two ends, or `from` and `to`.
+/// Returns `(from, to, both_ways)`. `None` unless the entry has either `between` with two ends, or
+/// `from` and `to`.
 pub fn link_ends<T>(
     between: Option<Vec<T>>,
     from: Option<T>,

@@ -1,6 +1,7 @@
 //! `--set PATH=VALUE`: changes the JSON tree before it is decoded.
 //!
-//! Options and files go through the same decoders, so both get the same validation. An error names the option instead of a line.
+//! Options and files go through the same decoders, so both get the same validation. An error names
+//! the option instead of a line.
 
 use crate::error::{ErrorLocation, ScenarioError};
 use crate::json::{IdAllocator, Json, JsonContent, JsonEntry, Origin};

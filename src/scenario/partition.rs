@@ -61,16 +61,16 @@ const IN_FLIGHT: Codec<bool> = Codec::new(
     |kept, _| json!(if *kept { "kept" } else { "lost" }),
 );
 
-const SIDES_ABOUT: &str = "The sides. A list of nodes contains no clients: they still reach every side. \
-    A region contains the clients near it.";
+const SIDES_ABOUT: &str = "The sides. A list of nodes contains no clients: they still reach every \
+    side. A region contains the clients near it.";
 const RANDOM_ABOUT: &str =
     "Two random sides; each node reaches a different majority; or one of Jepsen's usual shapes.";
 const ISOLATE: Variant = Variant::new(
     "isolate",
     || reference("target"),
     "the nodes to cut off",
-    "The target reaches no other node and no client, so no client sees its answers. To keep the clients connected, write \
-     sides: [[\"n1\"], [\"n2\", \"n3\"]].",
+    "The target reaches no other node and no client, so no client sees its answers. To keep the \
+     clients connected, write sides: [[\"n1\"], [\"n2\", \"n3\"]].",
 );
 const ONE_WAY: Variant = Variant::new(
     "one-way",

@@ -26,7 +26,8 @@ pub fn parse_tree(document: &Document<'_>) -> Result<Json, ScenarioError> {
     Ok(tree)
 }
 
-/// Turns the name of a workload or of a shipped server into an object, so that `--set` can add keys.
+/// Turns the name of a workload or of a shipped server into an object, so that `--set` can add
+/// keys.
 fn expand_short_forms(tree: &mut Json, ids: &mut IdAllocator) {
     if let Some(workload) = value(tree, "workload") {
         wrap_text(workload, "kind", ids);

@@ -10,8 +10,8 @@ use crate::schema;
 /// Describes valid seeds, for messages.
 pub const EXPECTED: &str = "a seed: a whole number below 2^64, or a git commit hash";
 
-/// Reads a seed: a decimal number, or a git commit hash (7 to 64 hexadecimal digits), whose first 16 digits count. Up to 20
-/// decimal digits are always a number.
+/// Reads a seed: a decimal number, or a git commit hash (7 to 64 hexadecimal digits), whose first
+/// 16 digits count. Up to 20 decimal digits are always a number.
 #[must_use]
 pub fn parse(text: &str) -> Option<u64> {
     let is_decimal = text.bytes().all(|byte| byte.is_ascii_digit());

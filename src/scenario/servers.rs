@@ -1,5 +1,5 @@
-//! The keys `servers`, `setup` and `clients`. They take the place of `system` and of the cluster's `nodes`, and change some
-//! defaults, so that a short file tests something.
+//! The keys `servers`, `setup` and `clients`. They take the place of `system` and of the cluster's
+//! `nodes`, and change some defaults, so that a short file tests something.
 
 mod date;
 mod demands;
@@ -36,10 +36,12 @@ use crate::workload::defaults_of_kind;
 const SETUP_TIMEOUT_DEFAULT: Duration = Duration::from_secs(60);
 const RECOVERY_DEFAULT: Duration = Duration::from_secs(20);
 
-/// Clients repeat their operations until they are answered, so a quiet phase need not be as long as a recovery.
+/// Clients repeat their operations until they are answered, so a quiet phase need not be as long as
+/// a recovery.
 const QUIET_DEFAULT: Duration = Duration::from_secs(3);
 
-/// A client whose operation takes longer is killed and started again, which costs more than most operations.
+/// A client whose operation takes longer is killed and started again, which costs more than most
+/// operations.
 const TIMEOUT_DEFAULT: Duration = Duration::from_secs(3);
 
 impl Scenario {

@@ -16,7 +16,8 @@ impl<'a> From<&'a str> for KnownName<'a> {
 }
 
 impl KnownName<'_> {
-    /// Whether this word is the name or a synonym, ignoring case and separators: `Split brain` matches `split-brain`.
+    /// Whether this word is the name or a synonym, ignoring case and separators: `Split brain`
+    /// matches `split-brain`.
     #[must_use]
     pub fn matches(&self, word: &str) -> bool {
         let word = normalize(word);
@@ -39,7 +40,8 @@ pub fn did_you_mean<'a, K: Into<KnownName<'a>>>(
     (!candidates.is_empty()).then(|| format!("did you mean {}?", one_of(&candidates)))
 }
 
-/// Tries exact matches of names and synonyms, then typos of names, then typos of synonyms, then substrings.
+/// Tries exact matches of names and synonyms, then typos of names, then typos of synonyms, then
+/// substrings.
 fn candidates<'a>(name: &str, known: &[KnownName<'a>]) -> Vec<&'a str> {
     const SHOWN_MAX: usize = 5;
     const SHORT_LENGTH_MAX: usize = 3;
@@ -66,7 +68,8 @@ fn candidates<'a>(name: &str, known: &[KnownName<'a>]) -> Vec<&'a str> {
     names().filter(|known| known.contains(&normalize(name))).take(SHOWN_MAX).collect()
 }
 
-/// The known name with the least edit distance, if that is at most a third of the length of `name` (or 1).
+/// The known name with the least edit distance, if that is at most a third of the length of `name`
+/// (or 1).
 pub(super) fn nearest<'a>(name: &str, known: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     // The algorithm takes quadratic time, and no known name is nearly that long.
     const LENGTH_MAX: usize = 64;

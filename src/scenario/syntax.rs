@@ -1,6 +1,7 @@
 //! Error messages for common mistakes in hand-written JSON: comments, quotes, commas.
 //!
-//! `serde_json` reports where it stopped. This module finds the cause in the text around that position.
+//! `serde_json` reports where it stopped. This module finds the cause in the text around that
+//! position.
 
 /// The likely cause of a syntax error.
 pub struct Diagnosis {
@@ -113,7 +114,8 @@ impl ErrorSite<'_> {
         Diagnosis::new(self.offset, format!("`{word}` is not a value in JSON"), hint)
     }
 
-    /// The parser expected a comma, and found the next value or the suffix of a number, as in `10s`.
+    /// The parser expected a comma, and found the next value or the suffix of a number, as in
+    /// `10s`.
     fn missing_comma(&self) -> Diagnosis {
         let is_digit = |c: char| c.is_ascii_digit() || c == '.';
         let start = self.before.trim_end_matches(is_digit).len();

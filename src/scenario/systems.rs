@@ -109,7 +109,8 @@ impl SystemChoice {
     /// The first unknown pattern, with a suggestion.
     ///
     /// # Panics
-    /// If the system does not have one of the options: see [`Scenario::validate`](crate::Scenario::validate).
+    /// If the system does not have one of the options: see
+    /// [`Scenario::validate`](crate::Scenario::validate).
     pub fn config(&self, without: &[String]) -> Result<SystemConfig, String> {
         without
             .iter()
@@ -288,8 +289,8 @@ fn check_pattern(system: &Description, name: &str) -> Result<(), UnknownName> {
     Err(UnknownName { problem, hint: suggest::name_hint(name, known) })
 }
 
-/// Accepts the coverage points that the system lists, or any text in the form of a coverage point if it lists none. The message of an assertion
-/// in a program is a coverage point too.
+/// Accepts the coverage points that the system lists, or any text in the form of a coverage point
+/// if it lists none. The message of an assertion in a program is a coverage point too.
 fn check_coverage_point(system: &Description, name: &str) -> Result<(), UnknownName> {
     if system.coverage_points.is_empty()
         && (is_coverage_point(name) || system.has_setup && !name.is_empty())
@@ -306,7 +307,8 @@ fn check_coverage_point(system: &Description, name: &str) -> Result<(), UnknownN
     Err(UnknownName { problem, hint })
 }
 
-/// Whether a text has the form of a coverage point: two or more parts of lower-case letters, digits and dashes, joined by dots.
+/// Whether a text has the form of a coverage point: two or more parts of lower-case letters, digits
+/// and dashes, joined by dots.
 pub(crate) fn is_coverage_point(text: &str) -> bool {
     let is_allowed = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
     let is_part = |part: &str| {

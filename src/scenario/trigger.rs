@@ -114,7 +114,8 @@ impl SignKeys {
             ([None, None, Some(kind), None], None) => TriggerSign::Message(kind),
             ([None, None, None, Some(path)], operation) => TriggerSign::File(path, operation),
             _ => {
-                let hint = "write one of `coverage`, `log`, `message` and `file`; only `file` has an `operation`";
+                let hint = "write one of `coverage`, `log`, `message` and `file`; only `file` has \
+                    an `operation`";
                 return Err(
                     Problem::at(json, "the trigger does not name exactly one sign").hint(hint)
                 );
@@ -232,8 +233,8 @@ pub fn check(
     Ok(())
 }
 
-/// Why real servers never cause this trigger, and a remedy. Coverage points are not known before the run,
-/// because programs may declare their own.
+/// Why real servers never cause this trigger, and a remedy. Coverage points are not known before
+/// the run, because programs may declare their own.
 fn why_never(trigger: Trigger, deployment: &Deployment) -> Option<(String, String)> {
     let role = match trigger {
         Trigger::Election => Role::Candidate,

@@ -1,6 +1,7 @@
 //! Numbers with a unit, such as `2.5ms` or `4KiB`.
 //!
-//! Decimal numbers are read into integers digit by digit, so a run uses exactly the value in the file, on every platform.
+//! Decimal numbers are read into integers digit by digit, so a run uses exactly the value in the
+//! file, on every platform.
 
 /// A unit's symbol, its size in nanoseconds or bytes, and its synonyms.
 pub type Unit = (&'static str, u64, &'static [&'static str]);
@@ -37,7 +38,8 @@ pub fn parse_with_unit(number: &str, unit: &str, units: &[Unit]) -> Option<u64> 
     parse_decimal(number, *size)
 }
 
-/// Guesses the value of an invalid text, for a hint. Accepts a decimal comma, synonyms of units, and sums such as `1m30s`.
+/// Guesses the value of an invalid text, for a hint. Accepts a decimal comma, synonyms of units,
+/// and sums such as `1m30s`.
 pub fn guess_value(text: &str, units: &[Unit]) -> Option<u64> {
     let text = text.trim().to_lowercase().replace(',', ".");
     let (mut rest, mut sum) = (&*text, 0_u64);

@@ -1,4 +1,5 @@
-//! The error for an unknown key, which may be a typo, a synonym, or a key that belongs elsewhere in the file.
+//! The error for an unknown key, which may be a typo, a synonym, or a key that belongs elsewhere in
+//! the file.
 
 use serde_json::Value;
 
@@ -9,10 +10,12 @@ use crate::keys::Context;
 use crate::schema::schema;
 use crate::suggest::{KnownName, did_you_mean, nearest, one_of};
 
-/// The number of nesting levels that are searched for a misplaced key. Deeper objects are parts of faults.
+/// The number of nesting levels that are searched for a misplaced key. Deeper objects are parts of
+/// faults.
 const DEPTH_MAX: usize = 3;
 
-/// The recursion limit of `collect_objects`, because definitions in the schema may refer to themselves.
+/// The recursion limit of `collect_objects`, because definitions in the schema may refer to
+/// themselves.
 const RECURSION_MAX: usize = 6;
 
 const TOP_LEVEL: &str = "the scenario itself, not in a part of it";
@@ -50,7 +53,8 @@ pub fn unknown_key(
     problem.hint(format!("expected {}", one_of(&names)))
 }
 
-/// Describes the outermost objects that accept this key. Faults count only if every kind of fault accepts it.
+/// Describes the outermost objects that accept this key. Faults count only if every kind of fault
+/// accepts it.
 fn valid_locations(key: &str, context: &Context<'_>) -> Vec<String> {
     let root = schema(&[context.system.get()], &[]);
     let top = Section { path: String::new(), is_list: false, schemas: vec![&root] };
@@ -104,7 +108,8 @@ impl<'s> Section<'s> {
     }
 }
 
-/// Adds the objects that `schema` allows to `objects`, and those that it allows in lists to `entries`.
+/// Adds the objects that `schema` allows to `objects`, and those that it allows in lists to
+/// `entries`.
 fn collect_objects<'s>(
     root: &'s Value,
     schema: &'s Value,

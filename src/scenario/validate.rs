@@ -1,7 +1,7 @@
 //! Checks scenarios that are made in code.
 //!
-//! All validation is in the reader, so the scenario is turned into the reader's tree and read back. That takes less than a
-//! thousandth of the time of a typical run.
+//! All validation is in the reader, so the scenario is turned into the reader's tree and read back.
+//! That takes less than a thousandth of the time of a typical run.
 
 use crate::error::{ErrorLocation, Problem, ScenarioError};
 use crate::json::{IdAllocator, Json, Origin};
@@ -11,8 +11,8 @@ impl Scenario {
     /// Checks a scenario that was made in code as strictly as a file. Each run does this first.
     ///
     /// # Errors
-    /// The problem that [`parse`](Self::parse) finds in the text of [`to_json`](Self::to_json), or a value that this text cannot
-    /// express.
+    /// The problem that [`parse`](Self::parse) finds in the text of [`to_json`](Self::to_json), or
+    /// a value that this text cannot express.
     pub fn validate(&self) -> Result<(), ScenarioError> {
         let error = |path, problem, hint| {
             let location = ErrorLocation::Code(self.name.clone());
@@ -26,7 +26,8 @@ impl Scenario {
             error(path, message, hint)
         })?;
         let Some(field) = differing_field(self, &reread) else { return Ok(()) };
-        let problem = "no scenario file can express this: a name appears twice, or a value has the wrong type";
+        let problem = "no scenario file can express this: a name appears twice, or a value has the \
+            wrong type";
         Err(error(field.to_owned(), problem.to_owned(), String::new()))
     }
 }

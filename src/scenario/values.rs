@@ -106,7 +106,8 @@ pub fn thousandths(range: RangeInclusive<u32>) -> impl Fn(&Json) -> Decoded<u32>
     }
 }
 
-/// Parses a duration such as `10m` outside a scenario, for example on the command line. `None` if it is invalid or too long.
+/// Parses a duration such as `10m` outside a scenario, for example on the command line. `None` if
+/// it is invalid or too long.
 #[must_use]
 pub fn parse_duration(text: &str) -> Option<Duration> {
     let (number, unit) = split_unit(text);

@@ -225,7 +225,8 @@ pub(super) fn function_names() -> Vec<&'static str> {
     functions::OF_KEYS.into()
 }
 
-/// The functions of keys, plus the transactions and `custom` if the system has functions of its own.
+/// The functions of keys, plus the transactions and `custom` if the system has functions of its
+/// own.
 pub(super) fn functions_with(custom: &[&'static str]) -> Vec<&'static str> {
     let transactions: &[_] = match custom {
         [] => &[],
@@ -317,7 +318,8 @@ fn check_operations(object: &Json, context: &Context<'_>) -> Decoded<()> {
     entries.iter().try_for_each(|entry| check_served(entry.id, &entry.key, context))
 }
 
-/// Rejects a standard function that the system lacks: no call of it could succeed. Errors refer to the value or key with this id.
+/// Rejects a standard function that the system lacks: no call of it could succeed. Errors refer to
+/// the value or key with this id.
 pub(super) fn check_served(id: u32, name: &str, context: &Context<'_>) -> Decoded<()> {
     let system = context.system.get();
     let is_served = match &context.workload {

@@ -2,7 +2,8 @@
 
 use serde_json::Value;
 
-/// Formats a value. Whatever fits into 100 columns is on one line; everything else is split into indented lines.
+/// Formats a value. Whatever fits into 100 columns is on one line; everything else is split into
+/// indented lines.
 pub fn pretty(value: &Value) -> String {
     let mut text = String::new();
     write_value(value, 0, &mut text);

@@ -1,7 +1,7 @@
 //! Claims of your service, for the checkers of elara: who leads, and which log entries are applied.
 //!
-//! Outside a simulation, these functions do nothing. So your service can depend on this crate in production; it has no
-//! dependencies.
+//! Outside a simulation, these functions do nothing. So your service can depend on this crate in
+//! production; it has no dependencies.
 
 use std::cell::Cell;
 use std::env;
@@ -26,7 +26,8 @@ pub enum ServiceClaim<'a> {
     CoveragePoint(&'a str),
 }
 
-/// This node leads in a term from now on. elara checks that no term has two leaders, and faults can be aimed at the leader.
+/// This node leads in a term from now on. elara checks that no term has two leaders, and faults can
+/// be aimed at the leader.
 pub fn leads(term: u64) {
     send(|| ServiceClaim::Role { term, leads: true });
 }
@@ -36,8 +37,8 @@ pub fn follows(term: u64) {
     send(|| ServiceClaim::Role { term, leads: false });
 }
 
-/// This node applies a log entry to its state machine. elara checks that all nodes apply the same entries, without gaps. The
-/// first index is 1; a restarted node may begin anywhere.
+/// This node applies a log entry to its state machine. elara checks that all nodes apply the same
+/// entries, without gaps. The first index is 1; a restarted node may begin anywhere.
 pub fn applied(index: u64, entry: &(impl Hash + ?Sized)) {
     send(|| ServiceClaim::Applied { index, entry: digest(entry) });
 }
@@ -48,8 +49,8 @@ pub fn snapshot(index: u64, term: u64, state: &(impl Hash + ?Sized)) {
     send(|| ServiceClaim::Snapshot { index, term, state: digest(state) });
 }
 
-/// Reaches a coverage point, for example `log.truncated`. A scenario can require coverage points, and a sweep counts the runs that reach
-/// them.
+/// Reaches a coverage point, for example `log.truncated`. A scenario can require coverage points,
+/// and a sweep counts the runs that reach them.
 pub fn cover(name: &str) {
     send(|| ServiceClaim::CoveragePoint(name));
 }

@@ -1,7 +1,8 @@
 //! Describes one run in code: any [`Node`], any [`Checker`], any fault schedule.
 //!
-//! The builder returns everything that the simulation knows about the run. To run many seeds, to record failures and to replay
-//! them, describe a `Scenario` (`elara::scenario`) instead, with the node as an `OwnSystem` (`elara::system`).
+//! The builder returns everything that the simulation knows about the run. To run many seeds, to
+//! record failures and to replay them, describe a `Scenario` (`elara::scenario`) instead, with the
+//! node as an `OwnSystem` (`elara::system`).
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -224,10 +225,12 @@ impl SimulationBuilder {
         Simulation::with_host(self.options, (self.host)(), self.checkers).run()
     }
 
-    /// Runs twice without checkers, and compares the runs event by event. Returns the digest if they are equal.
+    /// Runs twice without checkers, and compares the runs event by event. Returns the digest if
+    /// they are equal.
     ///
     /// # Errors
-    /// The first event that differs. The code that ran just before it, on the same node, depends on something besides the seed.
+    /// The first event that differs. The code that ran just before it, on the same node, depends on
+    /// something besides the seed.
     pub fn check_determinism(&self) -> Result<u64, Box<Difference>> {
         let run = || {
             let options =

@@ -1,15 +1,19 @@
 //! The workload: clients that invoke operations, retry them, and record their outcomes.
 //!
-//! A client is a state machine that returns actions; the simulation carries them out. It plays both the client library and the
-//! application: it finds the leader, retries an unanswered request with the *same* request id, and records the outcome:
+//! A client is a state machine that returns actions; the simulation carries them out. It plays both
+//! the client library and the application: it finds the leader, retries an unanswered request with
+//! the *same* request id, and records the outcome:
 //!
-//! - `ok` or `fail` if a node replied with that result; `fail` also if every attempt was refused, so that none can take effect;
-//! - `info` if an attempt was not answered, or its outcome is unknown to the node: it may take effect at any later time.
+//! - `ok` or `fail` if a node replied with that result; `fail` also if every attempt was refused,
+//!   so that none can take effect;
+//! - `info` if an attempt was not answered, or its outcome is unknown to the node: it may take
+//!   effect at any later time.
 //!
-//! While faults happen, a client gives up an operation after a timeout. From the quiet phase on it retries until the system
-//! answers. A lost message or a leader change then only delays the answer. So the checker
-//! `progress` can demand that every operation is answered, and the final reads can wait for their answers. If the workload ends
-//! [with the faults](WorkloadEnd::Quiet), only the final reads are retried in this way.
+//! While faults happen, a client gives up an operation after a timeout. From the quiet phase on it
+//! retries until the system answers. A lost message or a leader change then only delays the answer.
+//! So the checker `progress` can demand that every operation is answered, and the final reads can
+//! wait for their answers. If the workload ends [with the faults](WorkloadEnd::Quiet), only the
+//! final reads are retried in this way.
 
 mod operation;
 pub(crate) mod pace;
@@ -94,8 +98,9 @@ pub(crate) struct Client {
     endpoint: u32,
     /// Draws the operations, and the pauses between them.
     workload_stream: Stream,
-    /// Draws everything else: the nodes for requests, and the pauses between listed operations. It is separate, so that a client
-    /// that follows a script sends to the same nodes as the client that drew the script.
+    /// Draws everything else: the nodes for requests, and the pauses between listed operations. It
+    /// is separate, so that a client that follows a script sends to the same nodes as the client
+    /// that drew the script.
     stream: Stream,
     pub generator: Mix,
     /// The operation that its generator wants next, after this pause.
@@ -105,7 +110,8 @@ pub(crate) struct Client {
     sessions: SessionSupport,
     /// Set from the quiet phase on, and always for an administrator.
     retries_forever: bool,
-    /// An operation that ended without a definite reply while `retries_forever` was set. It is the next one invoked.
+    /// An operation that ended without a definite reply while `retries_forever` was set. It is the
+    /// next one invoked.
     to_reinvoke: Option<Operation>,
     /// The first attempt of the latest reinvocation.
     reinvoked_attempt: u64,
@@ -122,7 +128,8 @@ pub(crate) struct Client {
     last_completion: Instant,
     pace: ClientPace,
     schedule: Option<Schedule>,
-    /// The process number in the history. As in Jepsen, it grows by `process_stride` after each `info`.
+    /// The process number in the history. As in Jepsen, it grows by `process_stride` after each
+    /// `info`.
     process: u64,
     process_stride: u64,
     session: u64,
@@ -160,7 +167,8 @@ struct ClientOptions {
     until: WorkloadEnd,
 }
 
-/// The clients of a workload, followed by the administrators: clients that only send reconfigurations.
+/// The clients of a workload, followed by the administrators: clients that only send
+/// reconfigurations.
 pub(crate) fn create_clients(
     seed: u64,
     cluster: &Cluster,
@@ -263,7 +271,8 @@ impl Client {
         }
     }
 
-    /// Puts the nodes of the region first. Near and far nodes are shuffled, so that clients start with different nodes.
+    /// Puts the nodes of the region first. Near and far nodes are shuffled, so that clients start
+    /// with different nodes.
     fn order_nodes(&mut self, cluster: &Cluster, region: Option<usize>) {
         let (mut near, mut far): (Vec<_>, Vec<_>) = cluster
             .served()
@@ -316,7 +325,8 @@ impl Client {
         }
     }
 
-    /// When its last operation ended. For one that has not, the time at which the client will give it up.
+    /// When its last operation ended. For one that has not, the time at which the client will give
+    /// it up.
     pub fn busy_until(&self) -> Instant {
         match self.state {
             State::Waiting { invoked_at, .. } => invoked_at + self.options.timeout,
@@ -324,8 +334,8 @@ impl Client {
         }
     }
 
-    /// Ends the workload. The client finishes its current operation and then executes `reads`, so that the history ends with the
-    /// final state.
+    /// Ends the workload. The client finishes its current operation and then executes `reads`, so
+    /// that the history ends with the final state.
     pub fn start_final_reads(
         &mut self,
         reads: Vec<ListedOperation>,

@@ -1,4 +1,5 @@
-//! Connects the clients to the simulation: wakes them, carries out their actions, and passes replies to them.
+//! Connects the clients to the simulation: wakes them, carries out their actions, and passes
+//! replies to them.
 
 use std::time::Duration;
 
@@ -82,8 +83,8 @@ impl Simulation {
         }
     }
 
-    /// Begins another round of final operations, if a checker waits for one. The pauses grow, so that
-    /// a long recovery costs few rounds.
+    /// Begins another round of final operations, if a checker waits for one. The pauses grow, so
+    /// that a long recovery costs few rounds.
     fn repeat_audit(&mut self) -> bool {
         let audit = self.observer.outcome.phases.last().expect("the audit has begun");
         let elapsed = self.now.since(audit.from.max(self.faults.backlog_end));
@@ -107,7 +108,8 @@ impl Simulation {
         });
     }
 
-    /// Makes the clients that are connected to a node notice that it has stopped. Replies that arrive now come first.
+    /// Makes the clients that are connected to a node notice that it has stopped. Replies that
+    /// arrive now come first.
     pub(super) fn reset_client_connections(&mut self, node: NodeId) {
         // The programs of clients have real connections.
         if self.options.deployment.is_some() {
@@ -219,7 +221,8 @@ impl Simulation {
         readers.iter().filter_map(|slot| slot.client.unfinished_final_reads()).collect()
     }
 
-    /// Runs a client's code, and carries out its actions. Actions after a history event are caused by it.
+    /// Runs a client's code, and carries out its actions. Actions after a history event are caused
+    /// by it.
     pub(super) fn with_client(
         &mut self,
         index: usize,

@@ -36,7 +36,8 @@ pub(super) struct Packet {
     pub from: Endpoint,
     pub to: Endpoint,
     pub number: u64,
-    /// The link's epoch at the send: see [`SendResult::epoch`](crate::world::network::SendResult::epoch).
+    /// The link's epoch at the send: see
+    /// [`SendResult::epoch`](crate::world::network::SendResult::epoch).
     pub epoch: u32,
     /// The name of the content's type; empty if it was not needed yet.
     pub kind: &'static str,
@@ -83,7 +84,8 @@ impl Simulation {
         }
     }
 
-    /// Sends a message of a machine whose process is not running. It is no action of the node, so it triggers no fault.
+    /// Sends a message of a machine whose process is not running. It is no action of the node, so
+    /// it triggers no fault.
     pub(super) fn send_for_stopped(
         &mut self,
         from: NodeId,

@@ -38,7 +38,8 @@ use crate::world::nemesis::swarm::RoundPlayer;
 use crate::world::network::effect::LinkEffect;
 use crate::{QueuedEvent, Simulation, SimulationPhase};
 
-/// A fault whose target does not exist yet (no leader, say) is retried at this interval, until the timeout.
+/// A fault whose target does not exist yet (no leader, say) is retried at this interval, until the
+/// timeout.
 const TARGET_RETRY_INTERVAL: Duration = Duration::from_millis(10);
 const TARGET_RETRY_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -78,7 +79,8 @@ pub(super) struct Faults {
     patterns: SortedMap<ScheduleIndex, Regex>,
     /// The copies of disks for each `restore` that has not begun.
     backups: SortedMap<ScheduleIndex, Backup>,
-    /// The last fault that each administrator has taken, by the index of its client. A command that has ended is removed.
+    /// The last fault that each administrator has taken, by the index of its client. A command that
+    /// has ended is removed.
     tasks: SortedMap<usize, FaultId>,
     /// The node at which the trigger of the current fault occurred.
     trigger_node: Option<NodeId>,
@@ -126,7 +128,8 @@ impl Simulation {
         &self.options.faults[self.faults.injected[fault_id as usize].index as usize]
     }
 
-    /// Begins or arms a fault that is due. No fault begins in the quiet phase, because nothing would heal it.
+    /// Begins or arms a fault that is due. No fault begins in the quiet phase, because nothing
+    /// would heal it.
     pub(super) fn on_fault_due(&mut self, index: ScheduleIndex) {
         if let Some(waiting) = &mut self.waiting_for_setup
             && self.options.faults[index as usize].can_be_held_back
@@ -152,8 +155,8 @@ impl Simulation {
         }
     }
 
-    /// Begins a fault, or holds it back if it would violate an assumption. Returns false if its target does not exist now,
-    /// or if no administrator is free to send it.
+    /// Begins a fault, or holds it back if it would violate an assumption. Returns false if its
+    /// target does not exist now, or if no administrator is free to send it.
     fn begin_fault(&mut self, index: ScheduleIndex) -> bool {
         let Some((fault, nodes)) = self.resolve_targets(index) else { return false };
         if fault.needs_administrator() && self.idle_administrator().is_none() {
@@ -352,7 +355,8 @@ impl Simulation {
         self.start_nodes(&nodes);
     }
 
-    /// All faults, those that stop or pause nodes last: a node that resumes must find its disk and network healed.
+    /// All faults, those that stop or pause nodes last: a node that resumes must find its disk and
+    /// network healed.
     fn healing_order(&self) -> Vec<FaultId> {
         let stops_or_pauses = |&fault_id: &FaultId| {
             let fault = &self.scheduled_fault(fault_id).fault;
@@ -367,7 +371,8 @@ impl Simulation {
         [first, last].concat()
     }
 
-    /// Ends all faults that affect these nodes, and starts the nodes. A fault that also stopped other nodes continues for those.
+    /// Ends all faults that affect these nodes, and starts the nodes. A fault that also stopped
+    /// other nodes continues for those.
     fn heal_nodes(&mut self, nodes: &[NodeId]) {
         for fault_id in self.healing_order() {
             let fault = &mut self.faults.injected[fault_id as usize];
@@ -385,7 +390,8 @@ impl Simulation {
         self.start_nodes(nodes);
     }
 
-    /// Starts the nodes that are down. One that is shutting down is killed first: it would go down when all should be up.
+    /// Starts the nodes that are down. One that is shutting down is killed first: it would go down
+    /// when all should be up.
     fn start_nodes(&mut self, nodes: &[NodeId]) {
         for &node in nodes {
             self.end_grace(node, self.machines[node.index()].incarnation);
@@ -413,8 +419,8 @@ const fn stops_nodes(fault: &Fault) -> bool {
     )
 }
 
-/// Whether a fault affects each of its targets, whatever the node's state. The other faults call `mark_effective`; for
-/// `DropMessage`, the network records whether a message was dropped.
+/// Whether a fault affects each of its targets, whatever the node's state. The other faults call
+/// `mark_effective`; for `DropMessage`, the network records whether a message was dropped.
 const fn always_takes_effect(fault: &Fault) -> bool {
     !matches!(
         fault,

@@ -17,12 +17,13 @@ use crate::machine::{PendingEffect, QueuedInput};
 use crate::panics::run_node_code;
 use crate::{QueuedEvent, Simulation, SimulationPhase};
 
-/// The delay after which an operator restarts a node that stopped itself in the quiet phase because of an earlier disk fault.
+/// The delay after which an operator restarts a node that stopped itself in the quiet phase because
+/// of an earlier disk fault.
 const OPERATOR_RESTART_DELAY: Duration = Duration::from_millis(10);
 
 impl Simulation {
-    /// Passes an input to a running process, or queues it while the process is busy. Queued inputs come first, even if the
-    /// process has just become idle.
+    /// Passes an input to a running process, or queues it while the process is busy. Queued inputs
+    /// come first, even if the process has just become idle.
     pub(super) fn deliver_input(&mut self, node: NodeId, cause: u64, input: Input) {
         let machine = &mut self.machines[node.index()];
         if machine.is_busy(self.now) || !machine.mailbox.is_empty() {
@@ -138,7 +139,8 @@ impl Simulation {
         }
     }
 
-    /// Performs the pending effects that are due. After the last one, the process handles its queued inputs.
+    /// Performs the pending effects that are due. After the last one, the process handles its
+    /// queued inputs.
     pub(super) fn wake_machine(&mut self, node: NodeId) {
         let machine = &mut self.machines[node.index()];
         if machine.wake_at != Some(self.now) || machine.paused_since.is_some() {
@@ -327,8 +329,8 @@ impl Simulation {
         }
     }
 
-    /// Handles the completion of a background sync. If the process crashed meanwhile, the operating system has still completed
-    /// the sync, but no process is notified.
+    /// Handles the completion of a background sync. If the process crashed meanwhile, the operating
+    /// system has still completed the sync, but no process is notified.
     pub(super) fn on_background_sync_end(
         &mut self,
         node: NodeId,

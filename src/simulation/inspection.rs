@@ -19,8 +19,8 @@ pub struct RunDisks {
 }
 
 impl Simulation {
-    /// Runs all events up to a time, and then gives up the real processes of a node for a debugger. `None` if the node has none
-    /// then, or if the run ends before.
+    /// Runs all events up to a time, and then gives up the real processes of a node for a debugger.
+    /// `None` if the node has none then, or if the run ends before.
     #[must_use]
     pub fn detach_at(mut self, node: NodeId, time: Instant) -> Option<Detached> {
         let detached =
@@ -48,7 +48,8 @@ impl Simulation {
         RunDisks { after_power_failure: disks, at_end }
     }
 
-    /// Runs all events up to a time, by which the nodes have stopped. Returns their disks, for the start of other runs.
+    /// Runs all events up to a time, by which the nodes have stopped. Returns their disks, for the
+    /// start of other runs.
     ///
     /// # Panics
     /// If node code panics.
@@ -68,7 +69,8 @@ impl Simulation {
         self
     }
 
-    /// Runs all events up to a time, and calls `watch` between them. Returns whether the run goes on after that time.
+    /// Runs all events up to a time, and calls `watch` between them. Returns whether the run goes
+    /// on after that time.
     fn run_to(&mut self, time: Instant, watch: &mut dyn FnMut(&Self)) -> bool {
         self.begin();
         loop {

@@ -1,4 +1,5 @@
-//! The event loop. It orders events and runs nodes and clients; [`world`] models the hardware, and checkers observe.
+//! The event loop. It orders events and runs nodes and clients; [`world`] models the hardware, and
+//! checkers observe.
 //!
 //! ```text
 //!             +--------------------- event queue (time, order) <-------------------+
@@ -16,16 +17,18 @@
 //!
 //! # Handlers and crash points
 //!
-//! A handler runs in one call, but each of its disk operations takes virtual time. Its later effects stay pending on the machine,
-//! with one queued event for the next of them, and the node is busy until the last. If the process crashes or power fails before,
-//! the pending effects are dropped and the disk undoes its later operations. So a node can fail between any two disk operations,
-//! although its code is ordinary sequential code.
+//! A handler runs in one call, but each of its disk operations takes virtual time. Its later
+//! effects stay pending on the machine, with one queued event for the next of them, and the node is
+//! busy until the last. If the process crashes or power fails before, the pending effects are
+//! dropped and the disk undoes its later operations. So a node can fail between any two disk
+//! operations, although its code is ordinary sequential code.
 //!
 //! # Modules
 //!
-//! `machine` holds the state of one node; `handlers` runs node code and performs its effects; `delivery` moves messages; `links`
-//! keeps connections between nodes; `faults` executes the fault schedule; `clients` runs the clients; `servers` has what only
-//! real servers need; `observe` passes facts to trace and checkers; `limits` stops a run that would not end; `outcome` is the
+//! `machine` holds the state of one node; `handlers` runs node code and performs its effects;
+//! `delivery` moves messages; `links` keeps connections between nodes; `faults` executes the fault
+//! schedule; `clients` runs the clients; `servers` has what only real servers need; `observe`
+//! passes facts to trace and checkers; `limits` stops a run that would not end; `outcome` is the
 //! result of a run; `inspection` runs a part of it, to look inside the machines; `start` plans it.
 //!
 //! **This crate is internal to elara.** Any release may change it; depend on `elara` instead.
@@ -112,7 +115,8 @@ enum QueuedEvent {
     FaultEnds(FaultId),
     /// A flapping partition is switched on or off.
     FaultFlaps(FaultId),
-    /// A node loses power. The event is stale if `stop_count` is set and no longer matches the machine's.
+    /// A node loses power. The event is stale if `stop_count` is set and no longer matches the
+    /// machine's.
     PowerOff { node: NodeId, fault: FaultId, stop_count: Option<u32> },
     /// A stopped node starts. The event is stale if `stop_count` no longer matches the machine's.
     Start { node: NodeId, stop_count: u32 },
@@ -163,7 +167,8 @@ pub struct Simulation {
     packets: Slab<Packet>,
     /// The packets that each stalled link holds.
     held_packets: SortedMap<(Endpoint, Endpoint), Vec<usize>>,
-    /// Those of the nodes. With real servers, those of the clients follow: a machine has the number of its endpoint.
+    /// Those of the nodes. With real servers, those of the clients follow: a machine has the number
+    /// of its endpoint.
     machines: Vec<SimulatedMachine>,
     clients: Vec<ClientSlot>,
     network: Network,
@@ -181,7 +186,8 @@ pub struct Simulation {
     ended: bool,
     /// The machine of the administrator, while it runs the command `check`.
     checking: Option<NodeId>,
-    /// The trace event that caused what the simulation is doing now (a fault's start or end, a new phase); 0 if none.
+    /// The trace event that caused what the simulation is doing now (a fault's start or end, a new
+    /// phase); 0 if none.
     cause: u64,
     events: u64,
     budget: Budget,
@@ -257,7 +263,8 @@ impl Simulation {
         self.run_with_progress(&mut |_| ControlFlow::Continue(()))
     }
 
-    /// Runs all phases, and regularly calls `on_progress` with the current time. If it breaks, the run is stopped.
+    /// Runs all phases, and regularly calls `on_progress` with the current time. If it breaks, the
+    /// run is stopped.
     #[must_use]
     pub fn run_with_progress(
         mut self,
@@ -428,7 +435,8 @@ impl Simulation {
         outcome
     }
 
-    /// Drops everything that contains node code. The loop ends because a `drop` that panics still consumes its value.
+    /// Drops everything that contains node code. The loop ends because a `drop` that panics still
+    /// consumes its value.
     fn drop_nodes(&mut self) {
         let mut packets: Vec<_> = self.packets.drain().collect();
         while let Err(panic) = catch_node_panic(|| {

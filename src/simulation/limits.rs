@@ -1,10 +1,11 @@
 //! Stops a run that would not end, or would fill the memory, and tells what kept it busy.
 //!
-//! The event loop compares one counter for each event, and calls [`Simulation::check_limits`] once in [`CHECK_INTERVAL`] events.
-//! Who sends what is counted only while a run has used more than half of a limit, so other runs do not pay for it.
+//! The event loop compares one counter for each event, and calls [`Simulation::check_limits`] once
+//! in [`CHECK_INTERVAL`] events. Who sends what is counted only while a run has used more than half
+//! of a limit, so other runs do not pay for it.
 //!
-//! Events and memory are counted, not measured, and in the same way with and without a trace. So each repetition of a run stops
-//! at the same event, unless its trace is full before.
+//! Events and memory are counted, not measured, and in the same way with and without a trace. So
+//! each repetition of a run stops at the same event, unless its trace is full before.
 
 use std::ops::ControlFlow;
 use std::time::Duration;
@@ -31,7 +32,8 @@ const PROGRAM_CHECK_INTERVAL: u64 = 16;
 const BURST_MIN: u64 = 1_000_000;
 /// The events of one node per second: more than ten times those of the busiest shipped scenario.
 const NODE_EVENTS_PER_SECOND: u64 = 100_000;
-/// A client that neither pauses nor waits for the network counts as one that needs this time for an operation.
+/// A client that neither pauses nor waits for the network counts as one that needs this time for an
+/// operation.
 const OPERATION_TIME_MIN: Duration = Duration::from_micros(10);
 
 /// The estimated size of an undelivered message, whatever its content, in bytes.
@@ -57,7 +59,8 @@ pub(super) struct Budget {
     trace_max: u64,
 }
 
-/// A leaky bucket: events fill it, and virtual time drains it. So a storm is stopped as soon in a long run as in a short one.
+/// A leaky bucket: events fill it, and virtual time drains it. So a storm is stopped as soon in a
+/// long run as in a short one.
 struct Pace {
     capacity: u64,
     per_second: u64,
@@ -178,8 +181,8 @@ impl Simulation {
         ];
         let mut usages = usages.into_iter().flatten();
         let is_counting = self.observer.tally.is_some();
-        // A run that jumps over a limit goes on until the next check, so that the report can name the cause. The number of events
-        // is exact.
+        // A run that jumps over a limit goes on until the next check, so that the report can name
+        // the cause. The number of events is exact.
         let is_spent = |&(cause, used, max): &(StopCause, u64, u64)| {
             used >= max && (is_counting || cause == StopCause::Events)
         };

@@ -1,8 +1,9 @@
 //! Ordered links: connections between nodes, as in TCP.
 //!
-//! The network decides when each message would arrive. This module makes an early message wait for those that were sent before
-//! it on the same link. A new connection begins with a hello in each direction, which is ordered like any other message. So a
-//! node is notified of the connection ([`Node::on_link`]) before anything arrives on it, and after all messages of the old one.
+//! The network decides when each message would arrive. This module makes an early message wait for
+//! those that were sent before it on the same link. A new connection begins with a hello in each
+//! direction, which is ordered like any other message. So a node is notified of the connection
+//! ([`Node::on_link`]) before anything arrives on it, and after all messages of the old one.
 //!
 //! ```text
 //!     a cut, or a process that stops        the link is open, and both processes run
@@ -147,7 +148,8 @@ impl Simulation {
         }
     }
 
-    /// Notifies a node that a link is down, unless a new connection was opened since the timeout started.
+    /// Notifies a node that a link is down, unless a new connection was opened since the timeout
+    /// started.
     pub(super) fn on_link_timeout(&mut self, node: NodeId, peer: NodeId) {
         let opened = self.machines[node.index()].connections.get(&peer);
         let has_expired = opened.is_some_and(|&opened| opened + LINK_TIMEOUT <= self.now);
@@ -172,7 +174,8 @@ impl Simulation {
         links.map(|(from, to)| (NodeId(from.0), NodeId(to.0))).collect()
     }
 
-    /// A fault's effect on connections: TCP needs both directions, so a one-way cut or 100% loss cuts both.
+    /// A fault's effect on connections: TCP needs both directions, so a one-way cut or 100% loss
+    /// cuts both.
     pub(super) fn connection_effect(&self, effect: LinkEffect) -> LinkEffect {
         let impairment = match effect.impairment {
             _ if !self.options.network.ordered => return effect,

@@ -20,7 +20,8 @@ use crate::options::SimulationOptions;
 use crate::panics::run_node_code;
 use crate::world::disk::{DiskCopy, Interruption, SimulatedDisk};
 
-/// The capacity of a busy or paused node's mailbox. Further messages and requests are dropped, as by a full socket buffer.
+/// The capacity of a busy or paused node's mailbox. Further messages and requests are dropped, as
+/// by a full socket buffer.
 pub(super) const MAILBOX_MAX: usize = 16_384;
 
 pub(super) struct QueuedInput {
@@ -28,7 +29,8 @@ pub(super) struct QueuedInput {
     pub input: Input,
 }
 
-/// An effect that is not due yet, because the handler's processor time or disk operations come before it.
+/// An effect that is not due yet, because the handler's processor time or disk operations come
+/// before it.
 pub(super) struct PendingEffect {
     pub at: Instant,
     pub effect: Effect,
@@ -95,9 +97,11 @@ pub(super) struct SimulatedMachine {
     pub roles: SortedMap<GroupId, (Generation, Role)>,
     /// The groups in which it has claimed `Recovering`, and not yet `Recovered`.
     pub recovering: SortedSet<GroupId>,
-    /// The connections that the process believes to be open, with their opening times. Empty without ordered links.
+    /// The connections that the process believes to be open, with their opening times. Empty
+    /// without ordered links.
     pub connections: SortedMap<NodeId, Instant>,
-    /// The number of stops and power losses. A restart that was planned for an earlier one is stale.
+    /// The number of stops and power losses. A restart that was planned for an earlier one is
+    /// stale.
     pub stop_count: u32,
     /// The active fault that keeps the machine down, if any.
     pub stopped_by: Option<FaultId>,
@@ -106,12 +110,13 @@ pub(super) struct SimulatedMachine {
     /// The version of the last process, and that of the next one.
     pub version: &'static str,
     pub installed_version: &'static str,
-    /// Whether a disk operation that began before the quiet phase has failed. The process may get the error only in the quiet
-    /// phase. If it then stops itself, an operator restarts it.
+    /// Whether a disk operation that began before the quiet phase has failed. The process may get
+    /// the error only in the quiet phase. If it then stops itself, an operator restarts it.
     pub disk_has_failed: bool,
     /// The trace event of the last stop.
     pub last_stop_event: u64,
-    /// The cause and the file of each running background sync. Empty unless the effects name their files.
+    /// The cause and the file of each running background sync. Empty unless the effects name their
+    /// files.
     pub sync_causes: SortedMap<DiskTicket, (u64, Traced<DiskFile>)>,
     pub power_countdown: Option<PowerCountdown>,
     /// The number of consecutive power failures during recovery.
@@ -238,7 +243,8 @@ impl SimulatedMachine {
         self.paused_by.clear();
         self.sync_causes.clear();
         self.roles.clear();
-        // A node that stops during its first recovery has acknowledged nothing, so its next start is a first start again.
+        // A node that stops during its first recovery has acknowledged nothing, so its next start
+        // is a first start again.
         self.initialized &= !self.first_start || self.recovering.is_empty();
         self.recovering.clear();
         self.connections.clear();
@@ -279,7 +285,8 @@ impl SimulatedMachine {
         self.slowdowns.iter().map(|&(_, time)| time).max()
     }
 
-    /// The point at which a crash, a power failure or a pause interrupts the current handler's disk operations.
+    /// The point at which a crash, a power failure or a pause interrupts the current handler's disk
+    /// operations.
     pub const fn interruption(&self, at: Instant) -> Interruption {
         Interruption { at, completed_calls: self.disk_calls }
     }
@@ -291,7 +298,8 @@ impl SimulatedMachine {
         }
     }
 
-    /// Delays the pending effects by a pause of `span` that began at `from`. Timers stay, because the clock kept running.
+    /// Delays the pending effects by a pause of `span` that began at `from`. Timers stay, because
+    /// the clock kept running.
     fn postpone(&mut self, from: Instant, span: Duration) {
         for PendingEffect { at, effect, .. } in &mut self.pending {
             *at = *at + span;

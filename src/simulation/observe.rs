@@ -1,4 +1,5 @@
-//! Passes each fact to the trace, to the checkers that subscribe to it, and to the summary for reports.
+//! Passes each fact to the trace, to the checkers that subscribe to it, and to the summary for
+//! reports.
 
 use std::time::Duration;
 
@@ -59,7 +60,8 @@ pub(super) struct Observer {
     client_groups: Vec<usize>,
     invoked_at: Vec<Instant>,
     open_downtimes: SortedMap<NodeId, Downtime>,
-    /// The servers whose logs do not show that they step down. Each is taken to lead until another one does.
+    /// The servers whose logs do not show that they step down. Each is taken to lead until another
+    /// one does.
     silent_leaders: Vec<NodeId>,
     /// With real servers: the reader of notices, and the number of servers.
     notices: Option<(NoticeReader, usize)>,
@@ -262,7 +264,8 @@ impl Observer {
         }
     }
 
-    /// Whether this client's current operation is a final read. An unanswered update may still be retried during the audit.
+    /// Whether this client's current operation is a final read. An unanswered update may still be
+    /// retried during the audit.
     fn is_final_read(&self, client: usize, operation: &Operation) -> bool {
         let invoked_in_audit =
             |phase: &RunPhase| phase.name == "audit" && self.invoked_at[client] >= phase.from;
@@ -283,7 +286,8 @@ impl Observer {
         self.outcome.violations.iter().any(|(property, _)| *property == PANIC)
     }
 
-    /// Records a panic in node code. Only the first one counts, because it may have caused the others.
+    /// Records a panic in node code. Only the first one counts, because it may have caused the
+    /// others.
     pub fn record_panic(&mut self, at: Instant, panic: &NodePanic, dump: Option<Box<StateDump>>) {
         if self.has_panicked() {
             return;
@@ -384,7 +388,8 @@ impl Simulation {
         tap.take(self.now, &name, item);
     }
 
-    /// Records a fact. Returns the number of its trace event, which later facts name as their `cause`; 0 means no cause.
+    /// Records a fact. Returns the number of its trace event, which later facts name as their
+    /// `cause`; 0 means no cause.
     #[inline]
     pub(super) fn record(&mut self, cause: u64, node: Option<NodeId>, fact: Fact) -> u64 {
         self.observer.add(self.now, cause, (node, GroupId(0)), fact)

@@ -20,7 +20,8 @@ use crate::world::nemesis::swarm::Swarm;
 use crate::world::network::endpoints::ClientLocation;
 use crate::world::options::{ClockOptions, CpuOptions, DiskOptions, Limits, NetworkOptions};
 
-/// The maximum number of changes of the members, and of commands of administrators, that have begun and not yet ended.
+/// The maximum number of changes of the members, and of commands of administrators, that have begun
+/// and not yet ended.
 pub const ADMINISTRATORS_MAX: usize = 8;
 
 /// All parameters of a run, except the nodes' code and the checkers.
@@ -30,7 +31,8 @@ pub struct SimulationOptions {
     pub seed: u64,
     /// The nodes and regions.
     pub cluster: Cluster,
-    /// The real servers, if the nodes are such. Each client then has a machine of its own, and nodes are supervised.
+    /// The real servers, if the nodes are such. Each client then has a machine of its own, and
+    /// nodes are supervised.
     pub deployment: Option<Deployment>,
     /// The network.
     pub network: NetworkOptions,
@@ -46,7 +48,8 @@ pub struct SimulationOptions {
     pub workload: WorkloadOptions,
     /// Whether clients open sessions.
     pub sessions: SessionSupport,
-    /// Whether clients and random faults wait for the coverage point [`SETUP_DONE`](elara_base::system::SETUP_DONE).
+    /// Whether clients and random faults wait for the coverage point
+    /// [`SETUP_DONE`](elara_base::system::SETUP_DONE).
     pub has_setup: bool,
     /// Whether the nodes are real programs, whose events take far longer than others.
     pub runs_programs: bool,
@@ -62,13 +65,15 @@ pub struct SimulationOptions {
     pub tail: HealScope,
     /// How long the healed system runs before the audit.
     pub quiet: Duration,
-    /// The time limit of the audit. It is extended as long as each unfinished client completes final reads within it.
+    /// The time limit of the audit. It is extended as long as each unfinished client completes
+    /// final reads within it.
     pub audit_max: Duration,
     /// The budget of the run.
     pub limits: Limits,
     /// The number of events after which the run is stopped, even if its budget allows more.
     pub events_max: Option<u64>,
-    /// The checker whose first violation ends the run, without a verdict from the others; `None`: no early end.
+    /// The checker whose first violation ends the run, without a verdict from the others; `None`:
+    /// no early end.
     pub stop_at: Option<String>,
     /// Valid regular expressions. The outcome lists the lines of logs that match them.
     pub watched_lines: Vec<&'static str>,
@@ -126,14 +131,16 @@ pub enum RecordingLevel {
     History,
     /// Also every event, which is enough to explain a violation.
     Events,
-    /// Also the nodes' descriptions of their messages and timers. Writing them takes longer than the rest of the run.
+    /// Also the nodes' descriptions of their messages and timers. Writing them takes longer than
+    /// the rest of the run.
     Trace,
     /// Also the state and the timers of a node after each of its handlers.
     Snapshots,
 }
 
 impl SimulationOptions {
-    /// The number of administrators. A client has one operation at a time, so each of their faults may need its own.
+    /// The number of administrators. A client has one operation at a time, so each of their faults
+    /// may need its own.
     pub(super) fn administrators(&self) -> usize {
         let tasks = self.faults.iter().filter(|it| it.fault.needs_administrator());
         let has_check = self.deployment.as_ref().is_some_and(|it| it.check.is_some());

@@ -26,7 +26,8 @@ use crate::world::network::link_set::LinkSet;
 pub struct Outcome {
     /// The violations in the order in which they were found, each with its property.
     pub violations: Vec<(Property, Violation)>,
-    /// How many of them were found while the run was under way. The checkers found the others at its end.
+    /// How many of them were found while the run was under way. The checkers found the others at
+    /// its end.
     pub found_under_way: usize,
     /// Why the run was stopped before its end, if it was.
     pub cutoff: Option<Cutoff>,
@@ -90,7 +91,8 @@ pub struct Outcome {
     pub power_losses: Vec<NodePowerLoss>,
     /// The nodes that the quiet phase healed; `None`: all.
     pub core: Option<Vec<NodeId>>,
-    /// The number of final reads that did not end `ok`, by the nodes' reason. Each client that did not finish adds one.
+    /// The number of final reads that did not end `ok`, by the nodes' reason. Each client that did
+    /// not finish adds one.
     pub failed_final_reads: SortedMap<&'static str, u64>,
     /// How often each command of a fault has succeeded.
     pub command_successes: SortedMap<String, u64>,
@@ -118,7 +120,8 @@ pub struct Outcome {
     pub history: Vec<HistoryEvent>,
     /// The trace, if it was kept.
     pub trace: Vec<Event>,
-    /// The nodes' descriptions of some of these events, by event number: the content of a message, the name of a timer.
+    /// The nodes' descriptions of some of these events, by event number: the content of a message,
+    /// the name of a timer.
     pub texts: SortedMap<u64, String>,
     /// The memory of nodes, in order, if it was kept.
     pub snapshots: Vec<NodeSnapshot>,
@@ -293,7 +296,8 @@ pub struct FaultSpan {
     pub severed: Option<LinkSet>,
     /// When it began.
     pub from: Instant,
-    /// When it ended, at the latest with the run. A crash or a power failure ends when the last of its nodes is up again.
+    /// When it ended, at the latest with the run. A crash or a power failure ends when the last of
+    /// its nodes is up again.
     pub to: Instant,
 }
 
@@ -346,8 +350,8 @@ pub struct NodePowerLoss {
     pub loss: PowerLoss,
 }
 
-/// A scheduled fault that never took effect before the quiet phase. For example, there was no leader to target, its nodes were
-/// already down, or it matched no link.
+/// A scheduled fault that never took effect before the quiet phase. For example, there was no
+/// leader to target, its nodes were already down, or it matched no link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MissedFault {
     /// Its index in the schedule.

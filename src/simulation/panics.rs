@@ -1,7 +1,8 @@
 //! Turns a panic in node code into a verdict.
 //!
-//! Node code is more than the handlers: the event loop also calls the `Hash`, `Clone` and `Drop` of messages. All of these calls
-//! go through [`run_node_code`], which records the node and costs two stores. The whole event loop runs inside
+//! Node code is more than the handlers: the event loop also calls the `Hash`, `Clone` and `Drop` of
+//! messages. All of these calls go through [`run_node_code`], which records the node and costs two
+//! stores. The whole event loop runs inside
 //! [`catch_node_panic`]: one `catch_unwind` for each run, not for each message. A panic outside node code is a bug in elara or a
 //! checker, and is passed on.
 

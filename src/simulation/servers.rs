@@ -1,7 +1,9 @@
-//! The parts of a run that only real servers need: the machines of their clients, and their supervisor.
+//! The parts of a run that only real servers need: the machines of their clients, and their
+//! supervisor.
 //!
-//! The machine of a client has the client's endpoint, so its packets take the client's links. No fault strikes it. Its disk and
-//! its timers are no part of the system under test, so they are not in the trace.
+//! The machine of a client has the client's endpoint, so its packets take the client's links. No
+//! fault strikes it. Its disk and its timers are no part of the system under test, so they are not
+//! in the trace.
 
 use elara_base::node::effects::Effect;
 use elara_base::node::host::Input;
@@ -13,7 +15,8 @@ use crate::machine::SimulatedMachine;
 use crate::panics::run_node_code;
 use crate::{QueuedEvent, Simulation};
 
-/// The number of starts after which a server that keeps ending during the set-up ends the run. It may need its peers.
+/// The number of starts after which a server that keeps ending during the set-up ends the run. It
+/// may need its peers.
 const SETUP_STARTS_MAX: u32 = 5;
 
 impl Simulation {
@@ -68,7 +71,8 @@ impl Simulation {
             Effect::Stop(Stop::Exit(reason)) => self.give_up(reason.to_owned()),
             Effect::Send(_) | Effect::Claim(..) | Effect::Stop(_) | Effect::Intervened(..) => {
                 unreachable!(
-                    "the caller sends messages, and the machine of a client makes no claims and is never asked to stop"
+                    "the caller sends messages, and the machine of a client makes no claims and is \
+                     never asked to stop"
                 )
             }
         }

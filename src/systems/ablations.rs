@@ -1,11 +1,13 @@
-//! The ablations of the components that several systems share: the log on disk, Raft, and the key-value service.
+//! The ablations of the components that several systems share: the log on disk, Raft, and the
+//! key-value service.
 //!
-//! An ablation switches off one pattern: it replaces a part of the system by the design of a reasonable engineer who does not
-//! know the pattern. Such a design works until a fault occurs; each ablation names the properties that it then breaks. The system
-//! never tests which ablation is active: an ablation overwrites fields of its `Parts`.
+//! An ablation switches off one pattern: it replaces a part of the system by the design of a
+//! reasonable engineer who does not know the pattern. Such a design works until a fault occurs;
+//! each ablation names the properties that it then breaks. The system never tests which ablation is
+//! active: an ablation overwrites fields of its `Parts`.
 //!
-//! Each system has a table of ablations in its own `ablations.rs`, with a row for every pattern that it lists. A row that is
-//! written with [`in_part`] takes an ablation from here.
+//! Each system has a table of ablations in its own `ablations.rs`, with a row for every pattern
+//! that it lists. A row that is written with [`in_part`] takes an ablation from here.
 
 use std::borrow::Cow;
 
@@ -22,7 +24,8 @@ use crate::components::replicated::{Acknowledge, ReadPath, ReadServers};
 use crate::components::storage::{DiscardRule, LogRules, WritePolicy};
 use crate::options::ServiceParts;
 
-/// The row of a system's table that applies an ablation of this module to one of the system's parts.
+/// The row of a system's table that applies an ablation of this module to one of the system's
+/// parts.
 macro_rules! in_part {
     ($($field:ident).+: $shared:ident) => {
         (crate::ablations::$shared.0, |parts| (crate::ablations::$shared.1)(&mut parts.$($field).+))
@@ -33,9 +36,10 @@ pub(crate) use in_part;
 pub const WRITE_AHEAD_LOG: Replacement<LogRules> = (
     Ablation {
         name: "write-ahead-log",
-        about: "The node acknowledges a change before its log is synced; the operating system writes the pages back \
-            every half second or so. If one node loses power, the others still have its changes. If all lose power, \
-            every change since the last write-back is lost.",
+        about: "The node acknowledges a change before its log is synced; the operating system \
+            writes the pages back every half second or so. If one node loses power, the others \
+            still have its changes. If all lose power, every change since the last write-back is \
+            lost.",
         violates: &["durability", "recovery-equivalence"],
     },
     |log| log.writes = WritePolicy::WriteBack,
@@ -44,8 +48,8 @@ pub const WRITE_AHEAD_LOG: Replacement<LogRules> = (
 pub const SEGMENTED_LOG: Replacement<LogRules> = (
     Ablation {
         name: "segmented-log",
-        about: "The log is one file that only grows, because nobody can delete the front of a file without rewriting the \
-            rest. One day the disk is full.",
+        about: "The log is one file that only grows, because nobody can delete the front of a file \
+            without rewriting the rest. One day the disk is full.",
         violates: &["progress"],
     },
     |log| log.segment_bytes = |_| u64::MAX,
@@ -54,8 +58,9 @@ pub const SEGMENTED_LOG: Replacement<LogRules> = (
 pub const LOW_WATER_MARK: Replacement<LogRules> = (
     Ablation {
         name: "low-water-mark",
-        about: "A node deletes the oldest files of its log without checking that a snapshot covers them. While the \
-            node runs, it has everything in memory. After a power failure, a part of its state is missing.",
+        about: "A node deletes the oldest files of its log without checking that a snapshot covers \
+            them. While the node runs, it has everything in memory. After a power failure, a part \
+            of its state is missing.",
         violates: &["progress", "durability"],
     },
     |log| log.discards = DiscardRule::Rotation,
@@ -64,17 +69,17 @@ pub const LOW_WATER_MARK: Replacement<LogRules> = (
 /// It replaces no part: [`SYSTEMS`](crate::SYSTEMS) builds nodes of another type.
 pub const LEADER_AND_FOLLOWERS: Ablation = Ablation {
     name: "leader-and-followers",
-    about: "Every node executes the updates that it receives, and then sends them to the others. Two concurrent \
-            updates reach two nodes in different orders, and the nodes differ from then on. This happens without any \
-            fault.",
+    about: "Every node executes the updates that it receives, and then sends them to the others. \
+        Two concurrent updates reach two nodes in different orders, and the nodes differ from then \
+        on. This happens without any fault.",
     violates: &["state-machine-safety", "linearizability"],
 };
 
 pub const HEARTBEAT: Replacement<Rules> = (
     Ablation {
         name: "heartbeat",
-        about: "No node notices that the leader has failed. Only the first election takes place. If its winner \
-            fails, the other nodes wait for it for ever.",
+        about: "No node notices that the leader has failed. Only the first election takes place. \
+            If its winner fails, the other nodes wait for it for ever.",
         violates: &["progress"],
     },
     |raft| raft.on_leader_timeout = elect_only_the_first_leader,
@@ -83,8 +88,8 @@ pub const HEARTBEAT: Replacement<Rules> = (
 pub const MAJORITY_QUORUM: Replacement<Rules> = (
     Ablation {
         name: "majority-quorum",
-        about: "A node needs a majority only of the members that it can reach, and not of all members. Both sides of a \
-            partition elect a leader and commit.",
+        about: "A node needs a majority only of the members that it can reach, and not of all \
+            members. Both sides of a partition elect a leader and commit.",
         violates: &["state-machine-safety", "durability", "linearizability"],
     },
     |raft| {
@@ -96,9 +101,10 @@ pub const MAJORITY_QUORUM: Replacement<Rules> = (
 pub const GENERATION_CLOCK: Replacement<Rules> = (
     Ablation {
         name: "generation-clock",
-        about: "Replication messages carry no generation, so followers accept entries from a deposed leader. A \
-            leader that was paused or cut off continues where it stopped, and overwrites entries that its successor \
-            has committed. A leader also keeps its role when it loses its majority.",
+        about: "Replication messages carry no generation, so followers accept entries from a \
+            deposed leader. A leader that was paused or cut off continues where it stopped, and \
+            overwrites entries that its successor has committed. A leader also keeps its role when \
+            it loses its majority.",
         violates: &["state-machine-safety", "leader-completeness", "durability"],
     },
     |raft| {
@@ -111,8 +117,9 @@ pub const GENERATION_CLOCK: Replacement<Rules> = (
 pub const HIGH_WATER_MARK: Replacement<Rules> = (
     Ablation {
         name: "high-water-mark",
-        about: "Followers apply an entry as soon as they receive it, before a majority has it. If the next leader \
-            does not have the entry, they have applied a command that is never committed.",
+        about: "Followers apply an entry as soon as they receive it, before a majority has it. If \
+            the next leader does not have the entry, they have applied a command that is never \
+            committed.",
         violates: &["state-machine-safety", "session-guarantees", "linearizability"],
     },
     |raft| raft.follower_commit = |_leader_commit, last_new_entry| last_new_entry,
@@ -121,9 +128,9 @@ pub const HIGH_WATER_MARK: Replacement<Rules> = (
 pub const REPLICATED_LOG: Replacement<Rules> = (
     Ablation {
         name: "replicated-log",
-        about: "Commands have no index, so a follower executes them in the order in which messages arrive. When the \
-            network reorders two messages, or loses one, two nodes execute different commands, and never agree \
-            again.",
+        about: "Commands have no index, so a follower executes them in the order in which messages \
+            arrive. When the network reorders two messages, or loses one, two nodes execute \
+            different commands, and never agree again.",
         violates: &["state-machine-safety", "log-matching"],
     },
     |raft| raft.append_position = |_, _, last| Ok(last),
@@ -133,10 +140,10 @@ pub const REPLICATED_LOG: Replacement<Rules> = (
 pub const REQUEST_WAITING_LIST: Replacement<ServiceParts> = (
     Ablation {
         name: "request-waiting-list",
-        about: "The leader acknowledges a write as soon as it is in its own log, and waits for no follower. (Only \
-            updates whose result is known beforehand are acknowledged early. Reads wait until the whole log is \
-            applied, so that a client sees its own writes.) If the leader is cut off or loses power, acknowledged \
-            writes are lost.",
+        about: "The leader acknowledges a write as soon as it is in its own log, and waits for no \
+            follower. (Only updates whose result is known beforehand are acknowledged early. Reads \
+            wait until the whole log is applied, so that a client sees its own writes.) If the \
+            leader is cut off or loses power, acknowledged writes are lost.",
         violates: &["durability", "linearizability"],
     },
     |service| service.rules.acknowledge = acknowledge_blind_updates_early,
@@ -145,8 +152,8 @@ pub const REQUEST_WAITING_LIST: Replacement<ServiceParts> = (
 pub const IDEMPOTENT_RECEIVER: Replacement<ServiceParts> = (
     Ablation {
         name: "idempotent-receiver",
-        about: "A request that arrives twice is executed twice. This happens whenever a response is lost, because \
-            the client then sends its request again.",
+        about: "A request that arrives twice is executed twice. This happens whenever a response \
+            is lost, because the client then sends its request again.",
         violates: &["at-most-once", "linearizability"],
     },
     |service| {
@@ -162,8 +169,9 @@ pub const IDEMPOTENT_RECEIVER: Replacement<ServiceParts> = (
 pub const FOLLOWER_READS: Replacement<ServiceParts> = (
     Ablation {
         name: "follower-reads",
-        about: "Only the leader serves reads, and followers send readers on to it. The results are correct, but the leader \
-            has all the load, and a distant reader waits for a round trip although a follower next to it has the data.",
+        about: "Only the leader serves reads, and followers send readers on to it. The results are \
+            correct, but the leader has all the load, and a distant reader waits for a round trip \
+            although a follower next to it has the data.",
         violates: &["service-level"],
     },
     |service| service.rules.read_servers = ReadServers::LeaderOnly,
@@ -172,8 +180,8 @@ pub const FOLLOWER_READS: Replacement<ServiceParts> = (
 pub const REQUEST_BATCH: Replacement<ServiceParts> = (
     Ablation {
         name: "request-batch",
-        about: "Each request has its own message and its own sync. The results are correct, but the followers' disks \
-            do one sync after the other, and the clients wait in a queue.",
+        about: "Each request has its own message and its own sync. The results are correct, but \
+            the followers' disks do one sync after the other, and the clients wait in a queue.",
         violates: &["service-level"],
     },
     |service| service.batch_max = |_| 1,
@@ -182,9 +190,9 @@ pub const REQUEST_BATCH: Replacement<ServiceParts> = (
 pub const REQUEST_PIPELINE: Replacement<ServiceParts> = (
     Ablation {
         name: "request-pipeline",
-        about: "The leader sends a follower the next message only after the response to the previous one. The \
-            results are correct, but only one batch commits per round trip. If the followers are far away, the \
-            clients wait in a queue.",
+        about: "The leader sends a follower the next message only after the response to the \
+            previous one. The results are correct, but only one batch commits per round trip. If \
+            the followers are far away, the clients wait in a queue.",
         violates: &["service-level"],
     },
     |service| service.window = |_| 1,
@@ -193,9 +201,10 @@ pub const REQUEST_PIPELINE: Replacement<ServiceParts> = (
 pub const READ_INDEX: Replacement<ServiceParts> = (
     Ablation {
         name: "read-index",
-        about: "A follower answers linearizable reads from the state that it has applied, without asking the leader. \
-            If the follower lags behind or is cut off, its clients read stale data. For reads with bounded staleness or \
-            session guarantees, it still checks that it is recent enough.",
+        about: "A follower answers linearizable reads from the state that it has applied, without \
+            asking the leader. If the follower lags behind or is cut off, its clients read stale \
+            data. For reads with bounded staleness or session guarantees, it still checks that it \
+            is recent enough.",
         violates: &["linearizability", "session-guarantees"],
     },
     |service| service.rules.follower_read = ReadPath::LocalState,

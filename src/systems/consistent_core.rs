@@ -10,11 +10,12 @@
 //!                     store           the objects; refuses old tokens         components/fenced_store
 //! ```
 //!
-//! The owner of a partition keeps its objects in memory. It answers reads from there, and computes updates; the store only writes
-//! the results. If a partition had two owners at the same time, they would return stale values and overwrite each other's
-//! updates. Four patterns prevent this: the [core](elara_patterns::consistent_core) assigns the partitions,
-//! [leases](elara_patterns::lease) expire, every data node [watches](elara_patterns::state_watch) the owners, and the store
-//! refuses old [fencing tokens](elara_patterns::fencing_token).
+//! The owner of a partition keeps its objects in memory. It answers reads from there, and computes
+//! updates; the store only writes the results. If a partition had two owners at the same time, they
+//! would return stale values and overwrite each other's updates. Four patterns prevent this: the
+//! [core](elara_patterns::consistent_core) assigns the partitions, [leases](elara_patterns::lease)
+//! expire, every data node [watches](elara_patterns::state_watch) the owners, and the store refuses
+//! old [fencing tokens](elara_patterns::fencing_token).
 
 pub mod ablations;
 pub mod core_member;
@@ -84,7 +85,8 @@ pub enum Assigner {
 pub enum OnTable {
     /// Ignores it: the table is a late response, older than the changes that the node has seen.
     Ignore,
-    /// Applies it: the node opens the partitions that it has gained, and closes those that it has lost.
+    /// Applies it: the node opens the partitions that it has gained, and closes those that it has
+    /// lost.
     Apply,
 }
 
@@ -165,7 +167,8 @@ pub enum Subscription {
 pub struct CoreUpdate {
     /// The receiver. A later incarnation of its node must ignore this.
     pub member: Member,
-    /// The time of the report that last renewed the member's lease, on the member's own clock; `None` if it has no lease.
+    /// The time of the report that last renewed the member's lease, on the member's own clock;
+    /// `None` if it has no lease.
     pub renewed: Option<LocalTime>,
     /// Whether the member should give a partition back.
     pub has_too_many: bool,
@@ -277,7 +280,8 @@ impl ConsistentCoreNode {
         Self { settings, core: None, data: None, store: None, read_attempts }
     }
 
-    /// Opens the store. Until that succeeds, this node ignores store requests, and the owners retry them.
+    /// Opens the store. Until that succeeds, this node ignores store requests, and the owners retry
+    /// them.
     fn open_store(&mut self, ctx: &mut Ctx<'_>) -> DiskResult {
         let opened = FencedStore::open(self.settings.parts.accepts_token, ctx.machine());
         self.store = self.read_attempts.result(opened)?;
@@ -349,7 +353,8 @@ impl Node for ConsistentCoreNode {
         stop_on_failure(result, ctx.machine());
     }
 
-    /// Data nodes serve clients. A node that only belongs to the core redirects them to the owner of the key.
+    /// Data nodes serve clients. A node that only belongs to the core redirects them to the owner
+    /// of the key.
     fn on_request(&mut self, request: Request, ctx: &mut Ctx<'_>) {
         match (&mut self.data, &self.core) {
             (Some(data), _) => data.on_request(request, ctx),

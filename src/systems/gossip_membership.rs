@@ -1,7 +1,7 @@
 //! gossip-membership: tracks which nodes are alive and which one leads, without a central server.
 //!
-//! The component [`membership`](crate::components::membership) implements the protocol, and any other node can embed it. The node
-//! here consists of only that component.
+//! The component [`membership`](crate::components::membership) implements the protocol, and any
+//! other node can embed it. The node here consists of only that component.
 
 pub mod ablations;
 pub mod description;

@@ -1,7 +1,7 @@
 //! The shipped systems, built from patterns.
 //!
-//! A system sees only its [`Context`](elara_base::node::context::Context), not the simulated world behind it. The rest of elara
-//! sees only its [`Description`](elara_base::system::Description).
+//! A system sees only its [`Context`](elara_base::node::context::Context), not the simulated world
+//! behind it. The rest of elara sees only its [`Description`](elara_base::system::Description).
 //!
 //! **This crate is internal to elara.** Any release may change it; depend on `elara` instead.
 
@@ -25,7 +25,8 @@ use elara_base::system::SystemConfig;
 
 use crate::components::every_node_orders::leaderless;
 
-/// The systems, in the order of `elara list`. To add a system, add a folder and a row in this table.
+/// The systems, in the order of `elara list`. To add a system, add a folder and a row in this
+/// table.
 pub static SYSTEMS: &[ShippedSystem] = &[
     ShippedSystem {
         description: &raft_kv::description::DESCRIPTION,
@@ -79,7 +80,8 @@ pub static SYSTEMS: &[ShippedSystem] = &[
     },
 ];
 
-/// Without a leader, nothing is left of a protocol that has one, so that ablation has nodes of another type.
+/// Without a leader, nothing is left of a protocol that has one, so that ablation has nodes of
+/// another type.
 fn led_or<N: Node, L: Node>(
     node: fn(NodeId, &SystemConfig) -> N,
     leaderless_node: fn(NodeId, &SystemConfig) -> L,

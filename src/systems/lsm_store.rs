@@ -1,8 +1,9 @@
 //! lsm-store: a key-value store on one node, with its objects in an LSM tree.
 //!
-//! The first node serves the clients; the other nodes redirect them to it. A change is applied at once and visible to reads, but
-//! no response is sent before all changes that it depends on are durable. So all requests that arrive during a sync share the
-//! next one, and a power failure never undoes an acknowledged change.
+//! The first node serves the clients; the other nodes redirect them to it. A change is applied at
+//! once and visible to reads, but no response is sent before all changes that it depends on are
+//! durable. So all requests that arrive during a sync share the next one, and a power failure never
+//! undoes an acknowledged change.
 //!
 //! Flushes and merges (compactions) are done in steps, and requests are served between them.
 
@@ -29,7 +30,8 @@ use crate::components::storage::{
     READ_RETRY_INTERVAL, ReadAttempts, StorageStart, WRITE_BACK_EVERY, WritePolicy, stop_on_failure,
 };
 
-/// The maximum number of sorted runs (files) that a lookup reads: one with the key, and false positives of the bloom filters.
+/// The maximum number of sorted runs (files) that a lookup reads: one with the key, and false
+/// positives of the bloom filters.
 const RUNS_READ_MAX: u64 = 4;
 const SERVER: NodeId = NodeId(0);
 const UNREADABLE: Reply = Reply::Refused("the disk cannot be read");
@@ -59,7 +61,8 @@ pub enum Timer {
     Step,
     /// Retries to read the disk at the start.
     RetryRead,
-    /// Writes cached pages to disk, as the operating system does. Used only if the log does not sync.
+    /// Writes cached pages to disk, as the operating system does. Used only if the log does not
+    /// sync.
     WriteBack,
 }
 
@@ -132,8 +135,8 @@ impl LsmStoreNode {
         }
     }
 
-    /// Calls a handler of the server, if the disk has been read. After a disk error the node stops, because a failed disk is not
-    /// trusted again. The next start recovers the durable state.
+    /// Calls a handler of the server, if the disk has been read. After a disk error the node stops,
+    /// because a failed disk is not trusted again. The next start recovers the durable state.
     fn with_server(
         &mut self,
         ctx: &mut Ctx<'_>,
@@ -214,7 +217,8 @@ impl Server {
         Ok(())
     }
 
-    /// Claims the state as of the last flush, and returns its digest. That state depends only on the sorted runs.
+    /// Claims the state as of the last flush, and returns its digest. That state depends only on
+    /// the sorted runs.
     fn claim_snapshot(&mut self, ctx: &mut Ctx<'_>) -> Result<u64, DiskError> {
         let index = self.store.tree().flushed();
         let pairs = self.store.tree().scan(&mut ctx.disk(), (b"", None), index)?;

@@ -93,8 +93,8 @@ pub fn engine(config: &SystemConfig) -> EngineOptions {
     }
 }
 
-/// An upper bound of the time without a leader. An isolated node waits up to four election timeouts before its next election. At
-/// worst, only the third election after that succeeds.
+/// An upper bound of the time without a leader. An isolated node waits up to four election timeouts
+/// before its next election. At worst, only the third election after that succeeds.
 pub(crate) fn election_time(config: &SystemConfig) -> Duration {
     7 * config.duration_range("election-timeout").1
 }
@@ -135,7 +135,8 @@ pub const COMMON: [OptionSchema; 13] = [
 pub(crate) const ELECTION_TIMEOUT: OptionSchema = OptionSchema {
     name: "election-timeout",
     kind: OptionKind::DurationRange(millis(300), millis(600)),
-    about: "how long a follower waits for its leader before it starts an election; random within this range",
+    about: "how long a follower waits for its leader before it starts an election; random within \
+        this range",
     exceeds: &[
         LowerBound::Option("heartbeat", "followers start elections although their leader is alive"),
         LowerBound::RoundTrips(1, "a candidate gets its votes after the next election has begun"),
@@ -153,7 +154,8 @@ pub(crate) const HEARTBEAT: OptionSchema = OptionSchema {
 const BATCH_LINGER: OptionSchema = OptionSchema {
     name: "batch-linger",
     kind: OptionKind::Duration(millis(1)),
-    about: "how long a request waits for others to share its sync, while an earlier sync is in progress",
+    about: "how long a request waits for others to share its sync, while an earlier sync is in \
+        progress",
     exceeds: &[],
 };
 pub(crate) const BATCH_MAX: OptionSchema = OptionSchema {
@@ -204,7 +206,8 @@ const STALENESS_BOUND: OptionSchema = OptionSchema {
 const SESSION_EXPIRY: OptionSchema = OptionSchema {
     name: "session-expiry",
     kind: OptionKind::Duration(Duration::from_secs(600)),
-    about: "how long a session is kept without a request; must be longer than any message can be delayed",
+    about: "how long a session is kept without a request; must be longer than any message can be \
+        delayed",
     exceeds: &[LowerBound::RoundTrips(1, "a session ends before its first answer arrives")],
 };
 pub(crate) const FIRST_LEADER: OptionSchema = OptionSchema {

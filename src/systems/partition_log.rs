@@ -1,5 +1,5 @@
-//! partition-log: one partition of a log, as in Kafka. Producers send events to its leader, and consumers poll them from any
-//! node.
+//! partition-log: one partition of a log, as in Kafka. Producers send events to its leader, and
+//! consumers poll them from any node.
 //!
 //! ```text
 //!  producer --send--> leader ==single-socket channel==> followers <--poll-- consumers
@@ -10,25 +10,29 @@
 //!
 //! # The path of an event
 //!
-//! The leader appends an event to its log and sends it to all followers. They append it without a consistency check, because the
-//! channel preserves the order. When all *in-sync replicas* have the event on disk, the high-water mark passes it. Then the
-//! producer gets its offset, and consumers may see it.
+//! The leader appends an event to its log and sends it to all followers. They append it without a
+//! consistency check, because the channel preserves the order. When all *in-sync replicas* have the
+//! event on disk, the high-water mark passes it. Then the producer gets its offset, and consumers
+//! may see it.
 //!
-//! A producer that gets no answer sends its event again, with the same session and sequence number. The log contains both with
-//! each event, so every leader recognises the retry, and answers with the offset of the first copy (`producers`).
+//! A producer that gets no answer sends its event again, with the same session and sequence number.
+//! The log contains both with each event, so every leader recognises the retry, and answers with
+//! the offset of the first copy (`producers`).
 //!
 //! # The election of a leader
 //!
-//! An [`Assignment`] names the leader and the in-sync replicas. The nodes agree on each assignment by Raft, which runs on every
-//! node. The in-sync replicas are always a majority. A follower that hears nothing from its leader proposes itself as the next
-//! leader, but only if it is in sync: then it has every acknowledged event. Each follower truncates its log where it diverges
-//! from the new leader's.
+//! An [`Assignment`] names the leader and the in-sync replicas. The nodes agree on each assignment
+//! by Raft, which runs on every node. The in-sync replicas are always a majority. A follower that
+//! hears nothing from its leader proposes itself as the next leader, but only if it is in sync:
+//! then it has every acknowledged event. Each follower truncates its log where it diverges from the
+//! new leader's.
 //!
-//! A leader proposes a new in-sync set when a replica falls behind or catches up. Each assignment starts a new generation (leader
-//! epoch in Kafka), with new connections.
+//! A leader proposes a new in-sync set when a replica falls behind or catches up. Each assignment
+//! starts a new generation (leader epoch in Kafka), with new connections.
 //!
-//! Sources: Kreps, Narkhede and Rao, *Kafka: a Distributed Messaging System for Log Processing* (2011); KIP-98, KIP-101, KIP-500;
-//! Lin et al., *Replication in Log-Based Distributed Storage Systems* (2008), for the assignments.
+//! Sources: Kreps, Narkhede and Rao, *Kafka: a Distributed Messaging System for Log Processing*
+//! (2011); KIP-98, KIP-101, KIP-500; Lin et al., *Replication in Log-Based Distributed Storage
+//! Systems* (2008), for the assignments.
 
 pub mod ablations;
 mod broker;
@@ -100,8 +104,8 @@ impl Command for ProducedEvent {
 /// The content of a frame from a leader to a follower.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Batch {
-    /// The last entry of each generation in the leader's log (Kafka's leader epoch cache); only in the first frame of a
-    /// connection.
+    /// The last entry of each generation in the leader's log (Kafka's leader epoch cache); only in
+    /// the first frame of a connection.
     pub generation_ends: Vec<Position>,
     /// The next entries of the leader's log; none in a heartbeat.
     pub entries: Vec<LogEntry<Payload<ProducedEvent>>>,
@@ -156,11 +160,13 @@ impl Message for PartitionMessage {
 pub enum Timer {
     /// A timer of the Raft group for the metadata.
     Metadata(GroupTimer),
-    /// The heartbeat interval. A leader sends heartbeats, and a follower checks when it received the last one.
+    /// The heartbeat interval. A leader sends heartbeats, and a follower checks when it received
+    /// the last one.
     Heartbeat,
     /// Retries to read the disk at the start.
     RetryRead,
-    /// Writes cached pages to disk, as the operating system does. Used only if the log does not sync.
+    /// Writes cached pages to disk, as the operating system does. Used only if the log does not
+    /// sync.
     WriteBack,
 }
 
@@ -190,7 +196,8 @@ pub struct Settings {
 /// The frames that a follower accepts when one arrives, given the last position of its log.
 pub type ReceiveRule = fn(&mut ChannelReceiver<Batch>, Frame<Batch>, Position) -> Vec<Frame<Batch>>;
 
-/// The reaction of a follower to a connection from another node than its leader, with an older epoch.
+/// The reaction of a follower to a connection from another node than its leader, with an older
+/// epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OnOlderEpoch {
     /// It ignores the connection, because the sender is deposed.
@@ -199,7 +206,8 @@ pub enum OnOlderEpoch {
     Follow,
 }
 
-/// The rules that ablations, and tests of the checkers, replace with wrong ones; the defaults are sound.
+/// The rules that ablations, and tests of the checkers, replace with wrong ones; the defaults are
+/// sound.
 #[derive(Clone, Copy)]
 pub struct Parts {
     /// The rules of Raft for the metadata.
@@ -220,16 +228,19 @@ pub struct Parts {
     pub receive: ReceiveRule,
     /// Whether a leader closes a connection.
     pub is_broken: fn(&ChannelSender, LocalTime, Duration) -> bool,
-    /// The entry after which a leader continues to send, given the last entry of the follower and that of its own log.
+    /// The entry after which a leader continues to send, given the last entry of the follower and
+    /// that of its own log.
     pub resume_after: fn(LogIndex, LogIndex) -> LogIndex,
-    /// The last entry that a follower keeps for a new leader, given the last common entry and the follower's high-water mark.
+    /// The last entry that a follower keeps for a new leader, given the last common entry and the
+    /// follower's high-water mark.
     pub truncate_after: fn(LogIndex, LogIndex) -> LogIndex,
-    /// The entry up to which a follower accepts a new leader's high-water mark, given the last common entry and the last entry of
-    /// its own log.
+    /// The entry up to which a follower accepts a new leader's high-water mark, given the last
+    /// common entry and the last entry of its own log.
     pub verified_through: fn(LogIndex, LogIndex) -> LogIndex,
     /// The last entry that consumers see, given the high-water mark and the last entry of the log.
     pub visible_through: fn(LogIndex, LogIndex) -> LogIndex,
-    /// Adds the proposed in-sync replicas to the nodes that must have an event before it is committed.
+    /// Adds the proposed in-sync replicas to the nodes that must have an event before it is
+    /// committed.
     pub add_required: fn(&mut SortedSet<NodeId>, &Voters),
 }
 

@@ -1,7 +1,7 @@
 //! paxos-kv: the key-value store of [`raft_kv`](crate::raft_kv), on Paxos.
 //!
-//! State machine, sessions, clients and reads are the same components; only the engine differs. This folder contains the
-//! description of the system, and its ablations.
+//! State machine, sessions, clients and reads are the same components; only the engine differs.
+//! This folder contains the description of the system, and its ablations.
 
 pub mod ablations;
 pub mod description;

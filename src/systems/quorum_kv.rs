@@ -1,7 +1,7 @@
 //! quorum-kv: a key-value store without a leader, like Dynamo and Riak.
 //!
-//! Every node has every key, and a client may ask any of them. That node coordinates the request in two rounds, each of which
-//! ends when a majority has answered:
+//! Every node has every key, and a client may ask any of them. That node coordinates the request in
+//! two rounds, each of which ends when a majority has answered:
 //!
 //! ```text
 //!   client -- request --> coordinator -- read --> all replicas:  merge what a majority has
@@ -9,15 +9,18 @@
 //!          <-- answer --
 //! ```
 //!
-//! Any two majorities share a node, so each request sees the writes of earlier ones. There are two kinds of objects, because
-//! there are two ways to handle concurrent writes. In a *register*, the last write wins: a [Lamport
-//! clock](elara_patterns::lamport_clock) says which one that is. In a *cart*, no write may be lost: [version
-//! vectors](elara_patterns::version_vector) detect concurrent versions, and the next client merges them.
+//! Any two majorities share a node, so each request sees the writes of earlier ones. There are two
+//! kinds of objects, because there are two ways to handle concurrent writes. In a *register*, the
+//! last write wins: a [Lamport clock](elara_patterns::lamport_clock) says which one that is. In a
+//! *cart*, no write may be lost: [version vectors](elara_patterns::version_vector) detect
+//! concurrent versions, and the next client merges them.
 //!
-//! A deleted register becomes a *tombstone*, which is merged like a value. It stays for ever: a node cannot know that no replica
-//! and no message in flight still has an older value ([`tombstone_retention`](elara_patterns::tombstone_retention)).
+//! A deleted register becomes a *tombstone*, which is merged like a value. It stays for ever: a
+//! node cannot know that no replica and no message in flight still has an older value
+//! ([`tombstone_retention`](elara_patterns::tombstone_retention)).
 //!
-//! `coordinator` runs the two rounds, `replica` stores the objects of one node, and `object` merges them.
+//! `coordinator` runs the two rounds, `replica` stores the objects of one node, and `object` merges
+//! them.
 
 pub mod ablations;
 mod coordinator;
@@ -51,7 +54,8 @@ use crate::quorum_kv::replica::{Replica, TombstoneRule};
 pub struct Settings {
     /// How long a request may wait for a majority.
     pub request_deadline: Duration,
-    /// The interval of anti-entropy, in which a node compares its objects with those of another one.
+    /// The interval of anti-entropy, in which a node compares its objects with those of another
+    /// one.
     pub anti_entropy_interval: Duration,
 }
 
@@ -85,7 +89,8 @@ impl Default for Parts {
 /// A message between two nodes.
 #[derive(Clone, Debug, Hash)]
 pub enum QuorumMessage {
-    /// Requests an object. The number is the coordinator's id for the request; the response repeats it.
+    /// Requests an object. The number is the coordinator's id for the request; the response repeats
+    /// it.
     Read(u64, Key),
     /// The object, if the replica has one.
     Found(u64, Option<Object>),
@@ -93,7 +98,8 @@ pub enum QuorumMessage {
     Write(u64, Key, Object),
     /// The write is durable on the replica.
     Written(u64),
-    /// Anti-entropy: the digests of all objects of the sender. The receiver returns its objects that differ.
+    /// Anti-entropy: the digests of all objects of the sender. The receiver returns its objects
+    /// that differ.
     Compare(Vec<(Key, u64)>),
     /// An object that differs from the receiver's.
     Differs(Key, Object),
@@ -170,7 +176,8 @@ impl QuorumKv {
         }
     }
 
-    /// Sends all digests to the next peer in turn, so that this replica catches up on writes that it missed.
+    /// Sends all digests to the next peer in turn, so that this replica catches up on writes that
+    /// it missed.
     fn run_anti_entropy(&mut self, ctx: &mut Ctx<'_>) {
         ctx.set_timer(Timer::AntiEntropy, self.settings.anti_entropy_interval);
         let last = self.last_anti_entropy_peer;

@@ -1,13 +1,16 @@
-//! raft-kv: a replicated key-value store with counters, compare-and-set, lists and sessions, on Raft.
+//! raft-kv: a replicated key-value store with counters, compare-and-set, lists and sessions, on
+//! Raft.
 //!
-//! It combines components: [`Raft`] replicates a log of commands, [`Replicated`] serves clients, [`Sessions`] execute each
-//! request once, and [`KeyValue`] is the state machine. This folder contains the description of the system, and its ablations.
+//! It combines components: [`Raft`] replicates a log of commands, [`Replicated`] serves clients,
+//! [`Sessions`] execute each request once, and [`KeyValue`] is the state machine. This folder
+//! contains the description of the system, and its ablations.
 //!
 //! # A node without a majority
 //!
-//! Such a node refuses updates at once, and reports no leader. It does not increase its generation, append to its log or write to
-//! its disk. It only sends pre-votes, less and less often. So when the link heals, it does not disturb the current leader, and
-//! follows it after the first heartbeat.
+//! Such a node refuses updates at once, and reports no leader. It does not increase its generation,
+//! append to its log or write to its disk. It only sends pre-votes, less and less often. So when
+//! the link heals, it does not disturb the current leader, and follows it after the first
+//! heartbeat.
 
 pub mod ablations;
 pub mod description;

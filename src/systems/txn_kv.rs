@@ -1,15 +1,17 @@
 //! txn-kv: transactions over partitions, as in Spanner and CockroachDB.
 //!
-//! Keys are in partitions, and each partition belongs to a *group*: a Raft group with a replica on every node. So a single
-//! failure makes no partition unavailable. Any node coordinates the transactions that clients send to it. It runs two-phase
-//! commit with the leaders of the groups that own the keys, and logs the decision in the first of these groups. If the
-//! coordinator fails, the leaders notice its abandoned transactions, look up the decision, and finish them.
+//! Keys are in partitions, and each partition belongs to a *group*: a Raft group with a replica on
+//! every node. So a single failure makes no partition unavailable. Any node coordinates the
+//! transactions that clients send to it. It runs two-phase commit with the leaders of the groups
+//! that own the keys, and logs the decision in the first of these groups. If the coordinator fails,
+//! the leaders notice its abandoned transactions, look up the decision, and finish them.
 //!
-//! Partitions can move between groups: see [`ownership`]. A coordinator routes a key by its local replicas of the groups, which
-//! may be stale. So each request carries the epoch of the range, and a group refuses the request unless it owns the range in that
-//! epoch.
+//! Partitions can move between groups: see [`ownership`]. A coordinator routes a key by its local
+//! replicas of the groups, which may be stale. So each request carries the epoch of the range, and
+//! a group refuses the request unless it owns the range in that epoch.
 //!
-//! A transaction that needs a locked key is refused, and its client retries. Nothing waits for a lock, so there is no deadlock.
+//! A transaction that needs a locked key is refused, and its client retries. Nothing waits for a
+//! lock, so there is no deadlock.
 
 pub mod ablations;
 pub mod command;
@@ -105,7 +107,8 @@ pub struct Parts {
     pub read_at: fn(HybridTime) -> HybridTime,
     /// The partition of a key with this hash.
     pub partition: fn(&FixedPartitions<GroupId>, u64) -> u64,
-    /// Whether a group serves a key, given its range with this key (if any) and the epoch in the coordinator's request.
+    /// Whether a group serves a key, given its range with this key (if any) and the epoch in the
+    /// coordinator's request.
     pub serves: fn(Option<KeyInterval>, Generation) -> bool,
 }
 
@@ -212,7 +215,8 @@ pub struct TxnKv {
     /// The attempts to read the clock's file.
     read_attempts: ReadAttempts,
     transactions: SortedMap<TransactionId, Transaction>,
-    /// For each group that this node leads: its ranges at the last request for a move or a split, and the time of that request.
+    /// For each group that this node leads: its ranges at the last request for a move or a split,
+    /// and the time of that request.
     last_move_requests: SortedMap<GroupId, (GroupRanges, LocalTime)>,
     /// The ranges that this node serves, as of its last claim.
     claimed_ranges: SortedMap<u64, KeyInterval>,
@@ -259,8 +263,8 @@ impl TxnKv {
             ctx.reply(request.token, Reply::Refused("the disk is not read yet"));
             return Ok(());
         };
-        // The deadline comes first, because issuing a timestamp may wait for the disk. Other nodes recover the transaction a
-        // fixed time after its timestamp.
+        // The deadline comes first, because issuing a timestamp may wait for the disk. Other nodes
+        // recover the transaction a fixed time after its timestamp.
         let deadline = ctx.now() + self.settings.deadline;
         let began = clock.now(ctx.machine())?;
         if phase == Phase::Read {

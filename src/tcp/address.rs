@@ -80,7 +80,8 @@ impl IpHost {
         Ok(route)
     }
 
-    /// Replaces the unspecified addresses of a route: a destination by the loopback address, and a source by the nearest one.
+    /// Replaces the unspecified addresses of a route: a destination by the loopback address, and a
+    /// source by the nearest one.
     #[must_use]
     pub fn complete(self, mut from: SocketAddr, mut to: SocketAddr) -> Route {
         let loopback: IpAddr =

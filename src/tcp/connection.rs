@@ -1,20 +1,24 @@
 //! One end of a TCP connection, as a state machine without sockets.
 //!
-//! The network may lose, duplicate and reorder segments, or be cut for a long time. The sender keeps its data until it is
-//! acknowledged, and the receiver puts the segments in order. So a connection survives a partition, and the program sees only a
-//! delay. If the peer is silent for too long, the connection fails with `ETIMEDOUT`.
+//! The network may lose, duplicate and reorder segments, or be cut for a long time. The sender
+//! keeps its data until it is acknowledged, and the receiver puts the segments in order. So a
+//! connection survives a partition, and the program sees only a delay. If the peer is silent for
+//! too long, the connection fails with `ETIMEDOUT`.
 //!
-//! After a timeout, only the first segment is sent again. Its acknowledgement shows by the echoed time whether the original was
-//! lost or only slow, and only in the first case does the rest follow (RFC 3522). So a slow link is not flooded.
+//! After a timeout, only the first segment is sent again. Its acknowledgement shows by the echoed
+//! time whether the original was lost or only slow, and only in the first case does the rest follow
+//! (RFC 3522). So a slow link is not flooded.
 //!
-//! The timeout doubles only up to a second, as with `net.ipv4.tcp_rto_max_ms = 1000`. With the default of two minutes, a cluster
-//! would stay silent long after a partition, and most of a run would be spent on waiting.
+//! The timeout doubles only up to a second, as with `net.ipv4.tcp_rto_max_ms = 1000`. With the
+//! default of two minutes, a cluster would stay silent long after a partition, and most of a run
+//! would be spent on waiting.
 //!
 //! Between machines, a message of more than one Ethernet packet arrives in pieces, so a `recv` may
 //! return only a part of it. A segment for each packet would make large transfers expensive. So
 //! only the first segment of a flight is that small, and the later ones double.
 //!
-//! Source: RFC 9293, without congestion control, selective acknowledgements, urgent data and simultaneous opening.
+//! Source: RFC 9293, without congestion control, selective acknowledgements, urgent data and
+//! simultaneous opening.
 
 use std::io::ErrorKind;
 use std::time::Duration;
@@ -34,16 +38,19 @@ pub const RECEIVE_BUFFER: usize = 256 << 10;
 const TIMEOUT_MIN: Duration = Duration::from_millis(200);
 const TIMEOUT_MAX: Duration = Duration::from_secs(1);
 
-/// How long Linux retransmits data (`tcp_retries2`), and the response to a request (`tcp_synack_retries`).
+/// How long Linux retransmits data (`tcp_retries2`), and the response to a request
+/// (`tcp_synack_retries`).
 const DATA_PATIENCE: Duration = Duration::from_millis(924_600);
 const ACCEPT_PATIENCE: Duration = Duration::from_secs(63);
 
-/// How long an acknowledgement waits for data with which it can travel, unless it covers more than a packet of Ethernet.
+/// How long an acknowledgement waits for data with which it can travel, unless it covers more than
+/// a packet of Ethernet.
 const ACKNOWLEDGEMENT_DELAY: Duration = Duration::from_millis(40);
 /// The data in a full packet of Ethernet.
 pub const PACKET_BYTES: u64 = 1_448;
 
-/// The duration of TIME-WAIT, and how long a closed socket waits for the peer to close (`tcp_fin_timeout`).
+/// The duration of TIME-WAIT, and how long a closed socket waits for the peer to close
+/// (`tcp_fin_timeout`).
 const LINGER: Duration = Duration::from_secs(60);
 
 /// The states of RFC 9293, without those that follow from the two directions.
@@ -121,7 +128,8 @@ pub struct Connection {
     pub is_orphan: bool,
     incarnation: Incarnation,
     has_closed_first: bool,
-    /// Whether to send a segment even without new data, and whether that repeats the first one and needs a response.
+    /// Whether to send a segment even without new data, and whether that repeats the first one and
+    /// needs a response.
     must_send: bool,
     must_probe: bool,
     /// The last acknowledgement that was sent, and when the next is due.
@@ -193,7 +201,8 @@ impl Connection {
         self.sender.close();
     }
 
-    /// Ends the connection at once. Returns the last segments: what the program has written in this step, and a reset.
+    /// Ends the connection at once. Returns the last segments: what the program has written in this
+    /// step, and a reset.
     pub fn abort(&mut self, now: LocalTime) -> Vec<TcpSegment> {
         let mut last = Vec::new();
         if matches!(self.phase, Phase::HalfOpen | Phase::Open) {
@@ -230,7 +239,8 @@ impl Connection {
             && self.receiver.has_window_update(self.settings.window);
     }
 
-    /// Makes the next segment a probe, to which a peer that has lost the connection responds with a reset.
+    /// Makes the next segment a probe, to which a peer that has lost the connection responds with a
+    /// reset.
     pub const fn challenge(&mut self) {
         self.must_probe = true;
     }
@@ -273,7 +283,8 @@ impl Connection {
         }
     }
 
-    /// Whether a segment with this connection's route belongs to it, and not to an earlier or later one.
+    /// Whether a segment with this connection's route belongs to it, and not to an earlier or later
+    /// one.
     #[must_use]
     pub fn owns(&self, segment: &TcpSegment) -> bool {
         let (own, other) = (self.incarnation, segment.incarnation);
@@ -404,7 +415,8 @@ impl Connection {
         Some(self.probes.map_or(self.heard_at + idle, |(_, last)| last + interval))
     }
 
-    /// When to call [`on_timeout`](Self::on_timeout). It is valid when [`next`](Self::next) has returned `None`.
+    /// When to call [`on_timeout`](Self::on_timeout). It is valid when [`next`](Self::next) has
+    /// returned `None`.
     #[must_use]
     pub fn next_timeout(&self) -> Option<LocalTime> {
         let retry_at = self.retry.map(|retry| retry.at);

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-/// The greatest number of bytes in a segment. It is that of a network card which does the segmentation, because each packet is an
-/// event of the simulation.
+/// The greatest number of bytes in a segment. It is that of a network card which does the
+/// segmentation, because each packet is an event of the simulation.
 pub const SEGMENT_MAX: usize = 64 << 10;
 
 /// Copies at most `count` bytes from `start` on.

@@ -4,9 +4,9 @@ use elara_base::primitives::time::LocalTime;
 
 use crate::address::Route;
 
-/// Distinguishes a connection from others with the same route, as the initial sequence numbers of TCP do. Each end chooses a
-/// random number. So a machine does not recognise connections from before its restart, and a late duplicate of a request opens
-/// another connection.
+/// Distinguishes a connection from others with the same route, as the initial sequence numbers of
+/// TCP do. Each end chooses a random number. So a machine does not recognise connections from
+/// before its restart, and a late duplicate of a request opens another connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Incarnation {
     /// The number of the end that has sent the request.

@@ -128,8 +128,9 @@ impl<S: 'static> Cluster<S> {
         Self { client: Some(execute_with(execute)), functions, ..self }
     }
 
-    /// Adds a host that runs other code than the service, such as a proxy or an object store. Faults
-    /// hit it as any node, but it gets no operations of clients, and invariants do not see it.
+    /// Adds a host that runs other code than the service, such as a proxy or an object store.
+    /// Faults hit it as any node, but it gets no operations of clients, and invariants do not see
+    /// it.
     ///
     /// # Panics
     /// If another host has this name.
@@ -178,7 +179,8 @@ impl<S: 'static> Cluster<S> {
         self.with_invariant(name, When::Always, holds).show_state()
     }
 
-    /// Adds a liveness property: see [`OwnSystem::eventually`](elara::system::OwnSystem::eventually).
+    /// Adds a liveness property: see
+    /// [`OwnSystem::eventually`](elara::system::OwnSystem::eventually).
     pub fn eventually<R: InvariantResult>(
         self,
         name: &'static str,

@@ -144,7 +144,8 @@ impl<S> fmt::Debug for ClientContext<S> {
     }
 }
 
-/// The outcome of a client's operation: a value, a [`Reply`], or a result whose error means that the outcome is unknown.
+/// The outcome of a client's operation: a value, a [`Reply`], or a result whose error means that
+/// the outcome is unknown.
 pub trait IntoReply {
     /// The reply for elara.
     fn reply(self) -> Reply;

@@ -105,7 +105,8 @@ impl AsyncNode {
         if self.jobs.run(&mut ctx.disk()) {
             next = next.min(ctx.now() + ctx.random().duration(HANDOVER_MIN, HANDOVER_MAX));
         }
-        // With a drifting clock, rounding may fire a timer a nanosecond early. Time must still pass.
+        // With a drifting clock, rounding may fire a timer a nanosecond early. Time must still
+        // pass.
         ctx.set_timer(Wake, next.since(ctx.now()).max(Duration::from_micros(1)));
     }
 }

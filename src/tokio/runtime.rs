@@ -92,7 +92,8 @@ impl SteppedRuntime {
             })
             .await
         });
-        // Timers fire at ticks. Before version 1.55, tokio sleeps for whole ticks, and so past them.
+        // Timers fire at ticks. Before version 1.55, tokio sleeps for whole ticks, and so past
+        // them.
         let wakes_at = now + idle_for;
         let ticks = wakes_at.since(self.started_at).as_millis() as u64;
         Some(self.started_at + Duration::from_millis(ticks))

@@ -1,4 +1,5 @@
-//! Keeps the real machine out of a run: its entropy, its clocks, and its sockets, files and threads.
+//! Keeps the real machine out of a run: its entropy, its clocks, and its sockets, files and
+//! threads.
 //!
 //! Ordinary code reaches them through the C library. [`overrides`] replaces a few of its functions,
 //! and they ask this module for their results. All state is local to the thread of a run, so other
@@ -52,16 +53,17 @@ const SPINS: &str =
     "it spins, but virtual time passes only while all its tasks wait; put a sleep into the loop";
 
 const NO_SANDBOX: &str = "`HashMap` order, `rand` and `std::time`, because elara overrides them \
-    only on Linux with a dynamically linked glibc: use `BTreeMap`, seeded generators and `tokio::time`";
+    only on Linux with a dynamically linked glibc: use `BTreeMap`, seeded generators and \
+    `tokio::time`";
 const UNSEEDED: &str = "`tokio::select!` and `watch` in this build: put \
     `build.rustflags = [\"--cfg\", \"tokio_unstable\"]` into .cargo/config.toml";
 const LEAKS: [&str; 5] = [
-    "statics and captured variables, which all nodes and runs share: keep state in the service, and \
-    initialise a lazy static before the first run",
+    "statics and captured variables, which all nodes and runs share: keep state in the service, \
+     and initialise a lazy static before the first run",
     "`futures::select!`: use `select_biased!` or `tokio::select!`",
     "`fastrand`: call `fastrand::seed(rand::random())` when the service starts",
-    "a `HashMap` that an invariant or a log line creates, which changes the order of later ones: use \
-    `BTreeMap` there",
+    "a `HashMap` that an invariant or a log line creates, which changes the order of later ones: \
+     use `BTreeMap` there",
     "memory addresses, and the ids of threads and tasks: if a dependency needs them, or anything \
     above, use `Cluster::traced`",
 ];

@@ -26,8 +26,8 @@ static KERNEL: ProgramHost = ProgramHost(&SERVICE);
 
 impl<S: 'static> Cluster<S> {
     /// Runs each node as a real process on elara's kernel, so that the service may use any sockets,
-    /// files, threads and statics. That takes 15 to 40 times as long. It needs the feature `traced`,
-    /// and Linux on x86-64 or arm64.
+    /// files, threads and statics. That takes 15 to 40 times as long. It needs the feature
+    /// `traced`, and Linux on x86-64 or arm64.
     ///
     /// Each of these processes runs the test again up to this call, so keep the code before it
     /// short, and let it depend on nothing but its source.

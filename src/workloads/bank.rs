@@ -1,5 +1,5 @@
-//! A bank: transfers between accounts, and reads of all balances. A lost update changes the total for
-//! good, and a read skew for one read.
+//! A bank: transfers between accounts, and reads of all balances. A lost update changes the total
+//! for good, and a read skew for one read.
 //!
 //! Source: `jepsen.tests.bank`.
 

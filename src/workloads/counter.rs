@@ -63,7 +63,8 @@ static READ: Function = Function {
 };
 
 fn eventual() -> Level {
-    let about = "The final reads return the sum of all acknowledged additions and of some whose outcome is unknown.";
+    let about = "The final reads return the sum of all acknowledged additions and of some whose \
+        outcome is unknown.";
     let level = Level::new("eventual", about, |it| Box::new(Sum::new(it.patience.clone())));
     Level { functions: &["add", "read"], ..level }
 }

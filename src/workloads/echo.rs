@@ -43,7 +43,8 @@ fn unwrapped(value: &Value) -> &Value {
     field(value, "echo").map_or(value, unwrapped)
 }
 
-/// Checks that a response contains the value of its request. In a run, each request must also get one, until the first fault.
+/// Checks that a response contains the value of its request. In a run, each request must also get
+/// one, until the first fault.
 #[derive(Debug, Default)]
 struct Echo {
     requests: SortedMap<u64, Value>,

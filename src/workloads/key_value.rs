@@ -231,7 +231,8 @@ struct KeyClient {
     version: u64,
 }
 
-/// Registers, counters and lists have separate keys: a write to a counter would hide lost increments.
+/// Registers, counters and lists have separate keys: a write to a counter would hide lost
+/// increments.
 fn first_key(function: FunctionName, plan: &RunPlan) -> u64 {
     let range_size = if plan.keys <= 1_000 { 1_000 } else { 1_000_000 };
     range_size * (u64::from(function.is(&INCREMENT)) + 2 * u64::from(function.is(&APPEND)))

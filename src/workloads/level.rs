@@ -129,7 +129,8 @@ impl Level {
             search(
                 "linearizable",
                 "linearizability",
-                "Each operation seems to take effect at one moment between its invocation and its end.",
+                "Each operation seems to take effect at one moment between its invocation and its \
+                 end.",
                 Method::Linearizable,
             ),
             search(
@@ -190,8 +191,8 @@ impl Level {
         check
     }
 
-    /// Checks a whole history of single operations. Returns at least one verdict, each with the name
-    /// of its property.
+    /// Checks a whole history of single operations. Returns at least one verdict, each with the
+    /// name of its property.
     ///
     /// # Panics
     /// If the level is one of transactions, or the model cannot start with the initial value.
@@ -310,7 +311,8 @@ fn check_session(
     if shown.is_empty() { vec![("session-guarantees", combined)] } else { shown }
 }
 
-/// A read of a value that nobody wrote. The session guarantees only order the values, so they would accept it as a new one.
+/// A read of a value that nobody wrote. The session guarantees only order the values, so they would
+/// accept it as a new one.
 fn unwritten_read(history: &[HistoryEvent]) -> Option<Counterexample> {
     let mut writes: SortedMap<(&Value, &Value), i64> = SortedMap::new();
     for event in history.iter().filter(|event| event.operation.function == functions::WRITE) {

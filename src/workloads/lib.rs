@@ -2,8 +2,8 @@
 //! operations, and the consistency levels that judge their results.
 //!
 //! A run is hosts × workload × faults, and a workload knows neither of the others. Scenarios,
-//! `elara check`, `list`, `explain`, the schema and `docs/reference/workloads.md` all read [`WORKLOADS`]. To
-//! add one, write a file like `ids.rs`, and add its row.
+//! `elara check`, `list`, `explain`, the schema and `docs/reference/workloads.md` all read
+//! [`WORKLOADS`]. To add one, write a file like `ids.rs`, and add its row.
 //!
 //! **This crate is internal to elara.** Any release may change it; depend on `elara` instead.
 
@@ -112,7 +112,8 @@ pub struct Workload {
 }
 
 impl Workload {
-    /// A workload without functions and levels. Its generator is [`Choices::call`](generator::Choices::call).
+    /// A workload without functions and levels. Its generator is
+    /// [`Choices::call`](generator::Choices::call).
     #[must_use]
     pub const fn new(name: &'static str, about: &'static str) -> Self {
         Self {
@@ -193,8 +194,8 @@ pub fn known(systems: &[&'static Description]) -> Vec<Workload> {
     known
 }
 
-/// The function of this name in a scenario whose workload is `kind`, and the workload that draws it.
-/// Without a kind it is a [standard](STANDARD) function, or else one of the system under test.
+/// The function of this name in a scenario whose workload is `kind`, and the workload that draws
+/// it. Without a kind it is a [standard](STANDARD) function, or else one of the system under test.
 #[must_use]
 pub fn resolve(kind: Option<&Workload>, name: &str) -> (Workload, FunctionName) {
     let found = kind.into_iter().chain(STANDARD).find_map(|workload| {

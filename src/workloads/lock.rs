@@ -60,7 +60,8 @@ static ACQUIRE: Function = Function {
     result_words: |it| it.value.as_int().map(|token| (format!("token {token}"), token.to_string())),
     ..Function::new(
         "acquire",
-        "Takes the lock for an owner, and returns its fencing token or nil. Fails if the lock is held.",
+        "Takes the lock for an owner, and returns its fencing token or nil. Fails if the lock is \
+         held.",
     )
 };
 
@@ -148,10 +149,12 @@ impl OperationGenerator for Holder {
 }
 
 fn levels() -> Vec<Level> {
-    let exclusive = "No holder overwrites an update that it has not read, and the lock is free again after the faults.";
+    let exclusive = "No holder overwrites an update that it has not read, and the lock is free \
+        again after the faults.";
     let fenced =
         "Exclusive, and each acquisition has a greater fencing token than those before it.";
-    let lease = "Nobody gets the lock until its holder releases it, or has asked for it DURATION ago. Updates may be lost.";
+    let lease = "Nobody gets the lock until its holder releases it, or has asked for it DURATION \
+        ago. Updates may be lost.";
     vec![
         Level::new("exclusive", exclusive, |it| Sections::boxed(EXCLUSIVE, it)),
         Level::new("fenced", fenced, |it| Sections::boxed(FENCED, it)),
@@ -185,8 +188,8 @@ struct Sections {
     requested: SortedMap<Value, Instant>,
     /// The event in which the last release ended.
     released: u64,
-    /// By owner: the acquisitions whose release was not invoked, the reads, and the writes that have
-    /// not failed.
+    /// By owner: the acquisitions whose release was not invoked, the reads, and the writes that
+    /// have not failed.
     holders: SortedMap<Value, ClientCall>,
     reads: SortedMap<Value, ClientCall>,
     writes: SortedMap<Value, ClientCall>,
@@ -212,7 +215,8 @@ impl Sections {
             let [age, lease] =
                 [call.end.at.since(self.requested[other]), self.lease].map(format_duration);
             let text = format!(
-                "owner {owner} gets the lock at most {age} into the lease of owner {other}, which lasts {lease}"
+                "owner {owner} gets the lock at most {age} into the lease of owner {other}, which \
+                 lasts {lease}"
             );
             return Err(call.contradicts(held, text).with_signature("two holders"));
         }
@@ -253,7 +257,8 @@ impl Sections {
             return Ok(());
         }
         let text = format!(
-            "lost update: owners {other} and {owner} both read {value} under the lock, and both then wrote"
+            "lost update: owners {other} and {owner} both read {value} under the lock, and both \
+             then wrote"
         );
         let is_involved = |it: &&ClientCall| {
             it.argument.elements().first().is_some_and(|it| [other, owner].contains(&it))

@@ -18,7 +18,8 @@ use crate::log::consumer::LogPositions;
 
 /// The workload `kafka`.
 pub static KAFKA: Workload = Workload {
-    // Maelstrom assigns logs once in 64 operations, which leaves most polls of a short run without any.
+    // Maelstrom assigns logs once in 64 operations, which leaves most polls of a short run without
+    // any.
     functions: &[(&SEND, 8), (&POLL, 8), (&LIST_COMMITTED, 1)],
     further_functions: &[
         &COMMIT,

@@ -83,7 +83,8 @@ static ACK: Function = Function {
     words: |it| Phrases::new(it, "ack of $value", "acks $value"),
     ..Function::follow_up(
         "ack",
-        "Follows each delivery, and removes the message for good. Fails if the client no longer holds it.",
+        "Follows each delivery, and removes the message for good. Fails if the client no longer \
+         holds it.",
     )
 };
 
@@ -394,7 +395,8 @@ impl Checker for Deliveries {
             let missing = count_of(self.missing().count() as u64, "message");
             let when = self.patience.limit_in_words();
             return Verdict::Unknown(format!(
-                "{missing} did not arrive, but no answer shows a loss {when}; if the system is slow, raise `recovery`"
+                "{missing} did not arrive, but no answer shows a loss {when}; if the system is \
+                 slow, raise `recovery`"
             ));
         }
         if self.promise == Promise::ExactlyOnce

@@ -114,9 +114,11 @@ fn eventual() -> Level {
     Level { functions: &["add", "read"], ..level }
 }
 
-/// Jepsen's `set-full` with `:linearizable? true`. It needs no search, so unknown outcomes are free.
+/// Jepsen's `set-full` with `:linearizable? true`. It needs no search, so unknown outcomes are
+/// free.
 fn every_read() -> Level {
-    let about = "Each read returns only elements that were added, and all that were acknowledged or read before it began.";
+    let about = "Each read returns only elements that were added, and all that were acknowledged \
+        or read before it began.";
     let level = Level::new("every-read", about, |_| {
         Box::new(Union::new("complete-reads", ADD.name, Patience::stated(Settling::AtOnce)))
     });

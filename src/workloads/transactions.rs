@@ -173,7 +173,8 @@ fn completed_transaction(
     if returned.len() != requested.len() {
         let (returned, requested) = (returned.len(), requested.len());
         return Err(format!(
-            "the length of `txn` is {returned} in the reply and {requested} in the request; return all reads and writes"
+            "the length of `txn` is {returned} in the reply and {requested} in the request; return \
+             all reads and writes"
         ));
     }
     for (requested, returned) in requested.iter().zip(returned) {

@@ -100,10 +100,10 @@ static WATCH: Function = Function {
     words: |call| Phrases::new(call, "watch from revision $0", "watches from revision $0"),
     ..Function::read(
         "watch",
-        "Returns the next events from a revision on, which may be a future one. Keep a stream open for as \
-         long as calls go on where it is. `progress` promises that nothing up to its revision is missing, \
-         and must not lead back before the watch's position. \
-         `compacted` says that all before its revision is gone.",
+        "Returns the next events from a revision on, which may be a future one. Keep a stream open \
+         for as long as calls go on where it is. `progress` promises that nothing up to its \
+         revision is missing, and must not lead back before the watch's position. `compacted` says \
+         that all before its revision is gone.",
     )
 };
 
@@ -244,7 +244,8 @@ impl Gapless {
             Some((known, earlier)) if revision < *known || revision == *known && !is_read => {
                 let kind = if is_read { "a read" } else { "an update" };
                 let text = format!(
-                    "{kind} gets revision {revision}, though revision {known} existed before it began"
+                    "{kind} gets revision {revision}, though revision {known} existed before it \
+                     began"
                 );
                 Err(call.contradicts(earlier, text).with_signature("old revision"))
             }
@@ -329,7 +330,8 @@ impl Gapless {
                 }
                 Entry::Progress if revisions.end < next => {
                     let text = format!(
-                        "a watch that waits for revision {next} reports progress up to revision {revision} only"
+                        "a watch that waits for revision {next} reports progress up to revision \
+                         {revision} only"
                     );
                     return Err(wrong(text, "old progress"));
                 }
@@ -338,7 +340,8 @@ impl Gapless {
                 Entry::Progress => self.record(revision, watch),
                 Entry::Change(_) if revision < next => {
                     let text = format!(
-                        "a watch that waits for revision {next} goes back to the event of revision {revision}"
+                        "a watch that waits for revision {next} goes back to the event of revision \
+                         {revision}"
                     );
                     return Err(wrong(text, "old event"));
                 }

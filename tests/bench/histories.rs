@@ -1,7 +1,8 @@
 //! The workload C1 of `docs/performance.md`: linearizability of recorded histories.
 //!
-//! Each client asks one operation after the other; each operation takes effect at a random moment between its invocation
-//! and its completion, so the history is linearizable by construction, unless one answer is then changed.
+//! Each client asks one operation after the other; each operation takes effect at a random moment
+//! between its invocation and its completion, so the history is linearizable by construction,
+//! unless one answer is then changed.
 
 use std::time::Duration;
 
@@ -114,7 +115,8 @@ fn event(planned: &Planned, phase: Phase) -> HistoryEvent {
     }
 }
 
-/// A history of `operations` on one register by this many clients: half of them write a value of their own.
+/// A history of `operations` on one register by this many clients: half of them write a value of
+/// their own.
 pub fn register(clients: u64, operations: u64) -> Vec<HistoryEvent> {
     let mut stream = Stream::new(1, Purpose::User, clients, operations);
     let load = Load { clients, operations, unknown: 0 };
@@ -128,8 +130,8 @@ pub fn register(clients: u64, operations: u64) -> Vec<HistoryEvent> {
     events(&planned)
 }
 
-/// A history of texts under ten keys by this many clients, as porcupine's test data: they read, append and, now and then,
-/// replace.
+/// A history of texts under ten keys by this many clients, as porcupine's test data: they read,
+/// append and, now and then, replace.
 pub fn kv(clients: u64, operations: u64) -> Vec<HistoryEvent> {
     events(&kv_planned(clients, operations))
 }
@@ -168,8 +170,9 @@ fn kv_planned(clients: u64, operations: u64) -> Vec<Planned> {
     planned
 }
 
-/// A hundred histories of a cas-register as Jepsen records them of a store under partitions: five clients, five values,
-/// 80 to 170 operations, of which one in four has an unknown outcome. Every other history has a wrong read.
+/// A hundred histories of a cas-register as Jepsen records them of a store under partitions: five
+/// clients, five values, 80 to 170 operations, of which one in four has an unknown outcome. Every
+/// other history has a wrong read.
 pub fn cas_registers() -> Vec<Vec<HistoryEvent>> {
     (0..100).map(cas_register).collect()
 }

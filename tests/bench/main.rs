@@ -67,7 +67,8 @@ fn main() {
         "c2-rw-register" => c2(RwRegister, size),
         _ => {
             eprintln!(
-                "usage: workload w1|w2|w3|w4|w5|r1|s1|failing|page|c1|c2-record|c2-list-append|c2-rw-register SIZE"
+                "usage: workload \
+                 w1|w2|w3|w4|w5|r1|s1|failing|page|c1|c2-record|c2-list-append|c2-rw-register SIZE"
             );
             std::process::exit(2);
         }

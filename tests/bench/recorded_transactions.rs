@@ -1,4 +1,5 @@
-//! Histories of transactions for the benchmark and for measuring memory, by a store that the tests use too.
+//! Histories of transactions for the benchmark and for measuring memory, by a store that the tests
+//! use too.
 
 use elara_checkers::transactions::{
     Consistency, DataType, TransactionEvent, TransactionsVerdict, check,
@@ -8,7 +9,8 @@ use elara_checkers::transactions::{
 #[allow(dead_code, reason = "no bug is planted here")]
 mod store;
 
-/// The history of a correct store with 20 clients: about four operations in a transaction, 16 writes for each key.
+/// The history of a correct store with 20 clients: about four operations in a transaction, 16
+/// writes for each key.
 pub fn history(workload: DataType, transactions: u64) -> Vec<TransactionEvent> {
     let load = store::Load { processes: 20, keys: 20, ..store::Load::new(workload, transactions) };
     store::run(store::Bug::None, load, 1)

@@ -1,8 +1,9 @@
 //! A little multi-version store for transactions, with isolation bugs that can be planted.
 //!
-//! It knows nothing of the checker: processes execute their transactions one operation at a time, in an order that a
-//! seed draws, and what they invoke and get is the history. Without a bug it validates at commit that nothing which a
-//! transaction read was overwritten, so it is strictly serializable: each transaction takes effect when it commits.
+//! It knows nothing of the checker: processes execute their transactions one operation at a time,
+//! in an order that a seed draws, and what they invoke and get is the history. Without a bug it
+//! validates at commit that nothing which a transaction read was overwritten, so it is strictly
+//! serializable: each transaction takes effect when it commits.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,5 @@
-//! The workloads R1 and S1 of `docs/performance.md`: whole runs of raft-kv, with checkers and digest on. And the cost of
-//! explaining a failure.
+//! The workloads R1 and S1 of `docs/performance.md`: whole runs of raft-kv, with checkers and
+//! digest on. And the cost of explaining a failure.
 
 use std::time::Duration;
 
@@ -10,7 +10,8 @@ use elara_run::options::RunOptions;
 use elara_run::report::RunReport;
 use elara_scenario::Scenario;
 
-/// The calm part of R1: five nodes, eight clients that ask without a pause, for this many virtual seconds.
+/// The calm part of R1: five nodes, eight clients that ask without a pause, for this many virtual
+/// seconds.
 const R1: &str = r#"{
   "elara": 1, "name": "r1", "seed": 1,
   "system": { "kind": "raft-kv" },
@@ -58,8 +59,8 @@ fn stretched(times: u64) -> Scenario {
     Scenario::parse("a benchmark", west_coast().as_bytes(), &changes).expect("a sound scenario")
 }
 
-/// The run that fails, as the command line makes it if it does not expect a failure: once for the verdict, and once more for the
-/// story. Returns its events.
+/// The run that fails, as the command line makes it if it does not expect a failure: once for the
+/// verdict, and once more for the story. Returns its events.
 pub fn failing(times: u64) -> u64 {
     let (scenario, without) = (stretched(times), vec!["majority-quorum".to_owned()]);
     let options = RunOptions { without, ..RunOptions::default() };

@@ -1,5 +1,5 @@
-//! The workloads W1 to W6 of `docs/performance.md`, as plain functions, so that the benchmarks and the instruction
-//! counts measure the same thing. Each returns how many units it did.
+//! The workloads W1 to W6 of `docs/performance.md`, as plain functions, so that the benchmarks and
+//! the instruction counts measure the same thing. Each returns how many units it did.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! The verdicts of `elara check` say what was checked, and no more; and it knows the workloads of Maelstrom.
+//! The verdicts of `elara check` say what was checked, and no more; and it knows the workloads of
+//! Maelstrom.
 
 use serde_json::{Value, json};
 
@@ -133,8 +134,8 @@ fn the_first_line_counts_the_keys_that_fail_and_tells_the_first() {
     assert_eq!(
         text.lines().next(),
         Some(
-            "-: violation: 2 of 2 keys fail; the first: p0's read of key 1 is answered with 6, and no legal order of the \
-             operations on key 1 explains it"
+            "-: violation: 2 of 2 keys fail; the first: p0's read of key 1 is answered with 6, and \
+             no legal order of the operations on key 1 explains it"
         )
     );
     assert!(text.contains("line 1: p0's write of 5 to key 1 is acknowledged"), "{text}");
@@ -216,7 +217,8 @@ fn ids_are_unique_and_echoes_equal() {
     );
 }
 
-/// Three events in one log, and then the polls of one consumer; `assign`, `subscribe` and `rewind` are assignments.
+/// Three events in one log, and then the polls of one consumer; `assign`, `subscribe` and `rewind`
+/// are assignments.
 fn logs(polls: &[&str]) -> String {
     let send = |event: u32| {
         let (sent, stored) =

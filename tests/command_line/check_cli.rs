@@ -1,5 +1,5 @@
-//! `elara check` from outside: verdicts, exit codes, the JSON document, the page, the errors of broken histories, and that
-//! it reads what `elara run` writes.
+//! `elara check` from outside: verdicts, exit codes, the JSON document, the page, the errors of
+//! broken histories, and that it reads what `elara run` writes.
 
 use std::fs;
 
@@ -66,7 +66,8 @@ fn the_document_has_the_promised_keys_in_order() {
     let document = judged(&["--model", "register"], &stale);
     let keys: Vec<&str> =
         document.as_object().expect("it is an object").keys().map(String::as_str).collect();
-    let promised = "history model consistency verdict summary operations keys anomalies unknown-because not-checked wall-ns";
+    let promised = "history model consistency verdict summary operations keys anomalies \
+        unknown-because not-checked wall-ns";
     assert_eq!(keys, promised.split(' ').collect::<Vec<_>>());
     assert_eq!(document["history"], "-");
     assert_eq!(document["model"], "register");
@@ -112,7 +113,8 @@ fn each_level_forbids_what_it_is_about_and_no_more() {
     }
 }
 
-/// Values `[key, [from, to]]` have a key, although a list of two could also be what one register is set from and to.
+/// Values `[key, [from, to]]` have a key, although a list of two could also be what one register is
+/// set from and to.
 #[test]
 fn many_cas_registers_are_seen_from_the_first_cas() {
     let one = "{:process 0 :type :invoke :f :cas :value [1 2]}\n{:process 0 :type :fail :f :cas}\n";
@@ -167,8 +169,10 @@ fn histories_are_taken_as_people_have_them() {
     // Several registers at once; who has one function need not name it.
     let read = |y: i64| {
         format!(
-            "{{:process 0 :type :invoke :value [[:w x 1] [:w y 1]]}}\n{{:process 0 :type :ok :value [[:w x 1] [:w y 1]]}}\n\
-             {{:process 1 :type :invoke :value [[:r x nil] [:r y nil]]}}\n{{:process 1 :type :ok :value [[:r x 1] [:r y {y}]]}}\n"
+            "{{:process 0 :type :invoke :value [[:w x 1] [:w y 1]]}}\n\
+             {{:process 0 :type :ok :value [[:w x 1] [:w y 1]]}}\n\
+             {{:process 1 :type :invoke :value [[:r x nil] [:r y nil]]}}\n\
+             {{:process 1 :type :ok :value [[:r x 1] [:r y {y}]]}}\n"
         )
     };
     assert_eq!(judged(&["--model", "multi-register"], &read(1))["verdict"], "ok");

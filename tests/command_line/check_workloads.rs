@@ -3,8 +3,8 @@
 use super::check_claims::{assert_says, verdict};
 use crate::common::program::{elara, out};
 
-/// Operations one after the other, each as `PROCESS FUNCTION ARGUMENT OUTCOME RESULT`. An event takes
-/// a second.
+/// Operations one after the other, each as `PROCESS FUNCTION ARGUMENT OUTCOME RESULT`. An event
+/// takes a second.
 fn history(operations: &str) -> String {
     let events = operations.split("; ").flat_map(|operation| {
         let words: Vec<&str> = operation.split(' ').collect();
@@ -68,8 +68,8 @@ fn each_level_of_a_queue_forbids_its_anomalies_and_no_others() {
 #[test]
 fn a_holder_whose_lease_has_ended_must_not_overwrite_its_successor() {
     let levels = ["exclusive", "fenced", "lease=3s", "lease=9s"];
-    let overtaken = "0 acquire [1,0] ok 5; 0 read [1,5] ok nil; 1 acquire [2,0] ok 6; 1 read [2,6] ok nil; \
-        1 write [2,6] ok; 1 release [2,6] ok";
+    let overtaken = "0 acquire [1,0] ok 5; 0 read [1,5] ok nil; 1 acquire [2,0] ok 6; 1 read [2,6] \
+        ok nil; 1 write [2,6] ok; 1 release [2,6] ok";
     for (late_write, token, seen, expected) in [
         ("fail", 7, 2, "ooov"),
         ("ok", 7, 1, "vvov"),
@@ -109,7 +109,8 @@ fn a_job_is_not_lost_while_workers_finish_others() {
     let quiet = "{:process :elara :type :info :f :quiet :value 3000000000 :time 0}\n";
     for (last, expected) in [("[1,2]", "unknown"), ("[1]", "violation")] {
         let jobs = history(&format!(
-            "0 enqueue 1 ok; 0 enqueue 2 ok; 0 enqueue 3 ok; 0 done nil ok [1]; 0 done nil ok {last}"
+            "0 enqueue 1 ok; 0 enqueue 2 ok; 0 enqueue 3 ok; 0 done nil ok [1]; 0 done nil ok \
+             {last}"
         ));
         assert_eq!(verdict("--model job-queue", &(quiet.to_owned() + &jobs)), expected);
     }
@@ -143,8 +144,9 @@ fn a_late_answer_neither_hides_a_bug_nor_makes_one() {
     {
         assert_says(arguments, &events(history), "1 fails, though a read has returned it");
     }
-    let queue = "0:invoke:enqueue:1 0:ok:enqueue:1 0:invoke:enqueue:2 0:ok:enqueue:2 1:invoke:dequeue:nil \
-        0:invoke:dequeue:nil 0:ok:dequeue:2 0:invoke:dequeue:nil 0:ok:dequeue:1 1:ok:dequeue:1";
+    let queue = "0:invoke:enqueue:1 0:ok:enqueue:1 0:invoke:enqueue:2 0:ok:enqueue:2 \
+        1:invoke:dequeue:nil 0:invoke:dequeue:nil 0:ok:dequeue:2 0:invoke:dequeue:nil \
+        0:ok:dequeue:1 1:ok:dequeue:1";
     assert_eq!(verdict("--model queue --consistency fifo", &events(queue)), "ok");
 }
 
@@ -185,8 +187,8 @@ fn jepsen_has_the_same_violations() {
     let begun = "1:invoke:enqueue:1 2:invoke:enqueue:2 2:ok:enqueue:2";
     let sane = "3:invoke:dequeue:1 3:ok:dequeue:1 3:invoke:dequeue:2 3:ok:dequeue:2";
     assert_eq!(verdict(arguments, &events(&format!("{begun} {sane}"))), "ok");
-    let broken = "3:invoke:enqueue:3 3:ok:enqueue:3 4:invoke:dequeue:nil 5:invoke:dequeue:nil 5:ok:dequeue:9 \
-        6:invoke:dequeue:nil 6:ok:dequeue:3 7:invoke:dequeue:nil 7:ok:dequeue:3";
+    let broken = "3:invoke:enqueue:3 3:ok:enqueue:3 4:invoke:dequeue:nil 5:invoke:dequeue:nil \
+        5:ok:dequeue:9 6:invoke:dequeue:nil 6:ok:dequeue:3 7:invoke:dequeue:nil 7:ok:dequeue:3";
     assert_says(
         arguments,
         &events(&format!("{begun} {broken}")),

@@ -1,4 +1,5 @@
-//! The program from outside: exit codes, and what goes to standard output and what to standard error.
+//! The program from outside: exit codes, and what goes to standard output and what to standard
+//! error.
 
 use std::fs;
 use std::process::Output;

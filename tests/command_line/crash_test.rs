@@ -42,17 +42,42 @@ fn every_replay_command_shows_its_mistake_again() {
     // The recovery moves the file away and back, and relies on finding it in its place.
     let recovery = "cat a && mv a b && mv b a";
     for (option, line) in [
-        ("--lose", format!("{name} --run 'echo 1 > \"$FILE\"; echo ok' --check '! read x || test -s \"$FILE\"'")),
-        ("--fail", "--run 'echo 1 > a; sync a; echo ok' --check '! read x || test -s a' --errors".into()),
-        ("--recovery-at", format!("--setup ': > a' --run 'echo 1 > c' --check '{recovery}' --crash-recovery")),
-        ("posix", "--run 'echo 1 > a; sync a; echo ok' --check '! read x || test -s a' --file-system posix".into()),
+        (
+            "--lose",
+            format!(
+                "{name} --run 'echo 1 > \"$FILE\"; echo ok' --check '! read x || test \
+            -s \"$FILE\"'"
+            ),
+        ),
+        (
+            "--fail",
+            "--run 'echo 1 > a; sync a; echo ok' --check '! read x || test -s a' \
+            --errors"
+                .into(),
+        ),
+        (
+            "--recovery-at",
+            format!(
+                "--setup ': > a' --run 'echo 1 > c' --check '{recovery}' \
+            --crash-recovery"
+            ),
+        ),
+        (
+            "posix",
+            "--run 'echo 1 > a; sync a; echo ok' --check '! read x || test -s a' \
+            --file-system posix"
+                .into(),
+        ),
     ] {
         let report = folder.document(1, &format!("elara crash-test {line}"));
         for group in report["groups"].as_array().expect("a list") {
             let replay = group["replay"].as_str().expect("a text");
             assert!(replay.contains(option), "{replay}");
             let again = &folder.document(1, replay)["groups"][0];
-            assert_eq!((&again["finding"], &again["replay"]), (&group["finding"], &group["replay"]));
+            assert_eq!(
+                (&again["finding"], &again["replay"]),
+                (&group["finding"], &group["replay"])
+            );
         }
     }
 }

@@ -1,4 +1,5 @@
-//! The meaning of the logs of servers, their ends, the assertions of the Antithesis SDK, and `--logs`. The servers are scripts.
+//! The meaning of the logs of servers, their ends, the assertions of the Antithesis SDK, and
+//! `--logs`. The servers are scripts.
 
 use serde_json::{Value, json};
 
@@ -26,7 +27,8 @@ fn quiet_servers(script: &str, logs: &Value) -> CrashFolder {
     servers(script, logs, &json!([]))
 }
 
-/// Like [`quiet_servers`], but only `s1` runs the script. If both did, the seed would decide which is reported.
+/// Like [`quiet_servers`], but only `s1` runs the script. If both did, the seed would decide which
+/// is reported.
 fn first_server(script: &str, logs: &Value) -> CrashFolder {
     quiet_servers(&format!("test $name = s1 || exec sleep 1000\n{script}"), logs)
 }
@@ -176,7 +178,8 @@ fn a_crash_behind_a_shell_is_a_crash_and_a_single_exit_is_none() {
 
 #[test]
 fn a_server_that_refuses_to_start_is_reported_with_its_error_when_its_time_is_over() {
-    let script = "test -e seen && { echo 12:00:01 FATAL bad header; echo 12:00:01 bye; exit 1; }; touch seen; sync";
+    let script = "test -e seen && { echo 12:00:01 FATAL bad header; echo 12:00:01 bye; exit 1; }; \
+        touch seen; sync";
     let folder = servers(
         script,
         &json!({}),

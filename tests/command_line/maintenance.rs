@@ -1,4 +1,5 @@
-//! The faults of operators, from scenario files: for real servers, for programs, and in recorded failures.
+//! The faults of operators, from scenario files: for real servers, for programs, and in recorded
+//! failures.
 
 use std::process::Output;
 
@@ -15,7 +16,11 @@ fn stdout(output: &Output) -> String {
 fn servers(faults: &Value) -> Place {
     needs::ptrace();
     let place = Place::new();
-    place.write("db.sh", "trap 'sleep 0.1; echo bye; exit 7' INT\necho is $1; echo abc >> wal; sync\nsleep 100 & wait\n");
+    place.write(
+        "db.sh",
+        "trap 'sleep 0.1; echo bye; exit 7' INT\necho is $1; echo abc >> wal; \
+        sync\nsleep 100 & wait\n",
+    );
     let scenario = json!({
         "elara": 1, "name": "db", "faults": faults, "duration": "3s", "quiet": "0s",
         "servers": { "db": {

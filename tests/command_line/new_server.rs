@@ -1,4 +1,5 @@
-//! `elara new --server`, and the advice for a program that is not installed. `scenarios/servers/run` runs the real servers.
+//! `elara new --server`, and the advice for a program that is not installed.
+//! `scenarios/servers/run` runs the real servers.
 
 use std::fs;
 use std::path::Path;

@@ -1,4 +1,5 @@
-//! A failure and another program that was built with elara: what fails here and not there, and where a run differs.
+//! A failure and another program that was built with elara: what fails here and not there, and
+//! where a run differs.
 #![cfg(unix)]
 
 use std::fs::{self, Permissions};
@@ -61,7 +62,8 @@ fn only_what_another_program_runs_without_the_violation_is_kept() {
 fn the_best_scenario_so_far_is_on_the_disk_when_shrinking_is_killed() {
     let folder = temp_dir::TempDir::new().expect("a folder");
     let folder = folder.path();
-    // It is asked about each scenario that fails here, before that becomes the best one. Its parent is the shrinker.
+    // It is asked about each scenario that fails here, before that becomes the best one. Its parent
+    // is the shrinker.
     let kill = "echo >> calls; [ $(wc -l < calls) -lt 6 ] || kill -KILL $PPID; sleep 0.2";
     program(folder, "killer", &format!("{kill}; exec '{ELARA}' \"$@\" --set 'without=[]'"));
     let how = ["shrink", SCENARIO, "--jobs", "1", "-o", "it.json", "--against", "./killer"];

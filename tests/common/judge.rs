@@ -1,4 +1,5 @@
-//! Checks an explanation against its trace, as a reader would: it takes the finished sentences, and looks up what they say.
+//! Checks an explanation against its trace, as a reader would: it takes the finished sentences, and
+//! looks up what they say.
 //!
 //! It shares no code with the explanations. Its searches are slow and plain.
 

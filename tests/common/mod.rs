@@ -51,7 +51,8 @@ pub fn interrupt(child: &Child) {
     assert!(kill.expect("a shell starts").success());
 }
 
-/// All shipped scenarios but the recorded failures and those of real servers, in order, by their path in the crate.
+/// All shipped scenarios but the recorded failures and those of real servers, in order, by their
+/// path in the crate.
 pub fn shipped() -> Vec<String> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let mut files = Vec::new();
@@ -78,7 +79,8 @@ fn collect(folder: &Path, files: &mut Vec<PathBuf>) {
     }
 }
 
-/// A shipped scenario. One of a thousand nodes would take as long as all others together; a hundred of them do the same.
+/// A shipped scenario. One of a thousand nodes would take as long as all others together; a hundred
+/// of them do the same.
 pub fn load(file: &str) -> Scenario {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(file);
     let bytes = fs::read(&path).expect("a shipped scenario");
@@ -89,7 +91,8 @@ pub fn load(file: &str) -> Scenario {
     scenario
 }
 
-/// A run of raft-kv in which the leader stands still four times: long enough for tests of faults and of shrinking.
+/// A run of raft-kv in which the leader stands still four times: long enough for tests of faults
+/// and of shrinking.
 pub fn paused_leader() -> Scenario {
     let mut scenario = load("scenarios/patterns/09-generation-clock.json");
     let first = scenario.faults.remove(0);
@@ -106,7 +109,8 @@ pub fn paused_leader() -> Scenario {
 /// The scenario of the total power failure.
 pub const POWER_FAILURE: &str = "scenarios/total-power-failure.json";
 
-/// The total power failure in a quarter of its time: power fails at 8 s, after the first snapshots, and is back by 10 s.
+/// The total power failure in a quarter of its time: power fails at 8 s, after the first snapshots,
+/// and is back by 10 s.
 pub fn short_power_failure() -> Scenario {
     let mut scenario = load(POWER_FAILURE);
     for fault in &mut scenario.faults {

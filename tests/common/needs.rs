@@ -1,9 +1,10 @@
-//! Checks that this machine has what a test needs. If it has not, the test fails and says how to get it: a test that is skipped
-//! looks like one that has passed.
+//! Checks that this machine has what a test needs. If it has not, the test fails and says how to
+//! get it: a test that is skipped looks like one that has passed.
 
 use std::env;
 
-/// The programs that long tests start, with their packages in Debian and Ubuntu. A plain `cargo test` needs none of them.
+/// The programs that long tests start, with their packages in Debian and Ubuntu. A plain
+/// `cargo test` needs none of them.
 const TOOLS: [(&str, &str); 17] = [
     ("addr2line", "binutils"),
     ("c++", "g++"),

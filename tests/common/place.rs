@@ -9,7 +9,8 @@ use temp_dir::TempDir;
 
 use super::stderr;
 
-/// A store whose leaders need no majority: the node that is cut off goes on alone, and what it acknowledged is lost.
+/// A store whose leaders need no majority: the node that is cut off goes on alone, and what it
+/// acknowledged is lost.
 pub const SPLIT: &str = r#"{
   "elara": 1, "name": "split", "system": { "kind": "raft-kv" }, "cluster": { "nodes": 3 },
   "network": { "delay": { "uniform": ["0.5ms", "2ms"] } },
@@ -18,7 +19,8 @@ pub const SPLIT: &str = r#"{
   "duration": "4s", "quiet": "6s", "without": ["majority-quorum"]
 }"#;
 
-/// A folder of its own for each test, with two scenarios in it: one that fails and one that does not.
+/// A folder of its own for each test, with two scenarios in it: one that fails and one that does
+/// not.
 pub struct Place(TempDir);
 
 impl Place {

@@ -1,5 +1,5 @@
-//! Holds an explanation to its proof: its operations alone, with the writes that they may have read from,
-//! fail the checker.
+//! Holds an explanation to its proof: its operations alone, with the writes that they may have read
+//! from, fail the checker.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,5 @@
-//! A validator for as much of JSON Schema (draft 2020-12) as the schema of scenarios uses. A keyword that it does not
-//! know is a panic, so that the schema cannot say what nobody checks.
+//! A validator for as much of JSON Schema (draft 2020-12) as the schema of scenarios uses. A
+//! keyword that it does not know is a panic, so that the schema cannot say what nobody checks.
 
 use std::sync::LazyLock;
 

@@ -21,8 +21,8 @@ pub fn millis(count: u32) -> Duration {
     MILLI * count
 }
 
-/// Node 0 runs one handler at 10 ms: three times it writes, syncs (2 ms each) and tells node 1 how far it is. It tells
-/// again what it finds on its disk at each start.
+/// Node 0 runs one handler at 10 ms: three times it writes, syncs (2 ms each) and tells node 1 how
+/// far it is. It tells again what it finds on its disk at each start.
 pub struct Steps;
 
 #[derive(Clone, Debug, Hash, PartialEq)]
@@ -57,7 +57,8 @@ impl Node for Steps {
     }
 }
 
-/// Syncs take 2 ms, everything else no time: the directory is durable at 12 ms, the steps at 14, 16 and 18 ms.
+/// Syncs take 2 ms, everything else no time: the directory is durable at 12 ms, the steps at 14, 16
+/// and 18 ms.
 pub fn steps() -> SimulationBuilder {
     Simulation::builder(|_| Steps)
         .nodes(2)

@@ -1,6 +1,7 @@
 //! A user who runs files with commands in them.
 //!
-//! Each test has its own home directory, so none touches the accepted commands of the person who runs it.
+//! Each test has its own home directory, so none touches the accepted commands of the person who
+//! runs it.
 
 use std::fs::{self, Permissions};
 use std::io::Write;
@@ -35,7 +36,8 @@ pub fn mode(path: &Path) -> u32 {
     fs::metadata(path).expect("it exists").permissions().mode() & 0o777
 }
 
-/// A home directory, and a working directory with `foreign.json` and the file that its command changes.
+/// A home directory, and a working directory with `foreign.json` and the file that its command
+/// changes.
 pub struct User(TempDir);
 
 impl User {
@@ -73,7 +75,8 @@ impl User {
         self.command(ELARA, arguments)
     }
 
-    /// Runs a line of the shell on a pseudo-terminal, and types an answer. Returns the exit code and the screen.
+    /// Runs a line of the shell on a pseudo-terminal, and types an answer. Returns the exit code
+    /// and the screen.
     pub fn on_terminal(&self, line: &str, answer: &str) -> (Option<i32>, String) {
         needs::tool("script");
         let mut script =

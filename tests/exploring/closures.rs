@@ -11,7 +11,8 @@ use elara_crash_test::finding::Mistake;
 use elara_run::report::RunVerdict;
 use temp_dir::TempDir;
 
-/// Replaces a file and acknowledges that, with or without the sync of the file and that of its directory.
+/// Replaces a file and acknowledges that, with or without the sync of the file and that of its
+/// directory.
 fn replacing(syncs_file: bool, syncs_directory: bool) -> CrashTest<'static> {
     let run = move || -> io::Result<()> {
         let mut file = File::create("state.new")?;

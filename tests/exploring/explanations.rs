@@ -1,4 +1,5 @@
-//! Explanations that once said something false. `tests/long/exploring/true_explanations.rs` looks for more.
+//! Explanations that once said something false. `tests/long/exploring/true_explanations.rs` looks
+//! for more.
 
 use elara_base::claim::Claim;
 use elara_base::node::Node;
@@ -15,7 +16,8 @@ use elara_scenario::Scenario;
 
 use crate::common::judge;
 
-/// One write, then all three machines lose power. A snapshot after each entry syncs the disk, but not the log.
+/// One write, then all three machines lose power. A snapshot after each entry syncs the disk, but
+/// not the log.
 const SNAPSHOT_AFTER_EACH_ENTRY: &str = r#"{
   "elara": 1, "name": "snapshot-after-each-entry",
   "system": { "kind": "raft-kv", "options": { "snapshot-every": 1, "segment-bytes": 1 } },

@@ -1,6 +1,8 @@
-//! The tests with which Python checks its calls to the operating system. Those that pass on Linux must pass under elara.
+//! The tests with which Python checks its calls to the operating system. Those that pass on Linux
+//! must pass under elara.
 //!
-//! Nobody wrote them with elara in mind, so they find what the probes do not think of. `cpython.py` runs them.
+//! Nobody wrote them with elara in mind, so they find what the probes do not think of. `cpython.py`
+//! runs them.
 
 use std::time::Duration;
 
@@ -29,7 +31,8 @@ const MODULES: [&str; 16] = [
     "test.test_shutil",
 ];
 
-/// Protocols that only some kernels have. Their tests are left out, or the list of differences would depend on the machine.
+/// Protocols that only some kernels have. Their tests are left out, or the list of differences
+/// would depend on the machine.
 const OPTIONAL_PROTOCOLS: &str =
     "Bluetooth CANTest CryptoAPI ISOTP J1939 QIPCRTR RDSTest SCTP TIPC UDPLITE VSOCK";
 
@@ -148,7 +151,8 @@ fn compare(lab: &Lab, names: &[&str]) -> Vec<Comparison> {
     passed.into_iter().zip(simulated).map(comparison).collect()
 }
 
-/// The outcome of each test. `start` runs Python for some of them; it starts again after a test that has ended it.
+/// The outcome of each test. `start` runs Python for some of them; it starts again after a test
+/// that has ended it.
 fn outcomes(names: &[&str], start: impl Fn(&[&str]) -> Run) -> Vec<Outcome> {
     let (mut outcomes, mut batch) = (Vec::new(), names.len());
     while outcomes.len() < names.len() {
@@ -170,7 +174,8 @@ fn outcomes(names: &[&str], start: impl Fn(&[&str]) -> Run) -> Vec<Outcome> {
                 output.push(line);
             }
         }
-        // Only the first test has had all the time. A later one that was cut off is the first of the next start.
+        // Only the first test has had all the time. A later one that was cut off is the first of
+        // the next start.
         if outcomes.len() == before {
             outcomes.push(Outcome { verdict: format!("has no verdict: {ending}"), output });
         }

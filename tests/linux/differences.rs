@@ -33,8 +33,9 @@ pub fn announce(line: &str) {
     stderr().write_all(format!("{line}\n").as_bytes()).expect("standard error is open");
 }
 
-/// Prints the score, and fails unless the differences are exactly the listed ones. `suite` is the module of the test, and its
-/// section in the list. `names` has all that the section may list, even those that were not compared on this machine.
+/// Prints the score, and fails unless the differences are exactly the listed ones. `suite` is the
+/// module of the test, and its section in the list. `names` has all that the section may list, even
+/// those that were not compared on this machine.
 pub fn hold_to_list(suite: &str, names: &[&str], comparisons: &[Comparison]) {
     let text = fs::read_to_string(sources().join("differences.txt")).expect("the list");
     let listed = section(&text, suite);
@@ -48,7 +49,8 @@ pub fn hold_to_list(suite: &str, names: &[&str], comparisons: &[Comparison]) {
         let (subject, entry) = (name.split('/').next().unwrap_or(name), listed.get(&**name));
         *score.entry(subject).or_insert(true) &= *is_same && entry != Some(&Entry::Varies);
         let outputs = format!(
-            "  on Linux:\n    {}\n  under elara:\n    {}\n  repeat: {ONLY}={subject} {COMMAND} {suite}::",
+            "  on Linux:\n    {}\n  under elara:\n    {}\n  repeat: {ONLY}={subject} {COMMAND} \
+             {suite}::",
             native.join("\n    "),
             simulated.join("\n    "),
         );

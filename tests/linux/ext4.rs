@@ -1,8 +1,10 @@
-//! Holds the disk's model `ext4` to real ext4: each state that ext4 leaves must be one that the model can leave.
+//! Holds the disk's model `ext4` to real ext4: each state that ext4 leaves must be one that the
+//! model can leave.
 //!
-//! `ext4/real.py` performs sequences of operations on a loop device, and cuts the file system off from it. That needs root. So
-//! `ext4/recorded.txt` keeps the states of one such run, against which the model is checked everywhere. `ELARA_WRITE_EXT4=1`
-//! makes the test on real ext4 write that file.
+//! `ext4/real.py` performs sequences of operations on a loop device, and cuts the file system off
+//! from it. That needs root. So `ext4/recorded.txt` keeps the states of one such run, against which
+//! the model is checked everywhere. `ELARA_WRITE_EXT4=1` makes the test on real ext4 write that
+//! file.
 
 mod model;
 mod operations;
@@ -120,7 +122,8 @@ fn recorded() -> Vec<String> {
     text.lines().map(str::to_owned).collect()
 }
 
-/// The sequence of a line, and its state: `d/ d/a=3x4096,0x10` has a directory, and a file with two runs of equal bytes.
+/// The sequence of a line, and its state: `d/ d/a=3x4096,0x10` has a directory, and a file with two
+/// runs of equal bytes.
 fn split(line: &str) -> (&str, State) {
     let (sequence, state) = line.split_once(ARROW).expect("a sequence and a state");
     let entry = |entry: &str| {
@@ -146,7 +149,8 @@ fn on_real_ext4(sequences: &[String]) -> String {
         .expect("install `unshare`, from the package util-linux");
     assert!(
         output.status.success(),
-        "this test needs root, loop devices, mkfs.ext4 and Python; `ext4::recorded` needs none of them:\n{}",
+        "this test needs root, loop devices, mkfs.ext4 and Python; `ext4::recorded` needs none of \
+         them:\n{}",
         String::from_utf8_lossy(&output.stderr),
     );
     String::from_utf8(output.stdout).expect("a text")

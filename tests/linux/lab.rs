@@ -1,4 +1,5 @@
-//! Runs a program natively or under elara: in an empty folder, never as root, for a limited time, and without survivors.
+//! Runs a program natively or under elara: in an empty folder, never as root, for a limited time,
+//! and without survivors.
 
 #![allow(clippy::disallowed_types, reason = "a program that hangs is ended by the real clock")]
 
@@ -16,7 +17,8 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use temp_dir::TempDir;
 
-/// The user and the group that replace root. As root, some tests of `CPython` set the real clock and the host name.
+/// The user and the group that replace root. As root, some tests of `CPython` set the real clock
+/// and the host name.
 const NOBODY: u32 = 65_534;
 
 /// The environment on both sides. elara gives its programs the same values.
@@ -57,7 +59,8 @@ pub struct Run {
     pub ending: String,
 }
 
-/// A folder that every user can read, with elara and the programs. Their own places may be closed to [`NOBODY`].
+/// A folder that every user can read, with elara and the programs. Their own places may be closed
+/// to [`NOBODY`].
 pub struct Lab {
     /// The processor time of one run, with all its processes. It ends a loop early, and does not
     /// depend on the machine's load.
@@ -79,7 +82,8 @@ impl Lab {
         self.folder.child(name).display().to_string()
     }
 
-    /// Copies a file here. Another process does it: a program cannot start while a fork of ours still has it open for writing.
+    /// Copies a file here. Another process does it: a program cannot start while a fork of ours
+    /// still has it open for writing.
     pub fn install(&self, source: &Path, name: &str) {
         let status = Command::new("install").arg("-m755").arg(source).arg(self.path(name)).status();
         assert!(status.is_ok_and(|it| it.success()), "cannot copy {}", source.display());
@@ -107,8 +111,9 @@ impl Lab {
         Run { lines, has_hung, ending }
     }
 
-    /// After `limit` of real time, or at the processor limit, kills the command and all that it has started. With `grace`,
-    /// it first gets SIGINT and this much time: elara prints the output of its programs only at the end of a run.
+    /// After `limit` of real time, or at the processor limit, kills the command and all that it has
+    /// started. With `grace`, it first gets SIGINT and this much time: elara prints the output of
+    /// its programs only at the end of a run.
     fn run(&self, command: &[&str], limit: Duration, grace: Option<Duration>) -> Run {
         let name = self.runs.fetch_add(1, Ordering::Relaxed).to_string();
         let (folder, log) = (self.folder.child(&name), self.folder.child(name + ".log"));
@@ -148,7 +153,8 @@ pub fn sources() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/linux")
 }
 
-/// Does some work for each item, with `width` threads. Returns the results in the order of the items.
+/// Does some work for each item, with `width` threads. Returns the results in the order of the
+/// items.
 pub fn in_parallel<T: Sync, R: Send>(
     items: &[T],
     width: usize,
@@ -167,7 +173,8 @@ pub fn in_parallel<T: Sync, R: Send>(
     results.into_iter().map(|(_, result)| result).collect()
 }
 
-/// Starts a command in a new folder and a new session. It inherits no terminal, variable, ignored signal or limit of descriptors.
+/// Starts a command in a new folder and a new session. It inherits no terminal, variable, ignored
+/// signal or limit of descriptors.
 fn start(command: &[&str], folder: &Path, log: &Path) -> Child {
     fs::create_dir(folder).expect("a new folder");
     let log_file = File::options().append(true).create(true).open(log).expect("a new file");
@@ -188,7 +195,8 @@ fn start(command: &[&str], folder: &Path, log: &Path) -> Child {
     start.spawn().expect("`setsid` starts; it is in the package util-linux")
 }
 
-/// Waits for the end of a child, or until `give_up` returns a reason. It gets the number of the tick, from 1.
+/// Waits for the end of a child, or until `give_up` returns a reason. It gets the number of the
+/// tick, from 1.
 fn wait_for<R>(child: &mut Child, give_up: impl Fn(u32) -> Option<R>) -> Option<R> {
     let is_running = |_: &u32| {
         thread::sleep(TICK);
@@ -205,7 +213,8 @@ struct Member {
     processor_time: Duration,
 }
 
-/// The living processes of a run: those in its session, and those that have left it but work in its folder.
+/// The living processes of a run: those in its session, and those that have left it but work in its
+/// folder.
 fn members(session: Pid, folder: &Path) -> Vec<Member> {
     let member = |path: PathBuf| {
         let id = Pid::from_raw(path.file_name()?.to_str()?.parse().ok()?);

@@ -25,7 +25,8 @@ fn seen<const N: usize>(client: &str, faults: [Value; N]) -> (Vec<String>, [Vec<
             "servers": { "db": { "run": "python3 -S peers.py serve; sleep 99", "ready": { "port": 7000 } } },
             "clients": { "run": format!("python3 -S peers.py {client} db1") }, "workload": "commands",
         });
-        run(format!("echo '{scenario}' > s.json; ELARA_TRUST=1 ../elara run s.json --logs logs > out; cat logs/c0* >&2"))
+        run(format!("echo '{scenario}' > s.json; ELARA_TRUST=1 ../elara run s.json --logs logs > \
+            out; cat logs/c0* >&2"))
     });
     (run(format!("python3 -S peers.py {client}")), under_elara)
 }

@@ -1,4 +1,5 @@
-//! Small programs in C, each of which shows one behaviour of Linux. They must print the same under elara.
+//! Small programs in C, each of which shows one behaviour of Linux. They must print the same under
+//! elara.
 //!
 //! `probes/probe.h` says how to write one.
 
@@ -9,7 +10,8 @@ use std::time::Duration;
 use crate::differences::{Comparison, hold_to_list, selected};
 use crate::lab::{Lab, Run, in_parallel, sources};
 
-/// On Linux a probe takes a second at most. This is more than its own timeouts, so that it can say what it waited for.
+/// On Linux a probe takes a second at most. This is more than its own timeouts, so that it can say
+/// what it waited for.
 const NATIVE_LIMIT: Duration = Duration::from_secs(60);
 
 /// Under elara a probe takes a fraction of a second, unless elara hangs.

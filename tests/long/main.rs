@@ -1,7 +1,8 @@
-//! The tests that make many runs: sweeps, mutants, ablations, properties, shrinking, and what the documentation shows.
+//! The tests that make many runs: sweeps, mutants, ablations, properties, shrinking, and what the
+//! documentation shows.
 //!
-//! `cargo test --profile quick --test long` runs them; a plain `cargo test` leaves them out, because they take minutes without
-//! optimisation.
+//! `cargo test --profile quick --test long` runs them; a plain `cargo test` leaves them out,
+//! because they take minutes without optimisation.
 
 #[allow(dead_code, reason = "the quick tests use the rest")]
 #[path = "../common/mod.rs"]

@@ -1,4 +1,5 @@
-//! Samples of random scenarios, for tests that judge a whole sample. `PROPTEST_RNG_SEED` repeats one.
+//! Samples of random scenarios, for tests that judge a whole sample. `PROPTEST_RNG_SEED` repeats
+//! one.
 
 use elara_scenario::{Scenario, ScenarioError};
 use proptest::strategy::{Strategy, ValueTree};

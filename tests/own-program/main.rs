@@ -1,8 +1,8 @@
-//! A program for a system of your own has the whole command line: what `elara new --node` writes is built, and does what
-//! `docs/guides/rust-nodes.md` says.
+//! A program for a system of your own has the whole command line: what `elara new --node` writes is
+//! built, and does what `docs/guides/rust-nodes.md` says.
 //!
-//! The crate that is written would have all of elara built again, for a workspace of its own. So its code is also the program of
-//! this package, and cargo only resolves the crate.
+//! The crate that is written would have all of elara built again, for a workspace of its own. So
+//! its code is also the program of this package, and cargo only resolves the crate.
 
 #[path = "../common/playground.rs"]
 mod playground;
@@ -118,8 +118,8 @@ fn the_guide_shows_code_that_is_there() {
 #[test]
 fn a_program_of_ones_own_has_the_whole_command_line() {
     let own = Own::new();
-    // The commands of the guide, in its order. A violation is found where a part of the design is off, but for `shrink`: it ends
-    // well if it finds one.
+    // The commands of the guide, in its order. A violation is found where a part of the design is
+    // off, but for `shrink`: it ends well if it finds one.
     let mut printed = String::new();
     for line in blocks("sh").flat_map(str::lines) {
         let Some(arguments) = line.strip_prefix("cargo run -F cli -- ") else { continue };
@@ -137,7 +137,8 @@ fn a_program_of_ones_own_has_the_whole_command_line() {
 
     // The failure is written down with its options, and the program's own name leads back to it.
     let found = own.expect(
-        "sweep scenarios/first.json --without sync-first --set system.options.block=3 --max-failures 1 --keep lost",
+        "sweep scenarios/first.json --without sync-first --set system.options.block=3 \
+         --max-failures 1 --keep lost",
         1,
     );
     let replay = "replay lost/first-seed-1-without-sync-first.json";

@@ -389,7 +389,8 @@ test("the page of a sweep opens an example of each cause", async (context) => {
     if (index > 0) await buttons.nth(index).click();
     assert.equal(await page.locator(".example > h2").textContent(), `An example of ${cause}: seed ${example.seed}`);
     const headline = await page.locator(".example h1").textContent();
-    // If the harm does not depend on the rule that the example stands for, the example is about that rule.
+    // If the harm does not depend on the rule that the example stands for, the example is about
+    // that rule.
     const expected = rule && headline.endsWith(`(${cause})`) ? rule.slice(`${cause}: `.length) : message;
     assert.ok(headline.toLowerCase().includes(expected.toLowerCase()), `${headline} is not ${expected}`);
     assert.equal(await page.locator(".example header code").textContent(), example.replay);

@@ -1,4 +1,5 @@
-// Browser tests of the playground. `run` starts this. They test the page that the program serves, or the file $PLAYGROUND.
+// Browser tests of the playground. `run` starts this. They test the page that the program serves,
+// or the file $PLAYGROUND.
 
 import assert from "node:assert/strict";
 import { spawn, spawnSync } from "node:child_process";
@@ -102,7 +103,8 @@ test("a message flies within a second, and the switch answers within another", a
   await page.waitForSelector(".dots circle", { state: "attached" });
   const loaded = await used();
   assert.ok(loaded < 1, `${loaded} s of the thread`);
-  // The animation plays on while this test waits for the processor, so it is wound back to find its first message.
+  // The animation plays on while this test waits for the processor, so it is wound back to find its
+  // first message.
   const fliesEarly = await page.locator(".track input").evaluate((slider) => {
     for (let ms = 0; ms < 1000; ms += 20) {
       slider.value = ms;

@@ -1,5 +1,5 @@
-//! The documentation is true: each link leads somewhere, each command line is one, each piece of a scenario can be read, and
-//! each piece of Rust stands in a file that is built.
+//! The documentation is true: each link leads somewhere, each command line is one, each piece of a
+//! scenario can be read, and each piece of Rust stands in a file that is built.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -240,15 +240,22 @@ fn every_piece_of_a_scenario_can_be_read() {
 fn claims() -> String {
     let mut page = String::from(
         "# Claims and checkers\n\n\
-         Checkers cannot look into a node. So nodes claim what they do, with `ctx.claim(..)`, and clients write a history. The\n\
-         checkers read both. A node that claims nothing is checked by its answers only. Each claim is described where it is\n\
+         Checkers cannot look into a node. So nodes claim what they do, with `ctx.claim(..)`, and \
+         clients write a history. The\n\
+         checkers read both. A node that claims nothing is checked by its answers only. Each claim \
+         is described where it is\n\
          declared, in and below [`src/base/claim.rs`](../../src/base/claim.rs).\n\
-         [`docs/examples/replicated-log`](../examples/replicated-log/src/main.rs) makes the claims of a log.\n\
-         [Explanations](../explanation/root-causes.md) show the same claims, and the rules that they break.\n\n\
-         The third column says when a checker runs by default: *always*; *if promised* in the system's `Description`; or\n\
-         *unless others are promised*: also if the `Description` has no promises. A scenario can name any checker\n\
+         [`docs/examples/replicated-log`](../examples/replicated-log/src/main.rs) makes the claims \
+         of a log.\n\
+         [Explanations](../explanation/root-causes.md) show the same claims, and the rules that \
+         they break.\n\n\
+         The third column says when a checker runs by default: *always*; *if promised* in the \
+         system's `Description`; or\n\
+         *unless others are promised*: also if the `Description` has no promises. A scenario can \
+         name any checker\n\
          (`checks`). `elara explain` has the sources.\n\n\
-         | checker | property | runs | needs |\n|---|---|---|---|\n",
+         | checker | property | runs | needs |\n\
+         |---|---|---|---|\n",
     );
     for RegistryEntry { property: Property { name, about, .. }, applies_to, needs, .. } in
         checkers()
@@ -349,8 +356,10 @@ fn the_table_of_claims_is_fresh() {
 #[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
 fn the_table_of_system_calls_is_fresh() {
     let introduction = "# System calls\n\n\
-        What [elara's kernel](kernel.md) does with each system call of Linux. This page and the seccomp filter are made from\n\
-        [its table](../../src/linux/table/rows.rs). Only a *native* call reaches the real kernel. If a program ends after a\n\
+        What [elara's kernel](kernel.md) does with each system call of Linux. This page and the \
+        seccomp filter are made from\n\
+        [its table](../../src/linux/table/rows.rs). Only a *native* call reaches the real kernel. \
+        If a program ends after a\n\
         *refused* call, the report names it. Programs are prepared for an *absent* one.\n\
         A call that is not listed fails with `ENOSYS`.\n";
     assert_fresh(

@@ -1,5 +1,5 @@
-//! The architecture, as a test: who may import whom, what is banned where, how long files and lines may be, and what
-//! every file must have. Each message names the cure.
+//! The architecture, as a test: who may import whom, what is banned where, how long files and lines
+//! may be, and what every file must have. Each message names the cure.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -9,8 +9,8 @@ use elara_patterns::PATTERNS;
 
 use crate::common;
 
-/// The parts of elara-base and elara-simulation that a module or a crate may import. Cargo keeps whole crates apart, but not
-/// their parts. A module may always import itself.
+/// The parts of elara-base and elara-simulation that a module or a crate may import. Cargo keeps
+/// whole crates apart, but not their parts. A module may always import itself.
 const IMPORTS: &[(&str, &str)] = &[
     ("base/primitives", ""),
     ("base/book", "node system"),
@@ -34,7 +34,8 @@ const IMPORTS: &[(&str, &str)] = &[
     ("report", "primitives words"),
 ];
 
-/// Where a run must be the same for ever: no order by address, no wall clock, no thread, no environment.
+/// Where a run must be the same for ever: no order by address, no wall clock, no thread, no
+/// environment.
 const DETERMINISTIC: &[&str] =
     &["base", "patterns", "checkers", "workloads", "simulation", "systems"];
 
@@ -60,8 +61,8 @@ fn sources(folder: &str) -> Vec<(PathBuf, String)> {
     files
 }
 
-/// The sources of the library and the program, without the files that are compiled for tests only: those may reach
-/// further.
+/// The sources of the library and the program, without the files that are compiled for tests only:
+/// those may reach further.
 fn product() -> Vec<(PathBuf, String)> {
     let all = sources("src");
     let tests: Vec<PathBuf> =
@@ -156,7 +157,8 @@ fn imports_point_down_the_table_only() {
             names.extend(names_after(line, "crate::").filter(|_| module.contains('/')));
             for name in names.into_iter().filter(|name| name.is_empty() || !may(name)) {
                 problems.push(format!(
-                    "{shown}:{number}: `{module}` must not import `{name}`; change the design, not this test",
+                    "{shown}:{number}: `{module}` must not import `{name}`; change the design, not \
+                     this test",
                 ));
             }
         }
@@ -372,9 +374,10 @@ fn comments_use_the_words_of_the_field() {
     none(&problems);
 }
 
-/// Public types that may share a name: each system has its own, or the module says which one is meant.
-const SHARED_NAMES: &str = "Cluster Command Context Effect Engine Key KeyValue Keys Leadership Membership Message \
-    Metadata Object Objects Parts Phase Rules Settings SnapshotRequest Timer";
+/// Public types that may share a name: each system has its own, or the module says which one is
+/// meant.
+const SHARED_NAMES: &str = "Cluster Command Context Effect Engine Key KeyValue Keys Leadership \
+    Membership Message Metadata Object Objects Parts Phase Rules Settings SnapshotRequest Timer";
 
 /// A name in an error or a search should say which type it is.
 #[test]
@@ -416,7 +419,8 @@ fn every_pattern_with_a_file_is_switched_off_in_a_shipped_scenario() {
     none(&problems);
 }
 
-/// A system is built from the patterns that it names: its code uses them, or the components do that it uses.
+/// A system is built from the patterns that it names: its code uses them, or the components do that
+/// it uses.
 #[test]
 fn systems_name_the_patterns_that_they_use() {
     let product = product();
@@ -482,8 +486,8 @@ fn only_systems_name_a_system() {
     none(&problems);
 }
 
-/// Wrong parts come from `ablations.rs` only: nobody else puts parts together, or changes one. The crates below the systems
-/// cannot: they know none.
+/// Wrong parts come from `ablations.rs` only: nobody else puts parts together, or changes one. The
+/// crates below the systems cannot: they know none.
 #[test]
 fn only_ablations_build_parts_that_are_not_the_default() {
     let mut problems = Vec::new();
@@ -504,7 +508,8 @@ fn only_ablations_build_parts_that_are_not_the_default() {
     none(&problems);
 }
 
-/// The folders that explain and show runs, and the files there that read the texts of users or of other tools.
+/// The folders that explain and show runs, and the files there that read the texts of users or of
+/// other tools.
 const EXPLAINING: &[&str] = &["explanation", "report", "explore/account", "explore/causes"];
 const PARSING: &[&str] = &["report/markdown", "report/page.rs"];
 

@@ -1,5 +1,5 @@
-//! The errors of wrong scenarios: the place, the path, the problem and the fix, to the letter; and nothing whatever makes the
-//! parser panic.
+//! The errors of wrong scenarios: the place, the path, the problem and the fix, to the letter; and
+//! nothing whatever makes the parser panic.
 
 use elara_scenario::Scenario;
 use proptest::prelude::*;
@@ -25,7 +25,8 @@ const BASE: &str = r#"{
   "expect": "ok"
 }"#;
 
-/// One mistake in a block: `replace` and `by` change the base, or `set` is an override; `error` is the message.
+/// One mistake in a block: `replace` and `by` change the base, or `set` is an override; `error` is
+/// the message.
 const CASES: &str = include_str!("golden/scenario_errors.txt");
 
 fn error_of(bytes: &[u8], overrides: &[&str]) -> String {
@@ -85,13 +86,15 @@ fn a_file_that_is_no_scenario_is_refused() {
         ),
         (
             b"{}",
-            "s.json:1:1: the scenario lacks the key `elara`; add `elara`: the version of the format: 1",
+            "s.json:1:1: the scenario lacks the key `elara`; add `elara`: the version of the \
+             format: 1",
         ),
         (b"{\"elara\": 1,\n  \"name\"", "s.json:2:8: not JSON: the file ends too early; add `}`"),
         (b"{\"elara\": 1e999}", "s.json:1:15: not JSON: number out of range"),
         (
             b"\x00\x01\x02",
-            "s.json:1:1: not JSON: this is not an object; a scenario begins with `{`, and `elara new NAME` writes one",
+            "s.json:1:1: not JSON: this is not an object; a scenario begins with `{`, and `elara \
+             new NAME` writes one",
         ),
         (
             b"{\"a\": \"\xff\"}",
@@ -105,7 +108,8 @@ fn a_file_that_is_no_scenario_is_refused() {
         ),
         (
             deep.as_bytes(),
-            "s.json:1:128: not JSON: recursion limit exceeded; lists and objects may be nested 128 deep",
+            "s.json:1:128: not JSON: recursion limit exceeded; lists and objects may be nested 128 \
+             deep",
         ),
         (&large, "s.json: the file is larger than 16 MiB; a scenario is a JSON file of a few KiB"),
     ];
@@ -114,7 +118,8 @@ fn a_file_that_is_no_scenario_is_refused() {
     }
 }
 
-/// A system may cast a count to 32 bits, which would truncate a larger one. Limits keep all 64 bits.
+/// A system may cast a count to 32 bits, which would truncate a larger one. Limits keep all 64
+/// bits.
 #[test]
 fn a_count_that_does_not_fit_32_bits_is_refused() {
     let set = |option: &str| error_of(BASE.as_bytes(), &[&format!("system.options.{option}")]);

@@ -1,5 +1,5 @@
-//! The shipped scenarios and the reference fit the parser and the JSON Schema. `tests/long/scenario_files/` tries random
-//! scenarios and wrong keys.
+//! The shipped scenarios and the reference fit the parser and the JSON Schema.
+//! `tests/long/scenario_files/` tries random scenarios and wrong keys.
 
 use elara::book::SCENARIOS;
 use elara_base::primitives::file_system::FileSystem;

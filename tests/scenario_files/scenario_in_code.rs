@@ -1,5 +1,5 @@
-//! Scenarios that are made in code are held to what a file can say: whoever runs them refuses the same as the parser, and
-//! what is accepted can be written down and read again.
+//! Scenarios that are made in code are held to what a file can say: whoever runs them refuses the
+//! same as the parser, and what is accepted can be written down and read again.
 
 use std::time::Duration;
 
@@ -54,7 +54,8 @@ fn a_function_that_is_misspelt_in_code_is_refused_by_whoever_runs_the_scenario()
         sweep(system, &scenario, &SweepOptions::default()).expect_err("it is refused").to_string(),
         shrink(system, &scenario, &options).expect_err("it is refused").to_string(),
     ] {
-        let expected = "the scenario asking: workload.operations.wirte: unknown function `wirte`; did you mean `write`?";
+        let expected = "the scenario asking: workload.operations.wirte: unknown function `wirte`; \
+            did you mean `write`?";
         assert!(problem.ends_with(expected), "{problem}");
     }
 }
@@ -85,7 +86,8 @@ fn crash(scenario: &mut Scenario, target: Target) -> &mut ScheduledFault {
 /// A mistake, and the message about it.
 type Slip = (&'static str, fn(&mut Scenario));
 
-/// Mistakes that code can make and no file can: each makes a valid scenario invalid, and has this message.
+/// Mistakes that code can make and no file can: each makes a valid scenario invalid, and has this
+/// message.
 const SLIPS: &[Slip] = &[
     ("name: expected a name of 1 to 200 characters", |it| it.name.clear()),
     ("duration: a time span of zero", |it| it.duration = Duration::ZERO),

@@ -1,4 +1,5 @@
-//! Settings that defeat the purpose of a scenario get a warning, which names the place and the effect.
+//! Settings that defeat the purpose of a scenario get a warning, which names the place and the
+//! effect.
 
 use elara::book::SCENARIOS;
 use elara_run::warnings::warnings;

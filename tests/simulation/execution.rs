@@ -1,5 +1,5 @@
-//! The execution model, seen from outside: when effects happen, what a crash forestalls, what a pause moves, how a run
-//! ends, and that the same seed gives the same run.
+//! The execution model, seen from outside: when effects happen, what a crash forestalls, what a
+//! pause moves, how a run ends, and that the same seed gives the same run.
 
 use std::cell::Cell;
 use std::time::Duration;
@@ -28,7 +28,8 @@ fn effects_of_a_handler_after_a_sync_wait_for_the_sync() {
 
 #[test]
 fn a_power_failure_cuts_a_handler_at_any_point_between_two_disk_operations() {
-    // For each moment of the failure: which messages were sent before it, and how many bytes were durable.
+    // For each moment of the failure: which messages were sent before it, and how many bytes were
+    // durable.
     for (at, sent, durable) in [(13, 0, 0), (15, 1, 1), (17, 2, 2), (19, 3, 3)] {
         let failure = Fault::PowerFailure(PowerFailure::of(Target::Node(NodeId(0)), millis(50)));
         let outcome = steps().fault(millis(at), failure).simulate();
@@ -65,7 +66,8 @@ fn a_pause_moves_the_rest_of_a_handler() {
 fn a_slow_processor_keeps_messages_waiting() {
     let slow = MachineFault::SlowCpu(millis(5)).on(Target::Node(NodeId(1)));
     let outcome = steps().fault(MILLI, slow).simulate();
-    // They arrive at 15, 17 and 19 ms; each handler takes 5 ms, and what it does it does at its end.
+    // They arrive at 15, 17 and 19 ms; each handler takes 5 ms, and what it does it does at its
+    // end.
     assert_eq!(heard(&outcome), list(&[(20, "1"), (25, "2"), (30, "3")]));
 }
 
@@ -131,14 +133,16 @@ fn a_stopped_node_hears_nothing_until_it_starts_again() {
 fn a_paused_node_that_crashes_does_not_finish_its_work() {
     let node = || Target::Node(NodeId(0));
     let crash = Fault::Crash { target: node(), restart: Some(Distribution::Constant(millis(50))) };
-    // Paused at 15 ms: the second byte is written, and the third, due at 16 ms, must wait. At 19 ms the process dies.
+    // Paused at 15 ms: the second byte is written, and the third, due at 16 ms, must wait. At 19 ms
+    // the process dies.
     let pause = MachineFault::Pause.on(node());
     let outcome =
         steps().fault_for(millis(15), millis(100), pause).fault(millis(19), crash).simulate();
     assert_eq!(heard(&outcome), list(&[(15, "1"), (70, "102")]));
 }
 
-/// Node 0 syncs in line from 10 to 12 ms, then in the background, and tells node 1 when that has ended.
+/// Node 0 syncs in line from 10 to 12 ms, then in the background, and tells node 1 when that has
+/// ended.
 struct Overlapping;
 
 impl Node for Overlapping {
@@ -188,13 +192,15 @@ fn overlapping() -> SimulationBuilder {
 fn a_pause_moves_the_end_of_a_background_sync_that_it_kept_from_beginning() {
     // In line until 12 ms, in the background until 14 ms, one-way delay of 1 ms.
     assert_eq!(heard(&overlapping().simulate()), list(&[(15, "9")]));
-    // The pause from 11 to 21 ms puts the start of the background sync off to 22 ms, and its end to 24 ms.
+    // The pause from 11 to 21 ms puts the start of the background sync off to 22 ms, and its end to
+    // 24 ms.
     let pause = MachineFault::Pause.on(Target::Node(NodeId(0)));
     let outcome = overlapping().fault_for(millis(11), millis(10), pause).simulate();
     assert_eq!(heard(&outcome), list(&[(25, "9")]));
 }
 
-/// Syncs in the background at 10 ms, and stops itself if that fails. At 11 ms it has something else to do.
+/// Syncs in the background at 10 ms, and stops itself if that fails. At 11 ms it has something else
+/// to do.
 struct Careful;
 
 impl Node for Careful {
@@ -227,7 +233,8 @@ impl Node for Careful {
     }
 }
 
-/// The sync fails before the quiet phase, and the busy node learns of it in the quiet phase. An operator starts it again.
+/// The sync fails before the quiet phase, and the busy node learns of it in the quiet phase. An
+/// operator starts it again.
 #[test]
 fn a_node_that_learns_late_of_a_fault_is_started_again() {
     let failing = DiskFault { sync_failure: Some(Probability::ALWAYS), ..DiskFault::default() };
@@ -250,7 +257,8 @@ fn a_node_that_learns_late_of_a_fault_is_started_again() {
     assert_eq!(times(|fact| matches!(fact, Fact::Started { .. })).len(), 2);
 }
 
-/// Syncs from 10 to 12 ms in `Busy`; meanwhile two timers run out and wait, and the first of them cancels the other.
+/// Syncs from 10 to 12 ms in `Busy`; meanwhile two timers run out and wait, and the first of them
+/// cancels the other.
 struct Forgetful;
 
 #[derive(Clone, Copy, Debug, Hash, PartialEq, Eq, PartialOrd, Ord)]

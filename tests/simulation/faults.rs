@@ -1,5 +1,5 @@
-//! The fault schedule, seen from outside: each fault ends what it did itself and nothing else, and says so if it did
-//! nothing.
+//! The fault schedule, seen from outside: each fault ends what it did itself and nothing else, and
+//! says so if it did nothing.
 
 use std::cell::Cell;
 use std::collections::BTreeSet;
@@ -47,7 +47,8 @@ const fn is_start(fact: &Fact) -> bool {
 #[test]
 fn a_machine_whose_process_is_down_loses_its_page_cache_with_the_power() {
     let failure = Fault::PowerFailure(PowerFailure::of(n(0), millis(50)));
-    // At 15 ms two bytes are written and one is synced. The crash's restart at 55 ms is void: power is back at 80 ms.
+    // At 15 ms two bytes are written and one is synced. The crash's restart at 55 ms is void: power
+    // is back at 80 ms.
     let outcome = steps()
         .disk(merciless(millis(2)))
         .fault(millis(15), crash(0, Some(40)))
@@ -174,7 +175,8 @@ fn healing_one_node_starts_no_other() {
 #[test]
 fn overlapping_pauses_end_separately_and_not_at_a_restart_of_another_life() {
     let pause = || MachineFault::Pause.on(n(1));
-    // The crash at 40 ms ends the first two for this process; the third holds from 100 to 150 ms, whatever ends at 115.
+    // The crash at 40 ms ends the first two for this process; the third holds from 100 to 150 ms,
+    // whatever ends at 115.
     let outcome = steps()
         .fault_for(millis(15), millis(100), pause())
         .fault_for(millis(20), millis(10), pause())
@@ -236,7 +238,8 @@ impl Node for Reborn {
     }
 }
 
-/// Power fails at 10 ms, returns at 20 ms, fails after this many operations, and returns 10 ms later.
+/// Power fails at 10 ms, returns at 20 ms, fails after this many operations, and returns 10 ms
+/// later.
 fn reborn(syncs: Syncs, operations: u64, sync: Duration) -> Vec<String> {
     let lives = Cell::new(0);
     let failure = PowerFailure {
@@ -270,14 +273,16 @@ fn power_fails_right_after_the_kth_operation_and_the_next_has_not_begun() {
 
 #[test]
 fn the_end_of_a_background_sync_is_a_disk_operation_after_which_power_may_fail() {
-    // Open, sync of the directory, append, and the end of the background sync, of which the process never hears.
+    // Open, sync of the directory, append, and the end of the background sync, of which the process
+    // never hears.
     assert_eq!(reborn(Syncs::Background, 3, millis(2)), ["0"]);
     assert_eq!(reborn(Syncs::Background, 4, millis(2)), ["1"]);
 }
 
 #[test]
 fn a_fault_that_looks_for_its_target_gives_up_when_the_quiet_tail_begins() {
-    // Nobody ever leads, and from 198 ms on the fault looks for a leader; at 200 ms everything is to be healed.
+    // Nobody ever leads, and from 198 ms on the fault looks for a leader; at 200 ms everything is
+    // to be healed.
     let outcome = steps()
         .fault(millis(198), Fault::Crash { target: Target::Leader, restart: None })
         .fault(millis(250), crash(1, None))
@@ -360,7 +365,8 @@ fn a_timer_runs_out_when_the_clock_says_so_however_fast_it_runs() {
         .recording(RecordingLevel::Trace)
         .simulate();
     let ticks = |node| when(&outcome, node, |fact| matches!(fact, Fact::Claimed(_)));
-    // Of the millisecond that begins at 10 ms a half is left, which takes one; so does the half that is left at 14.5 ms.
+    // Of the millisecond that begins at 10 ms a half is left, which takes one; so does the half
+    // that is left at 14.5 ms.
     assert_eq!(ticks(1)[8..18], [9, 10, 11, 13, 15, 16, 17, 18, 19, 20]);
     assert_eq!(ticks(0)[8..14], [9, 10, 11, 12, 13, 14]);
 }

@@ -1,5 +1,5 @@
-//! No code of a node ends elara: a panic in it is a verdict, wherever it happens, and a message to a node that is not there
-//! is lost.
+//! No code of a node ends elara: a panic in it is a verdict, wherever it happens, and a message to
+//! a node that is not there is lost.
 
 use std::fmt;
 use std::hash::{Hash, Hasher};
@@ -199,8 +199,8 @@ fn a_panic_of_a_timer_or_of_a_node_that_goes_is_a_verdict() {
     assert!(message(&run(2)).starts_with("node#0 panicked: it stays"));
 }
 
-/// Believes in seven nodes, however many there are: it sends to all of them, claims much about the last one, and sends clients
-/// there first.
+/// Believes in seven nodes, however many there are: it sends to all of them, claims much about the
+/// last one, and sends clients there first.
 struct Believer(u32);
 
 #[derive(Clone, Debug, Hash)]

@@ -1,5 +1,6 @@
-//! A crate that owns its storage runs inside a node: its writes reach the machine of the running handler, power can fail between
-//! any two of them, and a panic of the crate can be the end of the process.
+//! A crate that owns its storage runs inside a node: its writes reach the machine of the running
+//! handler, power can fail between any two of them, and a panic of the crate can be the end of the
+//! process.
 
 use elara::prelude::*;
 use elara_base::node::context::Machine;

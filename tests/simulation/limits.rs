@@ -1,4 +1,5 @@
-//! Every run ends: a storm is stopped and named, and so is a run that is under way when the time is up.
+//! Every run ends: a storm is stopped and named, and so is a run that is under way when the time is
+//! up.
 
 use std::process::Command;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -1,4 +1,5 @@
-//! Graceful stops, upgrades, restored disks, damaged files, and the triggers that count signs, for nodes in Rust.
+//! Graceful stops, upgrades, restored disks, damaged files, and the triggers that count signs, for
+//! nodes in Rust.
 
 use std::time::Duration;
 
@@ -20,7 +21,8 @@ use elara_simulation::world::options::DiskOptions;
 
 use crate::common::steps::{MILLI, crash, heard, millis, n, steps};
 
-/// Every 10 ms it appends a digit to `data/wal`, syncs it, and shows that in every way. It logs the file at each start.
+/// Every 10 ms it appends a digit to `data/wal`, syncs it, and shows that in every way. It logs the
+/// file at each start.
 struct Writer {
     /// The time that it needs to shut down.
     shutdown: Option<Duration>,
@@ -73,7 +75,8 @@ impl Node for Writer {
     }
 }
 
-/// Three writers, which need this many milliseconds to shut down, or never do. The quiet phase begins at 200 ms.
+/// Three writers, which need this many milliseconds to shut down, or never do. The quiet phase
+/// begins at 200 ms.
 fn writers(shutdown: Option<u32>) -> SimulationBuilder {
     Simulation::builder(move |_| Writer { shutdown: shutdown.map(millis) })
         .disk(DiskOptions {

@@ -1,5 +1,5 @@
-//! Faults that wait for something to happen: each hits in the moment it names, at the node where it happened, and what
-//! that node would have done next does not happen.
+//! Faults that wait for something to happen: each hits in the moment it names, at the node where it
+//! happened, and what that node would have done next does not happen.
 
 use elara_base::claim::{Claim, Role};
 use elara_base::node::Node;
@@ -29,7 +29,8 @@ fn heard_in_time(outcome: &Outcome) -> Vec<String> {
 fn every_point_between_two_disk_operations_of_a_handler_can_be_hit() {
     let power = PowerFailure { restart: None, ..PowerFailure::of(Target::TriggerNode, MILLI) };
     for fault in [crash_there(), Fault::PowerFailure(power)] {
-        // From 5 ms on: open, sync of the directory, and three times append, sync, and a message, at no cost of time.
+        // From 5 ms on: open, sync of the directory, and three times append, sync, and a message,
+        // at no cost of time.
         for k in 1..=8 {
             let trigger = Trigger::DiskOperation(k);
             let outcome = steps().fault_on(millis(5), trigger, fault.clone()).simulate();
@@ -72,8 +73,8 @@ fn the_operations_of_other_nodes_do_not_count_for_a_fault_of_one_node() {
     assert_eq!(missed.missed.len(), 1, "a fault whose trigger never came is reported");
 }
 
-/// Node 0 tells node 1 how far it is between its claims: at 10 ms as a candidate and leader of generation 1 that commits,
-/// at 30 ms again, at 50 ms of generation 2.
+/// Node 0 tells node 1 how far it is between its claims: at 10 ms as a candidate and leader of
+/// generation 1 that commits, at 30 ms again, at 50 ms of generation 2.
 struct Claimant;
 
 impl Node for Claimant {

@@ -1,5 +1,5 @@
-//! The description of a system decides who judges it, which options there are and which faults; a system without one is judged
-//! by its behaviour.
+//! The description of a system decides who judges it, which options there are and which faults; a
+//! system without one is judged by its behaviour.
 
 use std::time::Duration;
 
@@ -46,7 +46,8 @@ fn objecting(report: &RunReport) -> Vec<&str> {
     report.violations.iter().map(|found| &*found.checker).collect()
 }
 
-/// A register that n1 copies to the others before it answers; or, if it is naive, one for each node.
+/// A register that n1 copies to the others before it answers; or, if it is naive, one for each
+/// node.
 struct Register {
     primary: bool,
     value: Value,
@@ -141,7 +142,8 @@ fn a_checker_of_ones_own_is_added_to_the_others() {
     assert_eq!(objecting(&broken), ["linearizability"], "{broken}");
 }
 
-/// Each node proposes its own number; n1 chooses the first that it hears, or, if it is naive, each its own.
+/// Each node proposes its own number; n1 chooses the first that it hears, or, if it is naive, each
+/// its own.
 struct Decree {
     chooses: bool,
     chosen: Option<u64>,
@@ -194,7 +196,8 @@ fn a_system_that_says_nothing_is_judged_by_what_it_claims() {
     assert_eq!(objecting(&broken), ["consensus"], "{broken}");
 }
 
-/// A log of consensus instances: the nodes accepted the first entry in different ballots, which is no fault in Paxos.
+/// A log of consensus instances: the nodes accepted the first entry in different ballots, which is
+/// no fault in Paxos.
 struct Slots;
 
 impl Node for Slots {

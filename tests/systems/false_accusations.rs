@@ -1,4 +1,5 @@
-//! A correct system is not accused because of its scenario: of its clocks, its time limits, its workload or its administrators.
+//! A correct system is not accused because of its scenario: of its clocks, its time limits, its
+//! workload or its administrators.
 
 use elara_base::history::{Phase, functions};
 use elara_run::options::RunOptions;
@@ -118,7 +119,8 @@ fn a_function_that_the_system_lacks_is_bad_input() {
     }
 }
 
-/// The times of the changes of members in the report, and those of their requests in the history, in milliseconds.
+/// The times of the changes of members in the report, and those of their requests in the history,
+/// in milliseconds.
 fn changes_in_a_partition(count: u64) -> (Vec<u64>, Vec<u64>) {
     let change = |index| {
         let members = [r#"["n1","n2","n3","n4"]"#, r#"["n2","n3","n4","n5"]"#][index as usize % 2];

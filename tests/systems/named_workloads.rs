@@ -1,4 +1,5 @@
-//! Named workloads in scenarios, and on nodes in Rust. `tests/long/programs/workloads.rs` has the matrix.
+//! Named workloads in scenarios, and on nodes in Rust. `tests/long/programs/workloads.rs` has the
+//! matrix.
 
 #[path = "../../docs/examples/own_workload.rs"]
 #[allow(dead_code, reason = "it is also a program")]

@@ -11,7 +11,8 @@ use elara_simulation::world::fault::{Fault, Target};
 use elara_systems::paxos_kv::PaxosKv;
 use elara_systems::paxos_kv::description::{DESCRIPTION, settings};
 
-/// An acceptor that does not know what it promised must not answer: it would be a majority's missing node, and say yes twice.
+/// An acceptor that does not know what it promised must not answer: it would be a majority's
+/// missing node, and say yes twice.
 #[test]
 fn a_node_whose_disk_was_replaced_stops_and_says_why_and_the_others_go_on() {
     let settings = settings(&SystemConfig::default_of(&DESCRIPTION));

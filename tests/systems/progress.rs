@@ -1,5 +1,6 @@
-//! In the quiet phase clients repeat an operation until it is answered. So the checker `progress` blames a service for each
-//! request that it drops, and blames nobody for lost messages and changes of leaders.
+//! In the quiet phase clients repeat an operation until it is answered. So the checker `progress`
+//! blames a service for each request that it drops, and blames nobody for lost messages and changes
+//! of leaders.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -19,8 +20,8 @@ use elara_simulation::world::fault::{Fault, Target};
 
 use crate::common;
 
-/// Members change all the time, and leaders are cut off. The changes that are still to be made when the quiet phase begins
-/// go on for seconds, and depose one leader after the other.
+/// Members change all the time, and leaders are cut off. The changes that are still to be made when
+/// the quiet phase begins go on for seconds, and depose one leader after the other.
 const MANY_LEADERS: &str = r#"{ "elara": 1, "name": "many-leaders", "system": { "kind": "raft-kv" },
     "cluster": { "nodes": 5 }, "network": { "delay": { "uniform": ["1ms", "3ms"] } },
     "disk": { "sync": { "uniform": ["0s", "2ms"] } },
@@ -49,7 +50,8 @@ struct Counters {
     drops: Drops,
 }
 
-/// Which requests are never answered: given how many have arrived, and how long the node has been running.
+/// Which requests are never answered: given how many have arrived, and how long the node has been
+/// running.
 type Drops = fn(&Request, u64, Duration) -> bool;
 
 impl Node for Counters {

@@ -1,5 +1,5 @@
-//! Workloads for systems of your own: transactions judged at the level that the system promises, functions with arguments,
-//! and updates that are never invoked twice.
+//! Workloads for systems of your own: transactions judged at the level that the system promises,
+//! functions with arguments, and updates that are never invoked twice.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -18,7 +18,8 @@ use elara_simulation::world::cluster::Cluster;
 static LISTS: Description =
     Description { promises: Some(&["strict-serializable"]), ..Description::new("lists") };
 
-/// A database of lists on one node. A careless one does not read what the transaction before has written.
+/// A database of lists on one node. A careless one does not read what the transaction before has
+/// written.
 #[derive(Default)]
 struct Database {
     is_careless: bool,

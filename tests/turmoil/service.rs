@@ -1,5 +1,5 @@
-//! A key-value store with a primary and backups. Each request uses a new connection. The module around this one chooses the
-//! network types.
+//! A key-value store with a primary and backups. Each request uses a new connection. The module
+//! around this one chooses the network types.
 
 use std::collections::BTreeMap;
 use std::io;

@@ -36,7 +36,8 @@ pub fn run_turmoil(seed: u64, count: u8, pause: u64, length: Duration) -> u64 {
     use on_turmoil::service::{address, ask, serve};
     let mut simulation = crate::new_turmoil(seed);
     let operations = Rc::new(Cell::new(0));
-    // As in elara, each operation begins on a random node. A client is the state of its random numbers, and moves there.
+    // As in elara, each operation begins on a random node. A client is the state of its random
+    // numbers, and moves there.
     let (nodes, arrivals): (Vec<_>, Vec<_>) = (0..count).map(|_| mpsc::unbounded_channel()).unzip();
     let nodes = Rc::new(nodes);
     for (node, arrivals) in (0..).zip(arrivals) {

@@ -1,4 +1,5 @@
-//! A counter that keeps a copy of its value. It syncs only the copy, so a power failure can leave the value behind it.
+//! A counter that keeps a copy of its value. It syncs only the copy, so a power failure can leave
+//! the value behind it.
 
 use std::fs::File;
 use std::io;

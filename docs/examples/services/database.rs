@@ -81,7 +81,8 @@ fn committed_transactions_survive() {
     cluster::<true>().expect_ok(1..=4);
 }
 
-/// Power fails at the first disk operation of a transaction, in the next run at the second one, and so on.
+/// Power fails at the first disk operation of a transaction, in the next run at the second one, and
+/// so on.
 #[test]
 fn power_may_fail_at_any_disk_operation() {
     for operation in 1..=20 {

@@ -70,7 +70,8 @@ impl UnaryService<Entry> for StoreService {
 
     fn call(&mut self, request: Request<Entry>) -> Self::Future {
         let Self { store, writes } = self.clone();
-        // tonic cancels a call whose client is gone, but a write must not stop between disk and memory.
+        // tonic cancels a call whose client is gone, but a write must not stop between disk and
+        // memory.
         let call = tokio::spawn(async move {
             let Entry { key, value } = request.into_inner();
             let mut store = store.lock().await;

@@ -17,7 +17,8 @@ impl Store {
     pub async fn open(syncs: bool) -> io::Result<Self> {
         let log = File::options().create(true).append(true).open("log").await?;
         let text = fs::read_to_string("log").await?;
-        // A power failure may have interrupted the last lines. Parts that did not reach the disk contain zeros.
+        // A power failure may have interrupted the last lines. Parts that did not reach the disk
+        // contain zeros.
         let whole = |line: &&str| line.ends_with('\n') && !line.contains('\0');
         let lines: Vec<&str> = text.split_inclusive('\n').take_while(whole).collect();
         let length: usize = lines.iter().map(|line| line.len()).sum();

@@ -34,7 +34,8 @@ async fn read(State(store): State<Shared>, Path(key): Path<String>) -> String {
 }
 
 async fn write(State(store): State<Shared>, Path((key, value)): Path<(String, String)>) {
-    // axum cancels a handler whose client is gone, but a write must not stop between disk and memory.
+    // axum cancels a handler whose client is gone, but a write must not stop between disk and
+    // memory.
     let write = tokio::spawn(async move { store.lock().await.write(key, value).await });
     write.await.expect("it does not panic").expect("the disk has no faults");
 }

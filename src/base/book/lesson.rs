@@ -1,11 +1,12 @@
-//! A lesson: hand-written captions for the animation of a scenario, and the choice of what it draws.
+//! A lesson: hand-written captions for the animation of a scenario, and the choice of what it
+//! draws.
 
 use std::time::Duration;
 
 use crate::book::StateView;
 
-/// Valid regular expressions, each with the label of the texts that it matches, in which `$1` stands
-/// for its first group. The first match counts. Only things with a label are drawn.
+/// Valid regular expressions, each with the label of the texts that it matches, in which `$1`
+/// stands for its first group. The first match counts. Only things with a label are drawn.
 pub type LabelRules = Vec<(String, String)>;
 
 /// Fields that an event must have in `--trace run.jsonl`. The values of `text` and of a node's

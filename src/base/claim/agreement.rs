@@ -1,5 +1,5 @@
-//! Claims about agreement: on the outcome of a transaction (two-phase commit and similar protocols), and on the value of a
-//! consensus instance (Paxos and similar protocols).
+//! Claims about agreement: on the outcome of a transaction (two-phase commit and similar
+//! protocols), and on the value of a consensus instance (Paxos and similar protocols).
 
 use crate::primitives::ids::Generation;
 
@@ -31,7 +31,8 @@ pub enum Agreement {
         /// How many participants must vote.
         participants: u32,
     },
-    /// A participant voted. A partition's leader claims this when its prepare record is durable, or when it refuses.
+    /// A participant voted. A partition's leader claims this when its prepare record is durable, or
+    /// when it refuses.
     Voted {
         /// The transaction.
         transaction: u64,
@@ -40,7 +41,8 @@ pub enum Agreement {
         /// Its vote.
         vote: CommitVote,
     },
-    /// A participant or the coordinator knows the outcome and acts on it. Claimed when the decision is durable there.
+    /// A participant or the coordinator knows the outcome and acts on it. Claimed when the decision
+    /// is durable there.
     Decided {
         /// The transaction.
         transaction: u64,
@@ -49,14 +51,16 @@ pub enum Agreement {
         /// The outcome.
         decision: Decision,
     },
-    /// A node proposes a value: a Paxos proposer claims this when it sends accept requests with its own value.
+    /// A node proposes a value: a Paxos proposer claims this when it sends accept requests with its
+    /// own value.
     Proposed {
         /// The consensus instance: a slot of a Paxos log, or 0 if there is only one.
         instance: u64,
         /// The digest of the value.
         value: u64,
     },
-    /// An acceptor accepted a value: its proposal number was not below the promise. Claimed when the value is durable.
+    /// An acceptor accepted a value: its proposal number was not below the promise. Claimed when
+    /// the value is durable.
     Accepted {
         /// The instance.
         instance: u64,
@@ -65,14 +69,16 @@ pub enum Agreement {
         /// The digest of the value.
         value: u64,
     },
-    /// A node learned the chosen value: a quorum accepted it in one ballot, or another node sent it.
+    /// A node learned the chosen value: a quorum accepted it in one ballot, or another node sent
+    /// it.
     Chosen {
         /// The instance.
         instance: u64,
         /// The digest of the value.
         value: u64,
     },
-    /// A node installed a snapshot of the state after instance `through`, so it will not learn the earlier choices one by one.
+    /// A node installed a snapshot of the state after instance `through`, so it will not learn the
+    /// earlier choices one by one.
     CaughtUp {
         /// The last instance that the snapshot includes.
         through: u64,

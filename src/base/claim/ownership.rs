@@ -1,7 +1,7 @@
 //! Claims about the owners of keys and the placement of partitions.
 //!
-//! A key is a point in the key space: a hash, the number of a partition, or the first bytes of a key as a big-endian
-//! number, as the system partitions its data.
+//! A key is a point in the key space: a hash, the number of a partition, or the first bytes of a
+//! key as a big-endian number, as the system partitions its data.
 
 use std::fmt;
 
@@ -39,15 +39,16 @@ impl fmt::Display for KeyRange {
 /// A claim about ownership.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Ownership {
-    /// The node accepts writes to these keys from now on: the new owner claims this after a move or a split. It replaces earlier
-    /// claims of the node about this range.
+    /// The node accepts writes to these keys from now on: the new owner claims this after a move or
+    /// a split. It replaces earlier claims of the node about this range.
     Owns {
         /// The keys.
         range: KeyRange,
         /// The epoch of the assignment. It increases from owner to owner.
         epoch: Generation,
     },
-    /// The node accepts no more writes to these keys: claimed by the old owner before a move, or after losing its lease.
+    /// The node accepts no more writes to these keys: claimed by the old owner before a move, or
+    /// after losing its lease.
     Disowns {
         /// The keys.
         range: KeyRange,
@@ -66,8 +67,8 @@ pub enum Ownership {
         /// The partition.
         partition: u64,
     },
-    /// From this epoch on, the placement table puts the partition on this node. The consistent core claims this for
-    /// each partition that moves; other entries stay valid.
+    /// From this epoch on, the placement table puts the partition on this node. The consistent core
+    /// claims this for each partition that moves; other entries stay valid.
     Placed {
         /// The partition.
         partition: u64,

@@ -1,4 +1,5 @@
-//! Claims about versions: stamps of logical and hybrid clocks, and concurrently written versions of a value.
+//! Claims about versions: stamps of logical and hybrid clocks, and concurrently written versions of
+//! a value.
 
 use std::fmt;
 
@@ -8,7 +9,8 @@ use crate::primitives::time::WallTime;
 /// A stamp of a Lamport or hybrid clock, ordered by the physical part, then by the counter.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Stamp {
-    /// The physical part of a hybrid clock, in nanoseconds of wall time; the origin for a Lamport clock.
+    /// The physical part of a hybrid clock, in nanoseconds of wall time; the origin for a Lamport
+    /// clock.
     pub wall: WallTime,
     /// The counter.
     pub counter: u64,
@@ -37,7 +39,8 @@ impl fmt::Display for Stamp {
     }
 }
 
-/// The unique identity of a write: the `counter`-th one of an actor. Dotted version vectors call it a *dot*.
+/// The unique identity of a write: the `counter`-th one of an actor. Dotted version vectors call it
+/// a *dot*.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct VersionId {
     /// The actor: one incarnation of a replica.
@@ -52,10 +55,12 @@ impl fmt::Display for VersionId {
     }
 }
 
-/// A claim about versions in a leaderless store. Replicas claim `Discarded`; the coordinator of a request makes the other claims.
+/// A claim about versions in a leaderless store. Replicas claim `Discarded`; the coordinator of a
+/// request makes the other claims.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Versioning {
-    /// A new version was written. Claimed after its `Supersedes`, and before the client is answered.
+    /// A new version was written. Claimed after its `Supersedes`, and before the client is
+    /// answered.
     Wrote {
         /// The object.
         object: u64,
@@ -64,8 +69,8 @@ pub enum Versioning {
         /// The client's request.
         request: RequestId,
     },
-    /// The writer of a new version knew an older one. Claimed for each version in the context that the client sent with
-    /// its write.
+    /// The writer of a new version knew an older one. Claimed for each version in the context that
+    /// the client sent with its write.
     Supersedes {
         /// The object.
         object: u64,

@@ -8,8 +8,8 @@
 //! | `commit-offsets` | none | `[[log, offset], ...]` | the argument |
 //! | `list-committed-offsets` | none | `[log, ...]` | `[[log, offset], ...]` |
 //!
-//! The last three are the operations of a *consumer*: a client that polls all logs that are assigned to it at once. The functions
-//! here skip the parts of a value that have another form.
+//! The last three are the operations of a *consumer*: a client that polls all logs that are
+//! assigned to it at once. The functions here skip the parts of a value that have another form.
 
 use crate::history::{Operation, Value, functions};
 

@@ -22,8 +22,8 @@ use crate::primitives::time::Instant;
 use crate::primitives::time::{ClockLine, LocalTime, WallReading};
 use crate::primitives::traced::Traced;
 
-/// The common methods of [`Context`] and [`Machine`]. They are methods of both (without `Deref`), so that `ctx.reply(token,
-/// answer(ctx.now()))` compiles.
+/// The common methods of [`Context`] and [`Machine`]. They are methods of both (without `Deref`),
+/// so that `ctx.reply(token, answer(ctx.now()))` compiles.
 macro_rules! machine_methods {
     ($($captured:tt)*) => {
         /// This node.
@@ -55,28 +55,31 @@ macro_rules! machine_methods {
             self.nodes().filter(move |&node| node != me)
         }
 
-        /// Whether this is the node's first start, or all earlier starts were interrupted. In both cases an empty disk does not
-        /// mean data loss. A start is complete when `on_start` has ended and each [`Recovering`](Claim::Recovering) claim was
-        /// followed by [`Recovered`](Claim::Recovered). The value stays the same until the next start.
+        /// Whether this is the node's first start, or all earlier starts were interrupted. In both
+        /// cases an empty disk does not mean data loss. A start is complete when `on_start` has
+        /// ended and each [`Recovering`](Claim::Recovering) claim was followed by
+        /// [`Recovered`](Claim::Recovered). The value stays the same until the next start.
         #[must_use]
         pub fn is_first_start(&self) -> bool {
             self.machine_ref().first_start
         }
 
-        /// The version of its software: [`INITIAL_VERSION`], until the fault `upgrade` starts it in another one. The value
-        /// stays the same until the next start.
+        /// The version of its software: [`INITIAL_VERSION`], until the fault `upgrade` starts it in
+        /// another one. The value stays the same until the next start.
         #[must_use]
         pub fn version(&self) -> &'static str {
             self.machine_ref().version
         }
 
-        /// The reading of this node's monotonic clock. It drifts, but never goes back. It starts at 0 with each process.
+        /// The reading of this node's monotonic clock. It drifts, but never goes back. It starts at
+        /// 0 with each process.
         #[must_use]
         pub fn now(&self) -> LocalTime {
             self.machine_ref().clock.local(self.machine_ref().effects.now)
         }
 
-        /// The reading of this node's wall clock, with its error bound. It may be wrong, and may go back.
+        /// The reading of this node's wall clock, with its error bound. It may be wrong, and may go
+        /// back.
         #[must_use]
         pub fn wall_clock(&self) -> WallReading {
             self.machine_ref().clock.wall(self.machine_ref().effects.now)
@@ -104,19 +107,21 @@ macro_rules! machine_methods {
             machine.effects.push(Effect::Claim(machine.group, claim.into()));
         }
 
-        /// Claims a role in a generation, for the checker `election-safety` and for faults aimed at `leader`.
+        /// Claims a role in a generation, for the checker `election-safety` and for faults aimed at
+        /// `leader`.
         pub fn claim_role(&mut self, generation: Generation, role: Role) {
             self.claim(Claim::Role { generation, role, reason: None });
         }
 
-        /// Records that a coverage point was reached, for example `wal.torn-tail-cut`. A scenario can list coverage points that a run must
-        /// reach.
+        /// Records that a coverage point was reached, for example `wal.torn-tail-cut`. A scenario
+        /// can list coverage points that a run must reach.
         pub fn cover(&mut self, name: &'static str) {
             self.machine().effects.push(Effect::CoveragePoint(name));
         }
 
-        /// Whether a fault of the scenario makes this point in the code fail now: an early timeout, a full buffer, a rare path.
-        /// List the name in the system's [`fault_points`](crate::system::Description::fault_points). It becomes a coverage point
+        /// Whether a fault of the scenario makes this point in the code fail now: an early timeout,
+        /// a full buffer, a rare path. List the name in the system's
+        /// [`fault_points`](crate::system::Description::fault_points). It becomes a coverage point
         /// when it fires.
         #[must_use]
         pub fn fault_point(&mut self, name: &'static str) -> bool {
@@ -133,13 +138,15 @@ macro_rules! machine_methods {
             machine.effects.note(machine.group, note);
         }
 
-        /// Like [`note`](Self::note), but `note` may return `None`. Use it if the condition for the note is expensive to compute.
+        /// Like [`note`](Self::note), but `note` may return `None`. Use it if the condition for the
+        /// note is expensive to compute.
         pub fn note_if(&mut self, note: impl FnOnce() -> Option<Note>) {
             let machine = self.machine();
             machine.effects.note_if(machine.group, note);
         }
 
-        /// Writes a line to this node's log. The trace shows it, and the trigger `log` can wait for it.
+        /// Writes a line to this node's log. The trace shows it, and the trigger `log` can wait for
+        /// it.
         pub fn log(&mut self, line: &str) {
             self.note(|| Note::from(Text::quotation(line)).kind(NoteKind::Log));
             if self.machine_ref().effects.watches_logs {
@@ -147,30 +154,33 @@ macro_rules! machine_methods {
             }
         }
 
-        /// Stops this node now, like a process that exits (because its disk is damaged, say). The handler still returns normally,
-        /// but its later effects are dropped.
+        /// Stops this node now, like a process that exits (because its disk is damaged, say). The
+        /// handler still returns normally, but its later effects are dropped.
         pub fn stop(&mut self, reason: &'static str) {
             self.machine().effects.push(Effect::Stop(Stop::Exit(reason)));
         }
 
-        /// Ends this node in good order, after [`on_stop`](Node::on_stop). As with [`stop`](Self::stop), the later effects of
-        /// the handler are dropped.
+        /// Ends this node in good order, after [`on_stop`](Node::on_stop). As with
+        /// [`stop`](Self::stop), the later effects of the handler are dropped.
         pub fn shut_down(&mut self) {
             self.machine().effects.push(Effect::Stop(Stop::Shutdown));
         }
     };
 }
 
-/// A node's interface during one handler: its [`Machine`], with messages and timers of the node's types.
+/// A node's interface during one handler: its [`Machine`], with messages and timers of the node's
+/// types.
 ///
-/// A handler starts after its processor time (none, by default). During the handler, only disk operations take time: after a
-/// `ctx.disk().sync(file)?` of 3 ms, [`now`](Machine::now) is 3 ms later, and so are all further effects.
+/// A handler starts after its processor time (none, by default). During the handler, only disk
+/// operations take time: after a `ctx.disk().sync(file)?` of 3 ms, [`now`](Machine::now) is 3 ms
+/// later, and so are all further effects.
 pub type Context<'a, N> = PartContext<'a, <N as Node>::Message, <N as Node>::Timer>;
 
-/// The interface of a part of a node: a [`Context`] with the part's own message type `M` and timer type `T`.
+/// The interface of a part of a node: a [`Context`] with the part's own message type `M` and timer
+/// type `T`.
 ///
-/// A node may consist of parts (several replicated logs, a failure detector ...). Each is a plain value with its own
-/// handlers, which the node calls through [`part`](Self::part).
+/// A node may consist of parts (several replicated logs, a failure detector ...). Each is a plain
+/// value with its own handlers, which the node calls through [`part`](Self::part).
 pub struct PartContext<'a, M, T> {
     machine: Machine<'a>,
     outbox: &'a mut Outbox<M, T>,
@@ -183,7 +193,8 @@ impl<'a, M, T> PartContext<'a, M, T> {
         Self { machine, outbox }
     }
 
-    /// The machine without messages and timers, for code that is independent of the node's types: state machines, stores.
+    /// The machine without messages and timers, for code that is independent of the node's types:
+    /// state machines, stores.
     pub const fn machine(&mut self) -> &mut Machine<'a> {
         &mut self.machine
     }
@@ -194,8 +205,8 @@ impl<'a, M, T> PartContext<'a, M, T> {
 
     machine_methods!(use<M, T>);
 
-    /// Sends a message. The network may lose, delay, duplicate or damage it. A message to the node itself arrives immediately
-    /// after this handler. A message to an unknown node is lost.
+    /// Sends a message. The network may lose, delay, duplicate or damage it. A message to the node
+    /// itself arrives immediately after this handler. A message to an unknown node is lost.
     pub fn send(&mut self, to: NodeId, message: M) {
         self.machine.effects.push(Effect::Send(to));
         self.outbox.messages.push(message);
@@ -211,11 +222,11 @@ impl<'a, M, T> PartContext<'a, M, T> {
         }
     }
 
-    /// Calls `on_timer(timer)` after `delay` on this node's monotonic clock. If the timer is already set, it is rescheduled, even
-    /// if it fired while the node was busy.
+    /// Calls `on_timer(timer)` after `delay` on this node's monotonic clock. If the timer is
+    /// already set, it is rescheduled, even if it fired while the node was busy.
     ///
-    /// The clock continues during a pause. So a pause in the middle of a handler delays the handler's later effects, but not its
-    /// timers.
+    /// The clock continues during a pause. So a pause in the middle of a handler delays the
+    /// handler's later effects, but not its timers.
     pub fn set_timer(&mut self, timer: T, delay: Duration) {
         let at = self.machine.effects.now + self.machine.clock.true_span(delay);
         self.outbox.timers.push((timer, Some(at)));
@@ -226,10 +237,11 @@ impl<'a, M, T> PartContext<'a, M, T> {
         self.outbox.timers.push((timer, None));
     }
 
-    /// Runs a handler of a part of this node. Its messages and timers are wrapped into the node's types; its claims and
-    /// background syncs carry its `group`.
+    /// Runs a handler of a part of this node. Its messages and timers are wrapped into the node's
+    /// types; its claims and background syncs carry its `group`.
     ///
-    /// `outbox` must be empty before, and is empty after. Keep it beside the part to reuse its memory.
+    /// `outbox` must be empty before, and is empty after. Keep it beside the part to reuse its
+    /// memory.
     pub fn part<M2, T2, R>(
         &mut self,
         group: GroupId,
@@ -248,7 +260,8 @@ impl<'a, M, T> PartContext<'a, M, T> {
     }
 }
 
-/// A node's machine, independent of the node's types: disk, clocks, random stream, replies and claims.
+/// A node's machine, independent of the node's types: disk, clocks, random stream, replies and
+/// claims.
 pub struct Machine<'a> {
     pub(super) node: NodeId,
     pub(super) nodes: u32,
@@ -339,7 +352,8 @@ impl<'a> Machine<'a> {
         self.for_group(self.group)
     }
 
-    /// Declares a coverage point that the description of the system cannot know. Reports list it if no run reaches it.
+    /// Declares a coverage point that the description of the system cannot know. Reports list it if
+    /// no run reaches it.
     pub fn declare_coverage_point(&mut self, name: &'static str) {
         self.effects.push(Effect::DeclareMark(name));
     }
@@ -433,7 +447,8 @@ impl<'a> Disk<'a> {
         Self { driver, effects, group: GroupId(0) }
     }
 
-    /// Opens or creates a file. The name of a new file is durable after [`sync_directory`](Self::sync_directory).
+    /// Opens or creates a file. The name of a new file is durable after
+    /// [`sync_directory`](Self::sync_directory).
     ///
     /// # Errors
     /// `NotFound` or `Exists`, depending on `mode`; `WrongKind` for a directory; `Full`, `Write`.
@@ -531,7 +546,8 @@ impl<'a> Disk<'a> {
         self.complete(DiskAction::Sync, 0, timed, Subject::Open(file))
     }
 
-    /// Starts a background sync of all earlier writes to the file. `on_disk` reports the completion.
+    /// Starts a background sync of all earlier writes to the file. `on_disk` reports the
+    /// completion.
     #[track_caller]
     pub fn start_sync(&mut self, file: FileId) -> DiskTicket {
         let started = self.driver.start_sync(self.effects.now, file);
@@ -551,8 +567,8 @@ impl<'a> Disk<'a> {
 
     /// Waits for a pending background sync. `on_disk` is still called for it.
     ///
-    /// Call it before you rely on a [`sync`](Self::sync) of the same file: if the background sync fails, it drops the dirty
-    /// pages, and the next sync succeeds without them.
+    /// Call it before you rely on a [`sync`](Self::sync) of the same file: if the background sync
+    /// fails, it drops the dirty pages, and the next sync succeeds without them.
     ///
     /// # Errors
     /// `Sync`, as for [`sync`](Self::sync).
@@ -592,7 +608,8 @@ impl<'a> Disk<'a> {
         self.complete(DiskAction::SyncDirectory, 0, timed, Subject::Path(path))
     }
 
-    /// Renames a file or a directory, as POSIX does. It is atomic, but only durable after a sync of the parent directories.
+    /// Renames a file or a directory, as POSIX does. It is atomic, but only durable after a sync of
+    /// the parent directories.
     ///
     /// # Errors
     /// `NotFound`, `WrongKind`, `Write`.

@@ -1,10 +1,12 @@
 //! A node's disk: files and directories behind a write-back cache.
 //!
-//! By default it gives the guarantees of POSIX, and no more (the file system `ext4` adds those of a journal):
+//! By default it gives the guarantees of POSIX, and no more (the file system `ext4` adds those of a
+//! journal):
 //!
 //! - a write is durable only after `sync` of the *file*;
 //! - a create, a rename or a delete is durable only after `sync_directory` of the *directory*;
-//! - unsynced data may or may not survive a power failure, as a whole or in part, and one sector may be torn;
+//! - unsynced data may or may not survive a power failure, as a whole or in part, and one sector
+//!   may be torn;
 //! - a process crash loses nothing, because the cache belongs to the operating system;
 //! - after a failed `sync`, the unsynced writes may be lost, even if a later `sync` succeeds.
 
@@ -48,7 +50,8 @@ pub enum DiskError {
     NotFound,
     /// The file or directory already exists.
     Exists,
-    /// The path names a directory instead of a file or the reverse, or a directory that is not empty.
+    /// The path names a directory instead of a file or the reverse, or a directory that is not
+    /// empty.
     WrongKind,
     /// No space is left.
     Full,
@@ -56,9 +59,11 @@ pub enum DiskError {
     Read,
     /// The device could not write.
     Write,
-    /// The sync failed: treat the unsynced writes of this file as lost, even if a later sync succeeds.
+    /// The sync failed: treat the unsynced writes of this file as lost, even if a later sync
+    /// succeeds.
     Sync,
-    /// Data that were durable are damaged or gone. No device reports this: code that reads the file must detect it.
+    /// Data that were durable are damaged or gone. No device reports this: code that reads the file
+    /// must detect it.
     Lost,
 }
 
@@ -66,7 +71,8 @@ pub enum DiskError {
 pub type DiskResult<T = ()> = Result<T, DiskError>;
 
 impl DiskError {
-    /// Whether the disk failed. The other errors are answers of a sound disk, such as that a file does not exist.
+    /// Whether the disk failed. The other errors are answers of a sound disk, such as that a file
+    /// does not exist.
     #[must_use]
     pub const fn is_fault(self) -> bool {
         !matches!(self, Self::NotFound | Self::Exists | Self::WrongKind)
@@ -99,8 +105,8 @@ pub enum OpenMode {
     New,
     /// The file is created if it does not exist (`O_CREAT`).
     Any,
-    /// A file without a name is created, and the path is that of a directory (`O_TMPFILE`). It needs a disk with
-    /// [inodes](crate::node::inodes).
+    /// A file without a name is created, and the path is that of a directory (`O_TMPFILE`). It
+    /// needs a disk with [inodes](crate::node::inodes).
     Unnamed,
 }
 
@@ -135,7 +141,8 @@ pub enum DiskAction {
 }
 
 impl DiskAction {
-    /// The operation's change to the disk, as a noun; `None` for operations that only read, create or set an attribute.
+    /// The operation's change to the disk, as a noun; `None` for operations that only read, create
+    /// or set an attribute.
     #[must_use]
     pub const fn change(self) -> Option<&'static str> {
         match self {
@@ -156,7 +163,8 @@ impl DiskAction {
 pub struct DiskFile {
     /// Its path; after a rename, the old one.
     pub path: String,
-    /// For an operation on an open file, its length afterwards, in bytes. For a background sync, its length at the beginning.
+    /// For an operation on an open file, its length afterwards, in bytes. For a background sync,
+    /// its length at the beginning.
     pub length: Option<u64>,
     /// The path that a rename gives it.
     pub new_path: Option<String>,
@@ -177,8 +185,8 @@ pub struct TimedResult<T> {
 
 /// A disk driver: the simulated one in `elara::world::disk`, or one over real files.
 ///
-/// `now` is the true time of the call. Paths are relative, with `/` as separator; the empty path is the root directory,
-/// which always exists.
+/// `now` is the true time of the call. Paths are relative, with `/` as separator; the empty path is
+/// the root directory, which always exists.
 pub trait DiskDriver {
     /// Opens or creates a file.
     fn open(&mut self, now: Instant, path: &str, mode: OpenMode) -> TimedResult<FileId>;
@@ -210,7 +218,8 @@ pub trait DiskDriver {
     fn set_len(&mut self, now: Instant, file: FileId, len: u64) -> TimedResult<()>;
     /// Makes the file's content and length durable.
     fn sync(&mut self, now: Instant, file: FileId) -> TimedResult<()>;
-    /// Starts a background sync of all earlier writes to the file. Returns the ticket and the time at which `on_disk` is due.
+    /// Starts a background sync of all earlier writes to the file. Returns the ticket and the time
+    /// at which `on_disk` is due.
     fn start_sync(&mut self, now: Instant, file: FileId) -> (DiskTicket, Instant);
     /// Waits for a pending background sync. `on_disk` is still called for it.
     fn finish_sync(&mut self, now: Instant, ticket: DiskTicket) -> TimedResult<()>;
@@ -220,7 +229,8 @@ pub trait DiskDriver {
     fn list(&mut self, now: Instant, path: &str) -> TimedResult<Vec<String>>;
     /// Makes the names in a directory durable: creations, renames and removals.
     fn sync_directory(&mut self, now: Instant, path: &str) -> TimedResult<()>;
-    /// Renames a file or a directory atomically. A file replaces a file with the new name, and a directory an empty directory.
+    /// Renames a file or a directory atomically. A file replaces a file with the new name, and a
+    /// directory an empty directory.
     fn rename(&mut self, now: Instant, from: &str, to: &str) -> TimedResult<()>;
     /// Removes a file or an empty directory.
     fn remove(&mut self, now: Instant, path: &str) -> TimedResult<()>;
@@ -236,7 +246,8 @@ pub trait DiskDriver {
     fn alterations(&self) -> u64 {
         0
     }
-    /// The further operations that a kernel needs. A driver that only serves the tests of a store has none.
+    /// The further operations that a kernel needs. A driver that only serves the tests of a store
+    /// has none.
     fn inodes(&mut self) -> Option<&mut dyn InodeDriver> {
         None
     }

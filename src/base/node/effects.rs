@@ -1,11 +1,12 @@
 //! The effects of a handler, as values with times.
 //!
-//! A handler runs in one call, but its effects have later times. A crash or a power failure drops the effects that are still
-//! pending.
+//! A handler runs in one call, but its effects have later times. A crash or a power failure drops
+//! the effects that are still pending.
 //!
-//! Effects that do not depend on the node's types are in one ordered list, [`Effects`]. Messages and timers have the node's types
-//! and are in an [`Outbox`]: the n-th `Send` in the list sends the n-th message. After the handler, the host stores the messages,
-//! and adds a [`MessageHandle`] for each.
+//! Effects that do not depend on the node's types are in one ordered list, [`Effects`]. Messages
+//! and timers have the node's types and are in an [`Outbox`]: the n-th `Send` in the list sends the
+//! n-th message. After the handler, the host stores the messages, and adds a [`MessageHandle`] for
+//! each.
 
 use std::fmt;
 
@@ -36,7 +37,8 @@ pub enum Stop {
     Killed,
 }
 
-/// One effect of a handler. Timers are not effects: they are set at once, because they end with the process anyway.
+/// One effect of a handler. Timers are not effects: they are set at once, because they end with the
+/// process anyway.
 #[derive(Debug)]
 pub enum Effect {
     /// Sends the next message to this node.
@@ -64,11 +66,13 @@ pub enum Effect {
         /// The file.
         file: Traced<DiskFile>,
     },
-    /// A background sync was started; it completes at this time. The file is described as for other operations.
+    /// A background sync was started; it completes at this time. The file is described as for other
+    /// operations.
     Background(DiskTicket, Instant, Traced<DiskFile>),
     /// The node stops itself, like a process that exits. It restarts only if the scenario says so.
     Stop(Stop),
-    /// The node has written a line to its log. This effect exists only if the run [watches logs](Effects::watches_logs).
+    /// The node has written a line to its log. This effect exists only if the run [watches
+    /// logs](Effects::watches_logs).
     Log(Box<str>),
     /// The kernel has carried out the fault with this number.
     Intervened(u32, InterventionResult),
@@ -90,7 +94,8 @@ pub struct Effects {
     pub list: Vec<(Instant, Effect)>,
     /// The messages for the `Send` effects, in order; empty until the handler has returned.
     pub messages: Vec<MessageHandle>,
-    /// Whether notes are built and files are named: for a trace, or for a trigger that waits for an operation on a file.
+    /// Whether notes are built and files are named: for a trace, or for a trigger that waits for an
+    /// operation on a file.
     pub tracing: bool,
     /// Whether a trigger of the run waits for a line of a log.
     pub watches_logs: bool,
@@ -112,7 +117,8 @@ impl Effects {
 
     /// Adds the note that `note` returns, if any. `note` is only called if a trace is kept.
     ///
-    /// The log lines of programs are notes. So their number and length are limited, and their text is made safe for a terminal.
+    /// The log lines of programs are notes. So their number and length are limited, and their text
+    /// is made safe for a terminal.
     pub(super) fn note_if(&mut self, group: GroupId, note: impl FnOnce() -> Option<Note>) {
         let note = if !self.tracing {
             None

@@ -1,8 +1,8 @@
 //! The boundary between the event loop and the code under test.
 //!
-//! The event loop does not depend on the type of the nodes. It calls a [`Host`], which stores the processes of the cluster and
-//! their messages, and refers to messages and timers by small keys. So the loop is compiled once for all systems. [`Nodes`] is
-//! the host for any type of [`Node`].
+//! The event loop does not depend on the type of the nodes. It calls a [`Host`], which stores the
+//! processes of the cluster and their messages, and refers to messages and timers by small keys. So
+//! the loop is compiled once for all systems. [`Nodes`] is the host for any type of [`Node`].
 
 use std::any::Any;
 use std::fmt;
@@ -43,7 +43,8 @@ pub enum Input {
     Message(NodeId, MessageKey),
     /// A timer fired.
     Timer(TimerKey),
-    /// A client sent a request. It is boxed so that the much more frequent messages move fewer bytes.
+    /// A client sent a request. It is boxed so that the much more frequent messages move fewer
+    /// bytes.
     Request(Box<Request>),
     /// The client on this machine invokes an operation for this server.
     Invocation(NodeId, Box<Request>),
@@ -61,8 +62,8 @@ pub enum Input {
 
 /// The processes of a cluster, and the messages between them.
 ///
-/// A panic in any method ends the run with the verdict *violation* (`panic`). After that, only [`stop`](Self::stop),
-/// [`discard`](Self::discard) and [`clear`](Self::clear) are called.
+/// A panic in any method ends the run with the verdict *violation* (`panic`). After that, only
+/// [`stop`](Self::stop), [`discard`](Self::discard) and [`clear`](Self::clear) are called.
 pub trait Host {
     /// Builds the process of this node. Its `Start` input follows.
     fn start(&mut self, node: NodeId);
@@ -77,8 +78,9 @@ pub trait Host {
     /// See [`Message::refusal`].
     fn refusal(&mut self, message: MessageKey) -> Option<MessageHandle>;
 
-    /// Runs one handler of a running process. Its messages go to [`Effects::messages`](crate::node::effects::Effects), one for
-    /// each `Send`; its timers go to `timers`.
+    /// Runs one handler of a running process. Its messages go to
+    /// [`Effects::messages`](crate::node::effects::Effects), one for each `Send`; its timers go to
+    /// `timers`.
     fn handle(&mut self, input: Input, machine: Machine<'_>, timers: &mut Timers);
 
     /// The memory of a running process, for invariants.
@@ -87,7 +89,8 @@ pub trait Host {
     /// The [variables](Node::variables) of a running process.
     fn variables(&self, node: NodeId) -> Vec<(&'static str, Vec<Text>)>;
 
-    /// Describes the event that a running process waits for; empty if the node does not implement it.
+    /// Describes the event that a running process waits for; empty if the node does not implement
+    /// it.
     fn waits_for(&self, node: NodeId) -> String;
 
     /// Describes a running process that has stopped itself, or no longer answers.
@@ -96,7 +99,8 @@ pub trait Host {
     /// Gives up the real processes of a node for a debugger, if it runs and has any.
     fn detach(&mut self, node: NodeId) -> Option<Detached>;
 
-    /// The name of a message's type. Call it only if the name is needed: it may have to format the message.
+    /// The name of a message's type. Call it only if the name is needed: it may have to format the
+    /// message.
     fn kind(&self, message: MessageKey) -> &'static str;
 
     /// See [`Message::frames`].
@@ -294,8 +298,8 @@ fn store<M>(messages: &mut Slab<M>, message: M) -> MessageKey {
     MessageKey::try_from(messages.insert(message)).expect("fewer than 2^32 messages at a time")
 }
 
-/// Drains `values` into `consume`, in order. Most handlers leave at most one value. That case has a fast path, because `drain`
-/// would be half of the cost of such a handler.
+/// Drains `values` into `consume`, in order. Most handlers leave at most one value. That case has a
+/// fast path, because `drain` would be half of the cost of such a handler.
 #[inline]
 fn drain_each<T>(values: &mut Vec<T>, mut consume: impl FnMut(T)) {
     if values.len() > 1 {

@@ -1,15 +1,17 @@
-//! Runs an existing crate, which has its own interfaces for storage, clock and randomness, inside a node.
+//! Runs an existing crate, which has its own interfaces for storage, clock and randomness, inside a
+//! node.
 //!
-//! Such a crate calls *our* implementation of its storage trait, but does not pass a [`Context`](crate::node::context::Context)
-//! along. So the handler calls the crate inside [`enter`](Machine::enter), and the storage finds the machine with
-//! [`current`](Machine::current):
+//! Such a crate calls *our* implementation of its storage trait, but does not pass a
+//! [`Context`](crate::node::context::Context) along. So the handler calls the crate inside
+//! [`enter`](Machine::enter), and the storage finds the machine with [`current`](Machine::current):
 //!
 //! ```text
 //!     handler: ctx.machine().enter(|| engine.step(message))
 //!                  engine -> Storage::append -> Machine::current(|machine| machine.disk().append(..))
 //! ```
 //!
-//! Each disk operation still takes virtual time, and the node can still fail between any two of them.
+//! Each disk operation still takes virtual time, and the node can still fail between any two of
+//! them.
 
 use std::any::Any;
 use std::fmt;
@@ -38,8 +40,9 @@ impl Machine<'_> {
         ENTERED.set(self.for_group(self.group), run)
     }
 
-    /// Like [`enter`](Self::enter), for code that panics where a process would exit, for example when its disk fails. A panic
-    /// then stops the node and is not a violation; the result is `None`.
+    /// Like [`enter`](Self::enter), for code that panics where a process would exit, for example
+    /// when its disk fails. A panic then stops the node and is not a violation; the result is
+    /// `None`.
     pub fn enter_or_exit<R>(&mut self, run: impl FnOnce() -> R) -> Option<R> {
         let result = self.enter(|| catch_unwind(AssertUnwindSafe(run)));
         if let Err(panic) = &result {
@@ -56,7 +59,8 @@ impl Machine<'_> {
     pub fn current<R>(run: impl FnOnce(&mut Machine<'_>) -> R) -> R {
         assert!(
             ENTERED.is_set(),
-            "no machine here: enter the crate with `ctx.machine().enter(..)`, and do not nest `Machine::current`"
+            "no machine here: enter the crate with `ctx.machine().enter(..)`, and do not nest \
+             `Machine::current`"
         );
         ENTERED.with(|mut machine| run(&mut machine))
     }
@@ -69,8 +73,8 @@ pub fn panic_text(panic: &(dyn Any + Send)) -> &str {
     text.or_else(|| panic.downcast_ref::<String>().map(String::as_str)).unwrap_or("no message")
 }
 
-/// Makes a [`Message`] of a value without `Hash`, such as a message of another crate. Its digest is that of its `Debug` text,
-/// which must depend only on the value.
+/// Makes a [`Message`] of a value without `Hash`, such as a message of another crate. Its digest is
+/// that of its `Debug` text, which must depend only on the value.
 ///
 /// ```
 /// # use elara_base::node::{Message, hosted::Unhashed};

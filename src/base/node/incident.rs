@@ -1,6 +1,8 @@
-//! The signs of a bug that a real program gives by itself: its end, a line of its log, or a failed assertion.
+//! The signs of a bug that a real program gives by itself: its end, a line of its log, or a failed
+//! assertion.
 //!
-//! The node that runs the program only reports them. Checkers decide whether one is a violation, because a fault may excuse it.
+//! The node that runs the program only reports them. Checkers decide whether one is a violation,
+//! because a fault may excuse it.
 
 use crate::primitives::ids::ClientId;
 
@@ -9,7 +11,8 @@ use crate::primitives::ids::ClientId;
 pub struct Incident {
     /// Its kind.
     pub kind: IncidentKind,
-    /// The details, in one line that is safe on a terminal: the reason for an end, a line of a log, or an assertion.
+    /// The details, in one line that is safe on a terminal: the reason for an end, a line of a log,
+    /// or an assertion.
     pub text: String,
     /// The details without anything that differs between runs with the same bug.
     pub signature: String,

@@ -1,16 +1,17 @@
-//! The part of a disk that an operating system's file tree needs, beyond files and directories: hard links, the exchange of
-//! two names, attributes, and holes.
+//! The part of a disk that an operating system's file tree needs, beyond files and directories:
+//! hard links, the exchange of two names, attributes, and holes.
 //!
-//! An *inode* is a file or a directory, independent of its names. Its *attributes* are a short string of bytes that the disk
-//! does not interpret. A kernel keeps the mode, the owner, the times and the target of a symbolic link in them.
+//! An *inode* is a file or a directory, independent of its names. Its *attributes* are a short
+//! string of bytes that the disk does not interpret. A kernel keeps the mode, the owner, the times
+//! and the target of a symbolic link in them.
 //!
 //! # A simplification
 //!
-//! A real kernel keeps inodes in a cache, and writes them with its journal. Here, looking at an inode and setting its attributes
-//! are *free*: they take no time, no fault makes them fail, they draw no random number, and they leave no event in the trace.
-//! Like any operation they are undone if the node fails before it gets to them. Attributes that are
-//! set directly after a change of a name are one atomic step with it, so no failure leaves a new
-//! inode without its attributes.
+//! A real kernel keeps inodes in a cache, and writes them with its journal. Here, looking at an
+//! inode and setting its attributes are *free*: they take no time, no fault makes them fail, they
+//! draw no random number, and they leave no event in the trace. Like any operation they are undone
+//! if the node fails before it gets to them. Attributes that are set directly after a change of a
+//! name are one atomic step with it, so no failure leaves a new inode without its attributes.
 //!
 //! The times that a kernel sets by itself cannot be lost alone. A change that a program asks for,
 //! such as a `chmod`, can: see [`Disk::change_attribute`].
@@ -26,7 +27,8 @@ use crate::primitives::time::Instant;
 /// The greatest length of a file, in bytes. A longer one is reported as a full disk.
 pub const FILE_BYTES_MAX: u64 = 1 << 40;
 
-/// The greatest length of an inode's attributes, in bytes. It has room for the longest path of Linux.
+/// The greatest length of an inode's attributes, in bytes. It has room for the longest path of
+/// Linux.
 pub const ATTRIBUTE_BYTES_MAX: usize = 8192;
 
 /// A way to refer to an inode.
@@ -61,7 +63,8 @@ impl SyncScope {
 /// The facts that the disk stores about an inode.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DiskMetadata {
-    /// The same for all names of a file, and across restarts. The root has 0. A removed inode's number may be used again.
+    /// The same for all names of a file, and across restarts. The root has 0. A removed inode's
+    /// number may be used again.
     pub inode: u64,
     /// Whether it is a directory.
     pub is_directory: bool,
@@ -78,7 +81,8 @@ pub struct DiskMetadata {
 pub struct DiskSpace {
     /// The capacity in bytes, if the scenario sets one.
     pub capacity: Option<u64>,
-    /// The total length of the files that have a name. Holes count, as if their space were reserved.
+    /// The total length of the files that have a name. Holes count, as if their space were
+    /// reserved.
     pub used: u64,
     /// Whether a fault makes the disk full now.
     pub is_full: bool,
@@ -140,8 +144,8 @@ pub trait InodeDriver {
     }
 }
 
-/// These methods need a driver with [inodes](crate::node::disk::DiskDriver::inodes), as every simulated node has. They panic with
-/// another one.
+/// These methods need a driver with [inodes](crate::node::disk::DiskDriver::inodes), as every
+/// simulated node has. They panic with another one.
 impl Disk<'_> {
     /// Gives an open file another name, even if it has none left. The name is durable after
     /// [`sync_directory`](Self::sync_directory).
@@ -156,7 +160,8 @@ impl Disk<'_> {
         self.complete(DiskAction::Link, 0, timed, Subject::Path(path))
     }
 
-    /// Swaps two names of files or directories. It is atomic, but only durable after a sync of a parent directory.
+    /// Swaps two names of files or directories. It is atomic, but only durable after a sync of a
+    /// parent directory.
     ///
     /// # Errors
     /// `NotFound`; `WrongKind` if one contains the other; `Write`.
@@ -176,7 +181,8 @@ impl Disk<'_> {
         self.continue_in_background(file, started)
     }
 
-    /// Replaces the attributes of an inode by at most [`ATTRIBUTE_BYTES_MAX`] bytes. It is [free](self).
+    /// Replaces the attributes of an inode by at most [`ATTRIBUTE_BYTES_MAX`] bytes. It is
+    /// [free](self).
     ///
     /// # Errors
     /// `NotFound`; `WrongKind` if the path leads through a file.
@@ -214,8 +220,9 @@ impl Disk<'_> {
         )
     }
 
-    /// Adds a file with this content, or else a directory, as if it had always been there. A kernel copies a real file with it.
-    /// It is [free](self) and durable at once, no failure undoes it, and all that was pending stays so.
+    /// Adds a file with this content, or else a directory, as if it had always been there. A kernel
+    /// copies a real file with it. It is [free](self) and durable at once, no failure undoes it,
+    /// and all that was pending stays so.
     ///
     /// # Errors
     /// `NotFound`, `Exists`, `WrongKind`.
@@ -245,8 +252,9 @@ impl Disk<'_> {
         self.inodes().names(path)
     }
 
-    /// The first run of data at or after `offset`, up to the next hole or the end of the file. `None` if only a hole follows,
-    /// or if the file is not open. Holes consist of whole sectors of 512 bytes. It is [free](self).
+    /// The first run of data at or after `offset`, up to the next hole or the end of the file.
+    /// `None` if only a hole follows, or if the file is not open. Holes consist of whole sectors of
+    /// 512 bytes. It is [free](self).
     #[doc(hidden)]
     pub fn next_data(&mut self, file: FileId, offset: u64) -> Option<Range<u64>> {
         self.inodes().next_data(file, offset)
@@ -285,8 +293,9 @@ impl Disk<'_> {
 }
 
 impl Machine<'_> {
-    /// How often this node's power has failed, or its disk was wiped. If the number is the same as at the last start, then only
-    /// the process has crashed, and the memory of the operating system has survived.
+    /// How often this node's power has failed, or its disk was wiped. If the number is the same as
+    /// at the last start, then only the process has crashed, and the memory of the operating system
+    /// has survived.
     #[must_use]
     #[doc(hidden)]
     pub fn power_failures(&self) -> u64 {
@@ -300,8 +309,8 @@ impl Machine<'_> {
         self.disk.is_clean(file)
     }
 
-    /// How often this node's disk was wiped, restored or damaged while the machine was off. Nothing that the operating system
-    /// had to write before may be written afterwards.
+    /// How often this node's disk was wiped, restored or damaged while the machine was off. Nothing
+    /// that the operating system had to write before may be written afterwards.
     #[must_use]
     #[doc(hidden)]
     pub fn disk_alterations(&self) -> u64 {

@@ -7,9 +7,10 @@
 //!                                        %removed/%2Fetc%2Fmotd   a whiteout: it hides the real file for ever
 //! ```
 //!
-//! A program's own `%`, and bytes that are not text, are escaped as in a URL. So it can never use one of the reserved names.
-//! Symbolic links, FIFOs and sockets are empty files, whose [`Attributes`] have their type. A node that is written in Rust gives
-//! its files no attributes, and its names are not escaped.
+//! A program's own `%`, and bytes that are not text, are escaped as in a URL. So it can never use
+//! one of the reserved names. Symbolic links, FIFOs and sockets are empty files, whose
+//! [`Attributes`] have their type. A node that is written in Rust gives its files no attributes,
+//! and its names are not escaped.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -21,7 +22,8 @@ pub const OUTSIDE: &str = "%root";
 /// The directory of the whiteouts.
 pub const REMOVED: &str = "%removed";
 
-/// The attributes of an inode; see inode(7). The owner is not among them: it is always the node's user.
+/// The attributes of an inode; see inode(7). The owner is not among them: it is always the node's
+/// user.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Attributes {
     /// The type and the permissions.
@@ -34,7 +36,8 @@ pub struct Attributes {
     pub changed: Duration,
     /// The target of a symbolic link.
     pub target: Vec<u8>,
-    /// The path of the real file of which it is a copy, or of the real directory that shows through it. Otherwise it is empty.
+    /// The path of the real file of which it is a copy, or of the real directory that shows through
+    /// it. Otherwise it is empty.
     pub origin: Vec<u8>,
     /// The extended attributes of xattr(7).
     pub extended: BTreeMap<Vec<u8>, Vec<u8>>,

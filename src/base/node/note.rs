@@ -1,4 +1,5 @@
-//! Notes of nodes about their decisions, for readers of a trace or of an explanation (the explanation of a violation).
+//! Notes of nodes about their decisions, for readers of a trace or of an explanation (the
+//! explanation of a violation).
 
 use crate::history::Value;
 use crate::node::state::ShownState;
@@ -18,12 +19,14 @@ pub struct Note {
     pub kind: NoteKind,
     /// The key that the note is about, if any.
     pub key: Option<Value>,
-    /// The partition that the node believes it owns, if the note is about one. An explanation adds the other node that owned it then.
+    /// The partition that the node believes it owns, if the note is about one. An explanation adds
+    /// the other node that owned it then.
     pub partition: Option<u64>,
     /// The numbers of files: those created or removed, or those that contradict the decision.
     #[doc(hidden)]
     pub files: Vec<u64>,
-    /// The client whose program the note is about; `None` for a note of a node. The simulation sets it.
+    /// The client whose program the note is about; `None` for a note of a node. The simulation sets
+    /// it.
     #[doc(hidden)]
     pub client: Option<ClientId>,
     /// The state that a note of the kind [`NoteKind::State`] shows.
@@ -38,9 +41,11 @@ pub enum NoteKind {
     Decision,
     /// A frequent action, shown only on request.
     Routine,
-    /// The note says in the node's own terms what its last claim says. An explanation shows it instead of that claim.
+    /// The note says in the node's own terms what its last claim says. An explanation shows it
+    /// instead of that claim.
     Restates,
-    /// The decision follows from a command in a replicated log, so every replica makes it. Explanations show only the first.
+    /// The decision follows from a command in a replicated log, so every replica makes it.
+    /// Explanations show only the first.
     Replicated,
     /// The node creates or removes files.
     Files,

@@ -1,7 +1,8 @@
-//! Parts of a node's state that pictures draw, and that no claim shows: stored values, leases, and the uncertainty of a clock.
+//! Parts of a node's state that pictures draw, and that no claim shows: stored values, leases, and
+//! the uncertainty of a clock.
 //!
-//! A node passes them in a [note](crate::node::note::Note::showing). So they are built only if a trace is kept, and they do not
-//! change the digest. No checker reads them.
+//! A node passes them in a [note](crate::node::note::Note::showing). So they are built only if a
+//! trace is kept, and they do not change the digest. No checker reads them.
 
 use std::time::Duration;
 
@@ -18,7 +19,8 @@ pub const SHOWN_KEYS_MAX: usize = 8;
 pub enum ShownState {
     /// It stores these keys from now on, and no others.
     Stores {
-        /// The part of all keys that it is responsible for, in a few words; empty if it stores all keys.
+        /// The part of all keys that it is responsible for, in a few words; empty if it stores all
+        /// keys.
         share: String,
         /// The first keys, in order.
         keys: Vec<StoredKey>,
@@ -72,7 +74,7 @@ pub struct StoredKey {
 pub struct StoredVersion {
     /// The value.
     pub value: Value,
-    /// Its timestamp or its vector, in a few words that may have references to nodes. `None` if a transaction has prepared the
-    /// value, and has not committed yet.
+    /// Its timestamp or its vector, in a few words that may have references to nodes. `None` if a
+    /// transaction has prepared the value, and has not committed yet.
     pub version: Option<String>,
 }

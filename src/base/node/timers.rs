@@ -1,10 +1,11 @@
 //! The timers of one process.
 //!
-//! When a timer is postponed (an election timeout, at each heartbeat), its queued event stays in the queue. An event that comes
-//! too early is queued again for the right time. So postponing a timer a thousand times costs two events, not a thousand.
+//! When a timer is postponed (an election timeout, at each heartbeat), its queued event stays in
+//! the queue. An event that comes too early is queued again for the right time. So postponing a
+//! timer a thousand times costs two events, not a thousand.
 //!
-//! A timer that fires while its node is busy waits for the node. It is recorded here as well as in the mailbox, because an
-//! earlier handler may still cancel or reschedule it.
+//! A timer that fires while its node is busy waits for the node. It is recorded here as well as in
+//! the mailbox, because an earlier handler may still cancel or reschedule it.
 
 use crate::primitives::time::Instant;
 
@@ -64,8 +65,8 @@ impl Timers {
         self.entries.len() as TimerKey - 1
     }
 
-    /// Whether to [free](Self::free_if_idle) idle timers now: the number of used keys has doubled since the last sweep. If so,
-    /// the caller must sweep.
+    /// Whether to [free](Self::free_if_idle) idle timers now: the number of used keys has doubled
+    /// since the last sweep. If so, the caller must sweep.
     pub(super) fn begin_sweep(&mut self) -> bool {
         let used = self.entries.len() - self.free.len();
         let is_due = used > 16 + 2 * self.used_after_sweep;
@@ -75,7 +76,8 @@ impl Timers {
         is_due
     }
 
-    /// Frees the key of a timer that is not set and has no queued event or input. Returns whether it did.
+    /// Frees the key of a timer that is not set and has no queued event or input. Returns whether
+    /// it did.
     pub(super) fn free_if_idle(&mut self, key: TimerKey) -> bool {
         let is_idle = self.entries[key as usize].is_idle();
         if is_idle {
@@ -116,7 +118,8 @@ impl Timers {
         entry.is_waiting = false;
     }
 
-    /// Handles the queued event of a timer. Returns whether the timer fires. If it was postponed, its next event is pending.
+    /// Handles the queued event of a timer. Returns whether the timer fires. If it was postponed,
+    /// its next event is pending.
     pub fn fires(&mut self, key: TimerKey, now: Instant) -> bool {
         let entry = &mut self.entries[key as usize];
         if entry.queued != now {
@@ -155,7 +158,8 @@ impl Timers {
         entry.inputs += 1;
     }
 
-    /// Takes a waiting timer when the node is ready. Returns `false` if it was cancelled or rescheduled meanwhile.
+    /// Takes a waiting timer when the node is ready. Returns `false` if it was cancelled or
+    /// rescheduled meanwhile.
     pub fn take_waiting(&mut self, key: TimerKey) -> bool {
         let entry = &mut self.entries[key as usize];
         entry.inputs -= 1;

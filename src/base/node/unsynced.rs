@@ -1,10 +1,12 @@
-//! The state of a disk that is not durable yet, and the parts of it that a power failure loses. Both are plain data.
+//! The state of a disk that is not durable yet, and the parts of it that a power failure loses.
+//! Both are plain data.
 //!
 //! ```text
 //!   Unsynced  --- drawn from the seed, listed in a scenario, or enumerated --->  [Loss]  --->  the disk after the failure
 //! ```
 //!
-//! All that no [`Loss`] names survives. So a list of losses can be reduced item by item, to the one that matters.
+//! All that no [`Loss`] names survives. So a list of losses can be reduced item by item, to the one
+//! that matters.
 
 mod text;
 
@@ -70,13 +72,14 @@ impl AttributeKind {
 /// The path of the root in a change of its attributes. A loss cannot have an empty one.
 pub const ROOT_PATH: &str = ".";
 
-/// A part of the unsynced state that a power failure loses. As text it is a word and a path, such as `rename count.new`.
+/// A part of the unsynced state that a power failure loses. As text it is a word and a path, such
+/// as `rename count.new`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Loss {
     /// The [`PendingChange::path`] or the [`PendingFile::path`].
     pub path: String,
-    /// Tells apart changes of the same kind, or files, with this path: 0 is the latest, 1 the one before it. A file that
-    /// has lost its name has at least 1.
+    /// Tells apart changes of the same kind, or files, with this path: 0 is the latest, 1 the one
+    /// before it. A file that has lost its name has at least 1.
     pub back: u32,
     /// The part.
     pub part: LostPart,
@@ -87,10 +90,11 @@ pub struct Loss {
 pub enum LostPart {
     /// A change is undone. Later ones may be lost with it: see [`Unsynced::effective`].
     Change(ChangeKind),
-    /// The unsynced bytes from this offset on are lost, and the writes to them do not lengthen the file. With 0, no write
-    /// survives.
+    /// The unsynced bytes from this offset on are lost, and the writes to them do not lengthen the
+    /// file. With 0, no write survives.
     Tail(u64),
-    /// These bytes keep their durable content, or are zeros if they have none. The file keeps its length.
+    /// These bytes keep their durable content, or are zeros if they have none. The file keeps its
+    /// length.
     Bytes(Range<u64>),
 }
 
@@ -113,7 +117,8 @@ pub struct Unsynced {
     pub file_system: FileSystem,
     /// The changes of names, lengths and attributes, the oldest first.
     pub changes: Vec<PendingChange>,
-    /// The files with unsynced data that have a name, or may get it back; the one that was written last is last.
+    /// The files with unsynced data that have a name, or may get it back; the one that was written
+    /// last is last.
     pub files: Vec<PendingFile>,
 }
 
@@ -168,8 +173,8 @@ impl Unsynced {
         self.changes.is_empty() && self.files.is_empty()
     }
 
-    /// The greatest offset up to `offset` at which the surviving and the lost data of a file can meet: the start of a sector, or
-    /// that of a block where ext4 has yet to allocate it.
+    /// The greatest offset up to `offset` at which the surviving and the lost data of a file can
+    /// meet: the start of a sector, or that of a block where ext4 has yet to allocate it.
     #[must_use]
     pub const fn boundary(&self, file: &PendingFile, offset: u64) -> u64 {
         let is_new =
@@ -191,14 +196,15 @@ impl Unsynced {
         self.files.iter().find(|file| file.is_named_by(loss))
     }
 
-    /// The losses that take effect if these are listed: without those that name nothing unsynced, and with all that the file
-    /// system loses with them. The changes come first, in order.
+    /// The losses that take effect if these are listed: without those that name nothing unsynced,
+    /// and with all that the file system loses with them. The changes come first, in order.
     ///
-    /// A lost resize or change of an attribute takes the later ones of its inode with it, and a lost
-    /// move of a directory the later moves of directories.
+    /// A lost resize or change of an attribute takes the later ones of its inode with it, and a
+    /// lost move of a directory the later moves of directories.
     ///
-    /// On ext4 a lost change takes all later ones, and a lost truncation the data that were written behind it. A file's length
-    /// is in the same journal, so a lost change also takes all that was appended to any file after it.
+    /// On ext4 a lost change takes all later ones, and a lost truncation the data that were written
+    /// behind it. A file's length is in the same journal, so a lost change also takes all that was
+    /// appended to any file after it.
     #[must_use]
     pub fn effective(&self, listed: &[Loss]) -> Vec<Loss> {
         let lost = self.lost_changes(listed);
@@ -350,7 +356,8 @@ pub struct CallEffect {
     pub inode: Option<u64>,
     /// The change that it made, if any.
     pub change: Option<ChangeKind>,
-    /// The bytes that it wrote. For a resize, the empty range at the new length. For the sync of a range, that range.
+    /// The bytes that it wrote. For a resize, the empty range at the new length. For the sync of a
+    /// range, that range.
     pub bytes: Range<u64>,
 }
 

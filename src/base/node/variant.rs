@@ -14,8 +14,9 @@ thread_local! {
     static NAMES: RefCell<Vec<VariantName>> = const { RefCell::new(Vec::new()) };
 }
 
-/// The first word of the value's `Debug` text in kebab-case (`append-entries`, or `ble` for `BLE`); `None` if the text does not
-/// begin with a capital letter. It is called for each message, so it allocates only for new names.
+/// The first word of the value's `Debug` text in kebab-case (`append-entries`, or `ble` for `BLE`);
+/// `None` if the text does not begin with a capital letter. It is called for each message, so it
+/// allocates only for new names.
 pub fn variant_of(value: &impl fmt::Debug) -> Option<&'static str> {
     let mut name = NameWriter { text: [0; NAME_BYTES_MAX], length: 0 };
     // The write fails at the end of the name, so that the variant's fields are not formatted.

@@ -1,11 +1,12 @@
 //! A fast digest that is the same on every platform and in every release.
 //!
-//! It distinguishes runs; it does not resist an adversary. The standard library's hashers may change their algorithm in
-//! any release, and pinned digests must not change.
+//! It distinguishes runs; it does not resist an adversary. The standard library's hashers may
+//! change their algorithm in any release, and pinned digests must not change.
 //!
-//! The step is the 64-by-64-bit multiply-and-fold of wyhash (Wang Yi, 2019; public domain), which mixes a word in one
-//! multiplication. A plain multiply-and-fold forgets all earlier words when a word makes one factor zero. So the rotated old
-//! state is added to the product, and no word can erase earlier ones. The finaliser is a bijection and loses nothing either.
+//! The step is the 64-by-64-bit multiply-and-fold of wyhash (Wang Yi, 2019; public domain), which
+//! mixes a word in one multiplication. A plain multiply-and-fold forgets all earlier words when a
+//! word makes one factor zero. So the rotated old state is added to the product, and no word can
+//! erase earlier ones. The finaliser is a bijection and loses nothing either.
 
 use std::fmt::{self, Write};
 use std::hash::{Hash, Hasher};
@@ -15,8 +16,9 @@ const SECRET_B: u64 = 0xe703_7ed1_a0b4_28db;
 
 /// A running 64-bit digest of a sequence of words.
 ///
-/// It is a [`Hasher`], so anything that derives `Hash` can be digested. Integers and lengths are hashed as 64-bit words
-/// on every platform. (Except slices of integers other than bytes: the standard library passes them in memory order.)
+/// It is a [`Hasher`], so anything that derives `Hash` can be digested. Integers and lengths are
+/// hashed as 64-bit words on every platform. (Except slices of integers other than bytes: the
+/// standard library passes them in memory order.)
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Digest(u64);
 
@@ -35,7 +37,8 @@ impl Digest {
         digest.value()
     }
 
-    /// The digest of a value's `Debug` text, for values without `Hash`. It is computed without storing the text.
+    /// The digest of a value's `Debug` text, for values without `Hash`. It is computed without
+    /// storing the text.
     #[must_use]
     pub fn of_debug(value: &dyn fmt::Debug) -> u64 {
         struct Text(Digest);
@@ -69,7 +72,8 @@ impl Digest {
     }
 }
 
-/// Integers are words on every platform. The standard library would pass their bytes in memory order.
+/// Integers are words on every platform. The standard library would pass their bytes in memory
+/// order.
 macro_rules! write_word {
     ($($method:ident: $integer:ty),*) => {$(
         #[inline]

@@ -1,8 +1,8 @@
 //! Distributions of durations, computed in integers only.
 //!
-//! Virtual time must not depend on a platform's `ln` or `exp`, so logarithms and powers use fixed-point numbers with 32
-//! fractional bits, and one squaring for each bit. A sample is a pure function of one uniform word, so each delay
-//! can be computed without the earlier ones.
+//! Virtual time must not depend on a platform's `ln` or `exp`, so logarithms and powers use
+//! fixed-point numbers with 32 fractional bits, and one squaring for each bit. A sample is a pure
+//! function of one uniform word, so each delay can be computed without the earlier ones.
 
 use std::time::Duration;
 
@@ -18,15 +18,16 @@ pub enum Distribution {
     Uniform(Duration, Duration),
     /// Exponential with this mean, as the gaps of a Poisson process.
     Exponential(Duration),
-    /// Log-normal with this median; `sigma` is the standard deviation of the natural logarithm, in thousandths (500 means 0.5).
+    /// Log-normal with this median; `sigma` is the standard deviation of the natural logarithm, in
+    /// thousandths (500 means 0.5).
     LogNormal {
         /// The median.
         median: Duration,
         /// In thousandths.
         sigma: u32,
     },
-    /// Pareto: at least `minimum`, with a heavy tail of exponent `alpha`, in thousandths (1500 means 1.5). The tail is
-    /// cut at 1,000 times the minimum.
+    /// Pareto: at least `minimum`, with a heavy tail of exponent `alpha`, in thousandths (1500
+    /// means 1.5). The tail is cut at 1,000 times the minimum.
     Pareto {
         /// The shortest possible sample.
         minimum: Duration,
@@ -99,15 +100,15 @@ impl Distribution {
     /// A duration that nine samples in ten reach.
     #[must_use]
     pub fn tenth_percentile(&self) -> Duration {
-        // A sample is a function of one random word. This word is the tenth percentile both by its value and by the sum of its
-        // bytes, which log-normal samples use.
+        // A sample is a function of one random word. This word is the tenth percentile both by its
+        // value and by the sum of its bytes, which log-normal samples use.
         const WORD: u64 = 0x1a68_6868_6868_6868;
         // Some distributions grow with the word, and others shrink.
         self.sample(WORD).min(self.sample(!WORD))
     }
 
-    /// A duration that samples never exceed (constant, uniform, Pareto) or rarely do (exponential, log-normal: about
-    /// once in a thousand). Liveness bounds are computed from it.
+    /// A duration that samples never exceed (constant, uniform, Pareto) or rarely do (exponential,
+    /// log-normal: about once in a thousand). Liveness bounds are computed from it.
     #[must_use]
     pub fn upper_bound(&self) -> Duration {
         match *self {
@@ -124,8 +125,8 @@ impl Distribution {
     }
 }
 
-/// The median times e^(sigma * z), where z is nearly normal: the centred and scaled sum of the word's eight bytes (an
-/// Irwin-Hall distribution of eight terms).
+/// The median times e^(sigma * z), where z is nearly normal: the centred and scaled sum of the
+/// word's eight bytes (an Irwin-Hall distribution of eight terms).
 fn log_normal(median: u64, sigma: u32, word: u64) -> u64 {
     const MEAN: i64 = 8 * 255 / 2;
     // The standard deviation of the sum is sqrt(8 * (256^2 - 1) / 12) = 209.02.
@@ -148,7 +149,8 @@ fn minus_ln(word: u64) -> u64 {
 
 /// -log2(u) for u = (word + 1) / 2^64, in fixed point: between 0 and 64.
 ///
-/// The integer part is the number of leading zeros. Each squaring of the mantissa yields one more bit.
+/// The integer part is the number of leading zeros. Each squaring of the mantissa yields one more
+/// bit.
 fn minus_log2(word: u64) -> u64 {
     let Some(word) = word.checked_add(1) else { return 0 };
     let zeros = u64::from(word.leading_zeros());
@@ -168,7 +170,8 @@ fn minus_log2(word: u64) -> u64 {
     (zeros + 1) * ONE - log
 }
 
-/// 2^x, in fixed point, for x below 31: the product of the roots 2^(1/2), 2^(1/4) ... for the set bits of x.
+/// 2^x, in fixed point, for x below 31: the product of the roots 2^(1/2), 2^(1/4) ... for the set
+/// bits of x.
 fn exp2(exponent: u64) -> u64 {
     let whole = (exponent >> 32).min(30);
     let mut result = ONE;

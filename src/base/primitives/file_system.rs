@@ -8,16 +8,18 @@ use serde::{Deserialize, Serialize};
 )]
 #[serde(rename_all = "kebab-case")]
 pub enum FileSystem {
-    /// Linux's ext4. Changes of names and lengths go through a journal, so they survive in order, and a commit makes all of them
-    /// durable.
+    /// Linux's ext4. Changes of names and lengths go through a journal, so they survive in order,
+    /// and a commit makes all of them durable.
     Ext4,
-    /// Only the promises of POSIX: each change of a name survives or not, until its directory is synced.
+    /// Only the promises of POSIX: each change of a name survives or not, until its directory is
+    /// synced.
     #[default]
     Posix,
 }
 
 impl FileSystem {
-    /// All of them, the one with the most guarantees first. Each can leave every state that those before it can.
+    /// All of them, the one with the most guarantees first. Each can leave every state that those
+    /// before it can.
     pub const ALL: [Self; 2] = [Self::Ext4, Self::Posix];
 
     /// Its name in scenarios and options.

@@ -22,7 +22,8 @@ macro_rules! id {
 }
 
 id! {
-    /// A node of the cluster, numbered from 0 in the order of declaration. Reports print its name (`n1`) instead.
+    /// A node of the cluster, numbered from 0 in the order of declaration. Reports print its name
+    /// (`n1`) instead.
     NodeId(u32), "node#"
 }
 id! {
@@ -34,14 +35,15 @@ id! {
     LogIndex(u64), "index "
 }
 id! {
-    /// A durable number that increases with each new leader or configuration: *term* in Raft, *ballot* or
-    /// *round* in Paxos, *epoch* in Zab and Kafka, *view* in Viewstamped Replication. 0 means "none yet".
+    /// A durable number that increases with each new leader or configuration: *term* in Raft,
+    /// *ballot* or *round* in Paxos, *epoch* in Zab and Kafka, *view* in Viewstamped Replication. 0
+    /// means "none yet".
     Generation(u64), "generation "
 }
 
 id! {
-    /// A replicated group, such as a partition: its replicas are on different nodes. A system with one replicated log has group 0
-    /// only.
+    /// A replicated group, such as a partition: its replicas are on different nodes. A system with
+    /// one replicated log has group 0 only.
     GroupId(u32), "group "
 }
 
@@ -79,7 +81,8 @@ impl LogIndex {
 }
 
 impl Generation {
-    /// No generation: there is none yet, or the log of a server does not show it. No sentence quotes it.
+    /// No generation: there is none yet, or the log of a server does not show it. No sentence
+    /// quotes it.
     pub const NONE: Self = Self(0);
 
     /// The generation after this one.
@@ -89,18 +92,20 @@ impl Generation {
     }
 }
 
-/// The identity of a client's request, the same in every retry. Idempotent receivers recognise repeats by it.
+/// The identity of a client's request, the same in every retry. Idempotent receivers recognise
+/// repeats by it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct RequestId {
-    /// The client's session. After an update with an unknown outcome, the client opens a new session.
+    /// The client's session. After an update with an unknown outcome, the client opens a new
+    /// session.
     pub session: u64,
     /// The request's number in its session, from 1 without gaps.
     pub sequence: u64,
 }
 
 impl RequestId {
-    /// The bit of `session` that marks a read. Reads are numbered separately: nodes do not record them, so a shared counter
-    /// would leave gaps between the writes.
+    /// The bit of `session` that marks a read. Reads are numbered separately: nodes do not record
+    /// them, so a shared counter would leave gaps between the writes.
     pub const READ: u64 = 1 << 63;
 
     /// The client's session, without the bit for reads.

@@ -1,6 +1,8 @@
-//! Interned names, for names that are only known at run time, such as those of a program in another language.
+//! Interned names, for names that are only known at run time, such as those of a program in another
+//! language.
 //!
-//! A run compares and copies names all the time, so they are `&'static str` everywhere. [`interned`] leaks one copy of each text.
+//! A run compares and copies names all the time, so they are `&'static str` everywhere.
+//! [`interned`] leaks one copy of each text.
 
 use std::sync::{Mutex, PoisonError};
 
@@ -9,7 +11,8 @@ use crate::primitives::sorted::SortedSet;
 /// The name of the version of the software with which each node begins a run.
 pub const INITIAL_VERSION: &str = "initial";
 
-/// The interned copy of `text`. It is never freed, so use it only for names, of which there are few.
+/// The interned copy of `text`. It is never freed, so use it only for names, of which there are
+/// few.
 #[must_use]
 pub fn interned(text: &str) -> &'static str {
     static NAMES: Mutex<SortedSet<&'static str>> = Mutex::new(SortedSet::new());

@@ -16,8 +16,9 @@ pub fn escape(character: char) -> String {
     format!("\\u{:04x}", u32::from(character))
 }
 
-/// A foreign text as one line that is safe on a terminal: tabs and printable characters stay, and all others are escaped. A text
-/// of more than `characters_max` characters is cut, and ends with ` ...`.
+/// A foreign text as one line that is safe on a terminal: tabs and printable characters stay, and
+/// all others are escaped. A text of more than `characters_max` characters is cut, and ends with
+/// ` ...`.
 #[must_use]
 pub fn printable_line(text: &str, characters_max: usize) -> String {
     let mut line = String::new();
@@ -36,7 +37,8 @@ pub fn printable_line(text: &str, characters_max: usize) -> String {
 /// The number of characters of an [`excerpt`].
 pub const EXCERPT_MAX: usize = 160;
 
-/// The start of a text from a program, short enough for a report, and without characters that would control a terminal.
+/// The start of a text from a program, short enough for a report, and without characters that would
+/// control a terminal.
 #[must_use]
 pub fn excerpt(text: &str) -> String {
     let start: String = text.trim_end().chars().take(EXCERPT_MAX + 1).collect();

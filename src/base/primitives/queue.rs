@@ -2,9 +2,9 @@
 //!
 //! # Why a radix heap
 //!
-//! Time in a simulation never goes back, so a monotone queue suffices (Ahuja, Mehlhorn, Orlin and Tarjan, *Faster
-//! algorithms for the shortest path problem*, JACM 1990). An item's bucket is the highest bit in which its time differs
-//! from the time of the last pop:
+//! Time in a simulation never goes back, so a monotone queue suffices (Ahuja, Mehlhorn, Orlin and
+//! Tarjan, *Faster algorithms for the shortest path problem*, JACM 1990). An item's bucket is the
+//! highest bit in which its time differs from the time of the last pop:
 //!
 //! ```text
 //!     last popped  0110 1000
@@ -13,13 +13,15 @@
 //!     item         0110 1000   equal                    -> bucket 0, popped next
 //! ```
 //!
-//! When bucket 0 is empty, the items of the lowest non-empty bucket are distributed again, relative to their minimum.
-//! Items only move to lower buckets: at most 64 times, and usually two or three times.
+//! When bucket 0 is empty, the items of the lowest non-empty bucket are distributed again, relative
+//! to their minimum. Items only move to lower buckets: at most 64 times, and usually two or three
+//! times.
 //!
 //! # Why the order is total
 //!
-//! Items of the same time are always in the same bucket. They are appended in the order of insertion, and redistributed
-//! from front to back into empty buckets. So the order is (time, sequence number), without storing the number.
+//! Items of the same time are always in the same bucket. They are appended in the order of
+//! insertion, and redistributed from front to back into empty buckets. So the order is (time,
+//! sequence number), without storing the number.
 
 use crate::primitives::time::Instant;
 

@@ -2,15 +2,15 @@
 //!
 //! # Why named streams
 //!
-//! With a single stream, removing a fault or a client would change what all other consumers draw. Then neither paired runs (one
-//! pattern off, all else equal) nor shrinking would work. Here the key of a stream is `(seed, purpose, a, b)`, so the draws of a
-//! consumer depend only on its name.
+//! With a single stream, removing a fault or a client would change what all other consumers draw.
+//! Then neither paired runs (one pattern off, all else equal) nor shrinking would work. Here the
+//! key of a stream is `(seed, purpose, a, b)`, so the draws of a consumer depend only on its name.
 //!
 //! # Why our own sampling
 //!
-//! A recorded failure must replay for years. The distributions of the `rand` crate may change between releases. So
-//! integers are sampled here from the raw words of ChaCha8 (Bernstein 2008), and known-answer tests below freeze both.
-//! Nothing uses floating point.
+//! A recorded failure must replay for years. The distributions of the `rand` crate may change
+//! between releases. So integers are sampled here from the raw words of ChaCha8 (Bernstein 2008),
+//! and known-answer tests below freeze both. Nothing uses floating point.
 
 use std::time::Duration;
 
@@ -41,7 +41,8 @@ pub enum Purpose {
     Fault = 8,
     /// For library users, who choose `a` and `b`.
     User = 9,
-    /// One part of the kernel that runs a node's program, such as its scheduler; `a` names the part.
+    /// One part of the kernel that runs a node's program, such as its scheduler; `a` names the
+    /// part.
     Kernel = 10,
     /// The entropy that async nodes get from the C library.
     Entropy = 11,
@@ -69,7 +70,8 @@ impl Probability {
         Self((parts << 32) / 1_000_000)
     }
 
-    /// The probability `value`, rounded down to a multiple of 2^-32; `None` if `value` is not between 0 and 1.
+    /// The probability `value`, rounded down to a multiple of 2^-32; `None` if `value` is not
+    /// between 0 and 1.
     #[must_use]
     pub fn from_f64(value: f64) -> Option<Self> {
         // Scaling by a power of two is exact, so this is the same everywhere.
@@ -136,7 +138,8 @@ impl Stream {
         self.source().next_u64()
     }
 
-    /// The draws with this number. The stream seeks to them, so they do not depend on earlier calls.
+    /// The draws with this number. The stream seeks to them, so they do not depend on earlier
+    /// calls.
     ///
     /// Do not mix this method with the other methods on one stream.
     #[inline]
@@ -151,7 +154,8 @@ impl Stream {
         [source.next_u64(), source.next_u64(), source.next_u64(), source.next_u64()]
     }
 
-    /// A uniform integer below `bound`: Lemire's multiply-shift with rejection (2019), so there is no bias.
+    /// A uniform integer below `bound`: Lemire's multiply-shift with rejection (2019), so there is
+    /// no bias.
     ///
     /// # Panics
     /// If `bound` is 0.
@@ -197,8 +201,9 @@ impl Stream {
     }
 }
 
-/// Maps a uniform word to `0..bound` by multiply-shift, with a bias below `bound / 2^64`. Unlike [`Stream::below`], it never
-/// rejects a word, so it suits code that must use a fixed number of words.
+/// Maps a uniform word to `0..bound` by multiply-shift, with a bias below `bound / 2^64`. Unlike
+/// [`Stream::below`], it never rejects a word, so it suits code that must use a fixed number of
+/// words.
 #[must_use]
 #[inline]
 pub const fn scaled(word: u64, bound: u64) -> u64 {
@@ -217,8 +222,9 @@ mod tests {
     fn the_raw_stream_is_frozen() {
         let mut stream = stream();
         let words: Vec<u64> = (0..4).map(|_| stream.word()).collect();
-        // Computed by an independent ChaCha8: the key is the four words 42, 9, 1, 2 in little-endian
-        // order, block counter and stream are 0, and a word is two 32-bit outputs, the lower first.
+        // Computed by an independent ChaCha8: the key is the four words 42, 9, 1, 2 in
+        // little-endian order, block counter and stream are 0, and a word is two 32-bit outputs,
+        // the lower first.
         let expected = [
             0x1e01_dbe1_0b76_1865,
             0x1268_55f1_f276_0cb6,
@@ -244,7 +250,8 @@ mod tests {
 
     #[test]
     fn addressed_draws_are_frozen() {
-        // Each number has four words, so number 5 has the words 20 to 23 of the stream: block 2, from its ninth 32-bit output on.
+        // Each number has four words, so number 5 has the words 20 to 23 of the stream: block 2,
+        // from its ninth 32-bit output on.
         let expected = [
             0x5af4_fb4d_1c83_5759,
             0xd50d_ede0_ba5e_ec49,

@@ -1,4 +1,5 @@
-//! The role of a node in the pattern *Leader and Followers*, and the reasons for its changes. Checkers and reports use both.
+//! The role of a node in the pattern *Leader and Followers*, and the reasons for its changes.
+//! Checkers and reports use both.
 
 use serde::Serialize;
 
@@ -48,7 +49,8 @@ pub enum RoleEvent {
     QuorumLost,
     /// The new configuration does not include the leader.
     Removed,
-    /// The disk may have lost a vote or acknowledged entries. So the node has no vote until it is readmitted.
+    /// The disk may have lost a vote or acknowledged entries. So the node has no vote until it is
+    /// readmitted.
     PromisesLost,
     /// The others committed an entry that readmits the node: it may vote again.
     Readmitted,

@@ -1,8 +1,9 @@
 //! A sorted map and a sorted set that compile fast.
 //!
-//! Deterministic iteration needs ordered maps, and elara instantiates well over a hundred of them. A [`BTreeMap`] takes five
-//! times as long to compile, which was a third of the whole build. This map is a sorted vector, split into chunks, so an
-//! insertion moves at most one chunk. The methods have the names and the meaning of [`BTreeMap`]'s.
+//! Deterministic iteration needs ordered maps, and elara instantiates well over a hundred of them.
+//! A [`BTreeMap`] takes five times as long to compile, which was a third of the whole build. This
+//! map is a sorted vector, split into chunks, so an insertion moves at most one chunk. The methods
+//! have the names and the meaning of [`BTreeMap`]'s.
 //!
 //! Why this file is long: it has most of the standard interface of a map and of a set.
 //!
@@ -177,7 +178,8 @@ impl<K: Ord, V> SortedMap<K, V> {
         };
         let entries = &self.chunks[chunk];
         let is_before = |entry: &(K, V)| entry.0.borrow() < key;
-        // Most maps have a few entries, one for each node. A linear search is faster there than a binary search.
+        // Most maps have a few entries, one for each node. A linear search is faster there than a
+        // binary search.
         let index = match entries.len() {
             0..=8 => entries.iter().take_while(|entry| is_before(entry)).count(),
             count => partition_point(count, |index| is_before(&entries[index])),
@@ -320,7 +322,8 @@ impl<K: Ord, V> SortedMap<K, V> {
     }
 }
 
-/// The number of indices below `count` for which `predicate` is true. They must come before all others.
+/// The number of indices below `count` for which `predicate` is true. They must come before all
+/// others.
 #[inline]
 fn partition_point(count: usize, mut predicate: impl FnMut(usize) -> bool) -> usize {
     let (mut low, mut high) = (0, count);

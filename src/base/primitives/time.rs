@@ -1,7 +1,9 @@
-//! Separate types for true time ([`Instant`]) and for the clocks of a node ([`LocalTime`], [`WallTime`]).
+//! Separate types for true time ([`Instant`]) and for the clocks of a node ([`LocalTime`],
+//! [`WallTime`]).
 //!
-//! The event loop, the world and the checkers use true time. A node never sees it. It reads its own monotonic clock, which
-//! drifts, and its own wall clock, which also has an offset and can be stepped. Comparing one type with another does not compile.
+//! The event loop, the world and the checkers use true time. A node never sees it. It reads its own
+//! monotonic clock, which drifts, and its own wall clock, which also has an offset and can be
+//! stepped. Comparing one type with another does not compile.
 
 use std::fmt;
 use std::ops::Add;
@@ -16,23 +18,24 @@ use serde::{Deserialize, Serialize};
 #[serde(transparent)]
 pub struct Instant(u64);
 
-/// The reading of a node's monotonic clock, in nanoseconds. It starts at 0 with each process, and never goes back while the
-/// process runs. Timers and timeouts use this clock.
+/// The reading of a node's monotonic clock, in nanoseconds. It starts at 0 with each process, and
+/// never goes back while the process runs. Timers and timeouts use this clock.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
 #[serde(transparent)]
 pub struct LocalTime(u64);
 
-/// The reading of a node's wall clock: nanoseconds since the start of the run, *as this node believes*. It has an
-/// offset, drifts, and may be stepped in either direction.
+/// The reading of a node's wall clock: nanoseconds since the start of the run, *as this node
+/// believes*. It has an offset, drifts, and may be stepped in either direction.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
 #[serde(transparent)]
 pub struct WallTime(i64);
 
-/// The date that programs see at the wall time 0 by default, in nanoseconds since 1970: a day in November 2023.
+/// The date that programs see at the wall time 0 by default, in nanoseconds since 1970: a day in
+/// November 2023.
 pub const EPOCH: i64 = 1_700_000_000_000_000_000;
 
 /// A duration in whole nanoseconds.
@@ -117,7 +120,8 @@ impl WallTime {
     }
 }
 
-/// A reading of the wall clock with its error bound. If the bound is correct, true time is between `earliest` and `latest`.
+/// A reading of the wall clock with its error bound. If the bound is correct, true time is between
+/// `earliest` and `latest`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct WallReading {
     /// The lower end of the interval.
@@ -172,7 +176,8 @@ impl ClockLine {
         scale(nanos, self.rate, RATE_TRUE)
     }
 
-    /// The monotonic clock's reading at true time `at`, which must not be before the start of the line.
+    /// The monotonic clock's reading at true time `at`, which must not be before the start of the
+    /// line.
     #[must_use]
     pub fn local(&self, at: Instant) -> LocalTime {
         LocalTime(self.local.0 + self.elapsed(at))
@@ -190,7 +195,8 @@ impl ClockLine {
         }
     }
 
-    /// The stated error bound at true time `at`, in nanoseconds; before the start of the line, the bound at the start.
+    /// The stated error bound at true time `at`, in nanoseconds; before the start of the line, the
+    /// bound at the start.
     #[must_use]
     pub const fn bound_at(&self, at: Instant) -> u64 {
         if self.bound_growth == 0 {

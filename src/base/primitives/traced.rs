@@ -2,7 +2,8 @@
 
 use std::hash::{Hash, Hasher};
 
-/// A value that is only known while a trace is kept. It adds nothing to a hash, so keeping a trace does not change the digest.
+/// A value that is only known while a trace is kept. It adds nothing to a hash, so keeping a trace
+/// does not change the digest.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Traced<T>(Option<Box<T>>);
 

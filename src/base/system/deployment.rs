@@ -1,7 +1,9 @@
-//! Real servers, their set-up and their clients, as plain data: the keys `servers`, `setup` and `clients` of a scenario.
+//! Real servers, their set-up and their clients, as plain data: the keys `servers`, `setup` and
+//! `clients` of a scenario.
 //!
-//! The servers are the nodes of the cluster, kind after kind. Each client and each administrator has a machine of its own, on
-//! which no fault strikes. These machines have the ids after those of the nodes.
+//! The servers are the nodes of the cluster, kind after kind. Each client and each administrator
+//! has a machine of its own, on which no fault strikes. These machines have the ids after those of
+//! the nodes.
 
 mod template;
 
@@ -14,7 +16,8 @@ use crate::primitives::role::Role;
 use crate::system::Assumption;
 pub use crate::system::deployment::template::{PLACEHOLDERS, Placeholders};
 
-/// The assumptions about all real servers. Whether they can repair a wiped disk is for the scenario to say, by its faults.
+/// The assumptions about all real servers. Whether they can repair a wiped disk is for the scenario
+/// to say, by its faults.
 pub const ASSUMPTIONS: &[Assumption] = &[Assumption::FixedMembers];
 
 /// The request that makes an administrator run [`Deployment::check`], and the name of its checker.
@@ -32,11 +35,13 @@ pub const PACKET_KINDS: [&str; 5] = ["tcp-open", TCP_DATA, "tcp-ack", "tcp-reset
 /// The programs of a run.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Deployment {
-    /// The real directory in which all commands start. Each machine sees its files, and changes only its own copies.
+    /// The real directory in which all commands start. Each machine sees its files, and changes
+    /// only its own copies.
     pub folder: String,
     /// The kinds of servers; at least one. Clients are assigned to the servers of the first.
     pub servers: Vec<ServerKind>,
-    /// A command that runs when all servers are ready, until it succeeds. Clients and faults wait for it.
+    /// A command that runs when all servers are ready, until it succeeds. Clients and faults wait
+    /// for it.
     pub setup: Option<String>,
     /// The time after which a cluster that has not formed is given up.
     pub setup_timeout: Duration,
@@ -52,7 +57,8 @@ pub struct Deployment {
     pub forbid: Vec<NoticeKind>,
     /// The program of each client.
     pub client: CommandLine,
-    /// The way to install the programs. It is shown if one of them does not start, and never executed.
+    /// The way to install the programs. It is shown if one of them does not start, and never
+    /// executed.
     pub install: Option<String>,
     /// The time in which the servers must answer again after the faults.
     pub recovery: Duration,
@@ -85,13 +91,15 @@ pub struct ServerKind {
     pub setup: Option<String>,
     /// The name of the group in which its servers elect a leader; `None`: that of the kind.
     pub group: Option<String>,
-    /// The names and commands of its further versions, for the fault `upgrade`. They have the same environment.
+    /// The names and commands of its further versions, for the fault `upgrade`. They have the same
+    /// environment.
     pub versions: Vec<(String, String)>,
     /// The name of the signal that asks it to stop; `None`: `SIGTERM`.
     pub stop_signal: Option<&'static str>,
     /// The paths and texts of the files on a new disk. The texts may have placeholders.
     pub files: Vec<(String, String)>,
-    /// A command that prepares a new disk, after the files are written. It has the server's environment, and no network.
+    /// A command that prepares a new disk, after the files are written. It has the server's
+    /// environment, and no network.
     pub init: Option<String>,
     /// The sign that a server is ready; `None`: that it has started.
     pub ready: Option<Readiness>,
@@ -99,7 +107,8 @@ pub struct ServerKind {
     pub restart: Duration,
     /// Whether the nemesis and random targets leave its servers out.
     pub is_spared: bool,
-    /// Regular expressions over the lines of its log, each with its meaning. A meaning may occur several times.
+    /// Regular expressions over the lines of its log, each with its meaning. A meaning may occur
+    /// several times.
     pub logs: Vec<(LogMeaning, String)>,
 }
 
@@ -154,7 +163,8 @@ pub enum Readiness {
     Port(u16),
     /// A line of its log matches this regular expression.
     Log(String),
-    /// This command succeeds on the machine of the administrator. Its placeholders are those of the server.
+    /// This command succeeds on the machine of the administrator. Its placeholders are those of the
+    /// server.
     Command(String),
 }
 

@@ -1,7 +1,8 @@
 //! Lower bounds for the values of options, declared with the option.
 //!
-//! A scenario that breaks a bound is valid and runs, because its author may want to see the effect. But it is usually a mistake,
-//! so elara warns about it, and does not blame the system if it is too slow then.
+//! A scenario that breaks a bound is valid and runs, because its author may want to see the effect.
+//! But it is usually a mistake, so elara warns about it, and does not blame the system if it is too
+//! slow then.
 
 use std::time::Duration;
 
@@ -29,7 +30,8 @@ pub struct TooLow {
     pub value: Duration,
     /// The bound.
     pub bound: LowerBound,
-    /// The time that the option must exceed: the value of the bound, or its maximum if it is a range.
+    /// The time that the option must exceed: the value of the bound, or its maximum if it is a
+    /// range.
     pub threshold: Duration,
 }
 

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-/// Bounds of the latencies in a cluster, and its size: upper ones for `times`, lower ones for warnings.
+/// Bounds of the latencies in a cluster, and its size: upper ones for `times`, lower ones for
+/// warnings.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LatencyBounds {
     /// The number of nodes.
@@ -24,7 +25,8 @@ impl LatencyBounds {
         self.round_trip + self.write
     }
 
-    /// A client's round trip, and within it an exchange with another node. A single node only writes.
+    /// A client's round trip, and within it an exchange with another node. A single node only
+    /// writes.
     #[must_use]
     pub fn replicated_update(self) -> Duration {
         self.round_trip + if self.nodes > 1 { self.exchange() } else { self.write }

@@ -8,7 +8,8 @@ use serde::Serialize;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum LossReason {
-    /// Random loss, or an explicit fate that replaces the random one (`elara::world::network::fates`).
+    /// Random loss, or an explicit fate that replaces the random one
+    /// (`elara::world::network::fates`).
     Loss,
     /// The link was cut when the message was sent.
     Cut,

@@ -2,8 +2,8 @@
 
 use crate::trace::Event;
 
-/// The first pair of events at which two runs differ, or `None` if the runs are equal. Within the pair, `None` stands for the end
-/// of a run.
+/// The first pair of events at which two runs differ, or `None` if the runs are equal. Within the
+/// pair, `None` stands for the end of a run.
 #[must_use]
 pub fn first_difference<'a>(
     one: &'a [Event],

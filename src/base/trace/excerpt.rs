@@ -1,4 +1,5 @@
-//! Truncates the descriptions in a trace: a gossip message may describe a thousand nodes, and a trace has a million messages.
+//! Truncates the descriptions in a trace: a gossip message may describe a thousand nodes, and a
+//! trace has a million messages.
 
 use std::fmt;
 

@@ -1,4 +1,5 @@
-//! An index of a kept trace. Explanations ask it many questions, and none of them may cost a pass over a million events.
+//! An index of a kept trace. Explanations ask it many questions, and none of them may cost a pass
+//! over a million events.
 
 use crate::claim::agreement::Agreement;
 use crate::claim::{Claim, Role};
@@ -41,7 +42,8 @@ pub enum EntryOrigin {
     NoOp,
 }
 
-/// A trace, and the tables that find its events. Building it takes one pass, and a sort of the requests and the log entries.
+/// A trace, and the tables that find its events. Building it takes one pass, and a sort of the
+/// requests and the log entries.
 #[derive(Debug, Default)]
 pub struct TraceIndex<'a> {
     events: &'a [Event],
@@ -163,7 +165,8 @@ impl<'a> TraceIndex<'a> {
         rows(&self.operation_of, &request).next().map(|position| &self.operations[position])
     }
 
-    /// The operations on this key that were invoked before the event with the number `last`, in order.
+    /// The operations on this key that were invoked before the event with the number `last`, in
+    /// order.
     #[must_use]
     pub fn operations_on(&self, key: &Value, last: u64) -> Vec<&TracedOperation<'a>> {
         let earlier = self.operations.iter().take_while(|it| it.begin.number < last);
@@ -214,7 +217,8 @@ impl<'a> TraceIndex<'a> {
     pub fn handler_of(&self, event: &Event) -> Vec<&'a Event> {
         let mut handler: Vec<&Event> = Vec::new();
         let mut has_begun = false;
-        // The input may wait for earlier handlers, and other requests arrive while this one waits for the disk.
+        // The input may wait for earlier handlers, and other requests arrive while this one waits
+        // for the disk.
         let from = if event.cause == 0 { event.number - 1 } else { event.cause };
         for other in self.after(from).iter().take(HANDLER_EVENTS_MAX) {
             let is_effect = matches!(other.fact, Fact::Claimed(_) | Fact::Note(_));
@@ -231,7 +235,8 @@ impl<'a> TraceIndex<'a> {
         handler
     }
 
-    /// The content of the log entry with this digest; `None` if the trace leaves any doubt about it.
+    /// The content of the log entry with this digest; `None` if the trace leaves any doubt about
+    /// it.
     #[must_use]
     pub fn origin_of(&self, digest: u64) -> Option<EntryOrigin> {
         let executed = rows(&self.entries, &digest).find_map(|event| match event.fact {
@@ -241,7 +246,8 @@ impl<'a> TraceIndex<'a> {
         if let Some(request) = executed {
             return Some(EntryOrigin::Request(request));
         }
-        // No node has executed it. But a handler that creates only this entry creates it for its input.
+        // No node has executed it. But a handler that creates only this entry creates it for its
+        // input.
         let created = rows(&self.entries, &digest).next()?;
         let handler = self.handler_of(created);
         let creates_another = |event: &&Event| {

@@ -1,4 +1,5 @@
-//! The latest claims of nodes. A reader who skips a part of a run needs these claims to know the state of the nodes after it.
+//! The latest claims of nodes. A reader who skips a part of a run needs these claims to know the
+//! state of the nodes after it.
 
 use std::mem::discriminant;
 
@@ -8,8 +9,9 @@ use crate::primitives::ids::{GroupId, NodeId};
 use crate::primitives::sorted::SortedMap;
 use crate::trace::{Event, Fact};
 
-/// The last claim of each kind that each part of each node makes in these events, and a node's last note about each other node,
-/// in the order of the trace. What a node said before it stopped is left out.
+/// The last claim of each kind that each part of each node makes in these events, and a node's last
+/// note about each other node, in the order of the trace. What a node said before it stopped is
+/// left out.
 #[must_use]
 pub fn latest_claims(events: &[Event]) -> Vec<&Event> {
     let mut claims: SortedMap<(NodeId, GroupId), Vec<&Event>> = SortedMap::new();

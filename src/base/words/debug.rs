@@ -12,11 +12,13 @@ use crate::words::facts::rust_name;
 
 /// These only wrap their content.
 const WRAPPERS: [&str; 5] = ["Some", "Int", "Text", "List", "Box"];
-/// These are numbers that the name of their field explains. Any other name may be a variant, which says more.
+/// These are numbers that the name of their field explains. Any other name may be a variant, which
+/// says more.
 const NUMBERS: [&str; 3] = ["Generation", "LogIndex", "LocalTime"];
 
 impl Words<'_> {
-    /// A `Debug` text in plain words. Any text that does not begin like one, such as a program's JSON, stays as it is.
+    /// A `Debug` text in plain words. Any text that does not begin like one, such as a program's
+    /// JSON, stays as it is.
     #[must_use]
     pub fn plain(&self, text: &str) -> String {
         let first = text.split(|letter| !is_name(letter)).next().unwrap_or_default();
@@ -117,7 +119,8 @@ mod tests {
             ("NotLeader(None)", "not leader none"),
             ("Ok { value: Int(10), keys: 0..=3 }", "ok (value 10, keys 0 to 3)"),
             (
-                "Append(AppendRequest { high_water_mark: Some(LogIndex(7)), last: Position { index: LogIndex(0) } })",
+                "Append(AppendRequest { high_water_mark: Some(LogIndex(7)), last: Position { \
+                 index: LogIndex(0) } })",
                 "append (high water mark 7, last position (index 0))",
             ),
             (r#"Unknown("Some(\"é\") is lost")"#, r#"unknown "Some(\"é\") is lost""#),

@@ -266,8 +266,8 @@ fn disk(action: DiskAction, bytes: u64, error: Option<DiskError>) -> String {
     }
 }
 
-/// The innermost name in the `Debug` text of a node's value, in plain words: `Engine(PingTimeout)` becomes `ping timeout`. Such a
-/// text is the only name that a node's timer has.
+/// The innermost name in the `Debug` text of a node's value, in plain words: `Engine(PingTimeout)`
+/// becomes `ping timeout`. Such a text is the only name that a node's timer has.
 #[must_use]
 pub fn rust_name(text: &str) -> String {
     let is_name = |letter: &char| letter.is_alphanumeric() || *letter == '_';

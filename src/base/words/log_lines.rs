@@ -133,10 +133,12 @@ fn time_position(line: &str) -> Option<usize> {
     line.as_bytes().windows(8).take(PREFIX_MAX).position(is_time)
 }
 
-/// A word of hexadecimal digits is taken for an id from this length on, even if all of them are letters.
+/// A word of hexadecimal digits is taken for an id from this length on, even if all of them are
+/// letters.
 const ID_LENGTH_MIN: usize = 8;
 
-/// Replaces numbers, ids, addresses and the names of nodes by `#`. A list of them becomes one `#`, because its length varies too.
+/// Replaces numbers, ids, addresses and the names of nodes by `#`. A list of them becomes one `#`,
+/// because its length varies too.
 #[must_use]
 pub fn masked(text: &str, nodes: &[String]) -> String {
     let is_in_word = |letter: char| letter.is_alphanumeric() || letter == '-';

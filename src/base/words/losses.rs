@@ -1,6 +1,7 @@
 //! The words for the losses of a power failure, and for the paths of a disk.
 //!
-//! A clause gives the state of a file ("is empty") only if no other loss can make that untrue. Otherwise it only names the loss.
+//! A clause gives the state of a file ("is empty") only if no other loss can make that untrue.
+//! Otherwise it only names the loss.
 
 use std::ops::Range;
 
@@ -28,21 +29,23 @@ pub fn shown_path(path: &str) -> String {
     text.filter(|text| !text.contains(char::is_control)).unwrap_or_else(|| path.to_owned())
 }
 
-/// A loss and its reason: "db/12.sst is empty: its 4,096 bytes were not synced". It is true if this is the only listed loss; for
-/// several, use [`loss_clauses`].
+/// A loss and its reason: "db/12.sst is empty: its 4,096 bytes were not synced". It is true if this
+/// is the only listed loss; for several, use [`loss_clauses`].
 #[must_use]
 pub fn loss_clause(unsynced: &Unsynced, loss: &Loss) -> String {
     // Only the clause about data depends on other losses, and data take nothing with them.
     Lost { unsynced, losses: std::slice::from_ref(loss) }.clause(loss).with_reason()
 }
 
-/// The [effective](Unsynced::effective) losses of a list as clauses, each kind first, by harm, and none twice.
+/// The [effective](Unsynced::effective) losses of a list as clauses, each kind first, by harm, and
+/// none twice.
 #[must_use]
 pub fn loss_clauses(unsynced: &Unsynced, listed: &[Loss]) -> Vec<String> {
     Lost { unsynced, losses: &unsynced.effective(listed) }.clauses(&|_| true, Clause::with_reason)
 }
 
-/// The amount that a [`Fact::DiskLost`] has lost, as a predicate: "loses 2 sectors that it had not synced".
+/// The amount that a [`Fact::DiskLost`] has lost, as a predicate: "loses 2 sectors that it had not
+/// synced".
 #[must_use]
 pub fn lost_amount(fact: &Fact) -> Option<String> {
     let &Fact::DiskLost { lost, torn, changes, was_reported_durable, .. } = fact else {
@@ -58,7 +61,8 @@ pub fn lost_amount(fact: &Fact) -> Option<String> {
     })
 }
 
-/// The losses of a [`Fact::DiskLost`] as in [`loss_clauses`]. There are none unless a trace was kept.
+/// The losses of a [`Fact::DiskLost`] as in [`loss_clauses`]. There are none unless a trace was
+/// kept.
 #[must_use]
 pub fn lost_parts(fact: &Fact) -> Vec<String> {
     lost_parts_if(fact, &|_, _| true)
@@ -216,7 +220,8 @@ impl Lost<'_> {
         self.unsynced.changes.iter().any(|it| it.path == change.path && it.call < change.call)
     }
 
-    /// Whether the file has its path and its `durable_len` after the failure: no lost change concerns it or its directories.
+    /// Whether the file has its path and its `durable_len` after the failure: no lost change
+    /// concerns it or its directories.
     fn is_in_place(&self, file: &PendingFile) -> bool {
         let leads_to_it = |path: &str| {
             file.path
@@ -284,7 +289,8 @@ const fn harm_rank(loss: &Loss) -> u8 {
     }
 }
 
-/// The clause for a file whose writes from this offset on are lost, if they have all appended to it.
+/// The clause for a file whose writes from this offset on are lost, if they have all appended to
+/// it.
 fn lost_end(file: &PendingFile, name: &str, from: u64) -> Option<Clause> {
     let kept = from.max(file.durable_len);
     let overwritten = from.max(file.first_written)..file.durable_len;
@@ -319,7 +325,8 @@ mod tests {
     use super::*;
     use crate::node::unsynced::FileSystem;
 
-    /// `log` had 1,000 bytes, and has 3,000; its first sector is overwritten too. `%root/new` was created, filled and renamed.
+    /// `log` had 1,000 bytes, and has 3,000; its first sector is overwritten too. `%root/new` was
+    /// created, filled and renamed.
     fn unsynced() -> Unsynced {
         let change = |call, kind, path: &str, new_path: Option<&str>| PendingChange {
             call,

@@ -4,7 +4,8 @@ use crate::trace::{Event, Fact};
 use crate::words::Words;
 
 impl Words<'_> {
-    /// The name of the message of this kind that an event sends, delivers or loses: `AppendEntries`.
+    /// The name of the message of this kind that an event sends, delivers or loses:
+    /// `AppendEntries`.
     #[must_use]
     pub fn message(&self, event: &Event, kind: &str) -> String {
         self.message_name(kind, self.message_content(event))

@@ -18,7 +18,8 @@ impl Words<'_> {
     }
 }
 
-/// The fate of a message, to follow the clause of its sending: ` (the link is cut)`. Empty if it arrived once and in time.
+/// The fate of a message, to follow the clause of its sending: ` (the link is cut)`. Empty if it
+/// arrived once and in time.
 #[must_use]
 pub fn fate(loss: Option<LossReason>, late_by: Option<Duration>, arrives_twice: bool) -> String {
     let remarks = [
@@ -47,7 +48,8 @@ pub fn file(fact: &Fact) -> Option<String> {
     })
 }
 
-/// A role that lasts, as a noun: `leader of group 2 in generation 1`. Pass the group if there are several.
+/// A role that lasts, as a noun: `leader of group 2 in generation 1`. Pass the group if there are
+/// several.
 #[must_use]
 pub fn role(
     words: &Words<'_>,
@@ -62,7 +64,8 @@ pub fn role(
     }
 }
 
-/// The labels for the band of a leader, from the longest to the shortest. Pass the group if there are several.
+/// The labels for the band of a leader, from the longest to the shortest. Pass the group if there
+/// are several.
 #[must_use]
 pub fn leader_labels(
     words: &Words<'_>,

@@ -1,8 +1,9 @@
 //! **At-most-once execution**: a request changes the state at most once.
 //!
-//! A node claims the request that each applied entry executes. For a deduplicated retry, it claims none. A request at two log
-//! indices was executed twice, even if on different nodes. Source: Birrell and Nelson, *Implementing Remote Procedure Calls*,
-//! 1984, section 1.4; Ongaro, *Consensus: Bridging Theory and Practice*, 2014, section 6.3.
+//! A node claims the request that each applied entry executes. For a deduplicated retry, it claims
+//! none. A request at two log indices was executed twice, even if on different nodes. Source:
+//! Birrell and Nelson, *Implementing Remote Procedure Calls*, 1984, section 1.4; Ongaro,
+//! *Consensus: Bridging Theory and Practice*, 2014, section 6.3.
 //!
 //! Only recent requests are remembered, so a second execution long after the first is missed.
 

@@ -1,11 +1,14 @@
-//! **Ordered channel**: on each connection the frames that arrive are a prefix of those sent, and connections do not interleave.
+//! **Ordered channel**: on each connection the frames that arrive are a prefix of those sent, and
+//! connections do not interleave.
 //!
-//! A channel is one direction between two nodes; each of its connections is an epoch. The frames of an epoch arrive as 1, 2, 3
-//! ... with the content that was sent. After the first frame of an epoch, no frame of an older epoch arrives. Source: RFC 9293
-//! (TCP), section 3.4; Junqueira, Reed and Serafini 2011 (Zab), which relies on it.
+//! A channel is one direction between two nodes; each of its connections is an epoch. The frames of
+//! an epoch arrive as 1, 2, 3 ... with the content that was sent. After the first frame of an
+//! epoch, no frame of an older epoch arrives. Source: RFC 9293 (TCP), section 3.4; Junqueira, Reed
+//! and Serafini 2011 (Zab), which relies on it.
 //!
-//! Input: `FrameSent` and `FrameDelivered`. Not covered: frames that were lost with their connection and never retransmitted on
-//! the next one (other claims show that, for example through `log-matching`).
+//! Input: `FrameSent` and `FrameDelivered`. Not covered: frames that were lost with their
+//! connection and never retransmitted on the next one (other claims show that, for example through
+//! `log-matching`).
 
 use elara_base::claim::Claim;
 use elara_base::claim::delivery::{ChannelFrame, Delivery};
@@ -23,7 +26,8 @@ use crate::{Evidence, Property, Severity, Verdict, Violation, When};
 pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     property: Property {
         name: "ordered-channel",
-        about: "On each connection the frames that arrive are a prefix of those sent, and connections do not interleave.",
+        about: "On each connection the frames that arrive are a prefix of those sent, and \
+            connections do not interleave.",
         when: When::Always,
         severity: Severity::InternalRule,
         relies_on_disks: false,
@@ -82,7 +86,8 @@ impl Channel {
         let expected = match last_delivered.map(|(last, ..)| (last.epoch, last.sequence)) {
             Some((newest, _)) if epoch < newest => {
                 let message = format!(
-                    "a frame of epoch {epoch} arrives on channel {channel} after one of epoch {newest}"
+                    "a frame of epoch {epoch} arrives on channel {channel} after one of epoch \
+                     {newest}"
                 );
                 return Err(violation(message));
             }
@@ -91,7 +96,8 @@ impl Channel {
         };
         if sequence != expected {
             let message = format!(
-                "frame {sequence} of epoch {epoch} arrives on channel {channel} where frame {expected} was due"
+                "frame {sequence} of epoch {epoch} arrives on channel {channel} where frame \
+                 {expected} was due"
             );
             return Err(violation(message));
         }
@@ -101,7 +107,8 @@ impl Channel {
             Some((digest, ..)) if digest == frame.digest => Ok(()),
             Some((digest, node, at)) => {
                 let message = format!(
-                    "frame {sequence} of epoch {epoch} on channel {channel} arrives with different content than was sent"
+                    "frame {sequence} of epoch {epoch} on channel {channel} arrives with different \
+                     content than was sent"
                 );
                 let sent = Evidence::claimed(
                     at,
@@ -114,7 +121,8 @@ impl Channel {
                 Ok(())
             }
             None => Err(violation(format!(
-                "frame {sequence} of epoch {epoch} arrives on channel {channel}, and nobody has sent it"
+                "frame {sequence} of epoch {epoch} arrives on channel {channel}, and nobody has \
+                 sent it"
             ))),
         }
     }

@@ -1,13 +1,14 @@
-//! **Watch completeness**: a watcher is notified of every change of the objects that it watches, from the revision at which the
-//! watch starts: once, in the order of revisions, and without gaps.
+//! **Watch completeness**: a watcher is notified of every change of the objects that it watches,
+//! from the revision at which the watch starts: once, in the order of revisions, and without gaps.
 //!
-//! A gap shows at the watcher's next notification; missing notifications of the last changes are checked in the quiet phase. A
-//! resumed watch continues where it stopped. After a watch has ended, the watcher may restart with the whole state, but not
-//! with an older one than it knew. Source: Hunt et al. 2010, section 2.1; the guarantees of etcd's watch API (ordered, unique,
-//! reliable, atomic, resumable).
+//! A gap shows at the watcher's next notification; missing notifications of the last changes are
+//! checked in the quiet phase. A resumed watch continues where it stopped. After a watch has ended,
+//! the watcher may restart with the whole state, but not with an older one than it knew. Source:
+//! Hunt et al. 2010, section 2.1; the guarantees of etcd's watch API (ordered, unique, reliable,
+//! atomic, resumable).
 //!
-//! Input: `Changed` from the store; `Watches`, `Notified` and `WatchEnded` from the watcher's node. Not covered: watchers in
-//! clients, and the values in notifications.
+//! Input: `Changed` from the store; `Watches`, `Notified` and `WatchEnded` from the watcher's node.
+//! Not covered: watchers in clients, and the values in notifications.
 
 use std::collections::VecDeque;
 
@@ -27,7 +28,8 @@ use crate::{Evidence, Property, Severity, Verdict, Violation, ViolationKind, Whe
 pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     property: Property {
         name: "watch-completeness",
-        about: "A watcher is notified of every change of its objects, in order, once, without a gap.",
+        about: "A watcher is notified of every change of its objects, in order, once, without a \
+            gap.",
         when: When::Always,
         severity: Severity::InternalRule,
         relies_on_disks: true,
@@ -155,7 +157,8 @@ impl WatchCompleteness {
             *watch = new();
         } else if watch.has_ended {
             let message = format!(
-                "watcher {watcher:#018x} begins anew with object {object} at revision {through}, but it knew revision {}",
+                "watcher {watcher:#018x} begins anew with object {object} at revision {through}, \
+                 but it knew revision {}",
                 watch.through
             );
             let violation = Violation::new(event.at, message).because(watch.evidence(watcher));
@@ -191,7 +194,8 @@ impl WatchCompleteness {
         };
         if revision <= watch.through {
             let message = format!(
-                "watcher {watcher:#018x} is notified of revision {revision} of object {object}, but knows all up to {}",
+                "watcher {watcher:#018x} is notified of revision {revision} of object {object}, \
+                 but knows all up to {}",
                 watch.through
             );
             let violation = Violation::new(event.at, message).because(watch.evidence(watcher));
@@ -208,7 +212,8 @@ impl WatchCompleteness {
         }
         if !changes.contains(revision) {
             let message = format!(
-                "watcher {watcher:#018x} is notified of revision {revision} of object {object}, which nobody has made"
+                "watcher {watcher:#018x} is notified of revision {revision} of object {object}, \
+                 which nobody has made"
             );
             return Err(Violation::new(event.at, message).because(event));
         }
@@ -304,7 +309,8 @@ mod tests {
         }
     }
 
-    /// Watcher 8 watches object 5 from revision 2 on. Revisions 1, 2 and 4 change this object; revision 3 changes another.
+    /// Watcher 8 watches object 5 from revision 2 on. Revisions 1, 2 and 4 change this object;
+    /// revision 3 changes another.
     fn changed() -> Script {
         let script =
             Script::new().start(0).start(2).watches(5, 2).changes(0, 5, 1).changes(0, 5, 2);
@@ -325,7 +331,8 @@ mod tests {
         let verdict = check(&changed().notified(5, 4));
         assert_violation(
             &verdict,
-            "0x0000000000000008 is notified of revision 4 of object 5, and was never notified of revision 2",
+            "0x0000000000000008 is notified of revision 4 of object 5, and was never notified of \
+             revision 2",
         );
         assert_violation(&verdict, "node#0 changes object 5 at revision 2");
         assert_violation(

@@ -1,5 +1,5 @@
-//! **Availability**: a stated share of all operations succeeds, also during faults. And a much weaker property, which needs no
-//! statement: each function succeeds at least once.
+//! **Availability**: a stated share of all operations succeeds, also during faults. And a much
+//! weaker property, which needs no statement: each function succeeds at least once.
 //!
 //! Source: Maelstrom's checker `availability`, and Jepsen's checker `stats`.
 
@@ -85,19 +85,23 @@ impl BuiltInChecker for Availability {
     }
 }
 
-/// The time after its start, or after a fault, in which a system may refuse requests: it may be electing a leader.
+/// The time after its start, or after a fault, in which a system may refuse requests: it may be
+/// electing a leader.
 const READY_WITHIN: Duration = Duration::from_secs(5);
 
-/// The number of failures that prove a function broken, if the state can cause them. A few may be bad luck.
+/// The number of failures that prove a function broken, if the state can cause them. A few may be
+/// bad luck.
 const FAILURES_MIN: u64 = 30;
 
 #[derive(Debug, Default)]
 struct Calls {
     ended: u64,
     has_succeeded: bool,
-    /// Whether a call has failed because of the state. Then the function is served, though other calls may time out.
+    /// Whether a call has failed because of the state. Then the function is served, though other
+    /// calls may time out.
     has_met_conflict: bool,
-    /// The calls that did not succeed, though neither a fault nor the start of the system was recent.
+    /// The calls that did not succeed, though neither a fault nor the start of the system was
+    /// recent.
     unexcused: u64,
     first_unexcused: Option<(Event, RequestId)>,
 }
@@ -110,8 +114,8 @@ impl Calls {
     }
 }
 
-/// Checks that each function that clients call succeeds at least once. If all its calls fell into a fault or the start of the
-/// system, the verdict is *unknown*.
+/// Checks that each function that clients call succeeds at least once. If all its calls fell into a
+/// fault or the start of the system, the verdict is *unknown*.
 #[derive(Debug, Default)]
 pub struct EachFunctionSucceeds {
     quiet: QuietPeriod,

@@ -1,16 +1,19 @@
-//! **Bounded staleness**: a read returns the current value, or a value that was current within the bound before the read began.
+//! **Bounded staleness**: a read returns the current value, or a value that was current within the
+//! bound before the read began.
 //!
 //! ```text
 //! p1   |- write 1 -|    |- write 2 -|
 //! p2                                  <---- bound ----|- read: 1 -|     fine: 1 was current within the bound
 //! ```
 //!
-//! A read that may be stale by the bound is like a read that was invoked earlier by the bound. So the checker moves the
-//! invocations of such reads earlier by the bound, and then checks linearizability with the same exact search. With a bound of
-//! zero, the property is linearizability.
+//! A read that may be stale by the bound is like a read that was invoked earlier by the bound. So
+//! the checker moves the invocations of such reads earlier by the bound, and then checks
+//! linearizability with the same exact search. With a bound of zero, the property is
+//! linearizability.
 //!
-//! Source: Terry 2013, *Replicated Data Consistency Explained Through Baseball*; Torres-Rojas, Ahamad and Raynal 1999, *Timed
-//! Consistency for Shared Distributed Objects*, in the stricter reading: the order of writes is that of real time.
+//! Source: Terry 2013, *Replicated Data Consistency Explained Through Baseball*; Torres-Rojas,
+//! Ahamad and Raynal 1999, *Timed Consistency for Shared Distributed Objects*, in the stricter
+//! reading: the order of writes is that of real time.
 
 use std::time::Duration;
 
@@ -27,7 +30,8 @@ use crate::{Property, Severity, When};
 pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     property: Property {
         name: NAME,
-        about: "A bounded read returns a value that was current within the bound before its invocation.",
+        about: "A bounded read returns a value that was current within the bound before its \
+            invocation.",
         when: When::Always,
         severity: Severity::WrongAnswer,
         relies_on_disks: true,
@@ -92,7 +96,8 @@ pub fn check_bounded_reads<S: SequentialSpecification + ?Sized>(
     )
 }
 
-/// Checks linearizability, but some operations may take effect up to `bound` before their invocation.
+/// Checks linearizability, but some operations may take effect up to `bound` before their
+/// invocation.
 fn check_relaxed<S: SequentialSpecification + ?Sized>(
     mut recording: Recording,
     specification: &S,
@@ -121,13 +126,15 @@ fn check_relaxed<S: SequentialSpecification + ?Sized>(
     verdict
 }
 
-/// Moves the invocation of each call that may be stale earlier by the bound, and renumbers all lines. Returns the old lines.
+/// Moves the invocation of each call that may be stale earlier by the bound, and renumbers all
+/// lines. Returns the old lines.
 fn backdate_invocations(
     mut calls: Vec<&mut Call>,
     bound: Duration,
     may_be_stale: impl Fn(&Call) -> bool,
 ) -> Vec<usize> {
-    // (sort key, index of the call, whether it is the answer). At equal times, moved invocations sort first.
+    // (sort key, index of the call, whether it is the answer). At equal times, moved invocations
+    // sort first.
     let mut lines = Vec::new();
     for (index, call) in calls.iter().enumerate() {
         let invoked = call.at.as_nanos();
@@ -168,7 +175,8 @@ mod tests {
 
     #[test]
     fn a_stale_value_is_allowed_within_the_bound() {
-        // The second write ends at 11 ms, the read begins at 20 ms: 1 was current until 11 ms at most.
+        // The second write ends at 11 ms, the read begins at 20 ms: 1 was current until 11 ms at
+        // most.
         let script = call(Script::new(), write(1), Value::Nil);
         let script = call(script.at(10), write(2), Value::Nil);
         let script = call(script.at(20), read(), 1);

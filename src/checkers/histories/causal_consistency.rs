@@ -6,17 +6,18 @@
 //! p3        a read of y: 3, then of x: 1 is wrong           |- read y: 3 -|   |- read x: 1 -|
 //! ```
 //!
-//! Operation A *causes* operation B if A precedes B in the same process, if B reads the value that A wrote, or through a chain of
-//! these. The checker handles registers in which no value is written to a key twice. Then the write behind each read is known,
-//! and the absence of *bad patterns* decides the property in polynomial time (Bouajjani, Enea, Guerraoui and Hamza, *On
-//! Verifying Causal Consistency*, POPL 2017, table 2):
+//! Operation A *causes* operation B if A precedes B in the same process, if B reads the value that
+//! A wrote, or through a chain of these. The checker handles registers in which no value is written
+//! to a key twice. Then the write behind each read is known, and the absence of *bad patterns*
+//! decides the property in polynomial time (Bouajjani, Enea, Guerraoui and Hamza, *On Verifying
+//! Causal Consistency*, POPL 2017, table 2):
 //!
 //! - `ThinAirRead`: a read of a value that was never written;
 //! - `CyclicCO`: an operation that causes itself;
 //! - `WriteCOInitRead`: a read of nil although a write of the key is among its causes;
 //! - `WriteCORead`: a read of a value that another write among its causes has overwritten;
-//! - `CyclicCF`: two processes that must have seen two writes in opposite orders. This breaks only causal *convergence*, in
-//!   which all processes finally agree on one order of conflicting writes.
+//! - `CyclicCF`: two processes that must have seen two writes in opposite orders. This breaks only
+//!   causal *convergence*, in which all processes finally agree on one order of conflicting writes.
 //!
 //! A write of unknown outcome took effect if a process read its value.
 
@@ -63,8 +64,8 @@ pub enum CausalStrength {
 
 /// Checks a history of registers: functions `read` and `write`.
 ///
-/// The verdict is unknown if a value is written to a key twice, if `nil` is written, or if another function changes a register:
-/// then the write behind a read is ambiguous.
+/// The verdict is unknown if a value is written to a key twice, if `nil` is written, or if another
+/// function changes a register: then the write behind a read is ambiguous.
 #[must_use]
 pub fn check(history: &[HistoryEvent], strength: CausalStrength) -> HistoryVerdict {
     let Recording { calls, ignored, failures, .. } =
@@ -147,13 +148,15 @@ fn writer_of(
 /// The causal order of the operations.
 struct CausalOrder<'a> {
     calls: &'a [Call],
-    /// For each operation, the index of its process (from 0) and its position in that process (from 1).
+    /// For each operation, the index of its process (from 0) and its position in that process (from
+    /// 1).
     positions: Vec<(usize, u32)>,
     /// The previous operation in the same process.
     previous: Vec<Option<usize>>,
     /// The write that a read reads from.
     reads_from: Vec<Option<usize>>,
-    /// The vector clock of each operation: how many operations of each process cause it, itself included.
+    /// The vector clock of each operation: how many operations of each process cause it, itself
+    /// included.
     clocks: Vec<Vec<u32>>,
     /// The writes of each key by each process, in order.
     writes: SortedMap<(&'a Value, usize), Vec<usize>>,
@@ -236,7 +239,8 @@ impl<'a> CausalOrder<'a> {
     }
 
     fn check(&self, strength: CausalStrength) -> Result<(), Box<Counterexample>> {
-        // For each write, the other writes that a reader of its value must have seen before it, each with that read.
+        // For each write, the other writes that a reader of its value must have seen before it,
+        // each with that read.
         let mut conflicts: Vec<Vec<(usize, usize)>> = vec![Vec::new(); self.calls.len()];
         let reads =
             (0..self.calls.len()).filter(|&call| self.calls[call].effect == Effect::ReadOnly);
@@ -275,7 +279,8 @@ impl<'a> CausalOrder<'a> {
         })
     }
 
-    /// `read` returned the value of `write` (nil if `None`), although the write `later` is among its causes.
+    /// `read` returned the value of `write` (nil if `None`), although the write `later` is among
+    /// its causes.
     fn stale_read(&self, write: Option<usize>, later: usize, read: usize) -> Counterexample {
         let name = if write.is_some() { "WriteCORead" } else { "WriteCOInitRead" };
         let message = format!(
@@ -322,7 +327,8 @@ impl<'a> CausalOrder<'a> {
                 format!("{second} comes after {first} in its process")
             } else {
                 format!(
-                    "{first} must come before {second}: a process that knows both reads the value of the second"
+                    "{first} must come before {second}: a process that knows both reads the value \
+                     of the second"
                 )
             }
         };
@@ -348,8 +354,8 @@ fn not_before(mut found: Counterexample, times: impl Iterator<Item = Instant>) -
     found
 }
 
-/// Sorts the indices below `count` so that each comes after its predecessors. The error is a cycle that begins and ends with
-/// the same index.
+/// Sorts the indices below `count` so that each comes after its predecessors. The error is a cycle
+/// that begins and ends with the same index.
 fn topological_order(
     count: usize,
     predecessors: impl Fn(usize) -> Vec<usize>,

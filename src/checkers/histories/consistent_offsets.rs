@@ -1,4 +1,5 @@
-//! **Consistent offsets**: each event that was sent has one offset in its log, and no poll skips, repeats or loses an event.
+//! **Consistent offsets**: each event that was sent has one offset in its log, and no poll skips,
+//! repeats or loses an event.
 //!
 //! | property | Jepsen's name for its violation |
 //! |---|---|
@@ -11,13 +12,15 @@
 //! | In the quiet phase, polls do not end before an event that has had time to spread. | unseen |
 //! | A consumer that starts at a listed committed offset skips no event that nobody has committed. | |
 //!
-//! Offsets need not be contiguous, and a poll may return any number of events. A committed offset may be stale or decrease.
+//! Offsets need not be contiguous, and a poll may return any number of events. A committed offset
+//! may be stale or decrease.
 //!
-//! [Consumers](elara_base::history::logs) are promised less, as in Maelstrom: it is enough that *some* poll returns an event. So
-//! a log may drop the events at its beginning that were polled, and a node may serve only some of the logs.
+//! [Consumers](elara_base::history::logs) are promised less, as in Maelstrom: it is enough that
+//! *some* poll returns an event. So a log may drop the events at its beginning that were polled,
+//! and a node may serve only some of the logs.
 //!
-//! Source: the Kafka workloads of Jepsen and Maelstrom. Input: the history of operations on logs. Only the last 65,536 events of
-//! each log are remembered.
+//! Source: the Kafka workloads of Jepsen and Maelstrom. Input: the history of operations on logs.
+//! Only the last 65,536 events of each log are remembered.
 
 mod event_log;
 
@@ -37,7 +40,8 @@ use crate::{Patience, Property, Severity, Verdict, Violation, When};
 pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     property: Property {
         name: NAME,
-        about: "Each event that was sent has one offset in its log, and no poll skips, repeats or loses one.",
+        about: "Each event that was sent has one offset in its log, and no poll skips, repeats or \
+            loses one.",
         when: When::Always,
         severity: Severity::WrongAnswer,
         relies_on_disks: true,
@@ -81,7 +85,8 @@ impl crate::Checker for Recorded {
     }
 }
 
-/// Whether an event that has been known since the first time must be returned by a poll that was invoked at the second time.
+/// Whether an event that has been known since the first time must be returned by a poll that was
+/// invoked at the second time.
 type MustShow<'a> = &'a dyn Fn(Instant, &HistoryEvent, Instant) -> bool;
 
 /// Checks that each log is the same for all clients.
@@ -112,7 +117,8 @@ impl BuiltInChecker for ConsistentOffsets {
         match self.verdict() {
             // The final polls of consumers read all logs in full.
             Verdict::Ok if self.has_consumers && unpolled > 0 => Verdict::Unknown(format!(
-                "no poll returned {}, and no final poll shows a loss: they were not answered, or came too soon after the faults",
+                "no poll returned {}, and no final poll shows a loss: they were not answered, or \
+                 came too soon after the faults",
                 count_of(unpolled, "acknowledged event")
             )),
             verdict => verdict,

@@ -1,10 +1,10 @@
-//! **Eventual consistency** of a set and of a counter: once the faults are over and the updates had time to spread, every node
-//! returns all of them.
+//! **Eventual consistency** of a set and of a counter: once the faults are over and the updates had
+//! time to spread, every node returns all of them.
 //!
-//! An update is *known* from its acknowledgement on, or from the first read that returns it. [`Patience`] decides when a read
-//! must show it. A run is *ok* only if every node has answered a late read that shows all. That need
-//! not take all of a long patience: [`CONVERGES_WITHIN`] is late enough, and while such a read
-//! lacks something, the final reads are repeated.
+//! An update is *known* from its acknowledgement on, or from the first read that returns it.
+//! [`Patience`] decides when a read must show it. A run is *ok* only if every node has answered a
+//! late read that shows all. That need not take all of a long patience: [`CONVERGES_WITHIN`] is
+//! late enough, and while such a read lacks something, the final reads are repeated.
 //!
 //! Source: Jepsen's checker `set-full`, and Maelstrom's workload `pn-counter`.
 
@@ -22,7 +22,8 @@ use crate::{
     CONVERGES_WITHIN, Checker, Figure, FigureValue, Patience, Property, Verdict, Violation, When,
 };
 
-/// The classes with the history, with the phases and the nodes' starts, and with the arrival of requests.
+/// The classes with the history, with the phases and the nodes' starts, and with the arrival of
+/// requests.
 const INTEREST: Interest = Interest::HISTORY.and(Interest::FAULTS).and(Interest::OTHER);
 
 /// An operation that has not ended.
@@ -60,12 +61,13 @@ enum Step<'a> {
 struct Reads {
     patience: Patience,
     pending: SortedMap<RequestId, Pending>,
-    /// The nodes that have answered a late read, and whether their last one was complete. `None` is a
-    /// node that is not known.
+    /// The nodes that have answered a late read, and whether their last one was complete. `None` is
+    /// a node that is not known.
     checked: SortedMap<Option<NodeId>, bool>,
     /// The real servers that have clients. Those of other kinds answer no reads.
     addressed: SortedSet<NodeId>,
-    /// Whether the last read was too early only because of a backlog, or of a restart in the quiet phase.
+    /// Whether the last read was too early only because of a backlog, or of a restart in the quiet
+    /// phase.
     is_postponed: bool,
 }
 
@@ -182,7 +184,8 @@ struct Element {
 }
 
 impl Element {
-    /// The time from when it was known until the last read that lacked it began; `None` unless a later read returned it.
+    /// The time from when it was known until the last read that lacked it began; `None` unless a
+    /// later read returned it.
     fn stable_latency(&self) -> Option<Duration> {
         let known = self.known.as_ref()?.0.at;
         let is_stable = self.last_present.is_some() && self.last_absent <= self.last_present;
@@ -190,7 +193,8 @@ impl Element {
     }
 }
 
-/// Checks that a read shows only added elements, and in the end all known ones. It measures how long they take to spread.
+/// Checks that a read shows only added elements, and in the end all known ones. It measures how
+/// long they take to spread.
 #[derive(Debug)]
 pub struct Union {
     name: &'static str,
@@ -333,7 +337,8 @@ impl Checker for Union {
     }
 }
 
-/// Checks that in the end a read returns the sum of all acknowledged additions, and of some whose outcome is unknown.
+/// Checks that in the end a read returns the sum of all acknowledged additions, and of some whose
+/// outcome is unknown.
 #[derive(Debug, Default)]
 pub struct Sum {
     reads: Reads,

@@ -1,4 +1,5 @@
-//! **Linearizability**: each operation seems to take effect at once, at a moment between its start and its end.
+//! **Linearizability**: each operation seems to take effect at once, at a moment between its start
+//! and its end.
 //!
 //! ```text
 //! p1   |--- write 1 ---|                     one legal order:
@@ -7,15 +8,18 @@
 //! p1                        |-- read: 2 --|
 //! ```
 //!
-//! A history is linearizable if its operations fit into one order that is legal for the sequential object and keeps the order of
-//! operations that do not overlap (Herlihy and Wing 1990, *Linearizability: A Correctness Condition for Concurrent Objects*). The
-//! property is local (theorem 1 of the same paper), so each key is checked alone.
+//! A history is linearizable if its operations fit into one order that is legal for the sequential
+//! object and keeps the order of operations that do not overlap (Herlihy and Wing 1990,
+//! *Linearizability: A Correctness Condition for Concurrent Objects*). The property is local
+//! (theorem 1 of the same paper), so each key is checked alone.
 //!
-//! Deciding it takes exponential time in the worst case (Gibbons and Korach 1997), but real histories have little concurrency.
-//! `checkers/histories/ordering.rs` describes how the search handles the rest.
+//! Deciding it takes exponential time in the worst case (Gibbons and Korach 1997), but real
+//! histories have little concurrency. `checkers/histories/ordering.rs` describes how the search
+//! handles the rest.
 //!
-//! [`check`] checks a whole recorded history. [`Linearizability`] checks a history of any length online, with the same search: it
-//! decides one segment after another, and keeps only the configurations in which each may end.
+//! [`check`] checks a whole recorded history. [`Linearizability`] checks a history of any length
+//! online, with the same search: it decides one segment after another, and keeps only the
+//! configurations in which each may end.
 //!
 //! ```text
 //! p1   |--- write 1 ---|   |- write 2 -|  :            the state is 2; write 3 comes after write 2, in the next segment,
@@ -23,10 +27,12 @@
 //!                                         : a segment ends here
 //! ```
 //!
-//! A configuration is the state, and the set of operations that have taken effect although they are pending or their outcome is
-//! unknown. A segment ends where as few operations as possible are pending, at best none, so few configurations are possible
-//! there. If clients never pause, there may be too many configurations to find them all. Then the checker retries when the
-//! segment has doubled, since fewer operations may be pending there. Tests compare both checkers with brute force.
+//! A configuration is the state, and the set of operations that have taken effect although they are
+//! pending or their outcome is unknown. A segment ends where as few operations as possible are
+//! pending, at best none, so few configurations are possible there. If clients never pause, there
+//! may be too many configurations to find them all. Then the checker retries when the segment has
+//! doubled, since fewer operations may be pending there. Tests compare both checkers with brute
+//! force.
 
 mod online;
 mod segment;
@@ -40,7 +46,8 @@ use crate::{Property, Severity, When};
 pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     property: Property {
         name: "linearizability",
-        about: "Each operation seems to take effect at once, at a moment between its start and its end.",
+        about: "Each operation seems to take effect at once, at a moment between its start and its \
+            end.",
         when: When::Always,
         severity: Severity::WrongAnswer,
         relies_on_disks: true,

@@ -1,18 +1,20 @@
-//! **Progress** (bounded liveness): once the faults are over and the system had time to recover, it answers every operation in
-//! time.
+//! **Progress** (bounded liveness): once the faults are over and the system had time to recover, it
+//! answers every operation in time.
 //!
-//! The bound L applies twice. The system has L from the beginning of the quiet phase to recover. Then it has L to answer each
-//! operation, including those that were pending when it recovered. In the quiet phase a client retries a request until it is
-//! answered. If the system could then execute an update twice, the client gives up the operation instead, and invokes the same
-//! update as a new operation; L still counts from the first invocation. With `once` in the workload, it does not invoke the
-//! update again. Then an unanswered update counts only if its request must have arrived: no link loses messages, and all nodes
-//! have been back for L.
+//! The bound L applies twice. The system has L from the beginning of the quiet phase to recover.
+//! Then it has L to answer each operation, including those that were pending when it recovered. In
+//! the quiet phase a client retries a request until it is answered. If the system could then
+//! execute an update twice, the client gives up the operation instead, and invokes the same update
+//! as a new operation; L still counts from the first invocation. With `once` in the workload, it
+//! does not invoke the update again. Then an unanswered update counts only if its request must have
+//! arrived: no link loses messages, and all nodes have been back for L.
 //!
-//! In a run without faults and message loss, a timeout in the quiet phase is a violation by itself, unless the operation was
-//! invoked in the first L of the run. The final reads are not checked here; a run in which they are not answered is *unknown*.
+//! In a run without faults and message loss, a timeout in the quiet phase is a violation by itself,
+//! unless the operation was invoked in the first L of the run. The final reads are not checked
+//! here; a run in which they are not answered is *unknown*.
 //!
-//! A `fail` is an answer only if the state can cause it, as for a compare-and-set that does not match. A system that fails every
-//! write makes no progress.
+//! A `fail` is an answer only if the state can cause it, as for a compare-and-set that does not
+//! match. A system that fails every write makes no progress.
 
 use elara_base::history::{EndedBy, Fails, HistoryEvent, Operation, Phase};
 use elara_base::primitives::ids::{ClientId, RequestId};
@@ -150,7 +152,8 @@ impl Progress {
     }
 }
 
-/// The time limit for an answer; the system must have recovered first. `None` before the quiet phase.
+/// The time limit for an answer; the system must have recovered first. `None` before the quiet
+/// phase.
 fn deadline(pending: &PendingOperation, run: &RunState) -> Option<Instant> {
     let within = run.options.progress_within;
     let recovered = run.quiet.deadline(Instant::ZERO, within)?;
@@ -166,7 +169,8 @@ fn must_have_arrived(pending: &PendingOperation, run: &RunState) -> bool {
         && recovered.is_some_and(|recovered| recovered < pending.since)
 }
 
-/// Whether an operation can fail because of the state, as a compare-and-set can. Unknown functions count as such.
+/// Whether an operation can fail because of the state, as a compare-and-set can. Unknown functions
+/// count as such.
 fn may_fail(operation: &Operation) -> bool {
     operation.function.definition().fails != Fails::Never
 }
@@ -201,7 +205,8 @@ impl BuiltInChecker for Progress {
         }
         let total = self.answered + self.missed;
         if total == 0 {
-            let reason = "no operation was sent in the quiet phase (`\"checks\": \"safety\"` skips this checker)";
+            let reason = "no operation was sent in the quiet phase (`\"checks\": \"safety\"` skips \
+                this checker)";
             return Verdict::Vacuous(reason.into());
         }
         let Some((client, first)) = &self.first_missed else { return Verdict::Ok };

@@ -1,5 +1,5 @@
-//! **Sequential consistency**: all operations seem to take effect in one order that keeps the order of each process. Real time
-//! does not matter: all processes may read stale values.
+//! **Sequential consistency**: all operations seem to take effect in one order that keeps the order
+//! of each process. Real time does not matter: all processes may read stale values.
 //!
 //! ```text
 //! p1   |-- write 1 --|                          legal: read: nil, write 1, read: 1
@@ -7,12 +7,14 @@
 //! p2                                       |-- read: 1 --|
 //! ```
 //!
-//! Source: Lamport 1979, *How to Make a Multiprocessor Computer That Correctly Executes Multiprocess Programs*. Unlike
-//! linearizability, the property is not local: it may hold for each key, but not for all together (Herlihy and Wing 1990, section
-//! 3.3). A prefix of a sequentially consistent history may violate it: a read may return a value that is written only later.
+//! Source: Lamport 1979, *How to Make a Multiprocessor Computer That Correctly Executes
+//! Multiprocess Programs*. Unlike linearizability, the property is not local: it may hold for each
+//! key, but not for all together (Herlihy and Wing 1990, section 3.3). A prefix of a sequentially
+//! consistent history may violate it: a read may return a value that is written only later.
 //!
-//! The cost grows with the number of processes (Gibbons and Korach 1997), and without real time the search can prune less than
-//! for linearizability. So linearizability is checked first: a linearizable history is also sequentially consistent.
+//! The cost grows with the number of processes (Gibbons and Korach 1997), and without real time the
+//! search can prune less than for linearizability. So linearizability is checked first: a
+//! linearizable history is also sequentially consistent.
 
 use elara_base::history::HistoryEvent;
 use elara_base::words::count_of;
@@ -27,7 +29,8 @@ use crate::{Property, Severity, Violation, When};
 pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     property: Property {
         name: NAME,
-        about: "All operations seem to take effect in one order that keeps the order of each process.",
+        about: "All operations seem to take effect in one order that keeps the order of each \
+            process.",
         when: When::Always,
         severity: Severity::WrongAnswer,
         relies_on_disks: true,
@@ -53,8 +56,9 @@ const EXPLAIN_STEPS: u64 = 1 << 16;
 
 /// Checks that there is one legal order of all operations that keeps the order of each process.
 ///
-/// Operations of unknown outcome, and those that never end, may take effect at any time after the earlier answered operations of
-/// their process, once or never; failed operations have no effect. The verdict is exact, or unknown if the budget is spent.
+/// Operations of unknown outcome, and those that never end, may take effect at any time after the
+/// earlier answered operations of their process, once or never; failed operations have no effect.
+/// The verdict is exact, or unknown if the budget is spent.
 pub fn check<S: SequentialSpecification + ?Sized>(
     history: &[HistoryEvent],
     specification: &S,
@@ -91,11 +95,13 @@ fn violation<S: SequentialSpecification + ?Sized>(
     let first = unplaced.first().expect("without a legal order, some operation does not fit");
     let answer = first.answer.as_ref().expect("only answered operations must fit");
     let message = format!(
-        "no legal order of all operations keeps the order of each process; the longest leaves out {}, and first this: {}",
+        "no legal order of all operations keeps the order of each process; the longest leaves out \
+         {}, and first this: {}",
         count_of(unplaced.len() as u64, "operation"),
         first.sentence()
     );
-    // Only the whole history proves the violation. An early operation may not fit because of a much later fault.
+    // Only the whole history proves the violation. An early operation may not fit because of a much
+    // later fault.
     let answers = calls.iter().filter_map(|call| Some(call.answer.as_ref()?.at));
     let at = answers.chain(failures.late.iter().map(|(_, at)| *at)).fold(answer.at, Ord::max);
     let evidence = longest
@@ -179,7 +185,8 @@ mod tests {
 
     #[test]
     fn keys_are_checked_together() {
-        // Each key alone is sequentially consistent, but both processes enter Dekker's critical section.
+        // Each key alone is sequentially consistent, but both processes enter Dekker's critical
+        // section.
         let script = call(Script::new(), 1, write(1, 1), Value::Nil);
         let script = call(script, 2, write(2, 1), Value::Nil);
         let one = call(script, 1, read(2), Value::Nil);

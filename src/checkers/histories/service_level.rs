@@ -1,7 +1,8 @@
 //! **Service level**: clients are answered as fast, and as often, as the scenario promises.
 //!
-//! Some patterns add no correctness, but save messages, syncs or round trips. Without them a system is still correct, but too
-//! slow for its load. Time is virtual, so the scenario must define the cost of messages and disk operations.
+//! Some patterns add no correctness, but save messages, syncs or round trips. Without them a system
+//! is still correct, but too slow for its load. Time is virtual, so the scenario must define the
+//! cost of messages and disk operations.
 //!
 //! Unless they have a fixed rate, waiting clients send few operations, so an outage hardly changes
 //! the share of slow answers. The longest outage of the run's [metrics](crate::metrics) therefore
@@ -140,7 +141,8 @@ impl BuiltInChecker for ServiceLevelChecker {
         let message = if (in_time as f64) < share.as_f64() * invoked as f64 {
             let percent = 100.0 * share.as_f64();
             format!(
-                "{in_time} of {invoked} operations were answered within {within:?}; the target is {percent:.1} %"
+                "{in_time} of {invoked} operations were answered within {within:?}; the target is \
+                 {percent:.1} %"
             )
         } else if (self.answered as f64) < answers_min {
             let (answered, duration) = (self.answered, format_duration(duration));
@@ -209,7 +211,8 @@ mod tests {
         assert_violation(&check(&script), "1 operations were answered in 50 ms, not 50 per second");
     }
 
-    /// Twenty fast answers, and then no client is answered for a while; clients give up and invoke new operations.
+    /// Twenty fast answers, and then no client is answered for a while; clients give up and invoke
+    /// new operations.
     fn outage(millis: u64) -> Script {
         let fast =
             |script: Script, n: u64| script.at(101 + n).invoke(1, read()).at(102 + n).ok(1, 5);

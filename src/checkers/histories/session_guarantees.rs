@@ -1,13 +1,15 @@
 //! **Session guarantees**: the state that a client's session sees never goes back in time.
 //!
-//! An answer shows the version of the state, which is a log index. A read must show at least the version of every earlier answer
-//! in its session: *monotonic reads* after a read, *read your writes* after a write. A write with a smaller version than an
-//! earlier answer breaks *monotonic writes* or *writes follow reads*. Source: Terry et al., *Session Guarantees for Weakly
+//! An answer shows the version of the state, which is a log index. A read must show at least the
+//! version of every earlier answer in its session: *monotonic reads* after a read, *read your
+//! writes* after a write. A write with a smaller version than an earlier answer breaks *monotonic
+//! writes* or *writes follow reads*. Source: Terry et al., *Session Guarantees for Weakly
 //! Consistent Replicated Data*, 1994, section 3.
 //!
-//! Bounded reads and answers without a version are not checked. A new session of a client has not seen any state yet. If nodes
-//! have several logs, versions are compared by key: each log has its own versions, and a key stays in one log. For recorded
-//! histories without versions, [`check`] checks each guarantee by the values alone.
+//! Bounded reads and answers without a version are not checked. A new session of a client has not
+//! seen any state yet. If nodes have several logs, versions are compared by key: each log has its
+//! own versions, and a key stays in one log. For recorded histories without versions, [`check`]
+//! checks each guarantee by the values alone.
 
 mod values;
 

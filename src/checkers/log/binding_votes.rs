@@ -58,7 +58,8 @@ impl BuiltInChecker for BindingVotes {
                 if generation == promised && candidate != chosen =>
             {
                 format!(
-                    "{node} votes for {candidate} in {generation}, though it had voted for {chosen} in it"
+                    "{node} votes for {candidate} in {generation}, though it had voted for \
+                     {chosen} in it"
                 )
             }
             Claim::Agreement(Agreement::Accepted { generation, value, .. })

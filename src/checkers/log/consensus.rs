@@ -1,13 +1,15 @@
 //! **Consensus**: in each instance one value is chosen, and it was proposed.
 //!
-//! Agreement and integrity: no two nodes learn different chosen values, and no node learns two, even after a restart. Validity: a
-//! chosen value was proposed before. Termination: once the faults are over, every node that proposed a value and has been up
-//! since learns the chosen value within a stated time, or installs a state that includes it. Source: Lamport, *Paxos Made
-//! Simple*, 2001, section 2.1; Chandra and Toueg 1996, section 2.4; Fischer, Lynch and Paterson 1985 for why termination needs a
-//! time without faults.
+//! Agreement and integrity: no two nodes learn different chosen values, and no node learns two,
+//! even after a restart. Validity: a chosen value was proposed before. Termination: once the faults
+//! are over, every node that proposed a value and has been up since learns the chosen value within
+//! a stated time, or installs a state that includes it. Source: Lamport, *Paxos Made Simple*, 2001,
+//! section 2.1; Chandra and Toueg 1996, section 2.4; Fischer, Lynch and Paterson 1985 for why
+//! termination needs a time without faults.
 //!
-//! Input: `Proposed`, `Chosen` and `CaughtUp`. Not covered: two values that were both accepted by majorities, if no node learns
-//! one of them; and whether a proposer that was restarted learns the chosen value.
+//! Input: `Proposed`, `Chosen` and `CaughtUp`. Not covered: two values that were both accepted by
+//! majorities, if no node learns one of them; and whether a proposer that was restarted learns the
+//! chosen value.
 
 use elara_base::claim::Claim;
 use elara_base::claim::agreement::Agreement;
@@ -76,7 +78,8 @@ impl LearnedValue {
 #[derive(Debug, Default)]
 struct Consensus {
     instances: Recent<u64, Instance>,
-    /// The last instance that each node's installed snapshot includes: the node need not learn the values up to it.
+    /// The last instance that each node's installed snapshot includes: the node need not learn the
+    /// values up to it.
     caught_up: SortedMap<NodeId, u64>,
     /// The highest instance in which a value is chosen.
     last_chosen: Option<u64>,
@@ -112,7 +115,8 @@ impl Consensus {
         Err(violation.because_both(earlier.evidence(id), new.evidence(id)))
     }
 
-    /// Fails if a proposer that has been up since its proposal has not learned the chosen value in time.
+    /// Fails if a proposer that has been up since its proposal has not learned the chosen value in
+    /// time.
     fn check_termination(&self, end: Instant, run: &RunState) -> Result<(), Violation> {
         for (&id, instance) in self.instances.iter() {
             for (&node, &proposed) in &instance.proposers {
@@ -128,7 +132,8 @@ impl Consensus {
                     && run.had_time_to_settle(live_since.max(proposed.at), end)
                 {
                     let message = format!(
-                        "{node} has not learned the value chosen for instance {id} within {:?} after the faults",
+                        "{node} has not learned the value chosen for instance {id} within {:?} \
+                         after the faults",
                         run.settle()
                     );
                     return Err(Violation::new(end, message)

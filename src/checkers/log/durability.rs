@@ -1,11 +1,13 @@
 //! **Durability of acknowledged writes**: an acknowledged write is in the final log.
 //!
-//! The request identifies a write: a node claims the request that each applied entry executes. The *final log* is that of the
-//! node that leads the newest generation at the end. If no node leads it any more, an acknowledged write counts as lost only if
-//! it is in no node's log, whether the node is up or down.
+//! The request identifies a write: a node claims the request that each applied entry executes. The
+//! *final log* is that of the node that leads the newest generation at the end. If no node leads it
+//! any more, an acknowledged write counts as lost only if it is in no node's log, whether the node
+//! is up or down.
 //!
-//! Writes that every node has in a snapshot are settled: their position in the log can no longer change, so they are forgotten.
-//! If different entries were applied at one index (a split brain), all of them are kept until the end.
+//! Writes that every node has in a snapshot are settled: their position in the log can no longer
+//! change, so they are forgotten. If different entries were applied at one index (a split brain),
+//! all of them are kept until the end.
 
 mod final_log;
 mod records;
@@ -187,8 +189,8 @@ impl Durability {
         self.records.last_settled().find_map(|(request, entry)| {
             let last = self.final_log(entry, run).last();
             let message = format!(
-                "acknowledged writes are lost: the final log ends at {last}, but request {request} was \
-                 applied at {}",
+                "acknowledged writes are lost: the final log ends at {last}, but request {request} \
+                 was applied at {}",
                 entry.index
             );
             (last < entry.index).then(|| {

@@ -1,7 +1,8 @@
 //! **Election safety**: for each generation at most one node claims to lead.
 //!
-//! Source: Ongaro and Ousterhout, *In Search of an Understandable Consensus Algorithm*, 2014, figure 3. The votes of recent
-//! generations are kept as evidence: they show which node voted twice.
+//! Source: Ongaro and Ousterhout, *In Search of an Understandable Consensus Algorithm*, 2014,
+//! figure 3. The votes of recent generations are kept as evidence: they show which node voted
+//! twice.
 
 use elara_base::claim::{Claim, Role};
 use elara_base::primitives::ids::{Generation, NodeId};

@@ -18,7 +18,8 @@ use crate::{Property, Verdict, Violation, When};
 
 pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     property: Property {
-        about: "A read is answered from a log that is applied through each acknowledged write to its key.",
+        about: "A read is answered from a log that is applied through each acknowledged write to \
+            its key.",
         is_required: false,
         ..Property::new("fresh-reads", When::Always)
     },
@@ -54,8 +55,8 @@ impl BuiltInChecker for FreshReads {
                 if applied < index {
                     let read = line.request;
                     let message = format!(
-                        "request {read} is answered from a log that is applied through {applied} only, \
-                         though request {write} was acknowledged at {index}"
+                        "request {read} is answered from a log that is applied through {applied} \
+                         only, though request {write} was acknowledged at {index}"
                     );
                     return Err(Violation::new(event.at, message)
                         .because(event)

@@ -1,7 +1,8 @@
-//! **Leader append-only**: while a node leads, it never removes or rewrites an entry of its own log.
+//! **Leader append-only**: while a node leads, it never removes or rewrites an entry of its own
+//! log.
 //!
-//! A leader may compact its log into a snapshot; it must not install one that reaches past the end of its log or conflicts with
-//! it. Source: Ongaro and Ousterhout 2014, figure 3.
+//! A leader may compact its log into a snapshot; it must not install one that reaches past the end
+//! of its log or conflicts with it. Source: Ongaro and Ousterhout 2014, figure 3.
 
 use elara_base::claim::Claim;
 use elara_base::primitives::time::Instant;

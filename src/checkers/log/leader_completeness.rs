@@ -1,11 +1,13 @@
-//! **Leader completeness**: an entry that a leader commits is durable on a majority, and is in the log of each later leader from
-//! its election on.
+//! **Leader completeness**: an entry that a leader commits is durable on a majority, and is in the
+//! log of each later leader from its election on.
 //!
-//! Source: Ongaro and Ousterhout 2014, figure 3 and section 5.4. *Later* means a newer generation, not a later time: a candidate
-//! of an older generation may learn late that it was elected, have no followers, and lack newer commits.
+//! Source: Ongaro and Ousterhout 2014, figure 3 and section 5.4. *Later* means a newer generation,
+//! not a later time: a candidate of an older generation may learn late that it was elected, have no
+//! followers, and lack newer commits.
 //!
-//! The majority is counted only if the number of voters is known and constant. A node whose disk was replaced or damaged
-//! still counts towards the majority for every index that was durable before, because it may have acknowledged those entries.
+//! The majority is counted only if the number of voters is known and constant. A node whose disk
+//! was replaced or damaged still counts towards the majority for every index that was durable
+//! before, because it may have acknowledged those entries.
 
 use elara_base::claim::{Claim, Role};
 use elara_base::primitives::ids::{Generation, LogIndex, NodeId};
@@ -22,7 +24,8 @@ use crate::{Evidence, Property, Severity, Verdict, Violation, When};
 pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     property: Property {
         name: "leader-completeness",
-        about: "What a leader committed was durable on a majority, and is in the log of each later leader.",
+        about: "What a leader committed was durable on a majority, and is in the log of each later \
+            leader.",
         when: When::Always,
         severity: Severity::InternalRule,
         relies_on_disks: true,
@@ -110,7 +113,8 @@ impl LeaderCompleteness {
             (Some(voters), Some(committed)) if is_new => {
                 check_majority(event, index, committed, log, voters)
             }
-            // If only a snapshot covers the index, the entry is unknown, so its copies cannot be counted.
+            // If only a snapshot covers the index, the entry is unknown, so its copies cannot be
+            // counted.
             _ => Ok(()),
         }
     }
@@ -127,7 +131,8 @@ impl LeaderCompleteness {
                 return Ok(());
             }
             let message = format!(
-                "{leader} commits another entry at {index} ({}, {:#018x}) than was committed before",
+                "{leader} commits another entry at {index} ({}, {:#018x}) than was committed \
+                 before",
                 entry.generation, entry.digest
             );
             let found = log_evidence(at, leader, index, log);
@@ -180,7 +185,8 @@ fn check_majority(
         return Ok(());
     }
     let message = format!(
-        "{} commits {index}, which is durable on {holders} of {voters} nodes; a majority is {needed}",
+        "{} commits {index}, which is durable on {holders} of {voters} nodes; a majority is \
+         {needed}",
         committed.leader
     );
     let violation = Violation::new(event.at, message).because(event).blaming(event.moment());

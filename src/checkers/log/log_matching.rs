@@ -1,8 +1,10 @@
-//! **Log matching**: if two logs have an entry of the same generation at the same index, they are equal up to this index.
+//! **Log matching**: if two logs have an entry of the same generation at the same index, they are
+//! equal up to this index.
 //!
-//! Source: Ongaro and Ousterhout 2014, figure 3. It is enough to compare each entry with all others of its index and generation:
-//! the contents must be equal, and so must the generations of the previous entries. By induction, the logs are then equal down to
-//! the first entry. Truncated entries are compared too: the leader of a generation creates each of its entries once, after a
+//! Source: Ongaro and Ousterhout 2014, figure 3. It is enough to compare each entry with all others
+//! of its index and generation: the contents must be equal, and so must the generations of the
+//! previous entries. By induction, the logs are then equal down to the first entry. Truncated
+//! entries are compared too: the leader of a generation creates each of its entries once, after a
 //! prefix that never changes.
 
 use elara_base::claim::Claim;
@@ -20,7 +22,8 @@ use crate::{Evidence, Property, Severity, Verdict, Violation, When};
 pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     property: Property {
         name: "log-matching",
-        about: "If two logs have an entry of the same generation at the same index, they are equal up to it.",
+        about: "If two logs have an entry of the same generation at the same index, they are equal \
+            up to it.",
         when: When::Always,
         severity: Severity::InternalRule,
         relies_on_disks: true,
@@ -87,8 +90,8 @@ impl LogMatching {
         }
         let (one, other, generation) = (earlier.node, new.node, new.entry.generation);
         let message = format!(
-            "the logs of {one} and {other} both have an entry of {generation} at {index}, but differ \
-             up to it"
+            "the logs of {one} and {other} both have an entry of {generation} at {index}, but \
+             differ up to it"
         );
         let violation = Violation::new(new.at, message);
         Err(match first_difference(log, index, earlier, &new) {

@@ -1,7 +1,7 @@
 //! The replicated logs according to the nodes' claims, derived once for all checkers.
 //!
-//! A node's log survives stops: until a restarted node has claimed its log again (`Recovering` ... `Recovered`), its previous log
-//! stands for the contents of the disk.
+//! A node's log survives stops: until a restarted node has claimed its log again (`Recovering` ...
+//! `Recovered`), its previous log stands for the contents of the disk.
 
 use std::collections::VecDeque;
 
@@ -103,7 +103,8 @@ impl ClaimedLog {
 /// The log and the role of one node, according to its claims.
 #[derive(Clone, Debug, Default)]
 pub(super) struct NodeLog {
-    /// The log that the node has claimed; during a recovery, the part that it has claimed again so far.
+    /// The log that the node has claimed; during a recovery, the part that it has claimed again so
+    /// far.
     pub log: ClaimedLog,
     /// The log before the restart, while the node recovers.
     pub before_restart: Option<ClaimedLog>,
@@ -111,16 +112,19 @@ pub(super) struct NodeLog {
     role: Option<(Generation, Role)>,
     /// The last index that the node has applied since its last start, if it has claimed that.
     pub applied: Option<LogIndex>,
-    /// The last durable index on a disk that was replaced or damaged: the node may have acknowledged
-    /// everything through it.
+    /// The last durable index on a disk that was replaced or damaged: the node may have
+    /// acknowledged everything through it.
     pub lost_through: LogIndex,
     /// The last index in the node's snapshot; `None` before its first start.
     snapshot_index: Option<LogIndex>,
-    /// Whether the node claims the entries that it appends. If not, `log` consists of the entries that it has applied.
+    /// Whether the node claims the entries that it appends. If not, `log` consists of the entries
+    /// that it has applied.
     pub claims_log: bool,
-    /// When and why the node stopped itself during a recovery in the quiet phase, unless it has restarted since.
+    /// When and why the node stopped itself during a recovery in the quiet phase, unless it has
+    /// restarted since.
     pub failed_recovery: Option<(Moment, &'static str)>,
-    /// Whether the disk may have lost synced data. Then missing entries prove nothing about the node.
+    /// Whether the disk may have lost synced data. Then missing entries prove nothing about the
+    /// node.
     pub has_suspect_disk: bool,
 }
 
@@ -212,8 +216,8 @@ pub(crate) struct ReplicatedLog {
     last_leader_generation: Option<Generation>,
     /// The time of that claim.
     pub last_leader_since: Option<Instant>,
-    /// All nodes have the entries through this index in a snapshot, except for nodes that lag far behind. No checker needs them
-    /// any more.
+    /// All nodes have the entries through this index in a snapshot, except for nodes that lag far
+    /// behind. No checker needs them any more.
     pub(super) floor: LogIndex,
 }
 
@@ -308,8 +312,8 @@ impl ReplicatedLog {
         self.last_leader_generation.is_some() && self.leader().is_none()
     }
 
-    /// The leader of the newest generation, which has the final log. `None` if the last claim to lead was of a newer generation,
-    /// whose leader has stopped or stepped down.
+    /// The leader of the newest generation, which has the final log. `None` if the last claim to
+    /// lead was of a newer generation, whose leader has stopped or stepped down.
     pub(super) fn leader(&self) -> Option<NodeId> {
         let (led_generation, node) =
             self.nodes().filter_map(|(node, log)| Some((log.led_generation()?, node))).max()?;

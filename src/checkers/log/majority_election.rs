@@ -57,7 +57,8 @@ impl MajorityElection {
             return Ok(());
         }
         let message = format!(
-            "{leader} becomes leader of {generation} with the {} of {} ({count} of {total}: not a majority)",
+            "{leader} becomes leader of {generation} with the {} of {} ({count} of {total}: not a \
+             majority)",
             if count == 1 { "vote" } else { "votes" },
             join_list(voters.iter().map(ToString::to_string).collect())
         );

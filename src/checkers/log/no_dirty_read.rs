@@ -1,12 +1,15 @@
-//! **No dirty read**: an entry that was shown to a reader as committed stays in the committed prefix.
+//! **No dirty read**: an entry that was shown to a reader as committed stays in the committed
+//! prefix.
 //!
-//! A node shows readers the entries up to its high-water mark. If it shows more, the next leader may lack the entry, and a later
-//! reader finds another one there, or none. Source: Adya 1999, chapter 4 (G1a, of transactions); Kreps, Narkhede and Rao 2011
-//! (Kafka), and Junqueira, Reed and Serafini 2011 (committed prefixes).
+//! A node shows readers the entries up to its high-water mark. If it shows more, the next leader
+//! may lack the entry, and a later reader finds another one there, or none. Source: Adya 1999,
+//! chapter 4 (G1a, of transactions); Kreps, Narkhede and Rao 2011 (Kafka), and Junqueira, Reed and
+//! Serafini 2011 (committed prefixes).
 //!
-//! Input: `Shown`, for each entry in an answer to a reader, with the high-water mark in the answer. Different entries at one
-//! index, and an entry above its own mark, are always violations. A mark below an entry that was shown before is a violation only
-//! after the faults, and only if its node had time to catch up. Not covered: entries that were shown too early but survived
+//! Input: `Shown`, for each entry in an answer to a reader, with the high-water mark in the answer.
+//! Different entries at one index, and an entry above its own mark, are always violations. A mark
+//! below an entry that was shown before is a violation only after the faults, and only if its node
+//! had time to catch up. Not covered: entries that were shown too early but survived
 //! (`leader-completeness` checks commits), and entries that no reader requests again.
 
 use elara_base::claim::Claim;

@@ -1,14 +1,16 @@
 //! **Quiet minority**: nodes that are partitioned from the majority wait, and do nothing else.
 //!
-//! In the watched period they keep their generation and vote in no other, their logs do not grow, they send each peer a bounded
-//! number of messages per second, and each write of a client on their side is rejected explicitly within a stated time.
-//! Without an answer, a client cannot distinguish the minority from a slow majority: it would wait instead of trying another
-//! node. A refused write may have an unknown outcome, if an earlier attempt was lost on the way. A refusal may also take longer
-//! while a watched node is down or paused.
+//! In the watched period they keep their generation and vote in no other, their logs do not grow,
+//! they send each peer a bounded number of messages per second, and each write of a client on their
+//! side is rejected explicitly within a stated time. Without an answer, a client cannot distinguish
+//! the minority from a slow majority: it would wait instead of trying another node. A refused write
+//! may have an unknown outcome, if an earlier attempt was lost on the way. A refusal may also take
+//! longer while a watched node is down or paused.
 //!
-//! Nothing is checked while no partition is active: a minority that can reach the others need not wait, and a write that was
-//! invoked during the partition may complete after it. The period should begin when the nodes have had time to notice the
-//! partition. Source: Ongaro 2014 (dissertation), sections 6.2 (a leader steps down) and 9.6 (pre-vote).
+//! Nothing is checked while no partition is active: a minority that can reach the others need not
+//! wait, and a write that was invoked during the partition may complete after it. The period should
+//! begin when the nodes have had time to notice the partition. Source: Ongaro 2014 (dissertation),
+//! sections 6.2 (a leader steps down) and 9.6 (pre-vote).
 
 use elara_base::claim::Claim;
 use elara_base::history::{EndedBy, HistoryEvent, Operation, Phase, functions};
@@ -26,7 +28,8 @@ use crate::{Evidence, PartitionedMinority, Property, Severity, Verdict, Violatio
 pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     property: Property {
         name: "quiet-minority",
-        about: "Nodes that are cut off keep their generation and log, send little, and reject writes explicitly.",
+        about: "Nodes that are cut off keep their generation and log, send little, and reject \
+            writes explicitly.",
         when: When::Always,
         severity: Severity::InternalRule,
         relies_on_disks: false,
@@ -71,7 +74,8 @@ struct QuietMinority {
     /// The generation of each watched node.
     generations: SortedMap<(NodeId, GroupId), Generation>,
     rates: SortedMap<(NodeId, Endpoint), SendRate>,
-    /// The pending write of each client on the minority's side, if it was invoked in the watched period.
+    /// The pending write of each client on the minority's side, if it was invoked in the watched
+    /// period.
     pending: SortedMap<ClientId, PendingWrite>,
     has_written: bool,
 }
@@ -137,7 +141,8 @@ impl QuietMinority {
 }
 
 impl PendingWrite {
-    /// Fails if the write, which is pending or ends at `now`, has waited for too long in the watched period.
+    /// Fails if the write, which is pending or ends at `now`, has waited for too long in the
+    /// watched period.
     fn check_refusal(
         &self,
         now: Instant,
@@ -250,7 +255,8 @@ mod tests {
 
     const NAME: &str = "quiet-minority";
 
-    /// Node 2 and client 9 are watched from 100 ms to 2,100 ms. Two messages per second are allowed.
+    /// Node 2 and client 9 are watched from 100 ms to 2,100 ms. Two messages per second are
+    /// allowed.
     fn check(script: &Script) -> Verdict {
         let watch = PartitionedMinority {
             from: Instant::from_nanos(100_000_000),

@@ -1,19 +1,23 @@
-//! **Recovery equivalence**: a restarted node recovers all durable entries, perhaps some that were not durable yet, but none that
-//! never existed. Its state is the one that results from a replay of that log.
+//! **Recovery equivalence**: a restarted node recovers all durable entries, perhaps some that were
+//! not durable yet, but none that never existed. Its state is the one that results from a replay of
+//! that log.
 //!
 //! The checker compares three things at each `Recovered`:
 //!
 //! 1. Every entry that was durable before the stop is in the log, or a snapshot covers it.
-//! 2. Every other entry was once appended at that index, by any node. There is one exception, because power may fail after a
-//!    write has reached the disk and before the node claims it. An unknown entry is allowed if it comes after the last entry that
-//!    the node claimed before it stopped, and if its generation is not lower than that entry's.
-//! 3. The state after the last applied index equals the state of every other node after the same index.
+//! 2. Every other entry was once appended at that index, by any node. There is one exception,
+//!    because power may fail after a write has reached the disk and before the node claims it. An
+//!    unknown entry is allowed if it comes after the last entry that the node claimed before it
+//!    stopped, and if its generation is not lower than that entry's.
+//! 3. The state after the last applied index equals the state of every other node after the same
+//!    index.
 //!
-//! It is also a violation if a node gives up recovering durable entries in the quiet phase and does not restart, unless its
-//! disk may have lost synced data.
+//! It is also a violation if a node gives up recovering durable entries in the quiet phase and does
+//! not restart, unless its disk may have lost synced data.
 //!
-//! If a recovery is interrupted, the next complete one is compared with the log as it was before the interrupted one: recovering
-//! twice must give the same result as recovering once. Source: Mohan et al., *ARIES*, 1992, section 1.1.
+//! If a recovery is interrupted, the next complete one is compared with the log as it was before
+//! the interrupted one: recovering twice must give the same result as recovering once. Source:
+//! Mohan et al., *ARIES*, 1992, section 1.1.
 
 use elara_base::claim::Claim;
 use elara_base::primitives::ids::{LogIndex, NodeId};
@@ -130,8 +134,9 @@ fn missing_entry(node: NodeId, before: &ClaimedLog, found: &ClaimedLog) -> Optio
     Some((message, was_durable().into()))
 }
 
-/// Whether the node installed a snapshot that conflicts with its old log (another generation at the snapshot's last index), which
-/// discards the whole log. Power failed before the node could claim the snapshot.
+/// Whether the node installed a snapshot that conflicts with its old log (another generation at the
+/// snapshot's last index), which discards the whole log. Power failed before the node could claim
+/// the snapshot.
 fn is_replaced_by_snapshot(before: &ClaimedLog, found: &ClaimedLog) -> bool {
     let old = before.get(found.base);
     old.is_some_and(|old| Some(old.generation) != found.base_generation)

@@ -1,8 +1,9 @@
 //! **Stability**: the leader before a partition is the leader after it, in the same generation.
 //!
-//! A minority that reconnects must not depose a leader that has a majority. This is a liveness property: an unnecessary election
-//! costs time, not correctness. Source: Ongaro 2014 (dissertation), section 9.6; Howard and Abraham, *Raft does not guarantee
-//! liveness in the face of network faults*, 2020.
+//! A minority that reconnects must not depose a leader that has a majority. This is a liveness
+//! property: an unnecessary election costs time, not correctness. Source: Ongaro 2014
+//! (dissertation), section 9.6; Howard and Abraham, *Raft does not guarantee liveness in the face
+//! of network faults*, 2020.
 
 use elara_base::claim::{Claim, Role};
 use elara_base::primitives::ids::{Generation, NodeId};
@@ -34,7 +35,8 @@ pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
 
 #[derive(Debug, Default)]
 struct Stability {
-    /// The leader of the newest generation, and since when; `None` if it has stepped down or stopped.
+    /// The leader of the newest generation, and since when; `None` if it has stepped down or
+    /// stopped.
     leader: Option<(Generation, NodeId, Moment)>,
     /// The fault that stopped or paused the leader, as the reason for a *vacuous* verdict.
     interruption: Option<String>,
@@ -87,7 +89,8 @@ impl BuiltInChecker for Stability {
             return Ok(());
         };
         let message = format!(
-            "{leader} is deposed as leader of {newest}, though the leader should stay the same after a partition"
+            "{leader} is deposed as leader of {newest}, though the leader should stay the same \
+             after a partition"
         );
         Err(Violation::new(event.at, message)
             .because(Evidence::claimed(

@@ -1,8 +1,10 @@
-//! **State machine safety**: no index is applied with two different digests, on any node, in any incarnation.
+//! **State machine safety**: no index is applied with two different digests, on any node, in any
+//! incarnation.
 //!
-//! Source: Ongaro and Ousterhout 2014, figure 3. Two related rules are checked too: a node applies the log in order and without
-//! gaps, and nodes that have applied the same prefix are in the same state (Schneider 1990, *Implementing Fault-Tolerant Services
-//! Using the State Machine Approach*, section 2).
+//! Source: Ongaro and Ousterhout 2014, figure 3. Two related rules are checked too: a node applies
+//! the log in order and without gaps, and nodes that have applied the same prefix are in the same
+//! state (Schneider 1990, *Implementing Fault-Tolerant Services Using the State Machine Approach*,
+//! section 2).
 
 use elara_base::claim::Claim;
 use elara_base::primitives::ids::LogIndex;

@@ -1,7 +1,8 @@
 //! A sliding window of values by log index.
 //!
-//! A run may last for days of virtual time, so checkers evict the entries that all nodes have in a snapshot. For a node that
-//! lags far behind, they keep at most [`SLACK`] entries. Checkers may miss violations at evicted indices, but never invent one.
+//! A run may last for days of virtual time, so checkers evict the entries that all nodes have in a
+//! snapshot. For a node that lags far behind, they keep at most [`SLACK`] entries. Checkers may
+//! miss violations at evicted indices, but never invent one.
 
 use std::collections::VecDeque;
 
@@ -36,8 +37,8 @@ impl<T> IndexWindow<T> {
         self.items.get_mut(index.0.checked_sub(self.first)? as usize)?.as_mut()
     }
 
-    /// Sets the value at an index above `floor`, and evicts everything through `floor`. A jump by more than [`SLACK`] evicts
-    /// everything before it.
+    /// Sets the value at an index above `floor`, and evicts everything through `floor`. A jump by
+    /// more than [`SLACK`] evicts everything before it.
     pub fn set(&mut self, index: LogIndex, value: T, floor: LogIndex) {
         while self.first <= floor.0 && self.items.pop_front().is_some() {
             self.first += 1;

@@ -1,13 +1,16 @@
 //! **Eventual accuracy** of failure detectors: once the faults are over, live nodes are trusted.
 //!
-//! A live node that suspects another live node makes a *mistake*. In the quiet phase, no mistake lasts longer than a stated time
-//! R, and no node makes more than a stated number of mistakes per minute about another. Mistakes in the first R of this phase,
-//! and in the first R after either node started, resumed or reconnected, do not count.
+//! A live node that suspects another live node makes a *mistake*. In the quiet phase, no mistake
+//! lasts longer than a stated time R, and no node makes more than a stated number of mistakes per
+//! minute about another. Mistakes in the first R of this phase, and in the first R after either
+//! node started, resumed or reconnected, do not count.
 //!
-//! Source: Chandra and Toueg 1996, section 2.2 (eventual strong accuracy); Chen, Toueg and Aguilera, *On the Quality of Service
-//! of Failure Detectors*, 2002, section 2.2 (mistake duration and mistake rate).
+//! Source: Chandra and Toueg 1996, section 2.2 (eventual strong accuracy); Chen, Toueg and
+//! Aguilera, *On the Quality of Service of Failure Detectors*, 2002, section 2.2 (mistake duration
+//! and mistake rate).
 //!
-//! Input: `Thinks`, or `WatchesAll` at the start. Not covered: whether a suspicion during faults was reasonable.
+//! Input: `Thinks`, or `WatchesAll` at the start. Not covered: whether a suspicion during faults
+//! was reasonable.
 
 use std::time::Duration;
 
@@ -26,7 +29,8 @@ use crate::{Bounds, Evidence, Property, Severity, Verdict, Violation, When};
 pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     property: Property {
         name: "failure-detector-accuracy",
-        about: "In the quiet phase, no live node is suspected for longer than a stated time, or too often.",
+        about: "In the quiet phase, no live node is suspected for longer than a stated time, or \
+            too often.",
         when: When::Eventually,
         severity: Severity::InternalRule,
         relies_on_disks: false,
@@ -98,7 +102,8 @@ impl FailureDetectorAccuracy {
         Err(Violation::new(at, message).because_all(mistakes.iter().map(suspects)))
     }
 
-    /// Checks the suspicions that end because a node stops or pauses: its own, and those of other nodes about it.
+    /// Checks the suspicions that end because a node stops or pauses: its own, and those of other
+    /// nodes about it.
     fn check_ending_suspicions(&self, node: NodeId, at: Instant) -> Result<(), Violation> {
         let mut affected = self
             .opinions

@@ -1,13 +1,15 @@
-//! **Strong completeness** of failure detectors: a node that has stopped is suspected by every live node that watches it.
+//! **Strong completeness** of failure detectors: a node that has stopped is suspected by every live
+//! node that watches it.
 //!
-//! Checked in the quiet phase. A watcher must suspect a stopped node within D after the latest of these: the stop, the beginning
-//! of this phase, and the last start, resume or reconnection of any node, which may bring old news of the stopped one. The
-//! suspicion must last. Source: Chandra and Toueg, *Unreliable Failure Detectors for Reliable Distributed Systems*, 1996, section
-//! 2.2.
+//! Checked in the quiet phase. A watcher must suspect a stopped node within D after the latest of
+//! these: the stop, the beginning of this phase, and the last start, resume or reconnection of any
+//! node, which may bring old news of the stopped one. The suspicion must last. Source: Chandra and
+//! Toueg, *Unreliable Failure Detectors for Reliable Distributed Systems*, 1996, section 2.2.
 //!
-//! Input: `Thinks` and `WatchesAll`. A node watches another one from its first opinion about that node on, until the watcher
-//! claims `Ignores` or stops. `WatchesAll` is an opinion about every other node. Not covered: nodes that never start to watch
-//! another one (`convergence` of the member tables shows that).
+//! Input: `Thinks` and `WatchesAll`. A node watches another one from its first opinion about that
+//! node on, until the watcher claims `Ignores` or stops. `WatchesAll` is an opinion about every
+//! other node. Not covered: nodes that never start to watch another one (`convergence` of the
+//! member tables shows that).
 
 use std::time::Duration;
 
@@ -24,7 +26,8 @@ use crate::{Evidence, Property, Severity, Verdict, Violation, When};
 pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     property: Property {
         name: "failure-detector-completeness",
-        about: "In the quiet phase, every live node suspects each stopped node that it watches within a stated time.",
+        about: "In the quiet phase, every live node suspects each stopped node that it watches \
+            within a stated time.",
         when: When::Eventually,
         severity: Severity::InternalRule,
         relies_on_disks: false,

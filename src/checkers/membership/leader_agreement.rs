@@ -1,12 +1,14 @@
-//! **Leader agreement per view**: nodes with equal views name the same leader, and a node names another leader only after it has
-//! removed the old one from its own view.
+//! **Leader agreement per view**: nodes with equal views name the same leader, and a node names
+//! another leader only after it has removed the old one from its own view.
 //!
-//! A leader that emerges from the order of the members, without an election, promises this: it is unique in each view, and stays
-//! while it is live. Two views may have two leaders at the same time; `ownership-cover` checks their effects. Source: Birman and
-//! Joseph 1987, section 3; Chockler, Keidar and Vitenberg 2001 (views and their agreement).
+//! A leader that emerges from the order of the members, without an election, promises this: it is
+//! unique in each view, and stays while it is live. Two views may have two leaders at the same
+//! time; `ownership-cover` checks their effects. Source: Birman and Joseph 1987, section 3;
+//! Chockler, Keidar and Vitenberg 2001 (views and their agreement).
 //!
-//! Input: `Viewed` and `Left`. Not covered: whether the members of a view are live (see the checkers of failure detectors), and a
-//! cluster that was founded twice, if the two parts never have a common view.
+//! Input: `Viewed` and `Left`. Not covered: whether the members of a view are live (see the
+//! checkers of failure detectors), and a cluster that was founded twice, if the two parts never
+//! have a common view.
 
 use elara_base::claim::Claim;
 use elara_base::claim::membership::Membership;
@@ -24,7 +26,8 @@ use crate::{Evidence, Property, Severity, Verdict, Violation, When};
 pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     property: Property {
         name: "leader-agreement",
-        about: "Nodes with equal views name the same leader, and a node replaces it only after removing it from its view.",
+        about: "Nodes with equal views name the same leader, and a node replaces it only after \
+            removing it from its view.",
         when: When::Always,
         severity: Severity::InternalRule,
         relies_on_disks: false,
@@ -68,7 +71,8 @@ impl LeaderAgreement {
             *self.views.or_insert_with(view, || (leader, node, at));
         if first_leader != leader {
             let message = format!(
-                "in view {view:#018x} {first_node} names {first_leader} leader, and {node} names {leader}"
+                "in view {view:#018x} {first_node} names {first_leader} leader, and {node} names \
+                 {leader}"
             );
             let violation = Violation::new(at, message);
             let named = Evidence::claimed(

@@ -1,5 +1,5 @@
-//! The opinions of nodes about each other, according to their claims: the checkers of failure detectors share them. A node loses
-//! its opinions when it stops.
+//! The opinions of nodes about each other, according to their claims: the checkers of failure
+//! detectors share them. A node loses its opinions when it stops.
 
 use elara_base::claim::Claim;
 use elara_base::claim::membership::{Membership, Opinion};
@@ -67,7 +67,8 @@ impl Opinions {
             .or_else(|| self.watches_all.get(&watcher).filter(|_| watcher != watched).map(trusts))
     }
 
-    /// The opinions that were claimed one by one, in the order of the nodes. They include all suspicions.
+    /// The opinions that were claimed one by one, in the order of the nodes. They include all
+    /// suspicions.
     pub fn explicit(&self) -> impl Iterator<Item = (Pair, HeldOpinion)> {
         self.held.iter().map(|(pair, held)| (*pair, *held))
     }

@@ -5,11 +5,11 @@ use elara_base::primitives::sorted::SortedMap;
 
 use crate::models::{Effect, RemainingOperation, SequentialSpecification};
 
-/// A bank with `transfer` of `[from, to, amount]`, and `read` or `balances` of all accounts. An account may be overdrawn. One
-/// that a read leaves out, or shows as nil, has the balance 0.
+/// A bank with `transfer` of `[from, to, amount]`, and `read` or `balances` of all accounts. An
+/// account may be overdrawn. One that a read leaves out, or shows as nil, has the balance 0.
 ///
-/// The state is `[[account, balance], ...]`, in order and without balances of 0. Until the first read shows the balances, it
-/// is nil, or their total if that is known.
+/// The state is `[[account, balance], ...]`, in order and without balances of 0. Until the first
+/// read shows the balances, it is nil, or their total if that is known.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Bank;
 
@@ -42,7 +42,8 @@ fn changes(operation: &Operation) -> Option<[(&Value, i64); 2]> {
 }
 
 impl Bank {
-    /// The sum of the balances in `[[account, balance], ...]`; `None` if the value has another form, or the sum is too large.
+    /// The sum of the balances in `[[account, balance], ...]`; `None` if the value has another
+    /// form, or the sum is too large.
     #[must_use]
     pub fn total(value: &Value) -> Option<i64> {
         balances(value)?.values().try_fold(0_i64, |sum, balance| sum.checked_add(*balance))
@@ -96,7 +97,8 @@ impl SequentialSpecification for Bank {
         fits.then_some(read)
     }
 
-    /// The next read must find each balance between the least and the most that the transfers before it can leave.
+    /// The next read must find each balance between the least and the most that the transfers
+    /// before it can leave.
     fn is_dead_end<'a>(
         &self,
         state: &Value,

@@ -1,5 +1,5 @@
-//! A lock with fencing tokens, so that the protected resource can reject a former holder (Kleppmann 2016, *How to do
-//! distributed locking*).
+//! A lock with fencing tokens, so that the protected resource can reject a former holder (Kleppmann
+//! 2016, *How to do distributed locking*).
 
 use elara_base::history::{Operation, Value};
 
@@ -8,11 +8,11 @@ use crate::models::{Effect, SequentialSpecification};
 const ACQUIRE: &str = "acquire";
 const RELEASE: &str = "release";
 
-/// A lock, initially free. `acquire` returns a token, and `release` optionally takes one. The state is
-/// `[holder, highest]`: the token that holds the lock, or `nil`, and the highest known token.
+/// A lock, initially free. `acquire` returns a token, and `release` optionally takes one. The state
+/// is `[holder, highest]`: the token that holds the lock, or `nil`, and the highest known token.
 ///
-/// Tokens may skip numbers. So an acquisition of unknown outcome has an unknown token: it holds the lock as `"unknown"`, which
-/// stands for any token above the highest known one.
+/// Tokens may skip numbers. So an acquisition of unknown outcome has an unknown token: it holds the
+/// lock as `"unknown"`, which stands for any token above the highest known one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct FencedLock;
 

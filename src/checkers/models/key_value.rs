@@ -5,8 +5,8 @@ use elara_base::history::{Operation, Value};
 
 use crate::models::{Effect, RequiredState, SequentialSpecification};
 
-/// A value under a key; `Nil` until it is written, and after it is deleted. Each variant knows certain functions, and ignores the
-/// others.
+/// A value under a key; `Nil` until it is written, and after it is deleted. Each variant knows
+/// certain functions, and ignores the others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KeyValue {
     functions: &'static [&'static str],
@@ -15,7 +15,8 @@ pub struct KeyValue {
 impl KeyValue {
     /// A register with `read` and `write`.
     pub const REGISTER: Self = Self { functions: &[READ, WRITE] };
-    /// A register with `cas`, which has the value `[from, to]` and fails unless the register holds `from`.
+    /// A register with `cas`, which has the value `[from, to]` and fails unless the register holds
+    /// `from`.
     pub const CAS_REGISTER: Self = Self { functions: &[READ, WRITE, CAS] };
     /// All linearizable functions. Bounded and session reads are weaker by design.
     pub const ALL: Self = Self { functions: &[READ, WRITE, CAS, DELETE, INCREMENT, APPEND] };

@@ -8,8 +8,8 @@ const GET: &str = "get";
 const PUT: &str = "put";
 const APPEND: &str = "append";
 
-/// A string with `get`, `put` and `append`; empty until it is written. `nil` stands for the empty string, and a number for its
-/// decimal digits.
+/// A string with `get`, `put` and `append`; empty until it is written. `nil` stands for the empty
+/// string, and a number for its decimal digits.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Kv;
 

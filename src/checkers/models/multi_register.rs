@@ -5,10 +5,11 @@ use elara_base::history::{Operation, Value};
 
 use crate::models::{Effect, SequentialSpecification};
 
-/// Registers with `txn`, a list of steps `["r", key, nil]` and `["w", key, value]`; all nil at first. Unlike in the
-/// transaction workload `rw-register`, a value may be written repeatedly.
+/// Registers with `txn`, a list of steps `["r", key, nil]` and `["w", key, value]`; all nil at
+/// first. Unlike in the transaction workload `rw-register`, a value may be written repeatedly.
 ///
-/// The state is `[initial, [[key, value], ...]]`: the value of all unwritten registers, and the written registers by key.
+/// The state is `[initial, [[key, value], ...]]`: the value of all unwritten registers, and the
+/// written registers by key.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct MultiRegister;
 

@@ -7,7 +7,8 @@ use crate::models::{Effect, RequiredState, SequentialSpecification};
 const ACQUIRE: &str = "acquire";
 const RELEASE: &str = "release";
 
-/// A lock with `acquire` and `release`; free at first. The state is `nil`, or a list with the owner.
+/// A lock with `acquire` and `release`; free at first. The state is `nil`, or a list with the
+/// owner.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Mutex;
 

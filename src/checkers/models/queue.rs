@@ -7,7 +7,8 @@ use crate::models::{Effect, RemainingOperation, SequentialSpecification};
 const ENQUEUE: &str = "enqueue";
 const DEQUEUE: &str = "dequeue";
 
-/// A queue with `enqueue` and `dequeue`; empty at first. A `dequeue` from an empty queue returns `nil` or fails.
+/// A queue with `enqueue` and `dequeue`; empty at first. A `dequeue` from an empty queue returns
+/// `nil` or fails.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Queue;
 
@@ -54,8 +55,8 @@ impl SequentialSpecification for Queue {
         (operation.function == ENQUEUE || expected == *answer).then_some(next)
     }
 
-    /// An element leaves the queue after all elements before it. So for each of them, there must be an operation that may dequeue
-    /// it earlier.
+    /// An element leaves the queue after all elements before it. So for each of them, there must be
+    /// an operation that may dequeue it earlier.
     fn is_dead_end<'a>(
         &self,
         state: &Value,
@@ -74,7 +75,8 @@ impl SequentialSpecification for Queue {
             if position.is_none() && *element != Value::Nil && !lookahead.iter().any(enqueues_it) {
                 return true;
             }
-            // Each dequeue of unknown outcome can remove one of the elements in front that no answer contains.
+            // Each dequeue of unknown outcome can remove one of the elements in front that no
+            // answer contains.
             let in_front = &queued[..position.unwrap_or(queued.len())];
             let stays = |element: &&Value| !earlier().any(|other| other.answer == Some(*element));
             let unknown = earlier().filter(|other| other.answer.is_none()).count();

@@ -7,7 +7,8 @@ use crate::models::{Effect, RemainingOperation, RequiredState, SequentialSpecifi
 const ADD: &str = "add";
 const REMOVE: &str = "remove";
 
-/// A set with `add`, `remove` and `read`; empty at first. The state is the list of its elements in order.
+/// A set with `add`, `remove` and `read`; empty at first. The state is the list of its elements in
+/// order.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Set;
 
@@ -78,8 +79,9 @@ impl SequentialSpecification for Set {
         }
     }
 
-    /// The answer of a remaining read may differ from this state, or from the effect of a change that must precede the read. If
-    /// no remaining operation can cause the difference, this state is a dead end.
+    /// The answer of a remaining read may differ from this state, or from the effect of a change
+    /// that must precede the read. If no remaining operation can cause the difference, this state
+    /// is a dead end.
     fn is_dead_end<'a>(
         &self,
         state: &Value,

@@ -1,12 +1,14 @@
-//! **Mapping stability**: a key is always in the same partition, and a resize moves no more partitions than it must.
+//! **Mapping stability**: a key is always in the same partition, and a resize moves no more
+//! partitions than it must.
 //!
-//! A key maps to one partition for the life of the cluster, whichever node or client computes it, and also after restarts. When a
-//! new epoch of the table adds or removes k nodes, at most k * (ceil(P / N) + 1) of its P partitions move. N is the number of
-//! nodes before or after the change, whichever is smaller. A rebalance without a resize has the limit for k = 1. Source: Karger
-//! et al. 1997 (consistent hashing); the Dynamo paper of 2007, section 6.2 (fixed partitions).
+//! A key maps to one partition for the life of the cluster, whichever node or client computes it,
+//! and also after restarts. When a new epoch of the table adds or removes k nodes, at most k *
+//! (ceil(P / N) + 1) of its P partitions move. N is the number of nodes before or after the change,
+//! whichever is smaller. A rebalance without a resize has the limit for k = 1. Source: Karger et
+//! al. 1997 (consistent hashing); the Dynamo paper of 2007, section 6.2 (fixed partitions).
 //!
-//! Input: `Mapped`, `Placed`. Not covered: whether the data moved with its partition (`durability`, `linearizability`), and
-//! whether the partitions are distributed evenly.
+//! Input: `Mapped`, `Placed`. Not covered: whether the data moved with its partition (`durability`,
+//! `linearizability`), and whether the partitions are distributed evenly.
 
 use elara_base::claim::Claim;
 use elara_base::claim::ownership::Ownership;
@@ -24,7 +26,8 @@ use crate::{Evidence, Property, Severity, Verdict, Violation, When};
 pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     property: Property {
         name: "mapping-stability",
-        about: "A key is always in the same partition, and a resize moves no more partitions than it must.",
+        about: "A key is always in the same partition, and a resize moves no more partitions than \
+            it must.",
         when: When::Always,
         severity: Severity::InternalRule,
         relies_on_disks: true,
@@ -68,7 +71,8 @@ impl MappingStability {
             return Ok(());
         }
         let message = format!(
-            "the key with hash {key:#018x} is mapped to partition {first} and to partition {partition}"
+            "the key with hash {key:#018x} is mapped to partition {first} and to partition \
+             {partition}"
         );
         let violation = Violation::new(event.at, message);
         let mapped = Ownership::Mapped { key, partition: first };

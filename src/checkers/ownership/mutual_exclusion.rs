@@ -1,12 +1,15 @@
-//! **Mutual exclusion** at the protected resource: fencing tokens never decrease, and each token has one holder.
+//! **Mutual exclusion** at the protected resource: fencing tokens never decrease, and each token
+//! has one holder.
 //!
-//! After a pause, a holder may not know that its lease has expired, so two nodes may believe that they hold the lock. Only the
-//! writes that the resource accepts matter. If accepted tokens never decrease, and no two holders have the same one, then the
-//! accepted writes of two holders do not interleave. Source: Dijkstra 1965 for the problem; Burrows 2006 (Chubby), section 2.4,
-//! and Kleppmann 2017 (*Designing Data-Intensive Applications*), chapter 8, for fencing tokens.
+//! After a pause, a holder may not know that its lease has expired, so two nodes may believe that
+//! they hold the lock. Only the writes that the resource accepts matter. If accepted tokens never
+//! decrease, and no two holders have the same one, then the accepted writes of two holders do not
+//! interleave. Source: Dijkstra 1965 for the problem; Burrows 2006 (Chubby), section 2.4, and
+//! Kleppmann 2017 (*Designing Data-Intensive Applications*), chapter 8, for fencing tokens.
 //!
-//! Input: `TokenAccepted` from the resource; `LeaseHeld` to find a token that was issued twice. Not covered: writes that the
-//! resource wrongly rejected, and locks that no client ever gets (`progress`).
+//! Input: `TokenAccepted` from the resource; `LeaseHeld` to find a token that was issued twice. Not
+//! covered: writes that the resource wrongly rejected, and locks that no client ever gets
+//! (`progress`).
 
 use elara_base::claim::Claim;
 use elara_base::primitives::ids::NodeId;
@@ -23,7 +26,8 @@ use crate::{Evidence, Property, Severity, Verdict, Violation, When};
 pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     property: Property {
         name: "mutual-exclusion",
-        about: "The fencing tokens that a resource accepts never decrease, and no token has two holders.",
+        about: "The fencing tokens that a resource accepts never decrease, and no token has two \
+            holders.",
         when: When::Always,
         severity: Severity::InternalRule,
         relies_on_disks: true,
@@ -65,7 +69,8 @@ impl MutualExclusion {
         let Some(last) = self.last_writes.insert(resource, write) else { return Ok(()) };
         let message = if write.token < last.token {
             format!(
-                "resource {resource} accepts token {} after token {}: this write of holder {} should be fenced off",
+                "resource {resource} accepts token {} after token {}: this write of holder {} \
+                 should be fenced off",
                 write.token, last.token, write.holder
             )
         } else if write.token == last.token && write.holder != last.holder {

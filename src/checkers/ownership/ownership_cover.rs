@@ -1,12 +1,13 @@
-//! **Ownership cover**: an epoch gives no key to two nodes, only owners accept writes, in the order of epochs, and at the end
-//! each key has exactly one owner.
+//! **Ownership cover**: an epoch gives no key to two nodes, only owners accept writes, in the order
+//! of epochs, and at the end each key has exactly one owner.
 //!
-//! A paused owner cannot know that it has lost its keys, so for a while two nodes may claim a key, in different epochs. Then only
-//! accepted writes matter. Once the faults are over and ownership is stable, the ranges of the live owners must be disjoint and
-//! without gaps. Source: Chang et al. 2006 (Bigtable), section 5.2; Adya et al. 2016 (Slicer).
+//! A paused owner cannot know that it has lost its keys, so for a while two nodes may claim a key,
+//! in different epochs. Then only accepted writes matter. Once the faults are over and ownership is
+//! stable, the ranges of the live owners must be disjoint and without gaps. Source: Chang et al.
+//! 2006 (Bigtable), section 5.2; Adya et al. 2016 (Slicer).
 //!
-//! Input: `Owns`, `Disowns` and `WriteAccepted`. The key space is assumed to reach from the first key ever owned to the last. Not
-//! covered: keys outside it, and reads from stale owners.
+//! Input: `Owns`, `Disowns` and `WriteAccepted`. The key space is assumed to reach from the first
+//! key ever owned to the last. Not covered: keys outside it, and reads from stale owners.
 
 use elara_base::claim::Claim;
 use elara_base::claim::ownership::{KeyRange, Ownership};
@@ -23,7 +24,8 @@ use crate::{Evidence, Property, Severity, Verdict, Violation, When};
 pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     property: Property {
         name: "ownership-cover",
-        about: "An epoch gives no key to two nodes, only owners accept writes, and in the end each key has one owner.",
+        about: "An epoch gives no key to two nodes, only owners accept writes, and in the end each \
+            key has one owner.",
         when: When::Always,
         severity: Severity::InternalRule,
         relies_on_disks: true,

@@ -8,7 +8,8 @@ use proptest::test_runner::TestRunner;
 
 use crate::testing::Script;
 
-/// An operation in a random history of registers, with the value that it writes or reads. Each write has its own value; 0 is nil.
+/// An operation in a random history of registers, with the value that it writes or reads. Each
+/// write has its own value; 0 is nil.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Access {
     pub process: u64,
@@ -17,8 +18,8 @@ pub(crate) struct Access {
     pub value: i64,
 }
 
-/// Random histories of sequential operations on registers. A read returns any value that was, is or will be written to its key,
-/// or nil.
+/// Random histories of sequential operations on registers. A read returns any value that was, is or
+/// will be written to its key, or nil.
 pub(crate) fn accesses(keys: i64) -> impl Strategy<Value = Vec<Access>> {
     let access = (0..3_u64, 0..keys, any::<bool>(), any::<Index>());
     proptest::collection::vec(access, 2..=7).prop_map(|drawn| {
@@ -49,7 +50,8 @@ pub(crate) fn recorded(accesses: &[Access]) -> Vec<HistoryEvent> {
     accesses.iter().fold(Script::new(), done).recorded()
 }
 
-/// Calls `check` with random histories, always the same ones. `check` returns its verdict; both verdicts must be frequent.
+/// Calls `check` with random histories, always the same ones. `check` returns its verdict; both
+/// verdicts must be frequent.
 pub(crate) fn for_random_accesses(keys: i64, mut check: impl FnMut(&[Access]) -> bool) {
     let mut runner = TestRunner::deterministic();
     let strategy = accesses(keys);
@@ -61,7 +63,8 @@ pub(crate) fn for_random_accesses(keys: i64, mut check: impl FnMut(&[Access]) ->
     assert!(verdicts.iter().all(|count| *count > 200), "{verdicts:?}");
 }
 
-/// Whether there is an order that satisfies `wanted`, in which `may_follow` allows each element after those before it.
+/// Whether there is an order that satisfies `wanted`, in which `may_follow` allows each element
+/// after those before it.
 pub(crate) fn any_order(
     placed: &mut Vec<usize>,
     rest: &[usize],

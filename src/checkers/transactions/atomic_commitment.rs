@@ -1,14 +1,17 @@
 //! **Atomic commitment**: a transaction takes effect everywhere or nowhere.
 //!
-//! AC1: all nodes that decide a transaction make the same decision. AC2: no node reverses its decision. AC3: commit is decided
-//! only if all participants voted yes. AC4: if all voted yes and nothing failed, the decision is commit. AC5: once the faults are
-//! over and the coordinator is back, each participant that voted yes decides within a stated time. Source: Bernstein, Hadzilacos
-//! and Goodman, *Concurrency Control and Recovery in Database Systems*, 1987, section 7.3; Skeen 1981 for blocking.
+//! AC1: all nodes that decide a transaction make the same decision. AC2: no node reverses its
+//! decision. AC3: commit is decided only if all participants voted yes. AC4: if all voted yes and
+//! nothing failed, the decision is commit. AC5: once the faults are over and the coordinator is
+//! back, each participant that voted yes decides within a stated time. Source: Bernstein,
+//! Hadzilacos and Goodman, *Concurrency Control and Recovery in Database Systems*, 1987, section
+//! 7.3; Skeen 1981 for blocking.
 //!
-//! Input: `Began`, `Voted` and `Decided`. AC3 counts the votes only if `Began` stated their number. AC4 is checked only before
-//! the first fault or stop, and only if the scenario declares the network lossless. If a coordinator aborts before that because
-//! of a timeout, its timeout is too short. Not covered: the effect of a decision on the data (see `snapshot-read` and the
-//! checkers of transactions).
+//! Input: `Began`, `Voted` and `Decided`. AC3 counts the votes only if `Began` stated their number.
+//! AC4 is checked only before the first fault or stop, and only if the scenario declares the
+//! network lossless. If a coordinator aborts before that because of a timeout, its timeout is too
+//! short. Not covered: the effect of a decision on the data (see `snapshot-read` and the checkers
+//! of transactions).
 
 use elara_base::claim::Claim;
 use elara_base::claim::agreement::{Agreement, CommitVote, Decision};
@@ -185,7 +188,8 @@ impl AtomicCommitment {
             });
             let (participant, _) = undecided?;
             let message = format!(
-                "participant {participant} has not decided transaction {id:#018x} within {settle:?} after the faults"
+                "participant {participant} has not decided transaction {id:#018x} within \
+                 {settle:?} after the faults"
             );
             let violation = transaction.add_votes(id, Violation::new(end, message));
             Some(transaction.decisions.iter().fold(violation, |violation, (decider, claim)| {

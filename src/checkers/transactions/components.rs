@@ -1,8 +1,8 @@
 //! Strongly connected components: the parts of a graph in which all nodes reach each other.
 //!
-//! Each cycle lies in one component, so a component of a single node needs no further search. In a serializable history, all
-//! components are of this kind. Tarjan 1972, with an explicit stack, because recursion would overflow the call stack in long
-//! histories.
+//! Each cycle lies in one component, so a component of a single node needs no further search. In a
+//! serializable history, all components are of this kind. Tarjan 1972, with an explicit stack,
+//! because recursion would overflow the call stack in long histories.
 
 /// A graph, or a part of one.
 pub(crate) trait View {
@@ -55,7 +55,8 @@ pub(crate) fn components(view: &impl View) -> Vec<Vec<u32>> {
                     *next_edge += 1;
                     match preorder[target as usize] {
                         UNVISITED => path.push((target, 0)),
-                        // The nodes of finished components have the highest index, which `min` ignores.
+                        // The nodes of finished components have the highest index, which `min`
+                        // ignores.
                         index => lowlink[at] = lowlink[at].min(index),
                     }
                 }

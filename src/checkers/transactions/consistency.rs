@@ -1,13 +1,15 @@
 //! Consistency levels, and the anomalies that each of them forbids.
 //!
-//! A level consists of an isolation (the forbidden cycles of dependencies between transactions) and an additional order (none,
-//! the order of each process, or real time). Adya defines isolations by the phenomena that they proscribe; Elle adds anomalies
-//! that need no cycle, and the `strong` variants. There are no predicate reads here: each read names its key. So repeatable read
-//! forbids the same cycles as serializability.
+//! A level consists of an isolation (the forbidden cycles of dependencies between transactions) and
+//! an additional order (none, the order of each process, or real time). Adya defines isolations by
+//! the phenomena that they proscribe; Elle adds anomalies that need no cycle, and the `strong`
+//! variants. There are no predicate reads here: each read names its key. So repeatable read forbids
+//! the same cycles as serializability.
 //!
-//! Sources: Adya 1999, chapters 3 and 4; Cerone, Bernardi and Gotsman 2015 (INT); Cerone and Gotsman 2016, theorem 9
-//! (snapshot isolation); Daudjee and Salem 2004 and 2006 (strong session); Kingsbury and Alvaro, VLDB 2020; the graph
-//! of jepsen.io/consistency as of Elle's `consistency_model.clj`.
+//! Sources: Adya 1999, chapters 3 and 4; Cerone, Bernardi and Gotsman 2015 (INT); Cerone and
+//! Gotsman 2016, theorem 9 (snapshot isolation); Daudjee and Salem 2004 and 2006 (strong session);
+//! Kingsbury and Alvaro, VLDB 2020; the graph of jepsen.io/consistency as of Elle's
+//! `consistency_model.clj`.
 
 mod models;
 
@@ -18,12 +20,13 @@ pub(super) enum Isolation {
     ReadUncommitted,
     /// Also cycles of information flow (G1c), and aborted and intermediate reads.
     ReadCommitted,
-    /// Also lost updates. Without cursors, a transaction that reads a key and then writes it counts as one that held a cursor.
+    /// Also lost updates. Without cursors, a transaction that reads a key and then writes it counts
+    /// as one that held a cursor.
     CursorStability,
     /// Also cycles without two adjacent anti-dependencies.
     Snapshot,
-    /// Also all other cycles. As in Elle, this level allows the anomaly `internal` (a transaction that contradicts itself),
-    /// although snapshot isolation forbids it.
+    /// Also all other cycles. As in Elle, this level allows the anomaly `internal` (a transaction
+    /// that contradicts itself), although snapshot isolation forbids it.
     RepeatableRead,
     /// All anomalies.
     Serializable,
@@ -55,7 +58,8 @@ pub struct Consistency {
 pub const CONSISTENCIES: &[Consistency] = &[
     Consistency {
         name: "read-uncommitted",
-        about: "Writes of transactions are not interleaved (PL-1); a write is newer than what its transaction read.",
+        about: "Writes of transactions are not interleaved (PL-1); a write is newer than what its \
+            transaction read.",
         isolation: Isolation::ReadUncommitted,
         order: Order::Free,
     },
@@ -73,7 +77,8 @@ pub const CONSISTENCIES: &[Consistency] = &[
     },
     Consistency {
         name: "read-committed",
-        about: "Only final values of committed transactions are read, and no information flows in a circle (PL-2).",
+        about: "Only final values of committed transactions are read, and no information flows in \
+            a circle (PL-2).",
         isolation: Isolation::ReadCommitted,
         order: Order::Free,
     },
@@ -91,13 +96,15 @@ pub const CONSISTENCIES: &[Consistency] = &[
     },
     Consistency {
         name: "cursor-stability",
-        about: "Read committed; no two transactions read the same version of a key and then write the key (PL-CS).",
+        about: "Read committed; no two transactions read the same version of a key and then write \
+            the key (PL-CS).",
         isolation: Isolation::CursorStability,
         order: Order::Free,
     },
     Consistency {
         name: "snapshot-isolation",
-        about: "Each transaction reads one snapshot; of two that write the same object, one sees the other (PL-SI).",
+        about: "Each transaction reads one snapshot; of two that write the same object, one sees \
+            the other (PL-SI).",
         isolation: Isolation::Snapshot,
         order: Order::Free,
     },
@@ -109,7 +116,8 @@ pub const CONSISTENCIES: &[Consistency] = &[
     },
     Consistency {
         name: "strong-snapshot-isolation",
-        about: "Snapshot isolation; a snapshot contains all transactions that ended before its transaction began.",
+        about: "Snapshot isolation; a snapshot contains all transactions that ended before its \
+            transaction began.",
         isolation: Isolation::Snapshot,
         order: Order::RealTime,
     },
@@ -157,8 +165,8 @@ impl Consistency {
             (anomaly, Order::Free)
         };
         let forbidden = match kind {
-            // Even the weakest level forbids G0. The others leave no reliable order of versions, so the history satisfies no
-            // level.
+            // Even the weakest level forbids G0. The others leave no reliable order of versions, so
+            // the history satisfies no level.
             "G0" | "duplicate-elements" | "cyclic-versions" | "garbage-read" => true,
             "G1a" | "G1b" | "G1c" | "incompatible-order" | "dirty-update" | "future-read" => {
                 self.isolation >= Isolation::ReadCommitted

@@ -1,4 +1,5 @@
-//! Cycles of dependencies, with Adya's names: the shortest of each kind, in each strongly connected component.
+//! Cycles of dependencies, with Adya's names: the shortest of each kind, in each strongly connected
+//! component.
 //!
 //! | name | its edges |
 //! |---|---|
@@ -8,13 +9,16 @@
 //! | G-nonadjacent | several anti-dependencies, none adjacent (a long fork) |
 //! | G2-item | several anti-dependencies, two of them adjacent (write skew) |
 //!
-//! The suffixes `-process` and `-realtime` name the same cycles with at least one edge of that order.
+//! The suffixes `-process` and `-realtime` name the same cycles with at least one edge of that
+//! order.
 //!
-//! The search has two steps. The first decides in linear time whether a component has a forbidden cycle: it keeps only the edges
-//! that such a cycle may use, and looks for strongly connected components again. For snapshot isolation, this graph contains each
-//! transaction twice (reached by an anti-dependency or not), so that no path has two adjacent anti-dependencies (Cerone and
-//! Gotsman 2016, theorem 9). If there is a forbidden cycle, a breadth-first search from each transaction finds the shortest one.
-//! When the step budget is spent, the search ends as soon as it has found any cycle.
+//! The search has two steps. The first decides in linear time whether a component has a forbidden
+//! cycle: it keeps only the edges that such a cycle may use, and looks for strongly connected
+//! components again. For snapshot isolation, this graph contains each transaction twice (reached by
+//! an anti-dependency or not), so that no path has two adjacent anti-dependencies (Cerone and
+//! Gotsman 2016, theorem 9). If there is a forbidden cycle, a breadth-first search from each
+//! transaction finds the shortest one. When the step budget is spent, the search ends as soon as it
+//! has found any cycle.
 
 use std::collections::VecDeque;
 
@@ -59,8 +63,8 @@ enum CycleClass {
 const STATES: usize = 3;
 
 impl CycleClass {
-    /// The state after an edge of this kind; `None` if no cycle of the class can continue with this edge. State 0 is before the
-    /// first edge.
+    /// The state after an edge of this kind; `None` if no cycle of the class can continue with this
+    /// edge. State 0 is before the first edge.
     fn next(self, state: u8, kind: DependencyKind) -> Option<u8> {
         if kind == DependencyKind::Pass {
             return Some(state);
@@ -81,8 +85,8 @@ impl CycleClass {
         }
     }
 
-    /// Whether a strongly connected component of the usable edges always contains a cycle of this class, or of a class that is
-    /// searched for earlier.
+    /// Whether a strongly connected component of the usable edges always contains a cycle of this
+    /// class, or of a class that is searched for earlier.
     const fn is_guaranteed(self) -> bool {
         !matches!(self, Self::Single | Self::Adjacent)
     }
@@ -138,8 +142,8 @@ impl<F: Fn(DependencyKind) -> bool> View for Subgraph<'_, F> {
     }
 }
 
-/// The graph with two copies of each node. A path reaches the copy `2 * node + 1` by an anti-dependency, so its next edge must be
-/// another kind of dependency.
+/// The graph with two copies of each node. A path reaches the copy `2 * node + 1` by an
+/// anti-dependency, so its next edge must be another kind of dependency.
 struct ProductGraph<'g, F: Fn(DependencyKind) -> bool> {
     graph: &'g Graph,
     usable: F,
@@ -216,7 +220,8 @@ impl<'g> CycleSearch<'g> {
         }
     }
 
-    /// Searches for the shortest cycle of a class among these nodes, and keeps it if it is the first of its kind.
+    /// Searches for the shortest cycle of a class among these nodes, and keeps it if it is the
+    /// first of its kind.
     fn search(&mut self, class: CycleClass, members: &[u32], order: Order) {
         let Some(steps) = self.shortest(class, members, order) else { return };
         let steps = simplify(steps, class);
@@ -260,8 +265,8 @@ struct Bfs<'g> {
     part: &'g Graph,
     class: CycleClass,
     order: Order,
-    /// The number of calls of `restrict`. A large component may contain thousands of small ones, so a call must not touch the
-    /// whole graph.
+    /// The number of calls of `restrict`. A large component may contain thousands of small ones, so
+    /// a call must not touch the whole graph.
     epoch: u32,
     /// For each node, the last epoch that included it.
     inside: Vec<u32>,
@@ -394,7 +399,8 @@ fn simplify(mut steps: Vec<Step>, class: CycleClass) -> Vec<Step> {
     }
 }
 
-/// Whether a cycle has two adjacent anti-dependencies. A cycle has at least two edges, so none is adjacent to itself.
+/// Whether a cycle has two adjacent anti-dependencies. A cycle has at least two edges, so none is
+/// adjacent to itself.
 fn has_adjacent(steps: &[Step]) -> bool {
     let anti = |step: &Step| step.kind == DependencyKind::ReadWrite;
     let mut pairs = steps.iter().zip(steps.iter().cycle().skip(1));
@@ -415,7 +421,8 @@ fn name(steps: &[Step]) -> &'static str {
     NAMES[kind][order]
 }
 
-/// The name to report if it is unknown which of these cycles exists. A level that forbids this name forbids them all.
+/// The name to report if it is unknown which of these cycles exists. A level that forbids this name
+/// forbids them all.
 pub(super) fn common_name<'s>(cycles: impl Iterator<Item = &'s [Step]>) -> &'static str {
     let indices = cycles.map(name_index);
     let (kind, order) =

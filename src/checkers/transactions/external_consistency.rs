@@ -1,13 +1,16 @@
-//! **External consistency** (strict serializability by timestamps): the order of timestamps respects real time.
+//! **External consistency** (strict serializability by timestamps): the order of timestamps
+//! respects real time.
 //!
-//! A write has taken effect when its transaction ends, or when another transaction that read it ends. A transaction that begins
-//! after that has a higher timestamp than the write, or the same one if it is read-only. A read-only transaction may take its
-//! timestamp from a clock that is ahead, so it does not restrict the timestamps of later transactions. Each read returns the
-//! state at its transaction's timestamp. Source: Gifford 1981 (*Information Storage in a Decentralized Computer System*);
-//! Corbett et al. 2012 (Spanner), section 4.1.2.
+//! A write has taken effect when its transaction ends, or when another transaction that read it
+//! ends. A transaction that begins after that has a higher timestamp than the write, or the same
+//! one if it is read-only. A read-only transaction may take its timestamp from a clock that is
+//! ahead, so it does not restrict the timestamps of later transactions. Each read returns the state
+//! at its transaction's timestamp. Source: Gifford 1981 (*Information Storage in a Decentralized
+//! Computer System*); Corbett et al. 2012 (Spanner), section 4.1.2.
 //!
-//! Input: transactions (`txn`) of `r` and `w` in the history, whose `ok` has the commit timestamp as its version. Not covered:
-//! the order of transactions without a timestamp, and of overlapping ones.
+//! Input: transactions (`txn`) of `r` and `w` in the history, whose `ok` has the commit timestamp
+//! as its version. Not covered: the order of transactions without a timestamp, and of overlapping
+//! ones.
 
 use elara_base::history::{HistoryEvent, Phase};
 use elara_base::primitives::sorted::SortedMap;
@@ -23,7 +26,8 @@ use crate::{Property, Severity, Verdict, Violation, When};
 pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     property: Property {
         name: "external-consistency",
-        about: "A transaction that begins after a write was seen has a later timestamp, and reads the state at its timestamp.",
+        about: "A transaction that begins after a write was seen has a later timestamp, and reads \
+            the state at its timestamp.",
         when: When::Always,
         severity: Severity::WrongAnswer,
         relies_on_disks: true,
@@ -72,7 +76,8 @@ impl ExternalConsistency {
         Ok(())
     }
 
-    /// Finds a transaction that began after another one had read a write, but has an earlier timestamp than that write.
+    /// Finds a transaction that began after another one had read a write, but has an earlier
+    /// timestamp than that write.
     fn find_early_timestamp(&self) -> Option<Violation> {
         let mut writers: SortedMap<&KeyValuePair, &StampedTransaction> = SortedMap::new();
         for writer in self.transactions.committed() {
@@ -86,7 +91,8 @@ impl ExternalConsistency {
         // The end of each reader, and the latest write that had been read by then.
         let mut visible_writes: Vec<(Instant, &StampedTransaction)> = Vec::new();
         for reader in self.transactions.committed() {
-            // Two transactions may write the same value: if this writer is later than the reader, the reader saw the other write.
+            // Two transactions may write the same value: if this writer is later than the reader,
+            // the reader saw the other write.
             let sources =
                 reader.accesses.reads.iter().filter_map(|access| writers.get(access).copied());
             let sources = sources.filter(|writer| writer.timestamp <= reader.timestamp);
@@ -103,7 +109,8 @@ impl ExternalConsistency {
     }
 }
 
-/// Compares the timestamps of two transactions. The later one began after the earlier one had ended, or after a read had seen it.
+/// Compares the timestamps of two transactions. The later one began after the earlier one had
+/// ended, or after a read had seen it.
 fn check_order(earlier: &StampedTransaction, later: &StampedTransaction) -> Result<(), Violation> {
     let minimum = earlier.timestamp + u64::from(!later.is_read_only());
     if later.timestamp >= minimum {

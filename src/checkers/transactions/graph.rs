@@ -1,10 +1,11 @@
 //! The dependencies between transactions: a directed graph whose edges have a kind.
 //!
-//! Sometimes all transactions of one set precede all transactions of another: those that completed before a moment precede those
-//! that were invoked after it, and the readers of a version precede all writers of later versions. Direct edges would be
-//! quadratic in number. So these relations go through *gates*: nodes that are not transactions. An edge into a gate has the
-//! relation's kind; an edge out of it is a `Pass`, without a length or a meaning of its own. A path between transactions through
-//! gates is one dependency.
+//! Sometimes all transactions of one set precede all transactions of another: those that completed
+//! before a moment precede those that were invoked after it, and the readers of a version precede
+//! all writers of later versions. Direct edges would be quadratic in number. So these relations go
+//! through *gates*: nodes that are not transactions. An edge into a gate has the relation's kind;
+//! an edge out of it is a `Pass`, without a length or a meaning of its own. A path between
+//! transactions through gates is one dependency.
 //!
 //! ```text
 //!   readers --rw--> G1 --> G2 --> G3        completions --realtime--> T1 --> T2 --> T3
@@ -88,7 +89,8 @@ impl GraphBuilder {
         }
     }
 
-    /// Each node in `before` precedes each other node in `after`. Both lists are sorted and have no duplicates.
+    /// Each node in `before` precedes each other node in `after`. Both lists are sorted and have no
+    /// duplicates.
     pub fn all_to_all(&mut self, before: &[u32], after: &[u32], kind: DependencyKind) {
         if before.len() * after.len() <= 2 * (before.len() + after.len()) {
             for &from in before {
@@ -98,8 +100,8 @@ impl GraphBuilder {
             }
             return;
         }
-        // A node in both lists must not precede itself, so there are two chains of gates: `upward[i]` leads to `after[i..]`, and
-        // `downward[i]` to `after[..=i]`.
+        // A node in both lists must not precede itself, so there are two chains of gates:
+        // `upward[i]` leads to `after[i..]`, and `downward[i]` to `after[..=i]`.
         let upward: Vec<u32> = after.iter().map(|_| self.gate()).collect();
         let downward: Vec<u32> = after.iter().map(|_| self.gate()).collect();
         for (index, &to) in after.iter().enumerate() {
@@ -144,7 +146,8 @@ impl GraphBuilder {
     }
 }
 
-/// Nodes `0..transactions` are transactions, the others are gates. The edges of node `n` are `edges[starts[n]..starts[n + 1]]`.
+/// Nodes `0..transactions` are transactions, the others are gates. The edges of node `n` are
+/// `edges[starts[n]..starts[n + 1]]`.
 #[derive(Debug)]
 pub(super) struct Graph {
     transactions: u32,
@@ -180,8 +183,8 @@ impl Graph {
         self.edges[range].iter().map(|edge| (edge.target(), edge.kind()))
     }
 
-    /// The subgraph of these nodes, which are renumbered in their order; transactions precede gates. `scratch` has a zero for
-    /// each node, before the call and after it.
+    /// The subgraph of these nodes, which are renumbered in their order; transactions precede
+    /// gates. `scratch` has a zero for each node, before the call and after it.
     pub fn induced(&self, members: &[u32], scratch: &mut [u32]) -> Self {
         for (index, &node) in members.iter().enumerate() {
             scratch[node as usize] = index as u32 + 1;

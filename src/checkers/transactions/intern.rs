@@ -1,5 +1,6 @@
-//! Interns values: ids count up in the order of first appearance. An analysis looks up the writers of elements millions of times;
-//! ids make that an array access. They depend only on the order of the history, never on hashes.
+//! Interns values: ids count up in the order of first appearance. An analysis looks up the writers
+//! of elements millions of times; ids make that an array access. They depend only on the order of
+//! the history, never on hashes.
 
 use std::hash::Hash;
 

@@ -1,12 +1,14 @@
 //! The workload `list-append`: reads show the whole order of the writes before them.
 //!
-//! A list to which unique elements are appended carries its history: a reader of `[1, 2, 5]` knows that 1, 2 and 5 were written
-//! in this order, and nothing else before 5. So the longest list that was read is the order of versions of its key, and each
-//! other read must return a prefix of it. Appends that were never read come later, in an order that does not matter: no read
-//! depends on it.
+//! A list to which unique elements are appended carries its history: a reader of `[1, 2, 5]` knows
+//! that 1, 2 and 5 were written in this order, and nothing else before 5. So the longest list that
+//! was read is the order of versions of its key, and each other read must return a prefix of it.
+//! Appends that were never read come later, in an order that does not matter: no read depends on
+//! it.
 //!
-//! All of Adya's dependencies follow from that. If every read returns a prefix, the graph is complete: any order of transactions
-//! that agrees with it is a serial execution. (Kingsbury and Alvaro 2020, section 4.)
+//! All of Adya's dependencies follow from that. If every read returns a prefix, the graph is
+//! complete: any order of transactions that agrees with it is a serial execution. (Kingsbury and
+//! Alvaro 2020, section 4.)
 
 mod messages;
 
@@ -27,9 +29,11 @@ struct VersionOrder<'a> {
     witness: u32,
     /// The elements of the longest list, as version ids.
     order: Vec<u32>,
-    /// The index in `order` of the first element that nobody appended, or that an aborted transaction appended.
+    /// The index in `order` of the first element that nobody appended, or that an aborted
+    /// transaction appended.
     first_invalid: usize,
-    /// Whether all reads are prefixes of the longest list, which has no duplicates: then the order is reliable.
+    /// Whether all reads are prefixes of the longest list, which has no duplicates: then the order
+    /// is reliable.
     is_reliable: bool,
     /// The transactions whose appends were never read.
     unread: Vec<u32>,
@@ -139,14 +143,16 @@ impl<'a> ListAppend<'a> {
                 let (list, other_list) = (format_list(read.list), format_list(longest));
                 let key = table.key(read.key);
                 format!(
-                    "{reader} read {key} = {list} and {other} read {key} = {other_list}: neither is a prefix of the other"
+                    "{reader} read {key} = {list} and {other} read {key} = {other_list}: neither \
+                     is a prefix of the other"
                 )
             });
             messages::duplicate_elements(read, table, findings);
         }
     }
 
-    /// If a transaction appends two elements to a key, lists contain them in this order, and never the second one alone.
+    /// If a transaction appends two elements to a key, lists contain them in this order, and never
+    /// the second one alone.
     fn check_append_orders(&self, table: &TransactionTable<'a>, findings: &mut Findings) {
         // The versions of a writer have consecutive ids. `last` has its latest version of each key.
         let mut last: Vec<(u32, u32)> = Vec::new();
@@ -175,7 +181,8 @@ impl<'a> ListAppend<'a> {
                 let [first, second] = [before, version].map(|id| table.versions.value(id));
                 let (list, key) = (format_list(versions.longest), table.key(key));
                 format!(
-                    "{name} appended {first} to {key} and then {second}, but {reader} read {key} = {list}"
+                    "{name} appended {first} to {key} and then {second}, but {reader} read {key} = \
+                     {list}"
                 )
             });
         }
@@ -308,8 +315,8 @@ impl<'a> ListAppend<'a> {
         }
     }
 
-    /// Finds committed appends after aborted ones: they build on a value that was rolled back. (Kingsbury and Alvaro 2020,
-    /// 4.1.5.)
+    /// Finds committed appends after aborted ones: they build on a value that was rolled back.
+    /// (Kingsbury and Alvaro 2020, 4.1.5.)
     fn find_dirty_updates(&self, table: &TransactionTable<'a>, findings: &mut Findings) {
         for versions in &self.keys {
             let mut aborted = None;
@@ -324,7 +331,8 @@ impl<'a> ListAppend<'a> {
                             let (dirty, element) =
                                 (table.versions.value(before), table.versions.value(version));
                             format!(
-                                "{first} aborted, but its {dirty} stayed in {key}, and {second} committed {element} after it"
+                                "{first} aborted, but its {dirty} stayed in {key}, and {second} \
+                                 committed {element} after it"
                             )
                         });
                         aborted = None;

@@ -1,9 +1,9 @@
-//! Transactions with timestamps, as the clients saw them, and the values that each transaction should have read.
-//! `external-consistency` and `snapshot-read` share this model.
+//! Transactions with timestamps, as the clients saw them, and the values that each transaction
+//! should have read. `external-consistency` and `snapshot-read` share this model.
 //!
-//! The model covers transactions of `r` and `w`. It ignores reads of lists, and reads of keys that the transaction itself has
-//! written. If the client does not know the outcome or the timestamp of a write, the write may have any timestamp, so a read of
-//! its value is never a violation.
+//! The model covers transactions of `r` and `w`. It ignores reads of lists, and reads of keys that
+//! the transaction itself has written. If the client does not know the outcome or the timestamp of
+//! a write, the write may have any timestamp, so a read of its value is never a violation.
 
 use std::collections::VecDeque;
 use std::fmt;
@@ -21,7 +21,8 @@ use crate::{Evidence, Violation};
 /// A key, and the value read from it or written to it.
 pub(super) type KeyValuePair = (Value, Value);
 
-/// The values that a transaction read from the state before it, and the last value that it wrote to each key.
+/// The values that a transaction read from the state before it, and the last value that it wrote to
+/// each key.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Accesses {
     pub reads: Vec<KeyValuePair>,
@@ -150,7 +151,8 @@ impl MultiversionHistory {
         }
     }
 
-    /// The first read that differs from the state at its transaction's timestamp, for the transactions that are selected.
+    /// The first read that differs from the state at its transaction's timestamp, for the
+    /// transactions that are selected.
     pub fn find_wrong_read(
         &self,
         is_selected: impl Fn(&StampedTransaction) -> bool,
@@ -176,12 +178,14 @@ impl MultiversionHistory {
                 if unknown_writes.contains(access) || matches!(value, Value::List(_)) {
                     continue;
                 }
-                // In a transaction that also writes, reads return the state just before its timestamp.
+                // In a transaction that also writes, reads return the state just before its
+                // timestamp.
                 let snapshot = reader.timestamp - u64::from(!reader.is_read_only());
                 let before =
                     versions.get(key).and_then(|versions| versions.range(..=snapshot).next_back());
                 let expected = before.map(|(_, version)| *version);
-                // An evicted transaction may have written a newer version than the newest that is left.
+                // An evicted transaction may have written a newer version than the newest that is
+                // left.
                 let newest = expected.map_or(0, |(_, writer)| writer.timestamp);
                 if expected.map_or(&Value::Nil, |(value, _)| value) == value
                     || newest < self.evicted_timestamp
@@ -198,7 +202,8 @@ impl MultiversionHistory {
         None
     }
 
-    /// `expected` is the version that the read should have returned, and `source` wrote the value that it did return.
+    /// `expected` is the version that the read should have returned, and `source` wrote the value
+    /// that it did return.
     fn violation(
         &self,
         reader: &StampedTransaction,
@@ -216,9 +221,11 @@ impl MultiversionHistory {
             None => "which no known transaction wrote",
         };
         let message = format!(
-            "request {request} reads k{key} = {value} at timestamp {timestamp}, {origin}; expected {expected_value}"
+            "request {request} reads k{key} = {value} at timestamp {timestamp}, {origin}; expected \
+             {expected_value}"
         );
-        // The proof needs the outcome of the expected write, and of every write that could explain the read.
+        // The proof needs the outcome of the expected write, and of every write that could explain
+        // the read.
         let ends = self.ends_of_writers(access).chain(expected_writer.map(|writer| writer.ended));
         let violation = Violation::new(ends.fold(reader.ended, Ord::max), message);
         let writers = expected_writer.into_iter().chain(source);

@@ -1,16 +1,17 @@
-//! The two orders that a level may add to the dependencies: the order of each process, and real time.
+//! The two orders that a level may add to the dependencies: the order of each process, and real
+//! time.
 //!
-//! In real time, each transaction precedes all those that were invoked after its completion. Elle adds edges only to the nearest
-//! of them, but their number grows with the concurrency. A chain of gates needs three edges per transaction, however concurrent
-//! the history is.
+//! In real time, each transaction precedes all those that were invoked after its completion. Elle
+//! adds edges only to the nearest of them, but their number grows with the concurrency. A chain of
+//! gates needs three edges per transaction, however concurrent the history is.
 
 use elara_base::primitives::sorted::SortedMap;
 
 use crate::transactions::graph::{DependencyKind, GraphBuilder};
 use crate::transactions::table::{NONE, Status, TransactionTable};
 
-/// Each transaction follows the last committed one of its process. A transaction of unknown outcome precedes no other, since it
-/// may take effect late.
+/// Each transaction follows the last committed one of its process. A transaction of unknown outcome
+/// precedes no other, since it may take effect late.
 pub(super) fn add_process_edges(table: &TransactionTable<'_>, graph: &mut GraphBuilder) {
     let mut last: SortedMap<u64, u32> = SortedMap::new();
     for (id, transaction) in (0..).zip(&table.transactions) {

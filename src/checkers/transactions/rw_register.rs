@@ -1,20 +1,23 @@
 //! The workload `rw-register`: reads show one value, so the order of versions must be inferred.
 //!
-//! Values are unique, so the writer of each version is known. The rules below infer which of two versions is older. Some of them
-//! hold only from a certain consistency level on. An unknown order never counts as a violation.
+//! Values are unique, so the writer of each version is known. The rules below infer which of two
+//! versions is older. Some of them hold only from a certain consistency level on. An unknown order
+//! never counts as a violation.
 //!
 //! - nil, the initial version, is the oldest;
-//! - a transaction that reads a version and then writes the key replaces that version. From read committed on, any other order
-//!   has a forbidden cycle. Read uncommitted would allow any order, and so every history of registers: there the rule is an
-//!   assumption, as in Maelstrom (Elle's `wfr-keys?`), and only about the final versions of committed transactions;
-//! - `strong-session` levels order the transactions of each process, and `strong` levels order all transactions by real time. In
-//!   this order, a write is newer than all earlier writes, and newer than all versions read earlier (from read committed on);
-//! - in the same order, a version that is read is not older than any version written or read earlier (from snapshot isolation
-//!   on).
+//! - a transaction that reads a version and then writes the key replaces that version. From read
+//!   committed on, any other order has a forbidden cycle. Read uncommitted would allow any order,
+//!   and so every history of registers: there the rule is an assumption, as in Maelstrom (Elle's
+//!   `wfr-keys?`), and only about the final versions of committed transactions;
+//! - `strong-session` levels order the transactions of each process, and `strong` levels order all
+//!   transactions by real time. In this order, a write is newer than all earlier writes, and newer
+//!   than all versions read earlier (from read committed on);
+//! - in the same order, a version that is read is not older than any version written or read
+//!   earlier (from snapshot isolation on).
 //!
-//! If these rules contradict each other, the key is reported as `cyclic-versions`. Then the last rule is ignored for this key, or
-//! all rules if there is still a contradiction. The rules may leave the order of two blind writes open: `polygraph.rs` decides
-//! whether any order is possible.
+//! If these rules contradict each other, the key is reported as `cyclic-versions`. Then the last
+//! rule is ignored for this key, or all rules if there is still a contradiction. The rules may
+//! leave the order of two blind writes open: `polygraph.rs` decides whether any order is possible.
 
 pub(super) mod polygraph;
 mod version_order;
@@ -27,7 +30,8 @@ use crate::transactions::findings::Findings;
 use crate::transactions::graph::{DependencyKind, GraphBuilder};
 use crate::transactions::table::{Access, Status, TransactionTable};
 
-/// The version of a key that a transaction read before it wrote the key, and the last version that it wrote.
+/// The version of a key that a transaction read before it wrote the key, and the last version that
+/// it wrote.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct KeyAccess {
     key: u32,
@@ -50,8 +54,9 @@ pub(super) struct RwRegister {
 static NIL: Value = Value::Nil;
 
 impl RwRegister {
-    /// Infers the order of versions. Finds the dependencies between transactions, and the anomalies that are not cycles.
-    /// `write_order` is the level's order, or a stronger one as a guess: then the anomalies only refute the guess.
+    /// Infers the order of versions. Finds the dependencies between transactions, and the anomalies
+    /// that are not cycles. `write_order` is the level's order, or a stronger one as a guess: then
+    /// the anomalies only refute the guess.
     pub fn analyse(
         table: &mut TransactionTable<'_>,
         findings: &mut Findings,
@@ -109,7 +114,8 @@ impl RwRegister {
                 group.iter().filter_map(|&(_, newer)| table.unaborted_writer(newer)).collect();
             writers.dedup();
             if let Some(before) = table.unaborted_writer(version) {
-                // A writer that has read the version already depends on it, but read uncommitted ignores that dependency.
+                // A writer that has read the version already depends on it, but read uncommitted
+                // ignores that dependency.
                 let is_needed = |writer: &&u32| {
                     isolation == Isolation::ReadUncommitted || !self.has_read(version, **writer)
                 };
@@ -191,7 +197,8 @@ fn key_access(access: Access<'_>, table: &TransactionTable<'_>) -> KeyAccess {
     }
 }
 
-/// Compares the reads of a key with the earlier operations of the transaction, and with the writers of the values.
+/// Compares the reads of a key with the earlier operations of the transaction, and with the writers
+/// of the values.
 fn check_access(
     access: Access<'_>,
     table: &TransactionTable<'_>,
@@ -283,7 +290,8 @@ const fn writes_follow_reads(isolation: Isolation) -> bool {
     !matches!(isolation, Isolation::ReadUncommitted)
 }
 
-/// Whether the level implies that a read returns no version older than those that were accessed before.
+/// Whether the level implies that a read returns no version older than those that were accessed
+/// before.
 const fn reads_are_monotonic(isolation: Isolation) -> bool {
     matches!(isolation, Isolation::Snapshot | Isolation::RepeatableRead | Isolation::Serializable)
 }

@@ -1,12 +1,14 @@
 //! **Snapshot read**: a read-only transaction sees exactly one past state.
 //!
-//! At timestamp t it sees exactly the writes of transactions with commit timestamps up to t: no older value (a stale or
-//! half-applied write), no newer one (read skew). Transfers between accounts (`transfer`) conserve the total, so a read of all
-//! accounts at once (`balances`) always finds the initial total: 0. Source: Berenson et al. 1995, section 4.2 and A5A (read
-//! skew); Corbett et al. 2012 (Spanner), section 4.1.
+//! At timestamp t it sees exactly the writes of transactions with commit timestamps up to t: no
+//! older value (a stale or half-applied write), no newer one (read skew). Transfers between
+//! accounts (`transfer`) conserve the total, so a read of all accounts at once (`balances`) always
+//! finds the initial total: 0. Source: Berenson et al. 1995, section 4.2 and A5A (read skew);
+//! Corbett et al. 2012 (Spanner), section 4.1.
 //!
-//! Input: transactions (`txn`) of `r` and `w`, whose version is the commit timestamp, or `balances`. Not checked: reads of a
-//! value whose write has an unknown outcome, and the reads of transactions that also write (see `external-consistency`).
+//! Input: transactions (`txn`) of `r` and `w`, whose version is the commit timestamp, or
+//! `balances`. Not checked: reads of a value whose write has an unknown outcome, and the reads of
+//! transactions that also write (see `external-consistency`).
 
 use elara_base::history::{HistoryEvent, Phase, Value, functions};
 use elara_base::primitives::time::Instant;
@@ -21,7 +23,8 @@ use crate::{Evidence, Property, Severity, Verdict, Violation, When};
 pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     property: Property {
         name: "snapshot-read",
-        about: "A read-only transaction sees exactly the writes that were committed at or before its timestamp.",
+        about: "A read-only transaction sees exactly the writes that were committed at or before \
+            its timestamp.",
         when: When::Always,
         severity: Severity::WrongAnswer,
         relies_on_disks: true,
@@ -31,7 +34,8 @@ pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     applies_to: AppliesTo::EverySystem,
     interest: Interest::HISTORY,
     source: "Berenson et al. 1995, section 4.2; Corbett et al. 2012, section 4.1",
-    needs: "transactions (`txn`) in the history, whose answers tell their timestamps; or `balances`",
+    needs: "transactions (`txn`) in the history, whose answers tell their timestamps; or \
+        `balances`",
     build: Build::Once(new_checker::<SnapshotRead>),
 };
 
@@ -222,7 +226,8 @@ mod tests {
         assert_violation(&check(&fresh), "no known transaction wrote");
     }
 
-    /// Two writes overlap, and the one with the later timestamp ends first, so it is forgotten first.
+    /// Two writes overlap, and the one with the later timestamp ends first, so it is forgotten
+    /// first.
     #[test]
     fn a_value_that_a_forgotten_transaction_has_overwritten_is_not_expected() {
         let both = Script::new()

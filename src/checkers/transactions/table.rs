@@ -1,7 +1,8 @@
 //! The transactions of a history, with ids for keys and versions, and the writer of each version.
 //!
-//! A *version* is a value of a register, or an element of a list, which stands for the list that its append produced. Each has at
-//! most one writer, which Elle calls *recoverability*. A history that writes a value to a key twice is rejected.
+//! A *version* is a value of a register, or an element of a list, which stands for the list that
+//! its append produced. Each has at most one writer, which Elle calls *recoverability*. A history
+//! that writes a value to a key twice is rejected.
 
 use elara_base::history::{Phase, Value};
 use elara_base::primitives::ids::ClientId;
@@ -27,7 +28,8 @@ pub(super) const NONE: u32 = u32::MAX;
 /// One transaction.
 #[derive(Debug)]
 pub(super) struct Transaction<'a> {
-    /// The `:index` of its completion in the history, or of its invocation if there is no completion.
+    /// The `:index` of its completion in the history, or of its invocation if there is no
+    /// completion.
     pub index: u64,
     pub process: u64,
     client: Option<ClientId>,
@@ -58,7 +60,8 @@ pub(super) struct TransactionTable<'a> {
     pub keys: Interner<'a>,
     /// The key of each operation.
     pub key_ids: Vec<u32>,
-    /// The pairs of key and value: first the written ones, in the order of their transactions, then those that were only read.
+    /// The pairs of key and value: first the written ones, in the order of their transactions, then
+    /// those that were only read.
     pub versions: Interner<'a>,
     /// The writer of each version.
     pub writers: Vec<u32>,
@@ -112,8 +115,8 @@ impl<'a> TransactionTable<'a> {
                     return Err(Malformed::new(
                         event,
                         format!(
-                            "process {process} invokes while its transaction of index {first} is open; \
-                         a process has one transaction at a time"
+                            "process {process} invokes while its transaction of index {first} is \
+                             open; a process has one transaction at a time"
                         ),
                     ));
                 }
@@ -134,7 +137,8 @@ impl<'a> TransactionTable<'a> {
                 return Err(Malformed::new(
                     event,
                     format!(
-                        "process {process} has `{phase}` without an `invoke` before it; add the invocation"
+                        "process {process} has `{phase}` without an `invoke` before it; add the \
+                         invocation"
                     ),
                 ));
             };
@@ -179,7 +183,8 @@ impl<'a> TransactionTable<'a> {
                 }
                 (DataType::RwRegister, MicroFunction::Write, Value::Nil) => {
                     return malformed(format!(
-                        "nil is written to {}, but nil means that a key was never written; write another value",
+                        "nil is written to {}, but nil means that a key was never written; write \
+                         another value",
                         operation.key
                     ));
                 }

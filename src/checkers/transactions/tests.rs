@@ -1,4 +1,5 @@
-//! Hand-made histories: one for each anomaly, with its name and message, and correct ones that look like it.
+//! Hand-made histories: one for each anomaly, with its name and message, and correct ones that look
+//! like it.
 //!
 //! Why this file is long: there are many anomalies, and each history is its own explanation.
 
@@ -52,8 +53,8 @@ pub(super) fn history(lines: &str) -> Vec<TransactionEvent> {
         .collect()
 }
 
-/// Concurrent transactions, each by its own process; `fail:` and `info:` precede those with that outcome. The indices of n
-/// transactions are n, n + 1 and so on.
+/// Concurrent transactions, each by its own process; `fail:` and `info:` precede those with that
+/// outcome. The indices of n transactions are n, n + 1 and so on.
 pub(super) fn concurrent(lines: &str) -> Vec<TransactionEvent> {
     let lines: Vec<&str> = lines.lines().map(str::trim).filter(|line| !line.is_empty()).collect();
     let event = |phase: Option<Phase>, process: usize, line: &str| {
@@ -96,7 +97,8 @@ fn names(history: &[TransactionEvent], workload: DataType, level: &str) -> Vec<&
     names
 }
 
-/// Checks that a level forbids exactly these anomalies of concurrent transactions on lists, and that a weaker level allows them.
+/// Checks that a level forbids exactly these anomalies of concurrent transactions on lists, and
+/// that a weaker level allows them.
 #[track_caller]
 fn lists(lines: &str, level: &str, expected: &[&str], weaker: &str) {
     let history = concurrent(lines);

@@ -1,4 +1,5 @@
-//! The descriptions of anomalies: their transactions, their messages, and how often each is reported.
+//! The descriptions of anomalies: their transactions, their messages, and how often each is
+//! reported.
 
 use super::DataType::{ListAppend, RwRegister};
 use super::tests::{anomalies, concurrent, history};
@@ -114,7 +115,8 @@ fn a_transaction_with_cyclic_versions_is_named_once() {
     assert_eq!(cyclic[0].operations, [0]);
 }
 
-/// A version that was read before another one was written is older, whichever writer completed first.
+/// A version that was read before another one was written is older, whichever writer completed
+/// first.
 #[test]
 fn write_dependencies_of_registers_name_both_versions() {
     let lines = "0 invoke w z 9

@@ -1,4 +1,5 @@
-//! Transactions in elara's own histories: the function `txn`, whose value is a list of `["r"|"append"|"w", key, value]`.
+//! Transactions in elara's own histories: the function `txn`, whose value is a list of
+//! `["r"|"append"|"w", key, value]`.
 
 use elara_base::history::functions::TRANSACTION;
 use elara_base::history::{HistoryEvent, Phase, Value};
@@ -41,7 +42,8 @@ pub(super) const fn level_entry<const LEVEL: usize>() -> RegistryEntry {
     }
 }
 
-/// Checks the transactions of a run. It keeps them all, since the dependencies are known only at the end.
+/// Checks the transactions of a run. It keeps them all, since the dependencies are known only at
+/// the end.
 #[derive(Debug)]
 struct TransactionChecker {
     consistency: &'static Consistency,
@@ -82,9 +84,10 @@ impl TransactionChecker {
         }
     }
 
-    /// The time at which the history proves this anomaly. The proof may need more than the anomaly's own transactions: a later
-    /// read may show the order of their versions. So this bisects for the shortest prefix that contains these transactions and an
-    /// anomaly of this kind.
+    /// The time at which the history proves this anomaly. The proof may need more than the
+    /// anomaly's own transactions: a later read may show the order of their versions. So this
+    /// bisects for the shortest prefix that contains these transactions and an anomaly of this
+    /// kind.
     fn proved_at(&self, anomaly: &Anomaly) -> Instant {
         let workload = self.workload();
         let proves = |last: usize| match check(&self.history[..=last], workload, self.consistency) {
@@ -138,8 +141,9 @@ pub fn simplest_anomaly(
     checker.simplest()
 }
 
-/// Whether the registers of a run with these operations begin with 0: some read returns it, and no transaction writes it. Many
-/// programs return 0 for a key that their map lacks, and Maelstrom accepts that.
+/// Whether the registers of a run with these operations begin with 0: some read returns it, and no
+/// transaction writes it. Many programs return 0 for a key that their map lacks, and Maelstrom
+/// accepts that.
 #[must_use]
 pub fn registers_begin_with_zero<'a>(operations: impl Iterator<Item = &'a MicroOperation>) -> bool {
     let (mut is_read, mut has_registers) = (false, false);

@@ -1,8 +1,9 @@
-//! The causal order of versions: whether the writer of one version knew another one. The checkers of versions share it.
+//! The causal order of versions: whether the writer of one version knew another one. The checkers
+//! of versions share it.
 //!
-//! The facts are the contexts that clients sent with their writes (`Supersedes`), not the nodes' version vectors, which may be
-//! wrong. An evicted version may have known any other one. Then the answer is [`Ancestry::Unknown`], which never causes a
-//! violation.
+//! The facts are the contexts that clients sent with their writes (`Supersedes`), not the nodes'
+//! version vectors, which may be wrong. An evicted version may have known any other one. Then the
+//! answer is [`Ancestry::Unknown`], which never causes a violation.
 
 use elara_base::claim::versioning::VersionId;
 use elara_base::primitives::sorted::SortedSet;

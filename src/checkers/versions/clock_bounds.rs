@@ -1,13 +1,16 @@
-//! **Clock bounds**: the physical part of a hybrid clock stays near true time, and the clock never goes back.
+//! **Clock bounds**: the physical part of a hybrid clock stays near true time, and the clock never
+//! goes back.
 //!
-//! A stamp's physical part is at most the stated bound away from true time, in either direction, and the stamps of a node grow,
-//! even across restarts. While a node's own wall clock is off by more than the bound, only the growth is checked. If that clock
-//! was ahead, the stamps must not go back afterwards, so they may keep the highest physical part until true time has reached it.
-//! But a node with a correct wall clock must not follow the wrong clocks of others. Source: Kulkarni, Demirbas et al., *Logical
-//! Physical Clocks*, 2014, section 3 (boundedness).
+//! A stamp's physical part is at most the stated bound away from true time, in either direction,
+//! and the stamps of a node grow, even across restarts. While a node's own wall clock is off by
+//! more than the bound, only the growth is checked. If that clock was ahead, the stamps must not go
+//! back afterwards, so they may keep the highest physical part until true time has reached it. But
+//! a node with a correct wall clock must not follow the wrong clocks of others. Source: Kulkarni,
+//! Demirbas et al., *Logical Physical Clocks*, 2014, section 3 (boundedness).
 //!
-//! Input: `Stamped` with a physical part, and with the reading of the node's own wall clock. Not covered: whether an error bound
-//! that a node states is correct (`external-consistency` sees the effects).
+//! Input: `Stamped` with a physical part, and with the reading of the node's own wall clock. Not
+//! covered: whether an error bound that a node states is correct (`external-consistency` sees the
+//! effects).
 
 use std::time::Duration;
 
@@ -26,7 +29,8 @@ use crate::{Property, Severity, Verdict, Violation, When};
 pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     property: Property {
         name: "clock-bounds",
-        about: "A hybrid clock's physical part stays near true time, and the clock never goes back.",
+        about: "A hybrid clock's physical part stays near true time, and the clock never goes \
+            back.",
         when: When::Always,
         severity: Severity::InternalRule,
         relies_on_disks: true,
@@ -85,7 +89,8 @@ impl BuiltInChecker for ClockBounds {
             return Ok(());
         }
         let message = format!(
-            "the hybrid clock of {node} shows {}ns at {}, further off than {bound:?}, though its wall clock is right",
+            "the hybrid clock of {node} shows {}ns at {}, further off than {bound:?}, though its \
+             wall clock is right",
             stamp.wall.as_nanos(),
             event.at
         );

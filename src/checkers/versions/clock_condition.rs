@@ -1,12 +1,15 @@
-//! **Clock condition**: if one event happened before another, its stamp is smaller; for version vectors also the converse.
+//! **Clock condition**: if one event happened before another, its stamp is smaller; for version
+//! vectors also the converse.
 //!
-//! The stamps of a node grow, even across restarts, and each is greater than the stamp of its cause. A replica may discard a
-//! version only for a newer one, whose writer knew the discarded version. A dot identifies exactly one write. Source: Lamport,
-//! *Time, Clocks, and the Ordering of Events in a Distributed System*, 1978 (the condition); Fidge 1988 and Mattern 1989 (the
+//! The stamps of a node grow, even across restarts, and each is greater than the stamp of its
+//! cause. A replica may discard a version only for a newer one, whose writer knew the discarded
+//! version. A dot identifies exactly one write. Source: Lamport, *Time, Clocks, and the Ordering of
+//! Events in a Distributed System*, 1978 (the condition); Fidge 1988 and Mattern 1989 (the
 //! converse).
 //!
-//! Input: `Stamped`; `Wrote`, `Supersedes` and `Discarded`. Not covered: causes that the node does not know, because a message or
-//! a client carried no stamp (`session-guarantees` and `linearizability` see the effects).
+//! Input: `Stamped`; `Wrote`, `Supersedes` and `Discarded`. Not covered: causes that the node does
+//! not know, because a message or a client carried no stamp (`session-guarantees` and
+//! `linearizability` see the effects).
 
 use elara_base::claim::Claim;
 use elara_base::claim::versioning::{Stamp, VersionId, Versioning};
@@ -25,7 +28,8 @@ use crate::{Evidence, Property, Severity, Verdict, Violation, When};
 pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     property: Property {
         name: "clock-condition",
-        about: "A cause has a smaller stamp than its effect. A version is dropped only for one whose writer knew it.",
+        about: "A cause has a smaller stamp than its effect. A version is dropped only for one \
+            whose writer knew it.",
         when: When::Always,
         severity: Severity::InternalRule,
         relies_on_disks: true,
@@ -110,7 +114,8 @@ impl ClockCondition {
             return Ok(());
         }
         let message = format!(
-            "version {dot} of object {object} is dropped for {by}, which is not newer: its writer did not know {dot}"
+            "version {dot} of object {object} is dropped for {by}, which is not newer: its writer \
+             did not know {dot}"
         );
         let mut violation = Violation::new(event.at, message);
         for dot in [dot, by] {

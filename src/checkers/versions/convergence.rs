@@ -1,13 +1,16 @@
-//! **Convergence**: once the faults are over and an object is at rest, all its live replicas become equal within the bound.
+//! **Convergence**: once the faults are over and an object is at rest, all its live replicas become
+//! equal within the bound.
 //!
-//! An object is at rest after the last claim of a new state, or of an older state that a client may have written again. From then
-//! on (or from the beginning of the quiet phase, or the start of a replica) the live replicas must become equal within the bound.
-//! An object that changes all the time is not checked, since its replicas need not be equal at any moment. Source: Demers et al.,
-//! *Epidemic Algorithms for Replicated Database Maintenance*, 1987, section 1; Shapiro et al. 2011 (strong eventual consistency),
-//! section 2.
+//! An object is at rest after the last claim of a new state, or of an older state that a client may
+//! have written again. From then on (or from the beginning of the quiet phase, or the start of a
+//! replica) the live replicas must become equal within the bound. An object that changes all the
+//! time is not checked, since its replicas need not be equal at any moment. Source: Demers et al.,
+//! *Epidemic Algorithms for Replicated Database Maintenance*, 1987, section 1; Shapiro et al. 2011
+//! (strong eventual consistency), section 2.
 //!
-//! Input: `Holds`, at each change of a replica and after each start, and the history. Not covered: a node that never claims an
-//! object. If all nodes must have some state, claim it as one object, for example the whole member table.
+//! Input: `Holds`, at each change of a replica and after each start, and the history. Not covered:
+//! a node that never claims an object. If all nodes must have some state, claim it as one object,
+//! for example the whole member table.
 
 use std::collections::VecDeque;
 
@@ -28,7 +31,8 @@ use crate::{Evidence, Property, Severity, Verdict, Violation, When};
 pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     property: Property {
         name: "convergence",
-        about: "After the faults, all live replicas of an unchanged object become equal within a stated time.",
+        about: "After the faults, all live replicas of an unchanged object become equal within a \
+            stated time.",
         when: When::Eventually,
         severity: Severity::InternalRule,
         relies_on_disks: false,
@@ -58,7 +62,8 @@ struct ReplicatedObject {
 }
 
 impl ReplicatedObject {
-    /// Only the state of a live node counts as a change: the others cannot learn that of a partitioned one.
+    /// Only the state of a live node counts as a change: the others cannot learn that of a
+    /// partitioned one.
     fn set_state(&mut self, node: NodeId, digest: u64, at: Moment, quiet: &QuietPeriod) {
         if !self.recent_states.contains(&digest) && quiet.live_since(node).is_some() {
             self.recent_states.push_back(digest);
@@ -70,8 +75,8 @@ impl ReplicatedObject {
         self.replicas.insert(node, (digest, at));
     }
 
-    /// Whether the live replicas differ; `None` if fewer than two are live. This runs at each claim of up to a thousand replicas,
-    /// so it stops at the first difference.
+    /// Whether the live replicas differ; `None` if fewer than two are live. This runs at each claim
+    /// of up to a thousand replicas, so it stops at the first difference.
     fn differs(&self, quiet: &QuietPeriod) -> Option<bool> {
         let mut live = self.live(quiet).map(|(digest, _)| digest);
         let (first, second) = (live.next()?, live.next()?);

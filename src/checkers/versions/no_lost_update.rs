@@ -1,13 +1,15 @@
-//! **No lost update, no false sibling**: a read returns each acknowledged write, or a version whose writer knew it; and it never
-//! returns a version together with one whose writer knew it.
+//! **No lost update, no false sibling**: a read returns each acknowledged write, or a version whose
+//! writer knew it; and it never returns a version together with one whose writer knew it.
 //!
-//! Reads are compared with acknowledged writes only in the quiet phase, and only if all nodes have been up for long enough (the
-//! bound) to learn of the writes. Otherwise a read may miss writes that only unreachable replicas have. Two siblings of which one
-//! knew the other are always a violation. Source: the Dynamo paper of 2007, section 4.4; Preguica et al. 2012 (dotted version
+//! Reads are compared with acknowledged writes only in the quiet phase, and only if all nodes have
+//! been up for long enough (the bound) to learn of the writes. Otherwise a read may miss writes
+//! that only unreachable replicas have. Two siblings of which one knew the other are always a
+//! violation. Source: the Dynamo paper of 2007, section 4.4; Preguica et al. 2012 (dotted version
 //! vectors), section 3.
 //!
-//! Input: `Wrote`, `Supersedes`, `Answered` and `Returned`, and the history, which says when a write was acknowledged and when a
-//! read was invoked. Not covered: the values of siblings after a client has merged them, and writes without an acknowledgement.
+//! Input: `Wrote`, `Supersedes`, `Answered` and `Returned`, and the history, which says when a
+//! write was acknowledged and when a read was invoked. Not covered: the values of siblings after a
+//! client has merged them, and writes without an acknowledgement.
 
 use elara_base::claim::Claim;
 use elara_base::claim::versioning::{VersionId, Versioning};
@@ -27,7 +29,8 @@ use crate::{Evidence, Property, Severity, Verdict, Violation, When};
 pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     property: Property {
         name: "no-lost-update",
-        about: "A read returns each acknowledged write, or a version whose writer knew it, and never both.",
+        about: "A read returns each acknowledged write, or a version whose writer knew it, and \
+            never both.",
         when: When::Always,
         severity: Severity::DataLoss,
         relies_on_disks: true,
@@ -161,7 +164,8 @@ impl NoLostUpdate {
             };
             if let Some(older) = siblings.iter().find(is_ancestor) {
                 let message = format!(
-                    "request {request} is answered with {older} of object {object} beside {newer}, whose writer knew it"
+                    "request {request} is answered with {older} of object {object} beside {newer}, \
+                     whose writer knew it"
                 );
                 let violation =
                     Violation::new(event.at, message).because(answer_evidence(event, node, answer));
@@ -277,7 +281,8 @@ mod tests {
         }
     }
 
-    /// Requests 1 and 2 concurrently write 1:1 and 2:1. Request 3 writes 1:2, knowing 1:1. All are acknowledged.
+    /// Requests 1 and 2 concurrently write 1:1 and 2:1. Request 3 writes 1:2, knowing 1:1. All are
+    /// acknowledged.
     fn written() -> Script {
         let script = Script::new().invoke(1, write()).invoke(2, write());
         let script = script.writes(7, (1, 1), 1).ok(1, 1).writes(7, (2, 1), 2).ok(2, 1);

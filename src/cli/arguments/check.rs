@@ -28,7 +28,8 @@ pub struct CheckArguments {
     /// Histories in JSON or EDN, or - for standard input
     #[arg(required = true, value_name = "HISTORY")]
     pub histories: Vec<String>,
-    /// The object or workload that the history is about, if the history does not show it; `elara list workloads` shows them
+    /// The object or workload that the history is about, if the history does not show it;
+    /// `elara list workloads` shows them
     #[arg(long, value_name = "MODEL")]
     pub model: Option<String>,
     /// The consistency level that is claimed; `elara explain MODEL` shows them
@@ -47,7 +48,8 @@ pub struct CheckArguments {
     #[arg(long, value_enum, default_value_t = TextOrJson::Text)]
     #[arg(help_heading = OUTPUT)]
     pub format: TextOrJson,
-    /// Write a page that shows the history, as one self-contained HTML file, or only its data if the name ends in .json
+    /// Write a page that shows the history, as one self-contained HTML file, or only its data if
+    /// the name ends in .json
     #[arg(long, value_name = "FILE", help_heading = OUTPUT)]
     pub report: Option<PathBuf>,
     #[command(flatten)]

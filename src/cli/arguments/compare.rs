@@ -17,9 +17,9 @@ Examples:
 ";
 
 #[derive(Args, Debug, Default)]
-#[command(before_help = EXAMPLES, after_help = "The two runs differ in one thing, the first in this list that applies: a second \
-    scenario; a second --seed; --without; the patterns that a recorded failure has switched off; --set; --seed. All other \
-    options apply to both runs.")]
+#[command(before_help = EXAMPLES, after_help = "The two runs differ in one thing, the first in \
+    this list that applies: a second scenario; a second --seed; --without; the patterns that a \
+    recorded failure has switched off; --set; --seed. All other options apply to both runs.")]
 pub struct CompareArguments {
     /// A scenario file, the name of a shipped scenario, or a recorded failure
     #[arg(value_name = "SCENARIO")]
@@ -40,7 +40,8 @@ pub struct CompareArguments {
     #[arg(long, value_enum, default_value_t = TextOrJson::Text)]
     #[arg(help_heading = OUTPUT)]
     pub format: TextOrJson,
-    /// Write a page that shows both runs, as one self-contained HTML file, or only its data if the name ends in .json
+    /// Write a page that shows both runs, as one self-contained HTML file, or only its data if the
+    /// name ends in .json
     #[arg(long, value_name = "FILE", help_heading = OUTPUT)]
     pub report: Option<PathBuf>,
     #[command(flatten)]

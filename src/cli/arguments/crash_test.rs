@@ -45,7 +45,8 @@ pub struct CrashTestArguments {
     /// The shell command to test; power fails after each of its steps
     #[arg(long, value_name = "COMMAND", value_parser = parse_command, required_unless_present = "scenario")]
     pub run: Option<String>,
-    /// The shell command that judges each state: it reads what --run had printed by then, and exits with 0 if all is well
+    /// The shell command that judges each state: it reads what --run had printed by then, and exits
+    /// with 0 if all is well
     #[arg(long, value_name = "COMMAND", value_parser = parse_command)]
     pub check: Option<String>,
     /// A shell command that runs first; all that it writes is durable
@@ -73,11 +74,13 @@ pub struct CrashTestArguments {
     /// Also run the program again on what a crash has left, and crash it again
     #[arg(long, requires = "check", help_heading = FAULT_INJECTION)]
     pub second_life: bool,
-    /// The ways in which the program is stopped; a kill loses nothing that was written. Default: both
+    /// The ways in which the program is stopped; a kill loses nothing that was written. Default:
+    /// both
     #[arg(long, value_name = "FAULT,...", value_delimiter = ',', value_parser = FAULTS, requires = "check")]
     #[arg(help_heading = FAULT_INJECTION)]
     faults: Vec<String>,
-    /// Count a mistake in whose text this regular expression matches, without failing for it (repeatable)
+    /// Count a mistake in whose text this regular expression matches, without failing for it
+    /// (repeatable)
     #[arg(long, value_name = "PATTERN", requires = "judge")]
     pub known: Vec<KnownMistake>,
     /// Only list the steps of --run, with their numbers
@@ -123,10 +126,12 @@ const ONLY_COMMANDS: [&str; 10] = [
 #[derive(Args, Debug)]
 #[command(next_help_heading = "A scenario instead of commands")]
 pub struct CrashScenarioArguments {
-    /// A scenario (a file, or the name of a shipped one): its power failure is moved to each step of each node
+    /// A scenario (a file, or the name of a shipped one): its power failure is moved to each step
+    /// of each node
     #[arg(value_name = "SCENARIO", conflicts_with_all = ONLY_COMMANDS)]
     pub scenario: Option<String>,
-    /// Test the steps up to this time of the run, such as 5s; default: the first 2,000 steps, or 100 of programs
+    /// Test the steps up to this time of the run, such as 5s; default: the first 2,000 steps, or
+    /// 100 of programs
     #[arg(long, value_name = "TIME", value_parser = parse_time, conflicts_with = "run")]
     pub until: Option<Duration>,
     /// Switch a pattern off (repeatable)
@@ -143,7 +148,8 @@ pub struct CaseArguments {
     /// Test only one state: power fails after this step
     #[arg(long, value_name = "STEP", conflicts_with_all = ["crash_recovery", "errors", "second_life", "shard"])]
     at: Option<usize>,
-    /// A loss of that power failure (repeatable), such as 'rename count.new' or 'writes log'; all else survives
+    /// A loss of that power failure (repeatable), such as 'rename count.new' or 'writes log'; all
+    /// else survives
     #[arg(long, value_name = "LOSS", requires = "at")]
     lose: Vec<Loss>,
     /// Power fails again after this step of the check
@@ -239,7 +245,8 @@ fn file_system_parser() -> impl TypedValueParser<Value = FileSystem> {
     })
 }
 
-/// An empty check would pass every state. It usually comes from a variable of the shell that is not set.
+/// An empty check would pass every state. It usually comes from a variable of the shell that is not
+/// set.
 fn parse_command(text: &str) -> Result<String, String> {
     if text.trim().is_empty() { Err("the command is empty".into()) } else { Ok(text.to_owned()) }
 }

@@ -1,4 +1,5 @@
-//! The options of `elara run` for a program as a node. They have the names and the defaults of `maelstrom test`.
+//! The options of `elara run` for a program as a node. They have the names and the defaults of
+//! `maelstrom test`.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -20,7 +21,8 @@ pub struct ProgramArguments {
     /// The same for an executable file
     #[arg(long, value_name = "FILE")]
     bin: Option<PathBuf>,
-    /// The requests that the program gets: `lin-kv`, `broadcast` and others, see `elara list workloads`
+    /// The requests that the program gets: `lin-kv`, `broadcast` and others, see
+    /// `elara list workloads`
     #[arg(short, long, value_name = "NAME", default_value = "lin-kv", requires = "program")]
     workload: String,
     /// How many nodes run it [default: 5]
@@ -41,13 +43,15 @@ pub struct ProgramArguments {
     /// The distribution of this delay [default: constant]
     #[arg(long, value_name = "KIND", value_enum, requires = "program")]
     latency_dist: Option<LatencyDistribution>,
-    /// The neighbours for `broadcast`: grid, line, total, tree, tree2, tree3 or tree4 [default: grid]
+    /// The neighbours for `broadcast`: grid, line, total, tree, tree2, tree3 or tree4 [default:
+    /// grid]
     #[arg(long, value_name = "NAME", requires = "program")]
     topology: Option<String>,
     /// The faults, separated by commas [default: none]
     #[arg(long, value_name = "FAULTS", value_enum, value_delimiter = ',', requires = "program")]
     nemesis: Vec<FaultKind>,
-    /// The mean time between the beginning and the end of a partition, and until the next one [default: 10]
+    /// The mean time between the beginning and the end of a partition, and until the next one
+    /// [default: 10]
     #[arg(long, value_name = "SECONDS", requires = "program", value_parser = parse_seconds)]
     nemesis_interval: Option<Duration>,
     /// The share of the requests that must succeed: `total`, or a number from 0 to 1
@@ -226,7 +230,8 @@ fn executable(file: PathBuf, arguments: &[String]) -> Result<String, String> {
         ));
     }
     let mut path = if name.contains('/') { name } else { format!("./{name}") };
-    // A program runs in another folder. Only a word without quotes is later recognised as the name of a file.
+    // A program runs in another folder. Only a word without quotes is later recognised as the name
+    // of a file.
     if quoted(&path) != path {
         path = std::path::absolute(file)
             .map_err(|error| format!("--bin: {error}"))?

@@ -35,16 +35,20 @@ pub struct ShrinkArguments {
     /// Override a field of the scenario (repeatable), such as network.loss=0.05
     #[arg(long, value_name = "PATH=VALUE")]
     pub set: Vec<String>,
-    /// The checker that must find the violation; default: the recorded one, or the one whose violation harms clients most
+    /// The checker that must find the violation; default: the recorded one, or the one whose
+    /// violation harms clients most
     #[arg(long, value_name = "CHECKER")]
     pub checker: Option<String>,
-    /// Find a scenario that fails here, but not with another program, such as an older version (a path)
+    /// Find a scenario that fails here, but not with another program, such as an older version (a
+    /// path)
     #[arg(long, value_name = "PROGRAM")]
     pub against: Option<PathBuf>,
-    /// Where to write the counterexample; default: a file in this folder, named after scenario, seed, patterns and checker
+    /// Where to write the counterexample; default: a file in this folder, named after scenario,
+    /// seed, patterns and checker
     #[arg(short, long, value_name = "FILE", help_heading = OUTPUT)]
     pub output: Option<PathBuf>,
-    /// Write a page that shows the counterexample, as one self-contained HTML file, or only its data if the name ends in .json
+    /// Write a page that shows the counterexample, as one self-contained HTML file, or only its
+    /// data if the name ends in .json
     #[arg(long, value_name = "FILE", help_heading = OUTPUT)]
     pub report: Option<PathBuf>,
     #[command(flatten)]

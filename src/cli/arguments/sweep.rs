@@ -39,7 +39,8 @@ pub struct SweepArguments {
     /// Scenario files, names of shipped scenarios, or - for standard input
     #[arg(required = true, value_name = "SCENARIO")]
     pub scenarios: Vec<String>,
-    /// The number of seeds, starting at 1, or a range: 5..10, or 5..=10 with 10 (default: 100, or no limit if --for is given)
+    /// The number of seeds, starting at 1, or a range: 5..10, or 5..=10 with 10 (default: 100, or
+    /// no limit if --for is given)
     #[arg(long, value_name = "N|A..B", value_parser = Seeds::parse)]
     pub seeds: Option<Seeds>,
     /// Stop after this time, such as 10m; all scenarios share it
@@ -50,8 +51,8 @@ pub struct SweepArguments {
     #[arg(short, long, value_name = "J", value_parser = parse_jobs)]
     #[arg(help_heading = LIMITS)]
     pub jobs: Option<NonZeroUsize>,
-    /// Run one of N shards of the seeds; auto reads the number that Slurm, GitLab CI or AWS Batch sets; auto/N works with
-    /// Kubernetes
+    /// Run one of N shards of the seeds; auto reads the number that Slurm, GitLab CI or AWS Batch
+    /// sets; auto/N works with Kubernetes
     #[arg(long, value_name = "I/N|auto", value_parser = ShardChoice::parse)]
     #[arg(help_heading = LIMITS)]
     pub shard: Option<ShardChoice>,
@@ -61,7 +62,8 @@ pub struct SweepArguments {
     /// Write each failure to this folder as a scenario file, for `elara replay`
     #[arg(long, value_name = "DIR", help_heading = OUTPUT)]
     pub keep: Option<PathBuf>,
-    /// Ignore the file of failing seeds beside the scenario: neither run them first nor add new ones
+    /// Ignore the file of failing seeds beside the scenario: neither run them first nor add new
+    /// ones
     #[arg(long)]
     pub no_remember: bool,
     /// Switch a pattern off (repeatable)
@@ -101,8 +103,8 @@ pub struct SweepOutput {
     /// Write the JSON document to this file, whatever the output format
     #[arg(long, value_name = "FILE", help_heading = OUTPUT)]
     pub out: Option<PathBuf>,
-    /// Write a page that shows the result and an example of each cause, as one self-contained HTML file, or only its data if the
-    /// name ends in .json
+    /// Write a page that shows the result and an example of each cause, as one self-contained HTML
+    /// file, or only its data if the name ends in .json
     #[arg(long, value_name = "FILE", help_heading = OUTPUT)]
     pub report: Option<PathBuf>,
     #[command(flatten)]

@@ -1,4 +1,5 @@
-//! `elara crash-test SCENARIO`. Each mistake is written to a record, which `replay` and `shrink` take like any other.
+//! `elara crash-test SCENARIO`. Each mistake is written to a record, which `replay` and `shrink`
+//! take like any other.
 
 use std::path::Path;
 
@@ -12,7 +13,8 @@ use crate::arguments::crash_test::{CrashScenarioArguments, CrashTestArguments};
 use crate::program::Program;
 use crate::{Failure, interrupt};
 
-/// Tests the scenario with this name, and writes the records of its mistakes into the current folder.
+/// Tests the scenario with this name, and writes the records of its mistakes into the current
+/// folder.
 pub fn test(
     name: &str,
     arguments: &CrashTestArguments,
@@ -44,7 +46,8 @@ pub fn test(
         if let Some(failure) = &mut record.failure {
             failure.command = program.command_for("crash-test", &subject, without, set);
         }
-        // The result of a long test is worth more than its records, so a problem here is only a notice.
+        // The result of a long test is worth more than its records, so a problem here is only a
+        // notice.
         if let Err(problem) = program.write_scenario(Path::new(&file), &record) {
             program.terminal.print_failure(&problem, program.name);
         }

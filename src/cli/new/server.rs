@@ -1,4 +1,5 @@
-//! `elara new --server NAME`: writes a folder of `scenarios/servers/`, with scenarios and a client for a real server.
+//! `elara new --server NAME`: writes a folder of `scenarios/servers/`, with scenarios and a client
+//! for a real server.
 
 use std::path::Path;
 use std::process::Command;
@@ -79,7 +80,8 @@ impl ExampleServer {
         }
     }
 
-    /// The first probe that fails. Python looks for modules in the working directory first, so that is left.
+    /// The first probe that fails. Python looks for modules in the working directory first, so that
+    /// is left.
     fn failed_probe(self) -> Option<&'static str> {
         self.probes().into_iter().find(|probe| {
             let output = Command::new("sh").args(["-c", probe]).current_dir("/").output();
@@ -147,7 +149,8 @@ fn next_steps(server: ExampleServer, scenarios: &[(String, Scenario)], elara: &s
     let mut lines = vec![match server.failed_probe().zip(install) {
         Some((probe, install)) => {
             format!(
-                "Something is not installed, for `{probe}` fails. To install it:\n\n  {install}\n\nThen try:\n"
+                "Something is not installed, for `{probe}` fails. To install it:\n\n  {install}\n\n\
+                 Then try:\n"
             )
         }
         None => "Try:\n".to_owned(),

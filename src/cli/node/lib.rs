@@ -1,7 +1,7 @@
 //! Tickets: numbers that are given out once.
 //!
-//! The first node hands out blocks of numbers, and every node serves its clients from its last block. So a request seldom needs
-//! another node, and only the first node has something to store.
+//! The first node hands out blocks of numbers, and every node serves its clients from its last
+//! block. So a request seldom needs another node, and only the first node has something to store.
 //!
 //! Replace the node, its messages and its checker with your own, one after the other.
 
@@ -9,7 +9,8 @@ use std::collections::BTreeSet;
 
 use elara::prelude::*;
 
-/// The system: builds a node at each of its starts, from the settings of the scenario, and adds its rules.
+/// The system: builds a node at each of its starts, from the settings of the scenario, and adds its
+/// rules.
 #[must_use]
 pub fn tickets() -> impl System {
     let node = |_, config: &SystemConfig| Tickets {
@@ -25,7 +26,8 @@ pub fn tickets() -> impl System {
         .checker(never_twice)
 }
 
-/// Describes the system to elara: its name and its options in scenario files, and the patterns that can be off.
+/// Describes the system to elara: its name and its options in scenario files, and the patterns that
+/// can be off.
 static TICKETS: Description = Description {
     about: "Gives out numbers, none of them twice.",
     options: &[OptionSchema {
@@ -42,7 +44,8 @@ static TICKETS: Description = Description {
     relies_on: &[Assumption::AllNodesReturn],
     ablations: &[Ablation {
         name: "sync-first",
-        about: "The first node hands out a block before its disk has it, and again after a power failure.",
+        about: "The first node hands out a block before its disk has it, and again after a power \
+            failure.",
         violates: &["never-twice"],
     }],
     ..Description::new("tickets")
@@ -126,7 +129,8 @@ impl Tickets {
         }
     }
 
-    /// Records that one more block is used. Power may fail between any two disk operations, and elara tries it.
+    /// Records that one more block is used. Power may fail between any two disk operations, and
+    /// elara tries it.
     fn record_block(&mut self, ctx: &mut Context<'_, Self>) -> Result<(), DiskError> {
         let journal = self.journal.as_mut().expect("it was opened at the start");
         journal.append(&mut ctx.disk(), &[])?;

@@ -1,4 +1,5 @@
-//! `elara new --node NAME --language python`: writes a program that is a node, with a bug that can be switched on.
+//! `elara new --node NAME --language python`: writes a program that is a node, with a bug that can
+//! be switched on.
 
 use std::path::Path;
 
@@ -92,7 +93,8 @@ pub fn new_program(name: &Path, language: Language, program_name: &str) -> Resul
     };
     let (correct, buggy) = (command(""), command(&format!(" {bug_argument}")));
     Terminal::print(&format!(
-        "Wrote {file}. The last of these commands switches a bug on, and elara finds it:\n\n{build}{correct}{buggy}"
+        "Wrote {file}. The last of these commands switches a bug on, and elara finds it:\n\n\
+         {build}{correct}{buggy}"
     ))?;
     Ok(Exit::AsExpected)
 }

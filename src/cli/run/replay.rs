@@ -84,8 +84,9 @@ fn compare_with_record(
         }
         if run.verdict == RunVerdict::Ok {
             terminal.notice(
-                "after any change of the code or its packages, a seed is another run, so this shows no fix; \
-                 for that, replay a file that `shrink` or `sweep --keep` has recorded",
+                "after any change of the code or its packages, a seed is another run, so this \
+                 shows no fix; for that, replay a file that `shrink` or `sweep --keep` has \
+                 recorded",
             );
         }
         return Ok(Exit::AsExpected);

@@ -61,7 +61,9 @@ fn split(text: &str, separator: char) -> Result<Vec<&str>, String> {
     });
     let parts = parts.map(str::trim).collect();
     if depth != 0 || is_in_string {
-        return Err("a bracket or a quotation mark has no partner; put single quotes around the whole option".into());
+        return Err("a bracket or a quotation mark has no partner; put single quotes around the \
+            whole option"
+            .into());
     }
     Ok(parts)
 }

@@ -1,6 +1,8 @@
-//! The commands that the user has accepted: a file of JSON lines in the user's state directory, where no archive puts one.
+//! The commands that the user has accepted: a file of JSON lines in the user's state directory,
+//! where no archive puts one.
 //!
-//! Lines are only appended, each with a single write, so parallel processes need no lock. A damaged line matches no command.
+//! Lines are only appended, each with a single write, so parallel processes need no lock. A damaged
+//! line matches no command.
 
 use std::env;
 use std::fs::{self, DirBuilder, File, OpenOptions};
@@ -19,21 +21,24 @@ pub fn contains(command: &ShellCommand) -> bool {
     File::open(path).and_then(|file| read(&file)).is_ok_and(|text| has_line(&text, &line))
 }
 
-/// Records that the user accepts a command in the working directory. The error is the reason why that failed.
+/// Records that the user accepts a command in the working directory. The error is the reason why
+/// that failed.
 pub fn add(command: &ShellCommand) -> Result<(), String> {
     let path = path().ok_or("neither XDG_STATE_HOME nor HOME is set to an absolute path")?;
     let line = line(command).map_err(|error| format!("the working directory: {error}"))?;
     append(&path, &line).map_err(|error| format!("{}: {error}", path.display()))
 }
 
-/// Follows the XDG Base Directory Specification. A relative path would lead into the working directory, so it is ignored.
+/// Follows the XDG Base Directory Specification. A relative path would lead into the working
+/// directory, so it is ignored.
 fn path() -> Option<PathBuf> {
     let folder = |name| env::var_os(name).map(PathBuf::from).filter(|path| path.is_absolute());
     let state = folder("XDG_STATE_HOME").or_else(|| Some(folder("HOME")?.join(".local/state")))?;
     Some(state.join("elara/accepted-commands.jsonl"))
 }
 
-/// The entry of a command. The time of creation tells a folder from an earlier one of the same name.
+/// The entry of a command. The time of creation tells a folder from an earlier one of the same
+/// name.
 fn line(command: &ShellCommand) -> io::Result<String> {
     let folder = env::current_dir()?;
     // Some file systems do not record it.

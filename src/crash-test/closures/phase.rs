@@ -1,4 +1,5 @@
-//! The processes of a [`CrashTest`](super::CrashTest): how they are started, and how each comes to its closure.
+//! The processes of a [`CrashTest`](super::CrashTest): how they are started, and how each comes to
+//! its closure.
 //!
 //! ```text
 //!   the test                       a process on elara's kernel, with ELARA_PHASE="check 2 41"
@@ -6,8 +7,9 @@
 //!     crash test 2: starts --->      crash test 2, in line 41: executes `check`, and exits
 //! ```
 //!
-//! The harness and the test print too, but only the lines of `run` are acknowledgements. So its process starts with its standard
-//! output sent to `/dev/null`, and gets it back just before the closure.
+//! The harness and the test print too, but only the lines of `run` are acknowledgements. So its
+//! process starts with its standard output sent to `/dev/null`, and gets it back just before the
+//! closure.
 
 use std::io::{self, Write};
 use std::panic::{self, AssertUnwindSafe, Location};
@@ -17,11 +19,12 @@ use crate::report::CrashReport;
 use crate::this_test::{command_of_this_test, test_name};
 use crate::{Commands, CrashFaults};
 
-/// The variable that tells a process its closure, the number of its crash test, and the line of that test.
+/// The variable that tells a process its closure, the number of its crash test, and the line of
+/// that test.
 const PHASE: &str = "ELARA_PHASE";
 
-/// The exit code of a process that has executed `setup`. A program that never comes to its crash test exits with 0, and would
-/// pass every check.
+/// The exit code of a process that has executed `setup`. A program that never comes to its crash
+/// test exits with 0, and would pass every check.
 const SETUP_DONE: i32 = 77;
 
 /// An outcome is split over several variables, because Linux limits each to 128 KiB.
@@ -49,11 +52,12 @@ pub(super) fn commands(
     let (program, number, line) = (command_of_this_test(), earlier.len() + 1, place.line());
     let phase = |name: &str| format!("{PHASE}='{name} {number} {line}'");
     let quiet = if test_name().is_some() { " --quiet" } else { "" };
-    let not_reached = "echo 'the test has not come to its crash test again; call it on the thread of the test, and \
-                       let nothing before it depend on environment variables' >&2";
+    let not_reached = "echo 'the test has not come to its crash test again; call it on the thread \
+        of the test, and let nothing before it depend on environment variables' >&2";
     Ok(Commands {
         setup: Some(format!(
-            "{} {program} >/dev/null; case $? in {SETUP_DONE}) ;; 0) {not_reached}; exit 1;; *) exit 1;; esac",
+            "{} {program} >/dev/null; case $? in {SETUP_DONE}) ;; 0) {not_reached}; exit 1;; *) \
+             exit 1;; esac",
             phase("setup")
         )),
         // Standard input keeps the real output, because it is a descriptor that safe Rust can name.
@@ -78,7 +82,8 @@ fn variables(number: usize, outcome: &Outcome) -> Vec<String> {
     parts.map(|(part, text)| format!("{}={text}", variable_name(number, part))).collect()
 }
 
-/// The outcome that an earlier crash test has had. The test may have looked at it, so it must get it again.
+/// The outcome that an earlier crash test has had. The test may have looked at it, so it must get
+/// it again.
 pub(super) fn earlier_outcome(number: usize) -> Outcome {
     let parts = (0..).map_while(|part| env::var_os(variable_name(number, part)));
     let text: String = parts.map(|part| part.to_string_lossy().into_owned()).collect();
@@ -108,7 +113,8 @@ impl Request {
         })
     }
 
-    /// Executes the closure, and ends the process. The last line on standard error is the reason for a failure.
+    /// Executes the closure, and ends the process. The last line on standard error is the reason
+    /// for a failure.
     pub fn serve(self, closures: Closures, place: &Location) -> ! {
         panic::set_hook(Box::new(|panic| print_error(&short_paths(&panic.to_string()))));
         let executed = panic::catch_unwind(AssertUnwindSafe(|| {
@@ -154,7 +160,8 @@ fn print_error(text: &str) {
     eprint!("{line}");
 }
 
-/// The place of a panic in a published crate starts with its name and version, so that it is the same on every machine.
+/// The place of a panic in a published crate starts with its name and version, so that it is the
+/// same on every machine.
 fn short_paths(panic: &str) -> String {
     let published = panic.lines().next().and_then(|place| place.find("/registry/src/"));
     let rest = published.and_then(|start| panic[start..].splitn(5, '/').last());

@@ -28,8 +28,8 @@ pub(super) fn earliest_failure<'a>(
 impl Failing<'_> {
     /// Moves to another state if the subject has this failure there.
     ///
-    /// One mistake has many symptoms, so the complaint may change. But where the subject fails even without losses, a second
-    /// mistake is at work, and then only the same complaint counts.
+    /// One mistake has many symptoms, so the complaint may change. But where the subject fails even
+    /// without losses, a second mistake is at work, and then only the same complaint counts.
     fn try_state(&mut self, point: CrashPoint, losses: Vec<Loss>) -> bool {
         let Some(other) = complaint(self.subject, &point, &losses) else { return false };
         let is_same = self.losses.is_empty() && !self.keeps_apart
@@ -93,7 +93,8 @@ impl Failing<'_> {
         }
     }
 
-    /// Moves the power failure back to a point with the same failure, directly after one without it. Returns whether it moved.
+    /// Moves the power failure back to a point with the same failure, directly after one without
+    /// it. Returns whether it moved.
     fn move_back(&mut self) -> bool {
         let (start, losses) = (self.point.steps, self.losses.clone());
         let view = self.subject.unsynced(&self.point);
@@ -119,7 +120,8 @@ impl Failing<'_> {
         failing < start
     }
 
-    /// Narrows a loss that reaches into the last write to the bytes before or behind that write, if those suffice.
+    /// Narrows a loss that reaches into the last write to the bytes before or behind that write, if
+    /// those suffice.
     fn spare_last_write(&mut self) {
         let last = self.subject.steps()[..self.point.steps].last();
         let (Some(write), [loss]) = (last, &self.losses.clone()[..]) else { return };
@@ -133,8 +135,9 @@ impl Failing<'_> {
         _ = losses.any(|loss| is_aligned(&loss, &view) && self.try_losses(vec![loss]));
     }
 
-    /// Moves to the step before, if the subject fails there without losses, and only the last step cures that. A sync would
-    /// only swap one failure for another: two writes that must happen together are not cured by an order.
+    /// Moves to the step before, if the subject fails there without losses, and only the last step
+    /// cures that. A sync would only swap one failure for another: two writes that must happen
+    /// together are not cured by an order.
     fn fails_before_without_losses(&mut self) -> bool {
         let steps = self.point.steps.checked_sub(1).filter(|_| !self.losses.is_empty());
         let Some(point) = steps.map(|steps| CrashPoint { steps, ..self.point.clone() }) else {

@@ -1,4 +1,5 @@
-//! The real files that a command has not touched. Its check may need them, so they are copied too, the smallest first.
+//! The real files that a command has not touched. Its check may need them, so they are copied too,
+//! the smallest first.
 
 use std::fs::{self, File};
 use std::io;
@@ -6,7 +7,8 @@ use std::path::{Path, PathBuf};
 
 use crate::export::{Exported, unix};
 
-/// The total size of the copies, in bytes. Beyond it, a file or a directory such as `target` becomes a symbolic link.
+/// The total size of the copies, in bytes. Beyond it, a file or a directory such as `target`
+/// becomes a symbolic link.
 const BYTES_MAX: u64 = 64 << 20;
 
 /// Each name counts as this many bytes, which also bounds their number.
@@ -20,7 +22,8 @@ pub(super) fn entries(directory: &Path) -> Vec<PathBuf> {
     paths
 }
 
-/// Copies or links each file or directory to its destination. `export` is the exported folder, which is never copied.
+/// Copies or links each file or directory to its destination. `export` is the exported folder,
+/// which is never copied.
 pub(super) fn copy(
     mut untouched: Vec<(PathBuf, PathBuf)>,
     export: &Path,

@@ -1,4 +1,5 @@
-//! The parts of an export that only Unix has. Elsewhere there are no programs, and so no links and no attributes.
+//! The parts of an export that only Unix has. Elsewhere there are no programs, and so no links and
+//! no attributes.
 
 use std::fs::{File, Metadata};
 use std::io;

@@ -39,8 +39,8 @@ impl Host {
         } else if let Some(path) = changed {
             let path = printable_line(&path.to_string_lossy(), SHOWN_MAX);
             _ = self.change.set(format!(
-                "The real file {path} has changed during the test, and a command has looked at it or listed it. \
-                 Test again while it stays as it is."
+                "The real file {path} has changed during the test, and a command has looked at it \
+                 or listed it. Test again while it stays as it is."
             ));
         }
         if let Some(change) = self.change.get() {

@@ -23,10 +23,12 @@ use crate::subject::{StateVerdict, Subject};
 /// The number of acknowledgements after an injected error at which power fails, besides the end.
 const ACKNOWLEDGEMENTS_AFTER_ERROR: usize = 2;
 
-/// Tests a command at every crash point. Without a check, it lists what a power failure at the end could lose.
+/// Tests a command at every crash point. Without a check, it lists what a power failure at the end
+/// could lose.
 ///
 /// # Errors
-/// If this machine cannot run programs, the set-up or the run fails, or the check refuses the first state.
+/// If this machine cannot run programs, the set-up or the run fails, or the check refuses the first
+/// state.
 pub fn crash_test(commands: &Commands, options: &CrashOptions<'_>) -> Result<CrashReport, String> {
     let run = match RecordedCommand::of_run(commands, options.file_system, options.stop) {
         Err(_) if (options.stop)() => {
@@ -48,7 +50,8 @@ pub fn crash_test(commands: &Commands, options: &CrashOptions<'_>) -> Result<Cra
     let explain = |case: &CrashCase| explain(&run, case, options);
     tally.visit_points(&run);
     if !tally.was_stopped && fails_without_loss(&run, run.steps().len()) {
-        let remark = "The check also fails if the program ends and nothing is lost, so the check itself may be wrong.";
+        let remark = "The check also fails if the program ends and nothing is lost, so the check \
+            itself may be wrong.";
         tally.report.remarks.push(remark.to_owned());
     }
     if options.injects_errors {
@@ -84,7 +87,8 @@ pub fn crash_test(commands: &Commands, options: &CrashOptions<'_>) -> Result<Cra
     run.conclude(Ok(report), options)
 }
 
-/// Tests one state. With `export`, also writes its folder there, and the input of the check to [`printed_path`].
+/// Tests one state. With `export`, also writes its folder there, and the input of the check to
+/// [`printed_path`].
 ///
 /// # Errors
 /// As [`crash_test`]; if the run has no such state; if the export fails.
@@ -171,7 +175,10 @@ pub fn list_steps(
 fn review(run: &RecordedCommand<'_>, report: &mut CrashReport) {
     let steps = run.steps();
     let in_memory = run.file_in_memory().map(|path| {
-        format!("The program changed {path}, which is in memory here: every power failure loses it. Use the working directory.")
+        format!(
+            "The program changed {path}, which is in memory here: every power failure loses \
+            it. Use the working directory."
+        )
     });
     let Some(last_operation) = steps.iter().rposition(|step| !step.is_acknowledgement()) else {
         report.doubts.push("The program changed nothing on the disk.".to_owned());
@@ -185,8 +192,9 @@ fn review(run: &RecordedCommand<'_>, report: &mut CrashReport) {
     let lines = |steps| run.printed(&run.point(steps)).split(|&byte| byte == b'\n').count() - 1;
     if lines(last_operation + 1) == 0 && lines(steps.len()) > 1 {
         report.remarks.push(
-            "The program printed all its lines after its last disk operation, so before that the check could demand none of \
-             them. If they are acknowledgements, flush standard output after each one."
+            "The program printed all its lines after its last disk operation, so before that the \
+             check could demand none of them. If they are acknowledgements, flush standard output \
+             after each one."
                 .to_owned(),
         );
     }
@@ -214,13 +222,15 @@ fn check_first_state(run: &RecordedCommand<'_>) -> Result<(), String> {
     };
     let lines: String = complaint.output.iter().flat_map(|line| ["\n  | ", line]).collect();
     Err(format!(
-        "the check refuses the first state, which a power failure before the first step leaves. Make it accept that state, with \
-         nothing printed yet, or create another one with a setup command.\n{}{lines}",
+        "the check refuses the first state, which a power failure before the first step leaves. \
+         Make it accept that state, with nothing printed yet, or create another one with a setup \
+         command.\n{}{lines}",
         complaint.message
     ))
 }
 
-/// Calls `then` with the recording in which the last power failure of a case happens, and that failure.
+/// Calls `then` with the recording in which the last power failure of a case happens, and that
+/// failure.
 fn with_subject<T>(
     run: &RecordedCommand<'_>,
     case: &CrashCase,

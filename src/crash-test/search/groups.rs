@@ -1,12 +1,15 @@
 //! Groups the failed states by their mistakes.
 //!
-//! One mistake fails thousands of states, and a diagnosis takes dozens of tests. So failures that probably have the same cause
-//! form a class, of which only the first, the middle and the last are diagnosed. Each of the others counts for the diagnosed one
-//! before it. A failure is in the class of
+//! One mistake fails thousands of states, and a diagnosis takes dozens of tests. So failures that
+//! probably have the same cause form a class, of which only the first, the middle and the last are
+//! diagnosed. Each of the others counts for the diagnosed one before it. A failure is in the class
+//! of
 //!
-//! 1. one at the same crash point with the same complaint, which needs only some of its kinds of losses; or else
+//! 1. one at the same crash point with the same complaint, which needs only some of its kinds of
+//!    losses; or else
 //! 2. one at the crash point before, with the same kinds of losses and the same complaint; or else
-//! 3. all others with these kinds of losses and this complaint that begin after the same kind of step.
+//! 3. all others with these kinds of losses and this complaint that begin after the same kind of
+//!    step.
 //!
 //! That guess must not decide the verdict. So if mistakes are known, each failure is diagnosed, and
 //! accepted only by its own text.
@@ -109,14 +112,16 @@ fn symptoms(FailedState { case, complaint, .. }: &FailedState) -> (Vec<String>, 
     (kinds, complaint.kind())
 }
 
-/// The number of steps by which the last power failure of a case follows that of another; `None` if they differ before it.
+/// The number of steps by which the last power failure of a case follows that of another; `None` if
+/// they differ before it.
 fn distance(earlier: &CrashCase, later: &CrashCase) -> Option<usize> {
     let first = |case: &CrashCase| case.second_crash.as_ref().map(|it| (it.0, case.crash.clone()));
     let is_same_run = earlier.error == later.error && first(earlier) == first(later);
     later.last_crash().at.checked_sub(earlier.last_crash().at).filter(|_| is_same_run)
 }
 
-/// The classes of failures that are sorted by their positions, and there by the numbers of their losses.
+/// The classes of failures that are sorted by their positions, and there by the numbers of their
+/// losses.
 fn classes(failed: &[FailedState]) -> Vec<Vec<&FailedState>> {
     let (mut classes, mut class_of): (Vec<Vec<&FailedState>>, Vec<usize>) = Default::default();
     let (mut by_start, mut latest) = (SortedMap::new(), SortedMap::<_, usize>::new());

@@ -1,7 +1,8 @@
 //! Spends the time of a test on its crash points.
 //!
-//! Every crash point gets its first states. Then they share a budget, of which the first few of each
-//! kind get the most. It counts states and not seconds, so every machine gives the same verdict.
+//! Every crash point gets its first states. Then they share a budget, of which the first few of
+//! each kind get the most. It counts states and not seconds, so every machine gives the same
+//! verdict.
 
 use std::ops::ControlFlow;
 use std::sync::Mutex;

@@ -1,7 +1,8 @@
 //! A second crash: in the recovery, or in a second life of the program.
 //!
-//! A state that passes the check may still be a trap. A recovery destroys what it repairs. A program
-//! appends behind a torn record, or skips a sync because it finds its data in the page cache.
+//! A state that passes the check may still be a trap. A recovery destroys what it repairs. A
+//! program appends behind a torn record, or skips a sync because it finds its data in the page
+//! cache.
 
 use std::sync::Mutex;
 
@@ -18,7 +19,8 @@ use crate::step::DiskStep;
 use crate::subject::{StateVerdict, Subject};
 
 const CANNOT_RUN_TWICE: &str = "The check also fails in a second life if the first one has ended \
-    normally. The program must go on from what it finds, and the check reads the lines of both lives.";
+    normally. The program must go on from what it finds, and the check reads the lines of both \
+    lives.";
 
 /// Visits the crash points of the check, on each of the first states that has passed.
 pub(super) fn crash_recoveries(run: &RecordedCommand<'_>, tally: &mut Tally<'_>) {
@@ -65,8 +67,8 @@ pub(super) fn live_again(run: &RecordedCommand<'_>, faults: CrashFaults, tally: 
     if let Some((at, reason)) = failures.clone().min() {
         let (count, all) = (failures.count(), ends.len());
         report.doubts.push(format!(
-            "The program failed in {count} of {all} second lives; after a crash at step {at}, {reason}. \
-             If that is right, let the command exit with 0 then."
+            "The program failed in {count} of {all} second lives; after a crash at step {at}, \
+             {reason}. If that is right, let the command exit with 0 then."
         ));
     }
     tally.was_stopped |= (options.stop)();

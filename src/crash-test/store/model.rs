@@ -1,6 +1,8 @@
-//! The batches of a workload, the content that a store has after each, and the words for any other content.
+//! The batches of a workload, the content that a store has after each, and the words for any other
+//! content.
 //!
-//! A value is a function of its batch and its key. So the model holds no values, and a check makes only those that it compares.
+//! A value is a function of its batch and its key. So the model holds no values, and a check makes
+//! only those that it compares.
 
 use std::collections::BTreeMap;
 use std::hash::Hash;
@@ -12,7 +14,8 @@ use elara_base::words::count_of;
 
 use super::{StoreEntries, StoreWorkload};
 
-/// The size of the smallest value, unless the workload has only smaller ones. It tells the values of all batches apart.
+/// The size of the smallest value, unless the workload has only smaller ones. It tells the values
+/// of all batches apart.
 const VALUE_BYTES_MIN: usize = 16;
 
 /// The batch whose value a key has; `None` if the key is absent.
@@ -106,7 +109,8 @@ impl Model {
         (least + below(word(), most - least + 1), word)
     }
 
-    /// Checks that `content` is the state after a batch that a store may have when this many batches were acknowledged.
+    /// Checks that `content` is the state after a batch that a store may have when this many
+    /// batches were acknowledged.
     pub fn check(
         &self,
         content: &BTreeMap<Vec<u8>, Vec<u8>>,
@@ -200,15 +204,16 @@ impl Model {
         let old = (0..found.len()).find(is_old);
         match old.and_then(|key| Some((key, self.last_change(key, batch)?))) {
             Some((key, earlier)) => format!(
-                "batches have survived out of order: {} has the value of batch {batch}, but {}, which batch {earlier} {}, {}",
+                "batches have survived out of order: {} has the value of batch {batch}, but {}, \
+                 which batch {earlier} {}, {}",
                 name(newest),
                 name(key),
                 self.change(earlier, key),
                 has(found[key]),
             ),
             None => format!(
-                "batches have survived out of order: the newest value is of batch {batch}, but keys are missing \
-                 that only later batches deleted"
+                "batches have survived out of order: the newest value is of batch {batch}, but \
+                 keys are missing that only later batches deleted"
             ),
         }
     }
@@ -232,7 +237,8 @@ fn has(version: Version) -> String {
 mod tests {
     use super::*;
 
-    /// The verdict on a store that has got the first changes of some batches: each is a number and a count.
+    /// The verdict on a store that has got the first changes of some batches: each is a number and
+    /// a count.
     fn verdict(workload: StoreWorkload, applied: &[(usize, usize)], acknowledged: usize) -> String {
         let model = Model::new(workload);
         let mut content = BTreeMap::new();
@@ -260,7 +266,8 @@ mod tests {
         );
         assert_eq!(
             of(&[(1, 4), (2, 2)], 1),
-            "the store has half of batch 2: key-00 is deleted, but key-01, which it wrote, has the value of batch 1"
+            "the store has half of batch 2: key-00 is deleted, but key-01, which it wrote, has the \
+             value of batch 1"
         );
         assert_eq!(
             of(&[(1, 4), (2, 2)], 2),
@@ -276,8 +283,8 @@ mod tests {
         assert!(verdict(workload, &[(1, 4), (2, 1)], 9).contains("half of batch 2"));
         assert_eq!(
             verdict(workload, &[(1, 4), (3, 4)], 9),
-            "batches have survived out of order: key-11 has the value of batch 3, but key-00, which batch 2 deleted, has the \
-             value of batch 1"
+            "batches have survived out of order: key-11 has the value of batch 3, but key-00, \
+             which batch 2 deleted, has the value of batch 1"
         );
     }
 

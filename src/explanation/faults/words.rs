@@ -199,7 +199,8 @@ fn join_effects<const N: usize>(effects: [Option<String>; N]) -> String {
     if effects.is_empty() { "work without faults".into() } else { join_list(effects) }
 }
 
-/// An effect, with the percentage of the messages or operations that it hits; `None` if it hits none.
+/// An effect, with the percentage of the messages or operations that it hits; `None` if it hits
+/// none.
 fn share(effect: &str, probability: Option<Probability>) -> Option<String> {
     let percent = probability.filter(|it| !it.is_never())?.as_f64() * 100.0;
     let part = if percent < 1.0 { format!("{percent:.2}") } else { format!("{percent:.0}") };

@@ -1,7 +1,9 @@
-//! The crash test of a scenario: its power failure is moved to every step of every node that it may hit.
+//! The crash test of a scenario: its power failure is moved to every step of every node that it may
+//! hit.
 //!
-//! A simulation cannot be copied, so each state is a run from the beginning, and the cost grows with the square of the number of
-//! steps. That is why a test covers only the beginning of a long scenario, unless `until` is set.
+//! A simulation cannot be copied, so each state is a run from the beginning, and the cost grows
+//! with the square of the number of steps. That is why a test covers only the beginning of a long
+//! scenario, unless `until` is set.
 
 use std::sync::Mutex;
 use std::time::Duration;
@@ -34,7 +36,8 @@ use crate::shrink::explicit::fix_stream_ids;
 use crate::shrink::for_single_run;
 use crate::shrink::times::end_at;
 
-/// Without an end, a test has about this number of crash points for nodes in Rust, and fewer for programs.
+/// Without an end, a test has about this number of crash points for nodes in Rust, and fewer for
+/// programs.
 const POINTS_DEFAULT: u64 = 2_000;
 
 /// The number of events in which these are looked for.
@@ -55,8 +58,9 @@ pub struct ScenarioCrashReport {
     pub records: Vec<(String, Scenario)>,
 }
 
-/// Lets the first power failure of a scenario happen after each step that its nodes take before `until`, instead of at its time.
-/// The scenario's other power failures are left out. Without `until`, a long scenario is cut, and the report says where.
+/// Lets the first power failure of a scenario happen after each step that its nodes take before
+/// `until`, instead of at its time. The scenario's other power failures are left out. Without
+/// `until`, a long scenario is cut, and the report says where.
 ///
 /// # Errors
 /// If the scenario cannot be run, or has a violation without any power failure.
@@ -137,7 +141,8 @@ fn with_drawn_faults(
     })
 }
 
-/// The scenario without its power failures, and the first of them in the form in which it can follow any step.
+/// The scenario without its power failures, and the first of them in the form in which it can
+/// follow any step.
 fn without_power_failures(
     scenario: &Scenario,
     file_system: FileSystem,

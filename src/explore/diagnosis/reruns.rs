@@ -144,8 +144,8 @@ fn doubt_about(run: &RunReport, checker: &str) -> Option<String> {
     stop.or_else(|| is_open.then(|| format!("{checker} has no verdict about this failure")))
 }
 
-/// The reason why a run without a violation does not show that the system has recovered. A run that is cut short leaves some
-/// checkers without anything to check, so its clients are the witnesses.
+/// The reason why a run without a violation does not show that the system has recovered. A run that
+/// is cut short leaves some checkers without anything to check, so its clients are the witnesses.
 fn doubt_about_recovery(run: &RunReport) -> Option<String> {
     let vacuous: Vec<String> = run
         .nothing_to_check

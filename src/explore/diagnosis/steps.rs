@@ -1,4 +1,5 @@
-//! The steps of nodes, from the trace of a run: their changes of the disk, their syncs, and their promises to others.
+//! The steps of nodes, from the trace of a run: their changes of the disk, their syncs, and their
+//! promises to others.
 
 use std::panic::Location;
 use std::time::Duration;
@@ -14,7 +15,8 @@ use elara_explanation::servers::sent_answer;
 use elara_run::report::{Claim, Reply, RunReport};
 use elara_simulation::world::fault::Trigger;
 
-/// A trigger counts from a round time shortly before its step, so that edits of the run before that time seldom move it.
+/// A trigger counts from a round time shortly before its step, so that edits of the run before that
+/// time seldom move it.
 pub(crate) const ARMING_UNIT: Duration = Duration::from_millis(1);
 
 /// The place of a step in its run.

@@ -21,7 +21,8 @@ use crate::shrink::times::end_at;
 /// In a search, the time for which nodes are without power.
 pub(crate) const OUTAGE: Duration = Duration::from_millis(100);
 
-/// In a search, the time for which clients go on after that, unless the system needs more to recover.
+/// In a search, the time for which clients go on after that, unless the system needs more to
+/// recover.
 const SHORT_QUIET: Duration = Duration::from_secs(1);
 
 /// The purpose of a [`ScenarioSubject`].
@@ -29,14 +30,17 @@ const SHORT_QUIET: Duration = Duration::from_secs(1);
 pub(crate) enum SubjectMode {
     /// The diagnosis of one node. The other nodes lose what the scenario lists.
     Diagnosis,
-    /// The same, but after the last step the power fails at its original moment, which the failure needs.
+    /// The same, but after the last step the power fails at its original moment, which the failure
+    /// needs.
     DiagnosisAtMoment,
-    /// The search through the steps of all nodes. The run ends soon after the recovery. If the node that has taken the last step
-    /// loses something, the others lose all that they can: a replica that keeps its copy would hide the loss.
+    /// The search through the steps of all nodes. The run ends soon after the recovery. If the node
+    /// that has taken the last step loses something, the others lose all that they can: a replica
+    /// that keeps its copy would hide the loss.
     Search,
 }
 
-/// A power failure of a scenario, and the steps after which it may happen. Losses are those of the node of the last step.
+/// A power failure of a scenario, and the steps after which it may happen. Losses are those of the
+/// node of the last step.
 pub(crate) struct ScenarioSubject<'a> {
     pub reruns: &'a Reruns<'a>,
     /// Its power failures list the losses of all nodes that they may hit.
@@ -53,7 +57,8 @@ impl ScenarioSubject<'_> {
         self.moments[..point.steps].last().copied()
     }
 
-    /// The scenario in which power fails at this point, which must follow a step, with these losses.
+    /// The scenario in which power fails at this point, which must follow a step, with these
+    /// losses.
     pub fn scenario_at(&self, point: &CrashPoint, losses: &[Loss]) -> Scenario {
         let moment = self.moment(point).expect("the point follows a step");
         let mut scenario = self.scenario.clone();
@@ -91,7 +96,8 @@ impl ScenarioSubject<'_> {
         scenario
     }
 
-    /// The scenario that decides about a state, and its run. In a search, a system that is not back soon gets all its time.
+    /// The scenario that decides about a state, and its run. In a search, a system that is not back
+    /// soon gets all its time.
     pub fn decide(&self, point: &CrashPoint, losses: &[Loss]) -> (Scenario, Arc<Rerun>) {
         let mut scenario = self.scenario_at(point, losses);
         let rerun = self.run(point, &scenario);

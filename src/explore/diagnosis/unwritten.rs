@@ -1,6 +1,7 @@
 //! Names the file of an update that a real server had only in its memory when power failed.
 //!
-//! The failing run cannot show that file, because the server never got to it. So a further run leaves the power on.
+//! The failing run cannot show that file, because the server never got to it. So a further run
+//! leaves the power on.
 
 use std::time::Duration;
 
@@ -18,7 +19,8 @@ use elara_scenario::Scenario;
 use crate::diagnosis::reruns::Reruns;
 use crate::shrink::explicit::fix_stream_ids;
 
-/// The further run is longer by this time. Servers that sync in the background do so about once a second.
+/// The further run is longer by this time. Servers that sync in the background do so about once a
+/// second.
 const PATIENCE: Duration = Duration::from_secs(2);
 
 /// The sentence about the next file that the server makes durable. `None` unless a single
@@ -62,8 +64,8 @@ pub(super) fn next_durable_file(
                 .map(|path| (event, path))
         })?;
     Some(format!(
-        "The power failure loses nothing that {} had written. In a further run without it, the next file that the server \
-         writes and syncs is {}, {} after the acknowledgement.",
+        "The power failure loses nothing that {} had written. In a further run without it, the \
+         next file that the server writes and syncs is {}, {} after the acknowledgement.",
         words.node(server),
         shown_path(path),
         format_duration(sync.at.since(sent.at))

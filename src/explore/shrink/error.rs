@@ -56,8 +56,9 @@ impl fmt::Display for ShrinkError {
             ),
             Self::FailsInOtherProgram { seed, checker } => write!(
                 f,
-                "{checker} finds a violation with seed {seed} in the other program too, so the cause is not what differs \
-                 between the two; leave `--against` out, or try another seed"
+                "{checker} finds a violation with seed {seed} in the other program too, so the \
+                 cause is not what differs between the two; leave `--against` out, or try another \
+                 seed"
             ),
             Self::NotDeterministic(run) => {
                 write!(f, "{}\n{run}", run.difference_notice().unwrap_or_default())

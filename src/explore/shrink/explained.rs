@@ -22,7 +22,8 @@ pub struct ExplainedRun {
 /// Runs a scenario in which this checker finds a violation.
 ///
 /// # Errors
-/// If the scenario cannot be run, its trace is full before the end, or the checker finds no violation.
+/// If the scenario cannot be run, its trace is full before the end, or the checker finds no
+/// violation.
 pub fn explain(
     system: &dyn System,
     scenario: &Scenario,

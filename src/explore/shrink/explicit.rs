@@ -1,6 +1,8 @@
-//! Makes a failing run explicit: random choices become lists, whose items can be removed one by one.
+//! Makes a failing run explicit: random choices become lists, whose items can be removed one by
+//! one.
 //!
-//! Each step is a candidate like any other: if the explicit scenario does not fail, that part stays random.
+//! Each step is a candidate like any other: if the explicit scenario does not fail, that part stays
+//! random.
 
 use std::time::Duration;
 
@@ -21,13 +23,15 @@ use crate::shrink::lists::{self, client_count};
 use crate::shrink::simplify::constant;
 use crate::shrink::{ScenarioEdit, Shrinker, edit};
 
-/// The maximal number of messages with an explicit fate (lost, delayed, duplicated or damaged). If the failure needs more, fates
-/// stay random.
+/// The maximal number of messages with an explicit fate (lost, delayed, duplicated or damaged). If
+/// the failure needs more, fates stay random.
 const MESSAGES_MAX: usize = 20;
-/// With real programs, a longer list of fates is not reduced. It would take hundreds of runs, and most of it is segments of TCP.
+/// With real programs, a longer list of fates is not reduced. It would take hundreds of runs, and
+/// most of it is segments of TCP.
 const FATES_OF_PROGRAMS_MAX: usize = 2 * MESSAGES_MAX;
 
-/// The edits that keep only the faults that took effect, fix their random draws, and turn the operations into a script.
+/// The edits that keep only the faults that took effect, fix their random draws, and turn the
+/// operations into a script.
 pub(super) fn faults_and_operations(shrinker: &Shrinker<'_>) -> Vec<ScenarioEdit> {
     let spans = &shrinker.report().overview.faults;
     let effective: Vec<usize> = spans.iter().map(|span| span.index as usize).collect();
@@ -77,7 +81,8 @@ pub(super) fn fix_roles(shrinker: &mut Shrinker<'_>) {
     shrinker.keep_first([scenario].into_iter().filter(|it| it.validate().is_ok()));
 }
 
-/// Gives each fault a fixed random stream, so that its draws stay the same when other faults are removed.
+/// Gives each fault a fixed random stream, so that its draws stay the same when other faults are
+/// removed.
 pub(crate) fn fix_stream_ids(scenario: &mut Scenario) {
     for (index, fault) in scenario.faults.iter_mut().enumerate() {
         fault.stream_id.get_or_insert(index as u64);
@@ -87,8 +92,8 @@ pub(crate) fn fix_stream_ids(scenario: &mut Scenario) {
 /// The operations that clients invoke in the best scenario, with their times and nodes.
 pub(super) fn script(shrinker: &Shrinker<'_>) -> Vec<ScriptedOperation> {
     let best = shrinker.best();
-    // The client of a real server sends no request of elara's, so a trace would tell nothing. Its server is in its command, and
-    // must stay the same if the client gets another number.
+    // The client of a real server sends no request of elara's, so a trace would tell nothing. Its
+    // server is in its command, and must stay the same if the client gets another number.
     if best.system.deployment.is_some() {
         let servers = best.cluster.served().count() as u32;
         let to = |client: u32| Some(NodeId(client % servers));
@@ -101,7 +106,8 @@ pub(super) fn script(shrinker: &Shrinker<'_>) -> Vec<ScriptedOperation> {
     script_from_trace(&report.recording.trace, client_count(best), report.audit())
 }
 
-/// Makes the fates of the important messages explicit, if they are still random. Returns whether it did.
+/// Makes the fates of the important messages explicit, if they are still random. Returns whether it
+/// did.
 pub(super) fn fix_message_fates(shrinker: &mut Shrinker<'_>, system: &dyn System) -> bool {
     let random = shrinker.best.clone();
     let network = &random.scenario.network;
@@ -130,7 +136,8 @@ pub(super) fn fix_message_fates(shrinker: &mut Shrinker<'_>, system: &dyn System
     is_short
 }
 
-/// Lists the losses of all power failures, and keeps only those that the failure needs. Returns whether the scenario changed.
+/// Lists the losses of all power failures, and keeps only those that the failure needs. Returns
+/// whether the scenario changed.
 pub(super) fn fix_losses(shrinker: &mut Shrinker<'_>) -> bool {
     let before = shrinker.best().clone();
     if shrinker.report().overview.power_losses.is_empty() {
@@ -146,8 +153,8 @@ pub(super) fn fix_losses(shrinker: &mut Shrinker<'_>) -> bool {
     *shrinker.best() != before
 }
 
-/// Replaces roles, random shapes and triggers by the actual nodes and times, or only by the nodes if the failure needs the
-/// trigger.
+/// Replaces roles, random shapes and triggers by the actual nodes and times, or only by the nodes
+/// if the failure needs the trigger.
 pub(super) fn fix_fault_targets(shrinker: &mut Shrinker<'_>) {
     let mut edits: Vec<ScenarioEdit> = Vec::new();
     for FaultSpan { index, fault, from, .. } in &shrinker.report().overview.faults {
@@ -176,7 +183,8 @@ pub(super) fn all_fault_targets(shrinker: &Shrinker<'_>) -> ScenarioEdit {
     })
 }
 
-/// The best scenario, in which each fault that has waited for a trigger, an aim or the set-up begins this long after its moment.
+/// The best scenario, in which each fault that has waited for a trigger, an aim or the set-up
+/// begins this long after its moment.
 pub(super) fn with_fault_times(shrinker: &Shrinker<'_>, margin: Duration) -> Scenario {
     let mut scenario = shrinker.best().clone();
     for FaultSpan { index, fault, from, .. } in &shrinker.report().overview.faults {

@@ -1,7 +1,9 @@
-//! Guesses from a violation which operations it needs. A good guess replaces dozens of halvings, and a bad one costs one run.
+//! Guesses from a violation which operations it needs. A good guess replaces dozens of halvings,
+//! and a bad one costs one run.
 //!
-//! The *suspects* are the operations that the violation is about, and the last update of their keys before them: the write that
-//! was lost, or that a stale read has missed. The guesses begin with the suspects alone, and keep more and more around them.
+//! The *suspects* are the operations that the violation is about, and the last update of their keys
+//! before them: the write that was lost, or that a stale read has missed. The guesses begin with
+//! the suspects alone, and keep more and more around them.
 
 use std::time::Duration;
 
@@ -14,7 +16,8 @@ use elara_simulation::client::script::ScriptedOperation;
 
 use crate::shrink::Shrinker;
 
-/// The time before the first suspect in which operations may have prepared the failure. Many servers sync once a second.
+/// The time before the first suspect in which operations may have prepared the failure. Many
+/// servers sync once a second.
 const PRELUDE: Duration = Duration::from_secs(1);
 
 type Script = Vec<ScriptedOperation>;
@@ -86,8 +89,9 @@ impl<'a> Call<'a> {
         Some(ScriptedOperation { at: self.invocation.at, ..self.entry?.clone() })
     }
 
-    /// Like [`scripted`](Self::scripted), but a compare-and-set, which depends on the updates before it, becomes a read if its
-    /// answer is the wrong one, and otherwise the write that it has been.
+    /// Like [`scripted`](Self::scripted), but a compare-and-set, which depends on the updates
+    /// before it, becomes a read if its answer is the wrong one, and otherwise the write that it
+    /// has been.
     fn unconditional(&self, is_wrong: bool) -> Option<ScriptedOperation> {
         let mut entry = self.scripted()?;
         let Operation { function, key, value } = entry.operation.clone();
@@ -159,8 +163,8 @@ fn last_updates<'a>(calls: &'a [Call<'_>], position: usize) -> impl Iterator<Ite
     })
 }
 
-/// Adds one of the earlier operations of each client. A client's first operation also starts its program and connects it, which
-/// takes time, and may end at another server during a fault.
+/// Adds one of the earlier operations of each client. A client's first operation also starts its
+/// program and connects it, which takes time, and may end at another server during a fault.
 fn with_earlier(
     calls: &[Call<'_>],
     kept: &Selection,
@@ -192,7 +196,8 @@ mod tests {
 
     use super::*;
 
-    /// The guesses for operations that follow each other every two seconds, of which the last has a wrong answer.
+    /// The guesses for operations that follow each other every two seconds, of which the last has a
+    /// wrong answer.
     fn guessed(operations: &[(u32, Operation, Phase)]) -> Vec<Vec<String>> {
         let (mut history, mut script) = (Vec::new(), Vec::new());
         for (sequence, (client, mut operation, outcome)) in (1..).zip(operations.iter().cloned()) {

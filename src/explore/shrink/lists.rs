@@ -1,4 +1,5 @@
-//! Removes items from a scenario's lists, except operations: patterns that are off, faults, fates of messages, clients and nodes.
+//! Removes items from a scenario's lists, except operations: patterns that are off, faults, fates
+//! of messages, clients and nodes.
 
 use std::time::Duration;
 
@@ -72,8 +73,8 @@ pub(super) fn remove_idle_clients(shrinker: &mut Shrinker<'_>) -> bool {
 
 /// The maximal number of clients to merge.
 const CLIENTS_MERGED_MAX: u32 = 8;
-/// Added to the run after a node or a client is removed: clients may need redirects, or have more to do. Later passes remove
-/// it again.
+/// Added to the run after a node or a client is removed: clients may need redirects, or have more
+/// to do. Later passes remove it again.
 const EXTRA_TIME: Duration = Duration::from_secs(2);
 
 fn fallible_edit(change: impl Fn(&Scenario) -> Option<Scenario> + Sync + 'static) -> ScenarioEdit {
@@ -84,7 +85,8 @@ pub(super) fn client_count(scenario: &Scenario) -> u32 {
     scenario.workload.clients.iter().map(|group| group.count).sum()
 }
 
-/// The scenario without this client; `None` if the client has operations, or if operations are random.
+/// The scenario without this client; `None` if the client has operations, or if operations are
+/// random.
 fn without_client(scenario: &Scenario, removed: u32) -> Option<Scenario> {
     let mut smaller = scenario.clone();
     let script = smaller.workload.script.as_mut()?;
@@ -119,7 +121,8 @@ fn with_client_merged(scenario: &Scenario, from: u32, to: u32) -> Option<Scenari
     if !script.iter().any(|entry| entry.client == from) || from >= client_count(scenario) {
         return None;
     }
-    // A client with a fixed node must not take what it has learned to another one, such as the offset of its next poll.
+    // A client with a fixed node must not take what it has learned to another one, such as the
+    // offset of its next poll.
     let mut entries = script.iter().filter(|entry| [from, to].contains(&entry.client));
     let node = entries.next()?.to;
     if scenario.workload.routing == Routing::Fixed && entries.any(|entry| entry.to != node) {
@@ -132,8 +135,8 @@ fn with_client_merged(scenario: &Scenario, from: u32, to: u32) -> Option<Scenari
     without_client(&merged, from)
 }
 
-/// Removes the nodes that the failure does not need. A system that elects leaders never shrinks to two nodes, because both would
-/// have to be up.
+/// Removes the nodes that the failure does not need. A system that elects leaders never shrinks to
+/// two nodes, because both would have to be up.
 pub(super) fn remove_nodes(shrinker: &mut Shrinker<'_>) -> bool {
     let elects_leaders = !shrinker.report().overview.leaders.is_empty();
     let nodes = |shrinker: &Shrinker<'_>| shrinker.best().cluster.nodes().collect::<Vec<_>>();

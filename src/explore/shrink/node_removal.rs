@@ -59,7 +59,8 @@ pub(super) fn without_node(scenario: &Scenario, removed: NodeId) -> Option<Scena
     Some(smaller)
 }
 
-/// Renames the sender and the receiver of each message with an explicit fate. Drops the fate if `rename` returns `None`.
+/// Renames the sender and the receiver of each message with an explicit fate. Drops the fate if
+/// `rename` returns `None`.
 pub(super) fn map_link_ends(scenario: &mut Scenario, rename: impl Fn(LinkEnd) -> Option<LinkEnd>) {
     scenario.network.fates.retain_mut(|fate| match (rename(fate.from), rename(fate.to)) {
         (Some(from), Some(to)) => {

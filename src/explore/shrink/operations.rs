@@ -16,7 +16,8 @@ const SHORT_SCRIPT_SEEDS: u64 = 64;
 /// The access times of the slow disks in [`try_substitutes`].
 const SLOW_DISKS: [Duration; 2] = [Duration::from_millis(1), Duration::from_millis(10)];
 
-/// Removes the operations that the failure does not need: whole clients and whole keys, then pieces of the script.
+/// Removes the operations that the failure does not need: whole clients and whole keys, then pieces
+/// of the script.
 pub(super) fn remove_unneeded(shrinker: &mut Shrinker<'_>) -> bool {
     let Some(script) = shrinker.best().workload.script.clone() else { return false };
     let clients: SortedSet<u32> = script.iter().map(|it| it.client).collect();
@@ -52,8 +53,8 @@ fn remove_assigned_logs(shrinker: &mut Shrinker<'_>) -> bool {
     shrinker.apply_all(logs.into_iter().map(without).collect())
 }
 
-/// Keeps only the last operations, and tries many seeds. A failure that needs a late message is rarer with fewer messages, and
-/// each removed operation changes which message is late.
+/// Keeps only the last operations, and tries many seeds. A failure that needs a late message is
+/// rarer with fewer messages, and each removed operation changes which message is late.
 fn keep_last_operations(shrinker: &mut Shrinker<'_>) -> bool {
     let seeds = std::mem::replace(&mut shrinker.seeds, SHORT_SCRIPT_SEEDS);
     let mut changed = false;
@@ -88,10 +89,12 @@ pub(super) fn remove_pieces(shrinker: &mut Shrinker<'_>) -> bool {
     })
 }
 
-/// Most operations of a long script only pass the time or fill the log, so none can be removed alone. Each substitute has the
-/// same effect without them. It is kept only if operations can then be removed.
+/// Most operations of a long script only pass the time or fill the log, so none can be removed
+/// alone. Each substitute has the same effect without them. It is kept only if operations can then
+/// be removed.
 ///
-/// - The actual invocation times: a client runs one operation after the other, so an early one delays the next.
+/// - The actual invocation times: a client runs one operation after the other, so an early one
+///   delays the next.
 /// - A slow disk: reading a short log then takes as long as reading a long one.
 fn try_substitutes(shrinker: &mut Shrinker<'_>) -> bool {
     let script = explicit::script(shrinker);

@@ -6,9 +6,11 @@ use crate::shrink::{Shrinker, edit, explicit, lists, operations, simplify, slow,
 
 /// The maximal number of rounds, in case two edits undo each other.
 const ROUNDS_MAX: usize = 20;
-/// The number of seeds per candidate, including the scenario's own, in the first large cuts and in the last rounds.
+/// The number of seeds per candidate, including the scenario's own, in the first large cuts and in
+/// the last rounds.
 const SEEDS_PER_CANDIDATE: u64 = 4;
-/// The number of seeds for removing faults and operations when nothing else helps: a chain of elections needs luck at each step.
+/// The number of seeds for removing faults and operations when nothing else helps: a chain of
+/// elections needs luck at each step.
 const SEEDS_FOR_LISTS: u64 = 16;
 /// The number of seeds for any candidate if the nodes are real programs.
 const SEEDS_OF_PROGRAMS: u64 = 2;
@@ -38,8 +40,8 @@ pub(super) fn run_all(shrinker: &mut Shrinker<'_>, system: &dyn System) {
 fn run_passes(shrinker: &mut Shrinker<'_>, system: &dyn System) {
     while times::drop_end(shrinker) {}
     shrinker.apply_all(explicit::faults_and_operations(shrinker));
-    // Long runs are slow, so large cuts come before the passes that try single items. A cut can hide a failure that depends on
-    // chance, so each is tried with several seeds.
+    // Long runs are slow, so large cuts come before the passes that try single items. A cut can
+    // hide a failure that depends on chance, so each is tried with several seeds.
     shrinker.seeds = SEEDS_PER_CANDIDATE;
     simplify::lower_all_limits(shrinker);
     while times::drop_beginning(shrinker) {}
@@ -48,7 +50,8 @@ fn run_passes(shrinker: &mut Shrinker<'_>, system: &dyn System) {
     times::remove_idle_time(shrinker);
     operations::remove_unneeded(shrinker);
     run_rounds(shrinker);
-    // Losses name files, whose numbers may change with each operation that is removed. So they stay random until now.
+    // Losses name files, whose numbers may change with each operation that is removed. So they stay
+    // random until now.
     if explicit::fix_losses(shrinker) {
         run_rounds(shrinker);
     }

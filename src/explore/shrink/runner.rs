@@ -1,7 +1,7 @@
 //! Runs candidates: does a simpler scenario still fail in the same way?
 //!
-//! Candidates run in parallel, but the result does not depend on the number of threads: the first failing candidate in their
-//! order wins, and later ones are stopped and not counted.
+//! Candidates run in parallel, but the result does not depend on the number of threads: the first
+//! failing candidate in their order wins, and later ones are stopped and not counted.
 
 use std::ops::ControlFlow::{self, Break, Continue};
 use std::sync::OnceLock;
@@ -23,8 +23,8 @@ use elara_workloads::proof::is_still_read;
 
 use crate::shrink::{ShrinkError, ShrinkOptions};
 
-/// The maximal number of events of a candidate, as a multiple of the failing run's. A longer run is not simpler, and may never
-/// end.
+/// The maximal number of events of a candidate, as a multiple of the failing run's. A longer run is
+/// not simpler, and may never end.
 const EVENTS_GROWTH_MAX: u64 = 4;
 /// The event limit of a candidate is never lower than this.
 const EVENTS_LIMIT_MIN: u64 = 200_000;
@@ -76,15 +76,17 @@ pub(super) type MakeCandidate<'a> = &'a (dyn Fn(usize) -> Option<Scenario> + Syn
 pub(super) struct CandidateRunner<'a> {
     system: &'a dyn System,
     checker: String,
-    /// The original violation. Candidates must have the same failure, or shrinking could slide from one bug to another.
+    /// The original violation. Candidates must have the same failure, or shrinking could slide from
+    /// one bug to another.
     original: Option<ViolationReport>,
     options: &'a ShrinkOptions<'a>,
     runs: u64,
     events_max: Option<u64>,
     /// The digests of the candidates that did not fail.
     passing: SortedSet<u64>,
-    /// Whether the original scenario passes with all patterns on. If so, candidates must too. Otherwise they may fail for another
-    /// reason, such as a checker that does not fit the shrunk scenario.
+    /// Whether the original scenario passes with all patterns on. If so, candidates must too.
+    /// Otherwise they may fail for another reason, such as a checker that does not fit the shrunk
+    /// scenario.
     needs_ablations: bool,
     /// That of the best run so far. No candidate may show its harm less well.
     visibility: Visibility,
@@ -125,8 +127,9 @@ impl<'a> CandidateRunner<'a> {
         }
     }
 
-    /// Runs the original scenario, whose failure all candidates must have. `None` if it has none, if the other program has it
-    /// too, or if the search must stop. `whole` is its run with all checkers.
+    /// Runs the original scenario, whose failure all candidates must have. `None` if it has none,
+    /// if the other program has it too, or if the search must stop. `whole` is its run with all
+    /// checkers.
     pub fn begin_with(
         &mut self,
         scenario: &Scenario,
@@ -347,8 +350,8 @@ impl<'a> CandidateRunner<'a> {
         (!report.was_stopped_by(StopCause::Interrupted)).then_some(report)
     }
 
-    /// Runs a scenario up to the violation. `None` if there is none, if it is another failure, or if a broken assumption
-    /// explains it.
+    /// Runs a scenario up to the violation. `None` if there is none, if it is another failure, or
+    /// if a broken assumption explains it.
     fn run(&self, scenario: Scenario, stop: &(dyn Fn() -> bool + Sync)) -> Option<FailingRun> {
         let report = self.report_of(&scenario, stop)?;
         let found = violation_by(&report, &self.checker)?;

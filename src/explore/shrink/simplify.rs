@@ -1,5 +1,5 @@
-//! Simplifies a scenario's properties. Each edit removes one kind of randomness, or one property that the failure may not need.
-//! Large simplifications come first.
+//! Simplifies a scenario's properties. Each edit removes one kind of randomness, or one property
+//! that the failure may not need. Large simplifications come first.
 
 use std::time::Duration;
 
@@ -32,7 +32,8 @@ pub(super) fn remove_randomness(shrinker: &mut Shrinker<'_>) -> bool {
     ]) | raise_loss(shrinker)
 }
 
-/// Raises the loss, duplication and corruption rates that the failure needs: a rare loss would need a long run.
+/// Raises the loss, duplication and corruption rates that the failure needs: a rare loss would need
+/// a long run.
 fn raise_loss(shrinker: &mut Shrinker<'_>) -> bool {
     let edits = [500_000, 300_000, 100_000, 30_000].map(Probability::per_million).map(|raised| {
         edit(move |it| {
@@ -82,12 +83,14 @@ pub(super) fn environment(shrinker: &mut Shrinker<'_>) -> bool {
     shrinker.apply_all(edits) || changed
 }
 
-/// Lowers the system's limits, so that two operations may be enough to reach one, instead of a thousand.
+/// Lowers the system's limits, so that two operations may be enough to reach one, instead of a
+/// thousand.
 pub(super) fn lower_all_limits(shrinker: &mut Shrinker<'_>) -> bool {
     lower_limits(shrinker, true)
 }
 
-/// Lowers only the limits that differ from their default, because fewer operations may reach an even lower one.
+/// Lowers only the limits that differ from their default, because fewer operations may reach an
+/// even lower one.
 pub(super) fn lower_custom_limits(shrinker: &mut Shrinker<'_>) -> bool {
     lower_limits(shrinker, false)
 }
@@ -180,8 +183,8 @@ fn workload_edits() -> Vec<ScenarioEdit> {
     })]
 }
 
-/// Clients with a fixed node make one attempt and always reach their node. If they had less time, or were cut off, requests would
-/// fail for a new reason.
+/// Clients with a fixed node make one attempt and always reach their node. If they had less time,
+/// or were cut off, requests would fail for a new reason.
 fn has_fixed_clients(scenario: &Scenario) -> bool {
     scenario.workload.routing == Routing::Fixed
 }
@@ -330,7 +333,8 @@ fn plain_partition(fault: &mut Fault) {
     }
 }
 
-/// Each edit makes one kind of disk fault certain and removes the others, or limits the damage to one bit and one sector.
+/// Each edit makes one kind of disk fault certain and removes the others, or limits the damage to
+/// one bit and one sector.
 const DISK_EDITS: [fn(&mut DiskFault); 6] = [
     |it| make_certain(it.sync_failure, it, |sync_failure, none| DiskFault { sync_failure, ..none }),
     |it| make_certain(it.lying_sync, it, |lying_sync, none| DiskFault { lying_sync, ..none }),
@@ -380,8 +384,8 @@ fn intern(seen: &mut Vec<Value>, value: &Value) -> i64 {
     index as i64
 }
 
-/// Renames keys and written values to small numbers, sorts faults and operations by time, and resets targets, stream ids and
-/// the seed.
+/// Renames keys and written values to small numbers, sorts faults and operations by time, and
+/// resets targets, stream ids and the seed.
 pub(super) fn normalize(shrinker: &mut Shrinker<'_>) {
     shrinker.apply_all(vec![
         edit(|it| {

@@ -10,7 +10,8 @@ use crate::shrink::lists;
 pub struct Size {
     /// The number of faults in the schedule.
     pub faults: usize,
-    /// The number of operations in the script; without a script, those that clients invoked before the audit.
+    /// The number of operations in the script; without a script, those that clients invoked before
+    /// the audit.
     pub operations: usize,
     /// The number of clients.
     pub clients: u32,

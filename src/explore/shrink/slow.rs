@@ -1,14 +1,16 @@
-//! The passes for runs of real programs, each of which may take seconds. There is time for dozens of candidates, not thousands.
+//! The passes for runs of real programs, each of which may take seconds. There is time for dozens
+//! of candidates, not thousands.
 //!
 //! ```text
 //!   cut the end, make explicit -> fix the moments and losses of faults -> fewer faults -> guess the operations -> close gaps
 //! ```
 //!
-//! So edits that will probably all succeed share one run, and likely results are tried before any list is halved.
+//! So edits that will probably all succeed share one run, and likely results are tried before any
+//! list is halved.
 //!
-//! Real programs are chaotic: one packet less changes the delays of all later ones, and with them who wins an election. So these
-//! passes keep the seed and the devices as they are. A candidate is then the same run up to its first difference, with the same
-//! set-up and the same first leader.
+//! Real programs are chaotic: one packet less changes the delays of all later ones, and with them
+//! who wins an election. So these passes keep the seed and the devices as they are. A candidate is
+//! then the same run up to its first difference, with the same set-up and the same first leader.
 
 use std::time::Duration;
 
@@ -22,9 +24,11 @@ use crate::shrink::{Shrinker, edit, explicit, guesses, lists, operations, simpli
 
 /// The number of the latest faults that are tried alone, before the list is halved.
 const SINGLE_FAULTS: usize = 3;
-/// Of a script that is no longer than this, single operations are removed as quickly as the result is guessed.
+/// Of a script that is no longer than this, single operations are removed as quickly as the result
+/// is guessed.
 const FEW_OPERATIONS: usize = 3;
-/// A fault that waits for its moment is first tried this much later, so that it no longer depends on the delay of a packet.
+/// A fault that waits for its moment is first tried this much later, so that it no longer depends
+/// on the delay of a packet.
 const MARGIN: Duration = Duration::from_millis(20);
 /// The least delay after which a fault follows all that has happened at its moment.
 const MARGIN_MIN: Duration = Duration::from_micros(1);
@@ -46,7 +50,8 @@ pub(super) fn cut(shrinker: &mut Shrinker<'_>) {
     times::close_long_gaps(shrinker, set_up);
 }
 
-/// Finishes the failure of real servers. Their number stays, because their commands and their set-up depend on it.
+/// Finishes the failure of real servers. Their number stays, because their commands and their
+/// set-up depend on it.
 pub(super) fn finish(shrinker: &mut Shrinker<'_>) {
     if operation_count(shrinker) > FEW_OPERATIONS {
         operations::remove_pieces(shrinker);
@@ -66,8 +71,9 @@ fn operation_count(shrinker: &Shrinker<'_>) -> usize {
     shrinker.best().workload.script.as_ref().map_or(0, Vec::len)
 }
 
-/// Makes faults independent of the operations that will be removed. A trigger or an aim counts the actions of a node, so it
-/// becomes a time. A drawn or listed loss depends on the offsets in a file, so power failures lose all that is unsynced.
+/// Makes faults independent of the operations that will be removed. A trigger or an aim counts the
+/// actions of a node, so it becomes a time. A drawn or listed loss depends on the offsets in a
+/// file, so power failures lose all that is unsynced.
 fn detach_faults(shrinker: &mut Shrinker<'_>) {
     let losing_all = |mut scenario: Scenario| {
         if scenario.faults.iter().any(|it| matches!(it.fault, Fault::PowerFailure(_))) {

@@ -15,10 +15,11 @@ const GAP_MIN: Duration = Duration::from_millis(20);
 const LONG_RUN: Duration = Duration::from_secs(4);
 /// The time to elect a leader, left at the start of a run whose beginning was removed.
 const ELECTION_TIME: Duration = Duration::from_secs(1);
-/// If a scenario has more times than this, only long gaps are removed, and operations are rounded together.
+/// If a scenario has more times than this, only long gaps are removed, and operations are rounded
+/// together.
 const TIMES_MAX: usize = 80;
-/// The time that a slow run keeps after its violation, and of each gap. Operations will come later or take longer when others are
-/// gone, and the end of the faults must not overtake them.
+/// The time that a slow run keeps after its violation, and of each gap. Operations will come later
+/// or take longer when others are gone, and the end of the faults must not overtake them.
 const SLACK: Duration = Duration::from_millis(500);
 /// A slow run is not repeated to make it shorter by less than this.
 const SAVING_MIN: Duration = Duration::from_secs(1);
@@ -32,7 +33,8 @@ const UNITS: [Duration; 4] = [
     Duration::from_millis(1),
 ];
 
-/// Ends the run immediately after the violation, or as early as possible if it is only found at the end.
+/// Ends the run immediately after the violation, or as early as possible if it is only found at the
+/// end.
 pub(super) fn drop_end(shrinker: &mut Shrinker<'_>) -> bool {
     let scenario = shrinker.best();
     let (duration, quiet) = (scenario.duration, scenario.quiet);
@@ -63,8 +65,9 @@ pub(super) fn end_soon_after(violation: Instant) -> ScenarioEdit {
     })
 }
 
-/// Tries a slow run without its quiet phase, and without the whole seconds of its longest gaps: periodic work, such as a sync
-/// once a second, then keeps its phase. Nothing moves before the end of the set-up.
+/// Tries a slow run without its quiet phase, and without the whole seconds of its longest gaps:
+/// periodic work, such as a sync once a second, then keeps its phase. Nothing moves before the end
+/// of the set-up.
 pub(super) fn close_long_gaps(shrinker: &mut Shrinker<'_>, set_up: Instant) {
     shrinker.apply_all(vec![Box::new(|it| ending_at(it, it.duration, Duration::ZERO))]);
     let times: Vec<Instant> = event_times(shrinker.best()).into_iter().collect();
@@ -157,7 +160,8 @@ pub(crate) fn event_times(scenario: &Scenario) -> SortedSet<Instant> {
     event_times
 }
 
-/// Shortens the gap that ends at `from`, so that everything after it moves earlier; `None` if the gap is shorter than `by`.
+/// Shortens the gap that ends at `from`, so that everything after it moves earlier; `None` if the
+/// gap is shorter than `by`.
 fn move_earlier(scenario: &Scenario, from: Instant, by: Duration) -> Option<Scenario> {
     let event_times = event_times(scenario);
     let before = event_times.range(..from).next_back()?;

@@ -104,7 +104,8 @@ impl<R: Read> Bytes<R> {
     pub fn expected(&mut self, expected: &str) -> LineError {
         match self.peek() {
             Ok(None) => self.error(format!(
-                "expected {expected}, but the file ends here: it is cut off; complete or delete the last entry"
+                "expected {expected}, but the file ends here: it is cut off; complete or delete \
+                 the last entry"
             )),
             Ok(found) => self.error(format!("expected {expected}, found {}", describe_byte(found))),
             Err(error) => error,

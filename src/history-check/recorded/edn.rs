@@ -1,8 +1,8 @@
-//! EDN, the notation of Clojure's data, as Jepsen writes its histories: a sequence of maps, or one vector or list of maps. Each
-//! map may have a tag (`#jepsen.history.Op{:index 0, ...}`).
+//! EDN, the notation of Clojure's data, as Jepsen writes its histories: a sequence of maps, or one
+//! vector or list of maps. Each map may have a tag (`#jepsen.history.Op{:index 0, ...}`).
 //!
-//! The parser accepts everything that Clojure prints, because Jepsen prints exceptions, objects and times in operations. Source:
-//! <https://github.com/edn-format/edn>.
+//! The parser accepts everything that Clojure prints, because Jepsen prints exceptions, objects and
+//! times in operations. Source: <https://github.com/edn-format/edn>.
 
 use std::io::Read;
 
@@ -229,7 +229,8 @@ fn atom(bytes: &mut Bytes<impl Read>) -> Result<Value, LineError> {
     Ok(Value::Text(token.into()))
 }
 
-/// Reads a string; the next byte is its opening quote. It is like a string in JSON, but may contain control characters.
+/// Reads a string; the next byte is its opening quote. It is like a string in JSON, but may contain
+/// control characters.
 fn string(bytes: &mut Bytes<impl Read>) -> Result<Value, LineError> {
     let line = bytes.line();
     bytes.next()?;

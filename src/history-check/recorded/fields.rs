@@ -1,4 +1,5 @@
-//! The fields of an entry: selects the known keys of an object or a map, and validates their values.
+//! The fields of an entry: selects the known keys of an object or a map, and validates their
+//! values.
 
 use std::io::Read;
 use std::sync::Arc;

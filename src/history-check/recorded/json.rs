@@ -1,7 +1,8 @@
 //! JSON: a sequence of objects, usually one per line, or one array of objects.
 //!
-//! This module finds the objects, and `serde_json` parses each. Values stay raw text until their kind is known, so numbers are
-//! never converted to floating point: 2^64 + 1 and 1.50 keep their digits.
+//! This module finds the objects, and `serde_json` parses each. Values stay raw text until their
+//! kind is known, so numbers are never converted to floating point: 2^64 + 1 and 1.50 keep their
+//! digits.
 
 use std::fmt;
 use std::io::{self, Read};
@@ -15,7 +16,8 @@ use crate::recorded::bytes::Bytes;
 use crate::recorded::fields::Fields;
 use crate::recorded::{DEPTH_MAX, LineError, number_value, sorted_list};
 
-/// The maximal size of an entry, in bytes. A text that lacks its closing quote must not fill the memory.
+/// The maximal size of an entry, in bytes. A text that lacks its closing quote must not fill the
+/// memory.
 const ENTRY_MAX: usize = if cfg!(test) { 1 << 20 } else { 1 << 28 };
 
 /// The position of the parser in the file.
@@ -98,7 +100,8 @@ fn entry(bytes: &mut Bytes<impl Read>, fields: &mut Fields) -> Result<(), LineEr
 /// Gives `serde_json` one byte at a time, so that it consumes nothing after the entry.
 struct EntryInput<'a, R> {
     bytes: &'a mut Bytes<R>,
-    /// The line and the column of the last byte that it asked for. It fails there, except that it checks UTF-8 at the end.
+    /// The line and the column of the last byte that it asked for. It fails there, except that it
+    /// checks UTF-8 at the end.
     last: (u64, u64),
     /// The number of bytes so far.
     size: usize,
@@ -193,7 +196,8 @@ pub(super) fn string(quoted: &str, line: u64) -> Result<Value, LineError> {
 /// Decodes one level of a value, in which only the escapes can still be invalid.
 fn decode<'a, T: Deserialize<'a>>(text: &'a str, line: u64) -> Result<T, LineError> {
     serde_json::from_str(text).map_err(|error| {
-        let fix = "after `\\`, write one of `\"\\/bfnrt`, or `u` and four hexadecimal digits; a surrogate needs its second half";
+        let fix = "after `\\`, write one of `\"\\/bfnrt`, or `u` and four hexadecimal digits; a \
+            surrogate needs its second half";
         LineError::new(line, format!("{} in a text of this entry; {fix}", problem(&error)))
     })
 }

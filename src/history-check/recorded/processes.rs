@@ -1,5 +1,5 @@
-//! Matches each completion with its invocation, and rejects a history in which they do not match: guessing would change the
-//! verdict.
+//! Matches each completion with its invocation, and rejects a history in which they do not match:
+//! guessing would change the verdict.
 
 use std::sync::Arc;
 
@@ -9,8 +9,8 @@ use elara_base::primitives::sorted::SortedMap;
 use crate::recorded::fields::{Fields, ParsedEntry};
 use crate::recorded::{HistoryEntry, Invocation, LineError};
 
-/// The number of nanoseconds by which time may go back between entries without an index: a process reads the clock before it
-/// writes the entry. Only the order of the entries matters.
+/// The number of nanoseconds by which time may go back between entries without an index: a process
+/// reads the clock before it writes the entry. Only the order of the entries matters.
 const TIME_REGRESSION_MAX: u64 = 10_000_000;
 
 /// The last event of a process that is not idle.
@@ -28,14 +28,15 @@ pub(super) struct Processes {
     last: SortedMap<u64, LastEvent>,
     /// The smallest valid index of the next entry.
     index_min: u64,
-    /// The index that the next entry gets if it was recorded without one. Ignored entries count too.
+    /// The index that the next entry gets if it was recorded without one. Ignored entries count
+    /// too.
     next_index: u64,
     time_max: u64,
 }
 
 impl Processes {
-    /// Counts an ignored entry. If it has no index, it does not restrict the indices of later entries: Jepsen's nemesis may omit
-    /// them.
+    /// Counts an ignored entry. If it has no index, it does not restrict the indices of later
+    /// entries: Jepsen's nemesis may omit them.
     pub fn ignore(&mut self, fields: &Fields) -> Result<(), LineError> {
         match fields.index()? {
             None => self.next_index += 1,
@@ -82,7 +83,8 @@ impl Processes {
         let Some(time) = time else { return Ok(()) };
         if index.is_none() && time.saturating_add(TIME_REGRESSION_MAX) < self.time_max {
             let message = format!(
-                "time goes back from {} to {time}; sort the entries by time, or give each its `index`",
+                "time goes back from {} to {time}; sort the entries by time, or give each its \
+                 `index`",
                 self.time_max
             );
             return Err(LineError::new(line, message));
@@ -95,12 +97,12 @@ impl Processes {
         let message = match self.last.insert(process, invoked) {
             None => return Ok(()),
             Some(LastEvent::Invoked { line: earlier, function, .. }) => format!(
-                "process {process} invokes while its `{function}` of line {earlier} is in flight; complete that first, \
-                 with `info` if its outcome is unknown"
+                "process {process} invokes while its `{function}` of line {earlier} is in flight; \
+                 complete that first, with `info` if its outcome is unknown"
             ),
             Some(LastEvent::Info { line: earlier }) => format!(
-                "process {process} invokes again after its `info` of line {earlier}, although that operation may \
-                 still be in flight; continue with a new process number"
+                "process {process} invokes again after its `info` of line {earlier}, although that \
+                 operation may still be in flight; continue with a new process number"
             ),
         };
         Err(LineError::new(line, message))
@@ -124,14 +126,16 @@ impl Processes {
                 return Ok(Invocation { line: earlier, value });
             }
             Some(LastEvent::Invoked { line: earlier, function: invoked, .. }) => format!(
-                "process {process} completes `{function}`, but it invoked `{invoked}` on line {earlier}; \
-                 both entries need the same `f`"
+                "process {process} completes `{function}`, but it invoked `{invoked}` on line \
+                 {earlier}; both entries need the same `f`"
             ),
             Some(LastEvent::Info { line: earlier }) => format!(
-                "process {process} completes a `{function}` that already ended with `info` on line {earlier}; keep one of them"
+                "process {process} completes a `{function}` that already ended with `info` on line \
+                 {earlier}; keep one of them"
             ),
             None => format!(
-                "process {process} has `{phase}` of `{function}` without an `invoke` before it; add the invocation"
+                "process {process} has `{phase}` of `{function}` without an `invoke` before it; \
+                 add the invocation"
             ),
         };
         Err(LineError::new(line, message))

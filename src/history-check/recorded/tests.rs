@@ -26,9 +26,12 @@ fn refused(text: &str, because: &str) {
 #[test]
 fn all_file_formats_give_the_same_entries() {
     let lines = "{\"index\":4,\"process\":1,\"type\":\"invoke\",\"f\":\"cas\",\"value\":[7,[1,\"x\"]],\"time\":9}\n\
-                 {\"index\":5,\"process\":1,\"type\":\"ok\",\"f\":\"cas\",\"value\":null,\"time\":10,\"error\":{\"a\":[1.5e3]}}\n";
-    let edn = "; a comment\n#jepsen.history.Op{:index 4, :process 1, :type :invoke, :f :cas, :value [7 [1 \"x\"]], :time 9}\n\
-               #_ {:process nobody} {:index 5 :process 1 :type :ok :f :cas :time 10 :error #error {:at #inst \"2026\"}}";
+        {\"index\":5,\"process\":1,\"type\":\"ok\",\"f\":\"cas\",\"value\":null,\"time\":10,\"error\":{\"a\":[1.5e3]}}\n";
+    let edn = "; a comment\n\
+        #jepsen.history.Op{:index 4, :process 1, :type :invoke, :f :cas, :value [7 [1 \"x\"]], \
+        :time 9}\n\
+        #_ {:process nobody} {:index 5 :process 1 :type :ok :f :cas :time 10 :error #error {:at \
+        #inst \"2026\"}}";
     let array = format!("[{}]", lines.trim().replace('\n', ",\n"));
     let expected = entries(lines);
     assert_eq!(expected.len(), 2);
@@ -200,8 +203,9 @@ fn deep_nesting_is_refused_and_does_not_exhaust_the_stack() {
 
 /// Tokens that reach deep into the parser.
 fn piece() -> impl Strategy<Value = String> {
-    let pieces: Vec<&str> = "{ } [ ] ( ) #{ #_ #inst # ## \" \\ \\u00 \\ud800 ; , : :process \"process\" 0 -1 1/2 3N nil \
-         null :invoke \"ok\" :type \"type\" :f \"f\" :value \"value\" \"index\" \"time\" 1e9 \\a \n"
+    let pieces: Vec<&str> = "{ } [ ] ( ) #{ #_ #inst # ## \" \\ \\u00 \\ud800 ; , : :process \
+        \"process\" 0 -1 1/2 3N nil null :invoke \"ok\" :type \"type\" :f \"f\" :value \"value\" \
+        \"index\" \"time\" 1e9 \\a \n"
         .split(' ')
         .collect();
     prop_oneof![
@@ -231,8 +235,10 @@ proptest! {
     #[test]
     fn a_cut_off_file_is_refused_unless_it_ends_between_two_entries(at in 0_usize..200) {
         for text in [
-            "{\"process\":0,\"type\":\"invoke\",\"f\":\"write\",\"value\":[1,\"a\"]}\n{\"process\":0,\"type\":\"ok\",\"f\":\"write\"}\n",
-            "#op{:process 0 :type :invoke :f :write :value [1 \"a\" #{}]}\n#op{:process 0 :type :ok :f :write :value 1}\n",
+            "{\"process\":0,\"type\":\"invoke\",\"f\":\"write\",\"value\":[1,\"a\"]}\n\
+             {\"process\":0,\"type\":\"ok\",\"f\":\"write\"}\n",
+            "#op{:process 0 :type :invoke :f :write :value [1 \"a\" #{}]}\n#op{:process 0 :type \
+             :ok :f :write :value 1}\n",
         ] {
             let cut = &text[..at.min(text.len())];
             let whole = ["}\n", "}"].iter().any(|end| cut.ends_with(end)) && cut.matches('{').count() == cut.matches('}').count();

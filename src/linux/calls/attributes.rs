@@ -140,7 +140,8 @@ pub(crate) fn utimensat(
     set_times(call, directory, path, read_times(call, times)?, flags)
 }
 
-/// The times of access and of modification, in seconds and a fraction. `None` stands for the present.
+/// The times of access and of modification, in seconds and a fraction. `None` stands for the
+/// present.
 type Times = Option<[(i64, i64); 2]>;
 
 fn read_times(call: &Call<'_>, at: Pointer) -> Result<Times> {

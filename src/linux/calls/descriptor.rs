@@ -181,7 +181,8 @@ fn set_close_on_exec(call: &mut Call<'_>, fd: Fd, close_on_exec: bool) -> Result
 fn set_flags(call: &mut Call<'_>, description: &Description, mask: i32, flags: i32) -> Result<i64> {
     assert!(mask & !SETTABLE == 0, "the access mode never changes");
     if flags & mask & libc::O_ASYNC != 0 {
-        // Some servers set the flag and do not need the signal. So the call succeeds, and only a report names it.
+        // Some servers set the flag and do not need the signal. So the call succeeds, and only a
+        // report names it.
         _ = call.refuse("`SIGIO` (use `poll` or `epoll`)", EINVAL);
     }
     description.flags.set(description.flags.get() & !mask | flags & mask);

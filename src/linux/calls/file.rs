@@ -73,7 +73,8 @@ pub(crate) fn fsync(call: &mut Call<'_>, fd: Fd) -> Result<usize> {
     sync_descriptor(call, fd, SyncScope::ALL)
 }
 
-/// It syncs the data and the length. Unlike `fsync`, it leaves out the attributes, and on ext4 a rename of the file.
+/// It syncs the data and the length. Unlike `fsync`, it leaves out the attributes, and on ext4 a
+/// rename of the file.
 pub(crate) fn fdatasync(call: &mut Call<'_>, fd: Fd) -> Result<usize> {
     sync_descriptor(call, fd, SyncScope::data(0..u64::MAX))
 }
@@ -109,7 +110,8 @@ pub(crate) fn syncfs(call: &mut Call<'_>, fd: Fd) -> Result {
     if at_descriptor(call, fd)?.volume == Volume::Disk { files::sync_all(call) } else { Ok(()) }
 }
 
-/// It syncs nothing, because it guarantees nothing: it flushes neither metadata nor the cache of the device.
+/// It syncs nothing, because it guarantees nothing: it flushes neither metadata nor the cache of
+/// the device.
 pub(crate) fn sync_file_range(
     call: &mut Call<'_>,
     fd: Fd,

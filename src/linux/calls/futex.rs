@@ -1,4 +1,5 @@
-//! Futexes: threads wait until another one reports that a word in memory has changed. Source: futex(2).
+//! Futexes: threads wait until another one reports that a word in memory has changed. Source:
+//! futex(2).
 
 use std::cell::Cell;
 use std::rc::{Rc, Weak};
@@ -40,13 +41,14 @@ struct Waiter {
     queue: WaitQueue,
 }
 
-/// The threads that wait for a futex, in the order of their arrival. An entry expires with its call.
+/// The threads that wait for a futex, in the order of their arrival. An entry expires with its
+/// call.
 #[derive(Debug, Default)]
 pub(crate) struct Futexes(Vec<Weak<Waiter>>);
 
 impl Word {
-    /// Whether both are the same memory, perhaps shared by two processes. To find that out, it changes one for a moment, while no
-    /// thread runs. So the kernel need not follow the mappings.
+    /// Whether both are the same memory, perhaps shared by two processes. To find that out, it
+    /// changes one for a moment, while no thread runs. So the kernel need not follow the mappings.
     fn is(self, other: Self) -> bool {
         if (self.memory, self.at) == (other.memory, other.at) {
             return true;
@@ -258,7 +260,8 @@ impl Kernel {
         let (memory, list, at) = (thread.tracee.memory(), thread.robust_list, thread.exit_futex);
         // A program that has damaged its list loses the rest of it.
         let _ = list.optional().map(|list| self.release_robust_list(tid, memory, list));
-        // A process that ends leaves its memory as it is: the parent of a `vfork` may go on with it.
+        // A process that ends leaves its memory as it is: the parent of a `vfork` may go on with
+        // it.
         let is_joined = self.threads_of(self.thread(tid).process).nth(1).is_some();
         if is_joined && !at.is_null() && memory.set(at, 0_u32).is_ok() {
             self.futexes.wake(Word { memory, at, is_private: false }, ANY_BITS, 1);

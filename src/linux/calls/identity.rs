@@ -1,4 +1,5 @@
-//! The user, the machine and the names of threads. There is one user without privileges, and one processor.
+//! The user, the machine and the names of threads. There is one user without privileges, and one
+//! processor.
 
 use std::mem::offset_of;
 
@@ -83,7 +84,11 @@ fn keep_id(call: &mut Call<'_>, own: u32, wanted: [u32; 3]) -> Result {
     if wanted.iter().all(|id| [own, UNCHANGED].contains(id)) {
         return Ok(());
     }
-    Err(call.refuse("a change of the user or the group (a program is never root, so it need not drop privileges)", EPERM))
+    Err(call.refuse(
+        "a change of the user or the group (a program is never root, so it need not \
+        drop privileges)",
+        EPERM,
+    ))
 }
 
 /// The size of the sets of capabilities. For an unknown version, the header gets the newest one.

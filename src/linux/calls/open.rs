@@ -11,7 +11,8 @@ use crate::errno::{EEXIST, EINVAL, EISDIR, ELOOP, ENAMETOOLONG, ENXIO, Result, e
 use crate::files::{self, Body, Device, Follow, Generated, Inode, OpenFile, Volume, names};
 use crate::pipes::{self, PipeEnd};
 
-/// The kernel's `O_LARGEFILE`, which it adds to the flags of every file. The C library defines it as 0.
+/// The kernel's `O_LARGEFILE`, which it adds to the flags of every file. The C library defines it
+/// as 0.
 const LARGE_FILE: i32 = if cfg!(target_arch = "x86_64") { 0o100_000 } else { 0o400_000 };
 
 /// The flags that count together with `O_PATH`.

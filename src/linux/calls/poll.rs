@@ -175,7 +175,8 @@ fn select_until(
     results.iter().try_for_each(|(at, result)| call.memory.write(*at, result)).map(|()| ready)
 }
 
-/// Replaces the program's timeout with the rest of it, if the call is over. As in Linux, the timeout may be read-only.
+/// Replaces the program's timeout with the rest of it, if the call is over. As in Linux, the
+/// timeout may be read-only.
 fn store_remaining(
     call: &Call<'_>,
     result: Result<usize>,

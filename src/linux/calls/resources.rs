@@ -232,7 +232,8 @@ pub(crate) fn sched_rr_get_interval(call: &mut Call<'_>, tid: Pid, interval: Poi
     call.memory.set_timespec(interval, Duration::ZERO)
 }
 
-/// For the calls that only advise the kernel where to keep memory. The real ones depend on the limits of elara's user.
+/// For the calls that only advise the kernel where to keep memory. The real ones depend on the
+/// limits of elara's user.
 pub(crate) fn keep_in_memory(_: &mut Call<'_>) -> Result {
     Ok(())
 }

@@ -1,7 +1,8 @@
 //! The shared memory of System V. See sysvipc(7).
 //!
-//! A segment is a real file in memory, which the programs really map. The real kernel copies and removes these mappings at
-//! `fork`, `execve`, `munmap` and the end of a process. So the attachments are not recorded here, but counted when somebody asks.
+//! A segment is a real file in memory, which the programs really map. The real kernel copies and
+//! removes these mappings at `fork`, `execve`, `munmap` and the end of a process. So the
+//! attachments are not recorded here, but counted when somebody asks.
 
 use std::collections::BTreeMap;
 use std::fs::File;

@@ -184,7 +184,8 @@ pub(crate) fn rt_tgsigqueueinfo(
     Ok(())
 }
 
-/// The information of a signal from the caller: its own, or else that for `code`. `None` for signal 0, which is not sent.
+/// The information of a signal from the caller: its own, or else that for `code`. `None` for signal
+/// 0, which is not sent.
 fn describe(
     call: &Call<'_>,
     signal: i32,

@@ -131,7 +131,8 @@ pub(crate) fn recvmmsg(
     Ok(call.progress.transferred)
 }
 
-/// The progress of a call for several messages. It counts whole messages as transferred, so that an error returns their number.
+/// The progress of a call for several messages. It counts whole messages as transferred, so that an
+/// error returns their number.
 #[derive(Default)]
 struct Batch {
     /// The number of bytes of the present message that are transferred.

@@ -12,7 +12,8 @@ use crate::errno::{EAFNOSUPPORT, EINVAL, ENOTSOCK, EPERM, Result, ensure};
 use crate::memory::{Memory, Pointer};
 use crate::network::{Protocol, Socket};
 
-/// The flags that the type of a new socket can have. They have the values of `O_NONBLOCK` and `O_CLOEXEC`.
+/// The flags that the type of a new socket can have. They have the values of `O_NONBLOCK` and
+/// `O_CLOEXEC`.
 const FLAGS: i32 = libc::SOCK_NONBLOCK | libc::SOCK_CLOEXEC;
 
 /// The size of `struct sockaddr_storage`.
@@ -50,7 +51,8 @@ pub(super) fn read_address(memory: Memory, address: Pointer, length: u32) -> Res
     memory.bytes(address, length as usize)
 }
 
-/// Writes as much of a value as fits. `length` points to the size of the buffer. Returns the number of bytes.
+/// Writes as much of a value as fits. `length` points to the size of the buffer. Returns the number
+/// of bytes.
 fn write_fitting(memory: Memory, value: &[u8], buffer: Pointer, length: Pointer) -> Result<usize> {
     let room = usize::try_from(memory.get::<i32>(length)?).or(Err(EINVAL))?;
     let count = room.min(value.len());

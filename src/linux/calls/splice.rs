@@ -1,7 +1,8 @@
 //! The calls that move bytes from one descriptor to another.
 //!
-//! Each looks at the source's next bytes, writes them, and only then takes from the source as many as the destination has
-//! accepted. So no byte is lost if the destination blocks or fails. Like `write`, each may move fewer bytes than it was asked to.
+//! Each looks at the source's next bytes, writes them, and only then takes from the source as many
+//! as the destination has accepted. So no byte is lost if the destination blocks or fails. Like
+//! `write`, each may move fewer bytes than it was asked to.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -17,7 +18,8 @@ use crate::files;
 use crate::memory::Pointer;
 use crate::pipes::{Pipe, PipeEnd};
 
-/// The greatest number of bytes that one call moves to a file, and to a stream, which seldom accepts more.
+/// The greatest number of bytes that one call moves to a file, and to a stream, which seldom
+/// accepts more.
 const CHUNK_FILE_MAX: usize = 16 << 20;
 const CHUNK_STREAM_MAX: usize = 256 << 10;
 
@@ -28,7 +30,8 @@ const SPLICE_FLAGS: u32 =
 #[derive(Debug)]
 struct End {
     description: Rc<Description>,
-    /// The offset that the program has passed, with its address. Without it, a file's own position counts.
+    /// The offset that the program has passed, with its address. Without it, a file's own position
+    /// counts.
     offset: Option<(u64, Pointer)>,
 }
 
@@ -109,8 +112,8 @@ impl End {
         }
     }
 
-    /// Applies `O_SYNC` or `O_DSYNC` to the bytes that were just written. It comes last, because the
-    /// source may change during the wait.
+    /// Applies `O_SYNC` or `O_DSYNC` to the bytes that were just written. It comes last, because
+    /// the source may change during the wait.
     fn sync(&self, call: &mut Call<'_>, count: usize) -> Result<usize> {
         let inode = files::inode_of(&self.description);
         if count == 0
@@ -129,7 +132,8 @@ impl End {
     }
 }
 
-/// Writes the source's next bytes to the destination, and returns their number. They are still in the source.
+/// Writes the source's next bytes to the destination, and returns their number. They are still in
+/// the source.
 fn copy(call: &mut Call<'_>, from: &End, to: &End, count: usize, flags: u32) -> Result<usize> {
     ensure(from.description.may_read() && to.description.may_write(), EBADF)?;
     ensure(!to.is_appending(), EINVAL)?;

@@ -70,7 +70,8 @@ fn encode(status: &Status) -> Structure {
     stat
 }
 
-/// It returns the fields of `stat`, whatever was asked for. `struct statx` has the same layout on all processors.
+/// It returns the fields of `stat`, whatever was asked for. `struct statx` has the same layout on
+/// all processors.
 pub(crate) fn statx(
     call: &mut Call<'_>,
     directory: Fd,

@@ -13,17 +13,19 @@ use crate::memory::{Pointer, Structure};
 use crate::signals::{PENDING_MAX, SIGNAL_MAX, SignalInformation};
 use crate::timers::{SignalTimer, TimerId};
 
-/// The time that a read of a clock takes if it is a system call. Mostly, the program has just made a thousand other reads.
+/// The time that a read of a clock takes if it is a system call. Mostly, the program has just made
+/// a thousand other reads.
 const READ_TIME: Duration = Duration::from_micros(10);
 
 /// A sleep lasts at least this long, as with Linux's default timer slack.
 const SLEEP_MIN: Duration = Duration::from_micros(50);
 
-/// If a thread asks for less again and again, each sleep lasts twice as long as the last, up to this. Go's monitor thread does
-/// that, and would make a quarter of all calls.
+/// If a thread asks for less again and again, each sleep lasts twice as long as the last, up to
+/// this. Go's monitor thread does that, and would make a quarter of all calls.
 const SHORT_SLEEP_MAX: Duration = Duration::from_millis(1);
 
-/// Lets the time of a read pass. A loop that only watches the clock gets up to a hundred times as much, so that it ends soon.
+/// Lets the time of a read pass. A loop that only watches the clock gets up to a hundred times as
+/// much, so that it ends soon.
 fn take_time(call: &mut Call<'_>) {
     let factor = (1 + call.thread().polling.repetitions().min(9)).pow(2);
     call.kernel.compute(call.tid, READ_TIME * factor);

@@ -1,7 +1,7 @@
 //! A timer behind a descriptor. See `timerfd_create(2)`.
 //!
-//! As in Linux, only the first expiration after a read wakes anybody, and the later ones are counted at the next read. So a timer
-//! that nobody reads does not keep the node busy.
+//! As in Linux, only the first expiration after a read wakes anybody, and the later ones are
+//! counted at the next read. So a timer that nobody reads does not keep the node busy.
 
 use std::cell::Cell;
 use std::time::Duration;
@@ -24,9 +24,11 @@ const VALUE: usize = 16;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Schedule {
-    /// The clock on which it counts. As in Linux, that is the monotonic one if the timer was set to a duration.
+    /// The clock on which it counts. As in Linux, that is the monotonic one if the timer was set to
+    /// a duration.
     clock: ClockKind,
-    /// The clock's reading at the first expiration that was not read. `None` if the timer is disarmed.
+    /// The clock's reading at the first expiration that was not read. `None` if the timer is
+    /// disarmed.
     first: Option<Duration>,
     /// Zero if it expires only once.
     interval: Duration,
@@ -57,7 +59,8 @@ impl Schedule {
 struct Timer {
     clock: ClockKind,
     schedule: Cell<Schedule>,
-    /// With `TFD_TIMER_CANCEL_ON_SET`: the number of steps of the wall clock that the program knows of.
+    /// With `TFD_TIMER_CANCEL_ON_SET`: the number of steps of the wall clock that the program knows
+    /// of.
     steps_seen: Cell<Option<u64>>,
     queues: Queues,
 }

@@ -84,7 +84,8 @@ pub(crate) fn waitid(
     information.optional().map_or(Ok(()), |at| call.memory.write(at, &fields[..28]))
 }
 
-/// Takes the event of a child, and reaps it if it has ended. `None` if there is none yet, and the options have `WNOHANG`.
+/// Takes the event of a child, and reaps it if it has ended. `None` if there is none yet, and the
+/// options have `WNOHANG`.
 fn wait(
     call: &mut Call<'_>,
     children: Children,

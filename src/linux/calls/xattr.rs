@@ -14,10 +14,12 @@ use crate::errno::{
 use crate::files::{BLOCK_SIZE, Inode, NAME_MAX};
 use crate::memory::Pointer;
 
-/// The greatest length of a value that the call accepts. As in ext4, all attributes of an inode must then fit into one block.
+/// The greatest length of a value that the call accepts. As in ext4, all attributes of an inode
+/// must then fit into one block.
 const VALUE_MAX: usize = 1 << 16;
 
-/// Defines the three calls for an operation: with a path, with the path of a symbolic link, and with a descriptor.
+/// Defines the three calls for an operation: with a path, with the path of a symbolic link, and
+/// with a descriptor.
 macro_rules! variants {
     ($operation:ident: $path:ident $link:ident $descriptor:ident ($($name:ident: $type:ty),*) -> $result:ty) => {
         pub(crate) fn $path(call: &mut Call<'_>, path: PathPointer, $($name: $type),*) -> $result {

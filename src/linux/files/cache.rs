@@ -1,7 +1,9 @@
-//! The pages of a file that a program has mapped or executed: a real memfd, which the real kernel can map.
+//! The pages of a file that a program has mapped or executed: a real memfd, which the real kernel
+//! can map.
 //!
-//! `write` changes both the disk and the cache. A store to a shared mapping changes only the cache, and elara does not see it.
-//! So a cache that was mapped for writing keeps a *clean* copy of what the disk has. A sync writes the sectors that differ.
+//! `write` changes both the disk and the cache. A store to a shared mapping changes only the cache,
+//! and elara does not see it. So a cache that was mapped for writing keeps a *clean* copy of what
+//! the disk has. A sync writes the sectors that differ.
 
 use std::fs::File;
 use std::ops::Range;
@@ -60,7 +62,8 @@ impl Cache {
         Ok(self.file.set_len(size)?)
     }
 
-    /// The parts of the file that may hold data, in chunks. Where holes are depends on the real machine, so no program sees it.
+    /// The parts of the file that may hold data, in chunks. Where holes are depends on the real
+    /// machine, so no program sees it.
     fn data(&self) -> Vec<(u64, usize)> {
         let mut end = 0;
         let runs = std::iter::from_fn(|| {

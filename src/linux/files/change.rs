@@ -1,7 +1,9 @@
-//! The steps before and after a change of an inode: the copy of a real file, and the new attributes.
+//! The steps before and after a change of an inode: the copy of a real file, and the new
+//! attributes.
 //!
-//! A real file or directory is durable. So its copy is installed on the disk as if it had always been there, with a whiteout that
-//! hides the real name for ever. From then on it is a file like any other, and no failure can tell that it was copied.
+//! A real file or directory is durable. So its copy is installed on the disk as if it had always
+//! been there, with a whiteout that hides the real name for ever. From then on it is a file like
+//! any other, and no failure can tell that it was copied.
 
 use std::os::unix::fs::FileExt;
 use std::rc::Rc;
@@ -20,7 +22,8 @@ use crate::files::inode::{Inode, Volume};
 use crate::files::real::INSTALLED_AT;
 use crate::files::{Cache, MEMORY_VOLUME_BYTES, disk, map};
 
-/// The total size of the real files that a program can change, rename or remove. Their copies are in memory.
+/// The total size of the real files that a program can change, rename or remove. Their copies are
+/// in memory.
 const COPY_BYTES_MAX: u64 = 1 << 30;
 
 pub(super) fn now(call: &Call<'_>) -> Duration {

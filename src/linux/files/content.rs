@@ -221,7 +221,8 @@ impl Inode {
         Ok(())
     }
 
-    /// Like [`write_back`](Self::write_back), but the program has not asked for it. If it fails, the next sync tries again.
+    /// Like [`write_back`](Self::write_back), but the program has not asked for it. If it fails,
+    /// the next sync tries again.
     pub(super) fn write_stores(&self, disk: &mut Disk<'_>) {
         let mut content = self.content().expect("it was mapped").borrow_mut();
         let Content { store: Store::Disk(Some(handle)), cache: Some(cache), .. } = &mut *content

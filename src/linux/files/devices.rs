@@ -26,7 +26,8 @@ pub(crate) enum Device {
     /// A new pseudoterminal. See pts(4).
     TerminalMaster,
     TerminalSlave(usize),
-    /// The file of the Antithesis SDK. It is a device, because some SDKs truncate the file in each process.
+    /// The file of the Antithesis SDK. It is a device, because some SDKs truncate the file in each
+    /// process.
     Assertions,
 }
 

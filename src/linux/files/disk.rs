@@ -1,4 +1,5 @@
-//! The one way to change the simulated disk, and the paths there. [`elara_base::node::layout`] describes them.
+//! The one way to change the simulated disk, and the paths there. [`elara_base::node::layout`]
+//! describes them.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -13,10 +14,12 @@ use crate::call::Call;
 use crate::errno::{EIO, ENOENT, ENOSPC, Errno, Result};
 use crate::files::inode::Inode;
 
-/// The time that a failing call takes. Without it, a program that retries at once would never see the end of the fault.
+/// The time that a failing call takes. Without it, a program that retries at once would never see
+/// the end of the fault.
 const ERROR_TIME: Duration = Duration::from_millis(1);
 
-/// The files to close at the end of the step. A [`Handle`] cannot reach the disk when it is dropped.
+/// The files to close at the end of the step. A [`Handle`] cannot reach the disk when it is
+/// dropped.
 pub(super) type Closed = Rc<RefCell<Vec<FileId>>>;
 
 /// An open file of the disk.
@@ -32,7 +35,8 @@ impl Drop for Handle {
     }
 }
 
-/// Performs an operation that takes time, can fail, or changes the disk. Every one that a system call causes passes through here.
+/// Performs an operation that takes time, can fail, or changes the disk. Every one that a system
+/// call causes passes through here.
 pub(super) fn perform<T>(
     call: &mut Call<'_>,
     operation: impl FnOnce(&mut Disk<'_>) -> DiskResult<T>,
@@ -41,7 +45,8 @@ pub(super) fn perform<T>(
     if !std::mem::replace(&mut files.is_ahead, true) {
         files.page_cache.forget_removed();
     }
-    // No crash can undo a store to a mapping. So the program must not run on before the operation has happened.
+    // No crash can undo a store to a mapping. So the program must not run on before the operation
+    // has happened.
     call.kernel.must_end_step |= files.page_cache.is_written_by_stores();
     let result = call.watching_disk(operation);
     call.kernel.clock.update(&call.machine);
@@ -68,8 +73,8 @@ pub(super) fn fail(call: &mut Call<'_>, error: DiskError) -> Errno {
     if error == DiskError::Full { ENOSPC } else { EIO }
 }
 
-/// Blocks until the operations of this step have happened. A crash can undo them until then, but not a change of the node's
-/// memory that follows them. So call it before such a change.
+/// Blocks until the operations of this step have happened. A crash can undo them until then, but
+/// not a change of the node's memory that follows them. So call it before such a change.
 ///
 /// A copy from the disk reads its source again in each attempt. It waits for that read only once.
 pub(super) fn catch_up(call: &mut Call<'_>) -> Result {

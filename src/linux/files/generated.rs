@@ -1,4 +1,5 @@
-//! The files that the kernel generates: `/dev`, `/proc`, `/sys`, and some in `/etc`. They are made anew for each lookup.
+//! The files that the kernel generates: `/dev`, `/proc`, `/sys`, and some in `/etc`. They are made
+//! anew for each lookup.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;

@@ -1,4 +1,5 @@
-//! The inodes of the tree. All that the node has written are in memory; a real one is there from its first lookup on.
+//! The inodes of the tree. All that the node has written are in memory; a real one is there from
+//! its first lookup on.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -39,7 +40,8 @@ pub(crate) struct Inode {
     pub volume: Volume,
     pub number: u64,
     pub attributes: RefCell<Attributes>,
-    /// Its names, each with its directory. Only the root, and what was removed or never linked, has none.
+    /// Its names, each with its directory. Only the root, and what was removed or never linked, has
+    /// none.
     pub names: RefCell<Vec<(Weak<Self>, Vec<u8>)>>,
     /// Whether its volume stores it. If not, it is generated, or exists only on the real machine.
     pub is_stored: Cell<bool>,
@@ -49,7 +51,8 @@ pub(crate) struct Inode {
     pub body: Body,
     pub locks: Locks,
     pub(super) watches: Watches,
-    /// A generated inode is not an entry of its directory, which may be generated too. So it keeps that alive.
+    /// A generated inode is not an entry of its directory, which may be generated too. So it keeps
+    /// that alive.
     #[expect(dead_code, reason = "it is only held")]
     pub generated_in: Option<Rc<Self>>,
 }
@@ -75,7 +78,8 @@ pub(crate) struct Directory {
     pub is_disk_root: bool,
 }
 
-/// The number of an inode that is known by its path. It is far from the others, and exact in a floating-point number.
+/// The number of an inode that is known by its path. It is far from the others, and exact in a
+/// floating-point number.
 pub(crate) fn number_of_path(path: &[u8]) -> u64 {
     Digest::of(path) >> 16 | 1 << 48
 }

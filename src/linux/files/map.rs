@@ -51,15 +51,17 @@ fn read_only(call: &mut Call<'_>, inode: &Inode) -> Result<Rc<File>> {
     inode.content()?.borrow().cache.as_ref().expect("it was just loaded").read_only().map(Rc::new)
 }
 
-/// Maps a regular file. `is_shared` is whether the mapping is shared and its descriptor is open for writing.
+/// Maps a regular file. `is_shared` is whether the mapping is shared and its descriptor is open for
+/// writing.
 pub(crate) fn map_file(
     call: &mut Call<'_>,
     inode: &Rc<Inode>,
     mapping: Mapping,
     is_shared: bool,
 ) -> Result<Pointer> {
-    // `mprotect` does not stop. A mapping without access is made for it, but one for reading hardly is: to look for its stores
-    // would slow down each sync of a database that only reads through its mapping.
+    // `mprotect` does not stop. A mapping without access is made for it, but one for reading hardly
+    // is: to look for its stores would slow down each sync of a database that only reads through
+    // its mapping.
     let wants_stores =
         mapping.protection & libc::PROT_WRITE != 0 || mapping.protection == libc::PROT_NONE;
     let is_sealed =

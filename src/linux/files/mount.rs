@@ -1,4 +1,5 @@
-//! Builds the tree of a starting program, from the node's disk and memory. It is free: content is read when it is needed.
+//! Builds the tree of a starting program, from the node's disk and memory. It is free: content is
+//! read when it is needed.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,7 +21,8 @@ use crate::files::real::INSTALLED_AT;
 use crate::files::{GENERATED, HOME, PageCache, disk, real};
 use crate::inputs::{self, RealFile};
 
-/// The path without symbolic links of a real directory in which a command can start. An error is a clause.
+/// The path without symbolic links of a real directory in which a command can start. An error is a
+/// clause.
 pub(crate) fn working_directory(folder: &Path) -> Result<PathBuf, String> {
     let refusal =
         |why: &str| format!("{} cannot be the working directory: {why}", folder.display());
@@ -36,7 +38,8 @@ pub(crate) fn working_directory(folder: &Path) -> Result<PathBuf, String> {
     }
 }
 
-/// Returns the root, and the root of the disk. That is the real `folder`, or else an empty [`HOME`].
+/// Returns the root, and the root of the disk. That is the real `folder`, or else an empty
+/// [`HOME`].
 pub(super) fn mount(
     machine: &mut Machine<'_>,
     cache: &PageCache,
@@ -67,7 +70,8 @@ pub(super) fn mount(
     Ok([root, disk_root])
 }
 
-/// The root, with the directories that are always there. If one of them has the path `at`, the root of the disk takes its place.
+/// The root, with the directories that are always there. If one of them has the path `at`, the root
+/// of the disk takes its place.
 fn skeleton(cache: &PageCache, at: &Path, disk_root: &Rc<Inode>) -> Rc<Inode> {
     let unless_disk =
         |path: &str, inode| if at == Path::new(path) { Rc::clone(disk_root) } else { inode };

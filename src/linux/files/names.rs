@@ -1,4 +1,5 @@
-//! Changes of directories. Each is checked first, then made on the disk, which may fail, and then in memory.
+//! Changes of directories. Each is checked first, then made on the disk, which may fail, and then
+//! in memory.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -21,7 +22,8 @@ use crate::files::{change, disk};
 /// The greatest depth of the tree. It bounds the recursion over it.
 const DEPTH_MAX: usize = 512;
 
-/// Creates an inode under a free name. `mode` has its type, and `target` is that of a symbolic link.
+/// Creates an inode under a free name. `mode` has its type, and `target` is that of a symbolic
+/// link.
 pub(crate) fn create(
     call: &mut Call<'_>,
     place: &Place,
@@ -230,7 +232,8 @@ fn height(inode: &Inode) -> usize {
     1 + inode.directory().ok().and_then(below).unwrap_or(0)
 }
 
-/// Keeps the real file with this name from showing when the name is gone. On the disk, a power failure may bring the name back.
+/// Keeps the real file with this name from showing when the name is gone. On the disk, a power
+/// failure may bring the name back.
 fn hide_real(call: &mut Call<'_>, place: &Place) -> Result {
     if place.directory.volume == Volume::Disk {
         return place.existing()?.prepare_change(call);

@@ -16,7 +16,8 @@ use crate::memory::{Pointer, Structure};
 const EVENTS_MAX: usize = 16_384;
 const WATCHES_MAX: usize = 65_536;
 
-/// The size of `struct inotify_event` without its name, and the multiple to which the name is padded.
+/// The size of `struct inotify_event` without its name, and the multiple to which the name is
+/// padded.
 const HEADER_SIZE: usize = 16;
 
 /// The watches of an inode. Their instances own them.
@@ -108,7 +109,8 @@ impl Inode {
         self.notify_entry(event, &[], self, 0);
     }
 
-    /// Reports an event of `inode` to the watches of this one. The two events of a rename have the same `cookie`.
+    /// Reports an event of `inode` to the watches of this one. The two events of a rename have the
+    /// same `cookie`.
     pub(super) fn notify_entry(&self, event: u32, name: &[u8], inode: &Self, cookie: u32) {
         let is_own = event & (libc::IN_DELETE_SELF | libc::IN_MOVE_SELF) != 0;
         let kind = if inode.is_directory() && !is_own { libc::IN_ISDIR } else { 0 };

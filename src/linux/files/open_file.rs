@@ -1,4 +1,5 @@
-//! An open inode: a regular file, a directory, a simple device, or anything that was opened with `O_PATH`.
+//! An open inode: a regular file, a directory, a simple device, or anything that was opened with
+//! `O_PATH`.
 
 use std::cell::{Cell, RefCell};
 use std::ops::Range;
@@ -92,8 +93,9 @@ impl OpenFile {
         Ok(file)
     }
 
-    /// Whether a sync of the inode has failed since the last call. Each open file description learns of that once, whoever has
-    /// asked for the sync: its own writes may be lost too. See "Errors" in fsync(2).
+    /// Whether a sync of the inode has failed since the last call. Each open file description
+    /// learns of that once, whoever has asked for the sync: its own writes may be lost too. See
+    /// "Errors" in fsync(2).
     pub fn take_failed_sync(&self) -> bool {
         let count = self.inode.failed_syncs.get();
         self.failed_syncs.replace(count) != count
@@ -177,7 +179,8 @@ impl OpenFile {
             let seen = if start > 0 { ErrorVisibility::ShortCount } else { ErrorVisibility::Error };
             let write = |call: &mut Call<'_>| self.inode.write(call, offset + start, &bytes?);
             if let Err(error) = with_error_visibility(call, seen, write) {
-                // A write that has made the file longer must not fail, or its repetition would append those bytes twice.
+                // A write that has made the file longer must not fail, or its repetition would
+                // append those bytes twice.
                 let end = if self.inode.size() > size { self.inode.size() } else { 0 };
                 count = start + end.saturating_sub(offset + start).min(length as u64);
                 ensure(count > 0, error)?;

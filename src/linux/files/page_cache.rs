@@ -1,4 +1,5 @@
-//! The memory that a node keeps when its program is killed: the files of `/tmp` and its like, and the stores to mappings.
+//! The memory that a node keeps when its program is killed: the files of `/tmp` and its like, and
+//! the stores to mappings.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -112,7 +113,8 @@ impl PageCache {
         self.0.is_written_by_stores.get()
     }
 
-    /// Forgets the mapped files that nothing can reach any more. Call it only when no crash can undo their removal.
+    /// Forgets the mapped files that nothing can reach any more. Call it only when no crash can
+    /// undo their removal.
     pub(super) fn forget_removed(&self) {
         self.0.mapped.borrow_mut().retain(|_, it| it.is_linked() || Rc::strong_count(it) > 1);
     }
@@ -133,7 +135,8 @@ impl PageCache {
         has_lost_power
     }
 
-    /// Passes the stores to mapped files on to the new inodes of the disk, which are given by their numbers.
+    /// Passes the stores to mapped files on to the new inodes of the disk, which are given by their
+    /// numbers.
     pub(super) fn end_mount(
         &self,
         machine: &mut Machine<'_>,
@@ -164,7 +167,8 @@ impl PageCache {
     }
 }
 
-/// After a crash, the stores are still unsynced. The crash may have undone their write to the disk, so the clean copy is renewed.
+/// After a crash, the stores are still unsynced. The crash may have undone their write to the disk,
+/// so the clean copy is renewed.
 fn keep_changes(machine: &mut Machine<'_>, cache: &mut Cache, inode: &Inode) -> DiskResult {
     let mut disk = machine.disk();
     let file = disk.open(&disk::path(inode).expect("it was just mounted"), OpenMode::Existing)?;
@@ -184,7 +188,8 @@ fn keep_changes(machine: &mut Machine<'_>, cache: &mut Cache, inode: &Inode) -> 
     Ok(())
 }
 
-/// Linux may write a changed page at any time. So each one has reached the disk before a power failure, or not.
+/// Linux may write a changed page at any time. So each one has reached the disk before a power
+/// failure, or not.
 fn write_some_changes(machine: &mut Machine<'_>, cache: &Cache, inode: &Inode) -> DiskResult {
     let changes = cache.changes().expect("a memfd can be read");
     let pages_of = |run: std::ops::Range<u64>| run.start / PAGE..run.end.div_ceil(PAGE);

@@ -71,7 +71,8 @@ impl Drop for Pages {
     }
 }
 
-/// Splits a transfer at the ends of pages: each page's offset, the part of it, and the part of the transfer.
+/// Splits a transfer at the ends of pages: each page's offset, the part of it, and the part of the
+/// transfer.
 fn pieces(offset: u64, length: usize) -> impl Iterator<Item = (u64, Range<usize>, Range<usize>)> {
     let end = offset + length as u64;
     (offset - offset % PAGE..end).step_by(PAGE as usize).map(move |page| {

@@ -1,6 +1,7 @@
 //! The content of `/proc` and `/sys`, and the generated files of `/etc`. See proc(5).
 //!
-//! They describe the node, and nothing of the real machine. A file that is not listed here does not exist. All are read-only.
+//! They describe the node, and nothing of the real machine. A file that is not listed here does not
+//! exist. All are read-only.
 
 mod etc;
 mod machine;
@@ -24,7 +25,8 @@ enum Source {
     Link(&'static str),
 }
 
-/// The entry at an absolute path, given by its components. For `["etc"]`, a directory adds its names to the real ones.
+/// The entry at an absolute path, given by its components. For `["etc"]`, a directory adds its
+/// names to the real ones.
 pub(super) fn find(call: &Call<'_>, path: &[&str]) -> Option<Generated> {
     match *path {
         ["proc"] => {
@@ -51,7 +53,8 @@ pub(super) fn find(call: &Call<'_>, path: &[&str]) -> Option<Generated> {
     }
 }
 
-/// Whether an absolute path is in the directory of a process. Its owner is that of the process, which is how `ps` finds the user.
+/// Whether an absolute path is in the directory of a process. Its owner is that of the process,
+/// which is how `ps` finds the user.
 pub(super) fn is_about_process(path: &[u8]) -> bool {
     path.strip_prefix(b"/proc/").and_then(<[u8]>::first).is_some_and(u8::is_ascii_digit)
 }

@@ -1,8 +1,8 @@
 //! The real machine's files, which show through the node's tree. elara only reads them.
 //!
-//! Of a real file, a program learns its name, its type, its content, its permissions, and its modification time. That
-//! time belongs to an installed program: Python's compiled modules record that of their source, and `make` compares them. Real
-//! devices, sockets and FIFOs do not exist.
+//! Of a real file, a program learns its name, its type, its content, its permissions, and its
+//! modification time. That time belongs to an installed program: Python's compiled modules record
+//! that of their source, and `make` compares them. Real devices, sockets and FIFOs do not exist.
 
 use std::cell::RefCell;
 use std::ffi::OsStr;
@@ -23,7 +23,8 @@ use crate::files::inode::{Body, Directory, Inode, Volume, number_of_path};
 use crate::files::open_file::DirectoryEntry;
 use crate::inputs::{self, DIRECTORY_MODE, RealFile};
 
-/// The times of everything that has none of its own, such as a real directory: a day before each run begins.
+/// The times of everything that has none of its own, such as a real directory: a day before each
+/// run begins.
 pub(super) const INSTALLED_AT: Duration = Duration::from_secs(1_699_913_600);
 
 /// The inode for a name in a real directory. Changes of it will go to `volume`.
@@ -64,7 +65,8 @@ pub(super) fn directory(path: PathBuf, volume: Volume, directory: Directory) -> 
     inode
 }
 
-/// The entries of a real directory, in any order. They need no inodes: an interpreter lists hundreds at each start.
+/// The entries of a real directory, in any order. They need no inodes: an interpreter lists
+/// hundreds at each start.
 pub(super) fn entries(directory: &Path) -> impl Iterator<Item = DirectoryEntry> {
     inputs::list(directory).into_iter().map(|(name, kind)| {
         let kind = match kind {

@@ -160,7 +160,8 @@ impl Inode {
     /// The entries of this directory, sorted, without `.` and `..`.
     pub(super) fn list(self: &Rc<Self>, call: &Call<'_>) -> Result<Vec<DirectoryEntry>> {
         let directory = self.directory()?;
-        // The real `/tmp` is full of the files of other programs. They can be opened, but are not listed.
+        // The real `/tmp` is full of the files of other programs. They can be opened, but are not
+        // listed.
         let hides_real = directory.is_mount_point && self.volume == Volume::Memory;
         let real = directory.real.iter().filter(|_| !hides_real).flat_map(|it| real::entries(it));
         let real = real.filter(|it| !directory.removed.borrow().contains(&it.name));

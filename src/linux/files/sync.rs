@@ -1,4 +1,5 @@
-//! Making data durable. The sync of a file blocks one thread; that of a directory or of the whole disk blocks the node.
+//! Making data durable. The sync of a file blocks one thread; that of a directory or of the whole
+//! disk blocks the node.
 
 use std::cell::Cell;
 use std::fmt;
@@ -124,7 +125,8 @@ pub(crate) fn sync_directory(call: &mut Call<'_>, inode: &Rc<Inode>) -> Result {
         return Ok(());
     }
     call.end_step_first()?;
-    // Even the sync of a real directory that has not changed commits the journal of ext4. This also writes the stores.
+    // Even the sync of a real directory that has not changed commits the journal of ext4. This also
+    // writes the stores.
     inode.prepare_change(call)?;
     let path = disk::path(inode)?;
     disk::perform(call, |disk| disk.sync_directory(&path))

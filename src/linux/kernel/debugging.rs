@@ -1,4 +1,5 @@
-//! Where the threads of a program are, for the person who debugs it. Nothing here may reach a trace or a program.
+//! Where the threads of a program are, for the person who debugs it. Nothing here may reach a trace
+//! or a program.
 
 use std::cell::RefCell;
 
@@ -25,7 +26,8 @@ const FRAMES_MAX: (usize, usize) = (8, 128);
 pub struct WatchedCall {
     /// The number of the call.
     pub number: u64,
-    /// It stays empty if no system call has asked for the call, as for the write of a store to a mapping.
+    /// It stays empty if no system call has asked for the call, as for the write of a store to a
+    /// mapping.
     pub backtrace: RefCell<Vec<StackFrame>>,
 }
 
@@ -43,7 +45,8 @@ impl Call<'_> {
 }
 
 impl Kernel {
-    /// The places of the program's oldest threads. If it has ended: that of the thread which is to blame, if one is.
+    /// The places of the program's oldest threads. If it has ended: that of the thread which is to
+    /// blame, if one is.
     #[must_use]
     pub fn places(&self) -> Vec<ThreadPlace> {
         if self.end.is_some() {
@@ -78,7 +81,8 @@ impl Kernel {
         Detached { processes: processes.collect(), owner: Box::new(self) }
     }
 
-    /// Keeps the place of the thread that has just run, if it has crashed the first process. Its memory is about to go.
+    /// Keeps the place of the thread that has just run, if it has crashed the first process. Its
+    /// memory is about to go.
     pub(super) fn record_crash(&mut self, tid: Pid) {
         let first = self.first_process;
         if self.has_dying_process

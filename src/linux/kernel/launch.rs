@@ -14,7 +14,8 @@ use crate::files::{HOME, PageCache};
 use crate::identity::USER_NAME;
 use crate::kernel::WatchedCall;
 
-/// The environment of every program. It makes language runtimes deterministic, and connects the Antithesis SDK.
+/// The environment of every program. It makes language runtimes deterministic, and connects the
+/// Antithesis SDK.
 const ENVIRONMENT: [(&str, &str); 9] = [
     ("HOME", HOME),
     ("USER", USER_NAME),
@@ -32,10 +33,12 @@ const ENVIRONMENT: [(&str, &str); 9] = [
 pub struct Launch {
     /// The path of the program, and its arguments.
     pub arguments: Vec<String>,
-    /// If `arguments` start a shell for a command of plain words: these words, which may begin with variables. The kernel then
-    /// saves the shell, unless it cannot execute them. Otherwise there are none.
+    /// If `arguments` start a shell for a command of plain words: these words, which may begin with
+    /// variables. The kernel then saves the shell, unless it cannot execute them. Otherwise there
+    /// are none.
     pub plain_words: Vec<String>,
-    /// Variables, as `NAME=value`. The kernel adds those that make language runtimes deterministic, unless they are here.
+    /// Variables, as `NAME=value`. The kernel adds those that make language runtimes deterministic,
+    /// unless they are here.
     pub environment: Vec<String>,
     /// The host names of all nodes, by id.
     pub host_names: Rc<[String]>,
@@ -63,11 +66,13 @@ pub enum LaunchKind {
         /// The directory.
         folder: PathBuf,
     },
-    /// The command of a crash test. Its effects are in their exact order: the standard output of a step was written after all
-    /// its calls of the disk. Stores to a shared mapping are written to the disk, unsynced, before the next change of the disk,
-    /// the next sync, the next output, and the end.
+    /// The command of a crash test. Its effects are in their exact order: the standard output of a
+    /// step was written after all its calls of the disk. Stores to a shared mapping are written to
+    /// the disk, unsynced, before the next change of the disk, the next sync, the next output, and
+    /// the end.
     Command {
-        /// The real directory in which it starts. That is the root of the simulated disk: its real files show, and never change.
+        /// The real directory in which it starts. That is the root of the simulated disk: its real
+        /// files show, and never change.
         folder: PathBuf,
     },
 }
@@ -95,7 +100,8 @@ impl Launch {
     }
 }
 
-/// Does what a shell would do with plain words. `None` at the first difficulty: the shell knows what to say about it.
+/// Does what a shell would do with plain words. `None` at the first difficulty: the shell knows
+/// what to say about it.
 fn load_plain(call: &mut Call<'_>, words: &[String], variables: &[Vec<u8>]) -> Option<()> {
     let (assignments, arguments) = words.split_at(words.iter().position(|it| !it.contains('='))?);
     let environment = latest(&[variables, &bytes(assignments)].concat());

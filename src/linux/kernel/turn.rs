@@ -2,7 +2,8 @@
 //!
 //! # Why time passes
 //!
-//! On a real machine, a loop that polls is ended by what happens meanwhile. Here nothing happens unless virtual time passes. So:
+//! On a real machine, a loop that polls is ended by what happens meanwhile. Here nothing happens
+//! unless virtual time passes. So:
 //!
 //! - each call takes [`CALL_TIME`], and more if the program has not been idle for very long;
 //! - a thread that repeats calls without a result takes a nap now and then;
@@ -31,7 +32,8 @@ const CALL_TIME: Duration = Duration::from_micros(1);
 /// The time of this many calls passes at once, which saves writing the clock page after each.
 const CALLS_PER_TICK: u64 = 32;
 
-/// After each this many calls without being idle, a program's calls take ten times as long, up to a thousand times.
+/// After each this many calls without being idle, a program's calls take ten times as long, up to a
+/// thousand times.
 const BUSY_CALLS: u64 = 100_000;
 
 /// The number of calls after which the memory of the processes is measured again.
@@ -179,7 +181,8 @@ impl Kernel {
         }
     }
 
-    /// Makes one attempt at a call. Returns the id of the thread afterwards: `execve` may change it.
+    /// Makes one attempt at a call. Returns the id of the thread afterwards: `execve` may change
+    /// it.
     fn system_call(
         &mut self,
         tid: Pid,
@@ -247,7 +250,8 @@ impl Kernel {
         if let Some(nap) = nap {
             thread.state = ThreadState::Napping(self.clock.now() + nap);
             if thread.polling.repetitions() > 0 {
-                // On a real machine it would poll all this time, and its timers of processor time would run.
+                // On a real machine it would poll all this time, and its timers of processor time
+                // would run.
                 self.charge(tid, nap);
             }
         }

@@ -1,7 +1,8 @@
 //! The addresses of the simulated network, as system calls encode them.
 //!
-//! A node has the loopback addresses and one IPv4 address. An IPv6 socket sees IPv4 addresses in their mapped form
-//! (`::ffff:10.0.0.1`); here they are always IPv4 addresses. Sources: ip(7), ipv6(7), and RFC 4291, section 2.5.5.2.
+//! A node has the loopback addresses and one IPv4 address. An IPv6 socket sees IPv4 addresses in
+//! their mapped form (`::ffff:10.0.0.1`); here they are always IPv4 addresses. Sources: ip(7),
+//! ipv6(7), and RFC 4291, section 2.5.5.2.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 

@@ -1,4 +1,5 @@
-//! The state of every socket: options, wait queues, a pending error, and a share of the node's memory.
+//! The state of every socket: options, wait queues, a pending error, and a share of the node's
+//! memory.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;

@@ -8,7 +8,8 @@ use super::address::address_of;
 
 pub(super) const PORT: u16 = 53;
 
-/// Answers a query for an address. `names` are those of the nodes; the name in the query may have a domain.
+/// Answers a query for an address. `names` are those of the nodes; the name in the query may have a
+/// domain.
 pub(super) fn answer(query: &[u8], names: &[(NodeId, String)]) -> Option<Vec<u8>> {
     const HEADER: usize = 12;
     const TYPE_A: u16 = 1;

@@ -98,7 +98,8 @@ impl Network {
             (" ref pointer drops", "0")
         };
         let mut text = format!(
-            "  sl  {:width$} {peer:width$} st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode{titles}\n",
+            "  sl  {:width$} {peer:width$} st tx_queue rx_queue tr tm->when retrnsmt   uid  \
+             timeout inode{titles}\n",
             "local_address"
         );
         for (slot, socket) in self.list(domain, protocol).into_iter().enumerate() {
@@ -111,7 +112,8 @@ impl Network {
             let unsent = if state == SocketState::Listen { 0 } else { socket.unsent };
             _ = writeln!(
                 text,
-                "{:02X} {unsent:08X}:{unread:08X} 00:00000000 00000000 {USER:5}        0 {inode} 1 {:016} {constants}",
+                "{:02X} {unsent:08X}:{unread:08X} 00:00000000 00000000 {USER:5}        0 {inode} 1 \
+                 {:016} {constants}",
                 state as u8, 0
             );
         }

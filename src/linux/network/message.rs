@@ -10,7 +10,8 @@ use crate::buffers::Buffers;
 use crate::descriptors::Description;
 use crate::errno::{EAGAIN, Result};
 
-/// The bytes that Linux counts for a message beyond its own. So a default buffer holds 278 messages of one byte.
+/// The bytes that Linux counts for a message beyond its own. So a default buffer holds 278 messages
+/// of one byte.
 const OVERHEAD: usize = 767;
 
 /// An item of ancillary data. See cmsg(3).
@@ -57,7 +58,8 @@ impl Received {
     }
 }
 
-/// A message in a queue. Until it is dropped, it counts against a socket: the sender for Unix sockets, the receiver otherwise.
+/// A message in a queue. Until it is dropped, it counts against a socket: the sender for Unix
+/// sockets, the receiver otherwise.
 #[derive(Debug)]
 pub(super) struct Queued {
     pub bytes: Vec<u8>,

@@ -1,7 +1,7 @@
 //! The options of sockets, with the defaults and the ranges of Linux.
 //!
-//! Those that only tune the performance or the packets of a real network are stored and have no effect.
-//! Sources: socket(7), ip(7), ipv6(7), tcp(7).
+//! Those that only tune the performance or the packets of a real network are stored and have no
+//! effect. Sources: socket(7), ip(7), ipv6(7), tcp(7).
 
 use std::collections::BTreeMap;
 use std::time::Duration;

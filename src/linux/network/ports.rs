@@ -19,7 +19,8 @@ pub(super) type SocketId = u64;
 #[derive(Debug)]
 pub(super) struct Ports {
     holders: BTreeSet<(u16, SocketId)>,
-    /// The index of the next ephemeral port. The first is random, so that a node uses others after a restart.
+    /// The index of the next ephemeral port. The first is random, so that a node uses others after
+    /// a restart.
     next: Cell<u16>,
 }
 
@@ -87,7 +88,8 @@ impl Binding<'_> {
     }
 }
 
-/// Chooses among the sockets with the highest rank. The port of the sender spreads the load, as `SO_REUSEPORT` promises.
+/// Chooses among the sockets with the highest rank. The port of the sender spreads the load, as
+/// `SO_REUSEPORT` promises.
 pub(super) fn choose<Rank: Ord + Copy>(
     candidates: impl Iterator<Item = (Rank, SocketId)>,
     sender: u16,

@@ -1,4 +1,5 @@
-//! A socket as a file. A [`Protocol`] never blocks: it fails with `EAGAIN`. Here that becomes a wait, with the socket's timeouts.
+//! A socket as a file. A [`Protocol`] never blocks: it fails with `EAGAIN`. Here that becomes a
+//! wait, with the socket's timeouts.
 //!
 //! Sources: socket(7), send(2), recv(2), and "Interruption of system calls" in signal(7).
 
@@ -19,13 +20,15 @@ use crate::memory::Pointer;
 /// `net.core.somaxconn`
 const BACKLOG_MAX: u32 = 4_096;
 
-/// The operations of one kind of socket. Addresses are encoded, as the program has them. Dropping it closes the socket.
+/// The operations of one kind of socket. Addresses are encoded, as the program has them. Dropping
+/// it closes the socket.
 pub(crate) trait Protocol: Debug {
     fn common(&self) -> &Common;
 
     fn bind(&self, call: &mut Call<'_>, address: &[u8]) -> Result;
 
-    /// `EINPROGRESS`, `EALREADY` and `EAGAIN` mean that a blocking call waits until the socket is writable.
+    /// `EINPROGRESS`, `EALREADY` and `EAGAIN` mean that a blocking call waits until the socket is
+    /// writable.
     fn connect(&self, call: &mut Call<'_>, address: &[u8]) -> Result;
 
     fn listen(&self, _call: &Call<'_>, _backlog: usize) -> Result {
@@ -52,7 +55,8 @@ pub(crate) trait Protocol: Debug {
     /// Sends a whole datagram, or some bytes of a stream from `start` on. Returns their number.
     fn send(&self, call: &mut Call<'_>, message: &Outgoing<'_>, start: usize) -> Result<usize>;
 
-    /// Receives a datagram, or some bytes of a stream into the buffers from `start` on. With `MSG_PEEK`, it skips as many.
+    /// Receives a datagram, or some bytes of a stream into the buffers from `start` on. With
+    /// `MSG_PEEK`, it skips as many.
     fn receive(&self, buffers: &Buffers, start: usize, flags: i32) -> Result<Received>;
 
     fn events(&self) -> Events;
@@ -84,7 +88,8 @@ impl Socket {
         self.protocol.common().kind.style == libc::SOCK_STREAM
     }
 
-    /// Blocks the call, or gives `EAGAIN` if it may wait no longer. `timeout` is the option that limits the wait.
+    /// Blocks the call, or gives `EAGAIN` if it may wait no longer. `timeout` is the option that
+    /// limits the wait.
     fn wait(&self, call: &mut Call<'_>, timeout: i32, flags: i32) -> Errno {
         let common = self.protocol.common();
         let deadline = common.timeout(timeout).map(|timeout| call.deadline(timeout));
@@ -120,7 +125,8 @@ impl Socket {
         }
     }
 
-    /// Sends a message. `done` is the number of its bytes that are sent, which the caller keeps while the call is blocked.
+    /// Sends a message. `done` is the number of its bytes that are sent, which the caller keeps
+    /// while the call is blocked.
     pub fn send(
         &self,
         call: &mut Call<'_>,
@@ -153,7 +159,8 @@ impl Socket {
         Err(error)
     }
 
-    /// Receives a message. `done` is the number of bytes in the buffers, which the caller keeps while the call is blocked.
+    /// Receives a message. `done` is the number of bytes in the buffers, which the caller keeps
+    /// while the call is blocked.
     pub fn receive(
         &self,
         call: &mut Call<'_>,
@@ -186,7 +193,8 @@ impl Socket {
         if *done > 0 && error != BLOCKED { Ok(Received::bytes(*done)) } else { Err(error) }
     }
 
-    /// Runs a transfer that is the only one of its call, and keeps its number of bytes in the call's progress.
+    /// Runs a transfer that is the only one of its call, and keeps its number of bytes in the
+    /// call's progress.
     pub fn alone<T>(
         call: &mut Call<'_>,
         transfer: impl FnOnce(&mut Call<'_>, &mut usize) -> Result<T>,

@@ -1,9 +1,11 @@
 //! TCP: the table of a node's sockets and connections, and the way of segments to and from them.
 //!
-//! A connection within the node is like any other, but its segments arrive after the system call that caused them. Those for
-//! other nodes are made at the end of the step, so that the writes of a step and the acknowledgement share one segment.
+//! A connection within the node is like any other, but its segments arrive after the system call
+//! that caused them. Those for other nodes are made at the end of the step, so that the writes of a
+//! step and the acknowledgement share one segment.
 //!
-//! An [`Endpoint`] outlives its socket until its connection is closed, and exists before it while it waits for `accept`.
+//! An [`Endpoint`] outlives its socket until its connection is closed, and exists before it while
+//! it waits for `accept`.
 //!
 //! Sources: tcp(7), and RFC 9293.
 
@@ -91,7 +93,8 @@ impl Tcp {
         self.endpoints.get_mut(&id).expect("an endpoint is removed with all references to it")
     }
 
-    /// Follows each change of an endpoint. It wakes the socket, and plans the next segments or releases what has ended.
+    /// Follows each change of an endpoint. It wakes the socket, and plans the next segments or
+    /// releases what has ended.
     fn settle(&mut self, id: SocketId) {
         let endpoint = self.endpoints.get_mut(&id).expect("only this function removes it");
         endpoint.notify();

@@ -1,4 +1,5 @@
-//! UDP: the table of a node's sockets, and the delivery of datagrams. Within a node, a datagram arrives during its `send`.
+//! UDP: the table of a node's sockets, and the delivery of datagrams. Within a node, a datagram
+//! arrives during its `send`.
 //!
 //! Source: udp(7).
 
@@ -23,14 +24,16 @@ use super::message::{Envelope, Queued};
 use super::ports::{Binding, Ports, SocketId, choose};
 use crate::errno::{EADDRINUSE, ECONNREFUSED, Result, ensure};
 
-/// The number of datagrams that a node sends to others in one step. More are lost, as in the queue of an interface.
+/// The number of datagrams that a node sends to others in one step. More are lost, as in the queue
+/// of an interface.
 const OUTPUT_MAX: usize = 1_000;
 
 #[derive(Debug)]
 struct Endpoint {
     common: Rc<Common>,
     local: SocketAddr,
-    /// The address that the program has asked of `bind`. A socket returns to it when it is disconnected.
+    /// The address that the program has asked of `bind`. A socket returns to it when it is
+    /// disconnected.
     requested: SocketAddr,
     peer: Option<SocketAddr>,
     queue: VecDeque<Queued>,
@@ -156,7 +159,8 @@ impl Udp {
         }
     }
 
-    /// Returns whether there is a socket for the datagram. If that is full, the datagram is lost without notice.
+    /// Returns whether there is a socket for the datagram. If that is full, the datagram is lost
+    /// without notice.
     fn deliver(&mut self, datagram: Datagram) -> bool {
         let Some(id) = self.receiver(datagram.route) else { return false };
         let Endpoint { common, queue, .. } = self.endpoint(id);

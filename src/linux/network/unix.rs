@@ -1,7 +1,9 @@
-//! Unix sockets: their names, their connections, and their end. A sender puts its messages directly into the receiver's queue.
+//! Unix sockets: their names, their connections, and their end. A sender puts its messages directly
+//! into the receiver's queue.
 //!
-//! A message can hold descriptions, and so other Unix sockets with messages, to any depth and in cycles. So a closed socket does
-//! not drop its messages, but leaves them to [`Unix::drop_discarded`]. A cycle stays until the node stops.
+//! A message can hold descriptions, and so other Unix sockets with messages, to any depth and in
+//! cycles. So a closed socket does not drop its messages, but leaves them to
+//! [`Unix::drop_discarded`]. A cycle stays until the node stops.
 //!
 //! Source: unix(7).
 
@@ -88,7 +90,8 @@ impl Unix {
         end
     }
 
-    /// Gives a socket a name. For an empty one, it chooses an abstract name of five hexadecimal digits.
+    /// Gives a socket a name. For an empty one, it chooses an abstract name of five hexadecimal
+    /// digits.
     fn bind(&self, call: &mut Call<'_>, end: &End, mut name: Vec<u8>) -> Result {
         assert!(end.state.borrow().name.is_empty(), "a socket has one name");
         if name.first().is_some_and(|&first| first != 0) {

@@ -251,7 +251,8 @@ pub(super) static SECTIONS: &[(&str, &[Row])] = sections! {
         absent(OLDER_CALLS),
         ptrace | process_vm_readv | process_vm_writev | process_madvise | process_mrelease | pidfd_getfd | kcmp |
         perf_event_open:
-        refused(EPERM, "a process cannot look into another one; turn off the leak checker or the profiler"),
+        refused(EPERM, "a process cannot look into another one; turn off the leak checker or the \
+            profiler"),
         seccomp | landlock_create_ruleset | landlock_add_rule | landlock_restrict_self | unshare | setns:
         refused(ENOSYS, "turn off the program's own sandbox; elara is one"),
     }

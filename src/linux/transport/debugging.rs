@@ -7,13 +7,14 @@ use nix::sys::signal::Signal;
 use crate::transport::{Tracee, Tracer};
 
 impl Tracer {
-    /// Leaves threads stopped, with their own registers and without a tracer. The filter stays, and without a tracer it fails
-    /// each call at which it would stop. So they remain confined if a debugger lets them run.
+    /// Leaves threads stopped, with their own registers and without a tracer. The filter stays, and
+    /// without a tracer it fails each call at which it would stop. So they remain confined if a
+    /// debugger lets them run.
     pub fn detach(&mut self, mut tracees: Vec<&mut Tracee>) {
         // These steps fail only if somebody has killed the process, or if there is no Yama.
         for tracee in &mut tracees {
-            // Yama lets only ancestors attach without this. The call also ends at a trap: only a stop for a signal can be
-            // left with another signal.
+            // Yama lets only ancestors attach without this. The call also ends at a trap: only a
+            // stop for a signal can be left with another signal.
             let _ = self.execute(tracee, libc::SYS_prctl, &[libc::PR_SET_PTRACER as u64, u64::MAX]);
             let _ = ptrace::setregs(tracee.id, tracee.registers);
         }

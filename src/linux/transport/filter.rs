@@ -1,4 +1,5 @@
-//! The seccomp filter, made from the table: native calls pass, and a thread stops at every other one.
+//! The seccomp filter, made from the table: native calls pass, and a thread stops at every other
+//! one.
 //!
 //! Source: seccomp(2).
 
@@ -7,7 +8,8 @@ use nix::libc;
 use crate::table;
 use crate::transport::arch;
 
-/// An instruction of classic BPF: the operation, the jumps if a test holds and if it does not, and the operand.
+/// An instruction of classic BPF: the operation, the jumps if a test holds and if it does not, and
+/// the operand.
 type Instruction = (u16, u8, u8, u32);
 
 const LOAD: u16 = 0x20;

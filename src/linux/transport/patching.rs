@@ -48,7 +48,8 @@ const SHF_EXECINSTR: u64 = 4;
 /// The instructions of a file.
 #[derive(Clone, Debug, Default)]
 struct Sites {
-    /// For each [`OPCODE`], its offset in the file, and its distance in memory from the entry point.
+    /// For each [`OPCODE`], its offset in the file, and its distance in memory from the entry
+    /// point.
     places: Vec<(u64, u64)>,
     /// Whether it may have others, which stay as they are.
     has_more: bool,

@@ -1,4 +1,5 @@
-//! Keeps a thread of elara and its programs on one processor. They run one at a time, and context switches are faster there.
+//! Keeps a thread of elara and its programs on one processor. They run one at a time, and context
+//! switches are faster there.
 
 use std::cell::RefCell;
 use std::rc::{Rc, Weak};
@@ -15,7 +16,8 @@ fn taken() -> MutexGuard<'static, Vec<usize>> {
     TAKEN.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// A thread is pinned until this is dropped. It must not stay so: the threads that it starts later would all share its processor.
+/// A thread is pinned until this is dropped. It must not stay so: the threads that it starts later
+/// would all share its processor.
 #[derive(Debug)]
 pub(super) struct Pinning {
     processor: usize,
@@ -23,7 +25,8 @@ pub(super) struct Pinning {
 }
 
 impl Pinning {
-    /// Pins this thread, unless it is pinned. `None` if that fails; then runs are slower, but have the same results.
+    /// Pins this thread, unless it is pinned. `None` if that fails; then runs are slower, but have
+    /// the same results.
     pub fn of_this_thread() -> Option<Rc<Self>> {
         thread_local!(static CURRENT: RefCell<Weak<Pinning>> = const { RefCell::new(Weak::new()) });
         CURRENT.with_borrow_mut(|current| {
@@ -36,7 +39,8 @@ impl Pinning {
     fn new() -> Option<Self> {
         let allowed = sched_getaffinity(THIS_THREAD).ok()?;
         let (mut taken, current) = (taken(), sched_getcpu().ok());
-        // If it can, the thread stays where the kernel has put it. Otherwise all processes of elara would choose alike.
+        // If it can, the thread stays where the kernel has put it. Otherwise all processes of elara
+        // would choose alike.
         let cost =
             |it: &usize| (taken.iter().filter(|other| *other == it).count(), Some(*it) != current);
         let processor =
@@ -53,7 +57,8 @@ impl Drop for Pinning {
         let mut taken = taken();
         let place = taken.iter().position(|it| *it == self.processor);
         taken.swap_remove(place.expect("each pinning has an entry"));
-        // It fails only if the thread has lost these processors, and then the kernel has given it others.
+        // It fails only if the thread has lost these processors, and then the kernel has given it
+        // others.
         let _ = sched_setaffinity(THIS_THREAD, &self.allowed);
     }
 }

@@ -1,4 +1,5 @@
-//! The real system calls that elara has a thread make: mappings of files, new threads and processes, and new programs.
+//! The real system calls that elara has a thread make: mappings of files, new threads and
+//! processes, and new programs.
 
 use std::io::IoSlice;
 use std::mem::MaybeUninit;
@@ -31,7 +32,8 @@ fn noted(error: Errno) -> Errno {
 }
 
 impl Tracer {
-    /// Gives a thread's process a file as [`LENT_FD`], until it gets another one or loads a program.
+    /// Gives a thread's process a file as [`LENT_FD`], until it gets another one or loads a
+    /// program.
     fn lend(&mut self, tracee: &mut Tracee, file: BorrowedFd<'_>) -> Result {
         let status = fstat(file).map_err(std::io::Error::from)?;
         let key = (
@@ -93,7 +95,8 @@ impl Tracer {
         self.execute(tracee, libc::SYS_munmap, &[address.0, length as u64]).map(drop)
     }
 
-    /// Creates a thread or a process, whose call returns 0. Of `flags`, only those about memory and threads count.
+    /// Creates a thread or a process, whose call returns 0. Of `flags`, only those about memory and
+    /// threads count.
     pub fn clone(
         &mut self,
         parent: &mut Tracee,
@@ -138,7 +141,8 @@ impl Tracer {
         })
     }
 
-    /// Replaces the program of a thread's process. Its other threads end. `random` seeds the C library.
+    /// Replaces the program of a thread's process. Its other threads end. `random` seeds the C
+    /// library.
     pub fn exec(
         &mut self,
         tracee: &mut Tracee,
@@ -155,7 +159,8 @@ impl Tracer {
         self.execute(tracee, libc::SYS_execveat, &call).map_err(noted)?;
         tracee.registers = arch::with_result(ptrace::getregs(tracee.id)?, 0);
         self.map_stub(tracee)?;
-        // The stack has the number of arguments, the two vectors with their zeros, and then the auxiliary vector.
+        // The stack has the number of arguments, the two vectors with their zeros, and then the
+        // auxiliary vector.
         let stack = arch::stack_pointer(&tracee.registers);
         let mut at = stack + 8 * (arguments.len() + environment.len() + 3);
         let memory = tracee.memory();
@@ -177,7 +182,8 @@ impl Tracer {
         }
     }
 
-    /// Maps the stub into a process that has none. Meanwhile, a gadget replaces its next instructions.
+    /// Maps the stub into a process that has none. Meanwhile, a gadget replaces its next
+    /// instructions.
     pub(super) fn map_stub(&mut self, tracee: &mut Tracee) -> Result {
         assert!(tracee.stub.is_null(), "a process has one stub");
         let at = arch::program_counter(&tracee.registers);

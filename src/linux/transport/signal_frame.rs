@@ -1,8 +1,9 @@
 //! Enters and leaves the handler of a signal.
 //!
-//! A frame on the stack saves all registers of the interrupted thread, in a form that depends on the processor's model. So the
-//! real kernel builds it: for a real signal that only serves as a carrier, and whose handler is the stub's trap. elara then turns
-//! the frame into that of the simulated signal.
+//! A frame on the stack saves all registers of the interrupted thread, in a form that depends on
+//! the processor's model. So the real kernel builds it: for a real signal that only serves as a
+//! carrier, and whose handler is the stub's trap. elara then turns the frame into that of the
+//! simulated signal.
 
 use nix::libc::{self, siginfo_t};
 use nix::sys::ptrace;
@@ -34,7 +35,8 @@ pub(crate) struct SignalFrame<'a> {
 }
 
 impl Tracer {
-    /// Makes a thread continue in a handler. If its stack has no room for the frame, the real process is killed.
+    /// Makes a thread continue in a handler. If its stack has no room for the frame, the real
+    /// process is killed.
     pub fn enter_handler(&mut self, tracee: &mut Tracee, frame: &SignalFrame<'_>) -> Result {
         let flags = frame.flags & (libc::SA_ONSTACK as u64 | SA_RESTORER)
             | (libc::SA_SIGINFO | libc::SA_NODEFER) as u64;
@@ -58,13 +60,15 @@ impl Tracer {
         tracee.memory().set(context + arch::CONTEXT_MASK, frame.mask)
     }
 
-    /// Executes `rt_sigreturn`. Returns the mask of the frame, and the restored register in which calls have their result.
+    /// Executes `rt_sigreturn`. Returns the mask of the frame, and the restored register in which
+    /// calls have their result.
     pub fn leave_handler(&mut self, tracee: &mut Tracee) -> Result<(u64, i64)> {
         let context = arch::stack_pointer(&tracee.registers) + arch::CONTEXT_AT_RETURN;
         let memory = tracee.memory();
         let mask = memory.get(context + arch::CONTEXT_MASK)?;
         let next = Pointer(memory.get(context + arch::CONTEXT_PROGRAM_COUNTER)?);
-        // The thread returns to the trap, because the next signal may be due before its next instruction.
+        // The thread returns to the trap, because the next signal may be due before its next
+        // instruction.
         memory.set(context + arch::CONTEXT_MASK, 0_u64)?;
         memory.set(context + arch::CONTEXT_PROGRAM_COUNTER, tracee.trap().0)?;
         // This call's "result" is an old register, so it may look like an error.

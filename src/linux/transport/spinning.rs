@@ -1,8 +1,9 @@
 //! Finds out whether a thread that makes no system call only waits for another one.
 //!
-//! A spin lock is correct on a real machine, where threads are preempted. Here a thread may be preempted only at a point that is
-//! the same in each run, and no processor offers every user an exact count of instructions. But a thread that only waits needs
-//! none. It goes round a cycle of states, so it does not matter how often:
+//! A spin lock is correct on a real machine, where threads are preempted. Here a thread may be
+//! preempted only at a point that is the same in each run, and no processor offers every user an
+//! exact count of instructions. But a thread that only waits needs none. It goes round a cycle of
+//! states, so it does not matter how often:
 //!
 //! ```text
 //!   runs -------> interrupted, at any time
@@ -12,7 +13,8 @@
 //!                 one more round: has its memory changed?           no: it is parked there
 //! ```
 //!
-//! A thread that counts while it waits has no cycle. It looks like any computation, and ends the run at [`PROCESSOR_TIME_MAX`].
+//! A thread that counts while it waits has no cycle. It looks like any computation, and ends the
+//! run at [`PROCESSOR_TIME_MAX`].
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -100,7 +102,8 @@ impl Tracer {
         self.search_cycle(tracee, (samples * STEPS_PER_SAMPLE).min(2 * PERIOD_MAX))
     }
 
-    /// Resumes a parked thread for one round, since it will mostly still spin. `None` if it should go on.
+    /// Resumes a parked thread for one round, since it will mostly still spin. `None` if it should
+    /// go on.
     pub(super) fn check_known_loop(
         &mut self,
         tracee: &mut Tracee,
@@ -160,8 +163,8 @@ impl Tracer {
         Ok(steps)
     }
 
-    /// A clause if the processes together use more memory than a node has. Pages of real files do not count, and shared
-    /// memory counts once.
+    /// A clause if the processes together use more memory than a node has. Pages of real files do
+    /// not count, and shared memory counts once.
     pub fn check_memory(&self) -> Option<String> {
         let sizes = |file: &str, field: &str| {
             let size = |process| {

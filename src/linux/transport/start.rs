@@ -1,7 +1,8 @@
 //! Starts the first real process of a node.
 //!
-//! Safe Rust can run no code between `fork` and `exec`. So the process is a shell that stops itself. elara attaches to it, and
-//! has it make the calls that confine it. It never executes another instruction of its own.
+//! Safe Rust can run no code between `fork` and `exec`. So the process is a shell that stops
+//! itself. elara attaches to it, and has it make the calls that confine it. It never executes
+//! another instruction of its own.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::os::fd::OwnedFd;
@@ -28,7 +29,8 @@ use crate::transport::watchdog::Watch;
 use crate::transport::{LENT_FD, Tracee, Tracer, arch};
 use crate::usage::TimeAccount;
 
-/// The real limit of the first thread's stack. The layout of memory depends on it, so it must not be that of elara's user.
+/// The real limit of the first thread's stack. The layout of memory depends on it, so it must not
+/// be that of elara's user.
 pub(crate) const STACK_BYTES: u64 = 8 << 20;
 
 /// The hard limits that programs need, with their options in `ulimit`. They are checked before a
@@ -40,8 +42,8 @@ const NEEDED_LIMITS: [(Resource, u64, &str, char); 4] = [
     (Resource::Fsize, u64::MAX, "the size of a file", 'f'),
 ];
 
-/// Checks that this machine lets elara run programs. If it does not, every program would fail, and none is to blame. Returns a
-/// notice if programs run, but with a restriction.
+/// Checks that this machine lets elara run programs. If it does not, every program would fail, and
+/// none is to blame. Returns a notice if programs run, but with a restriction.
 ///
 /// # Errors
 /// The call that is forbidden or the limit that is too low, and the remedy.
@@ -55,8 +57,9 @@ pub fn check_machine() -> std::result::Result<Option<&'static str>, String> {
         *HAS_FIXED_ADDRESSES.get_or_init(|| found)
     };
     Ok((!has_fixed_addresses).then_some(
-        "this machine forbids `personality`, so the addresses of a program differ from run to run, and a run that depends \
-         on them may not repeat; in Docker, add `--security-opt seccomp=unconfined`",
+        "this machine forbids `personality`, so the addresses of a program differ from run to run, \
+         and a run that depends on them may not repeat; in Docker, add `--security-opt \
+         seccomp=unconfined`",
     ))
 }
 
@@ -75,9 +78,14 @@ fn try_machine() -> std::result::Result<bool, String> {
     match (started, host_error) {
         // A process that could not be traced always seems to have been killed by somebody else.
         // And `problem` says better which call is forbidden.
-        (_, Some(error)) if ![host_error::KILLED, host_error::FORBIDDEN].contains(&&*error) => Err(error),
+        (_, Some(error)) if ![host_error::KILLED, host_error::FORBIDDEN].contains(&&*error) => {
+            Err(error)
+        }
         (started, _) => started.map_err(|problem| {
-            format!("elara cannot trace programs here, because {problem}; in a container, add `--cap-add SYS_PTRACE`")
+            format!(
+                "elara cannot trace programs here, because {problem}; in a container, add \
+                `--cap-add SYS_PTRACE`"
+            )
         }),
     }
 }
@@ -113,8 +121,8 @@ impl Tracer {
 
     fn attach() -> std::result::Result<(Self, Tracee), String> {
         let pinning = Pinning::of_this_thread();
-        // Each real file that a program has open, and each that it has mapped, takes a descriptor of elara.
-        // A mapped file of the node is a real file in memory.
+        // Each real file that a program has open, and each that it has mapped, takes a descriptor
+        // of elara. A mapped file of the node is a real file in memory.
         for resource in [Resource::Nofile, Resource::Fsize] {
             let maximum = getrlimit(resource).maximum;
             let _ = setrlimit(resource, Rlimit { current: maximum, maximum });
@@ -171,7 +179,8 @@ impl Tracer {
         Ok(tracee)
     }
 
-    /// Sets all that the processes of the node inherit. Returns whether their addresses are the same in each run.
+    /// Sets all that the processes of the node inherit. Returns whether their addresses are the
+    /// same in each run.
     fn confine(&mut self, tracee: &mut Tracee) -> std::result::Result<bool, String> {
         let scratch = tracee.stub + stub::SCRATCH;
         tracee.memory().set(scratch, 0_u64).map_err(|_| "`process_vm_writev` failed")?;
@@ -185,7 +194,8 @@ impl Tracer {
         call(libc::SYS_rt_sigprocmask, &[libc::SIG_SETMASK as u64, scratch.0, 0, 8])
             .map_err(failed("`sigprocmask`"))?;
         call(libc::SYS_prctl, &[libc::PR_SET_NO_NEW_PRIVS as u64, 1]).map_err(failed("`prctl`"))?;
-        // A read of the processor's time counter then faults, and is emulated. arm64 needs Linux 6.12 for this.
+        // A read of the processor's time counter then faults, and is emulated. arm64 needs Linux
+        // 6.12 for this.
         let _ = call(libc::SYS_prctl, &[libc::PR_SET_TSC as u64, libc::PR_TSC_SIGSEGV as u64]);
         let has_fixed_addresses =
             call(libc::SYS_personality, &[libc::ADDR_NO_RANDOMIZE as u64]).is_ok();

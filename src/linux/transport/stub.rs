@@ -5,8 +5,9 @@
 //!   [ELF file, gadget, clock functions] [reads, monotonic, wall]   [arguments of real calls ...]
 //! ```
 //!
-//! Its first page replaces the vDSO, the small library through which programs read the time without a system call. Most programs
-//! read it very often. Sources: vdso(7), and the System V ABI for the form of the file.
+//! Its first page replaces the vDSO, the small library through which programs read the time without
+//! a system call. Most programs read it very often. Sources: vdso(7), and the System V ABI for the
+//! form of the file.
 
 use std::fs::File;
 use std::io;
@@ -22,12 +23,14 @@ use crate::host_error::checked;
 use crate::memory::{Pointer, Structure};
 use crate::transport::arch;
 
-/// The offsets of its parts. The machine code in `arch` relies on the distance between the first two.
+/// The offsets of its parts. The machine code in `arch` relies on the distance between the first
+/// two.
 pub(super) const CODE: usize = 1_024;
 const CLOCK: usize = 4_096;
 pub(super) const SCRATCH: usize = 8_192;
 
-/// The greatest size of the arguments and the environment of a program, with their zeros and pointers.
+/// The greatest size of the arguments and the environment of a program, with their zeros and
+/// pointers.
 pub(crate) const ARGUMENTS_MAX: usize = 2 << 20;
 
 pub(super) const SIZE: usize = SCRATCH + ARGUMENTS_MAX + 8_192;
@@ -35,7 +38,8 @@ pub(super) const SIZE: usize = SCRATCH + ARGUMENTS_MAX + 8_192;
 /// The time that one read of a clock takes. The machine code repeats it.
 const READ_TIME: Duration = Duration::from_nanos(50);
 
-/// After this many reads, the machine code makes a system call instead, until elara has written the page again.
+/// After this many reads, the machine code makes a system call instead, until elara has written the
+/// page again.
 const READS_MAX: u64 = 1_000;
 
 #[derive(Debug)]
@@ -43,7 +47,8 @@ pub(super) struct Stub {
     pub clock: ClockPage,
 }
 
-/// The clocks in the stub. Programs count their reads there, and each read adds [`READ_TIME`] to both clocks.
+/// The clocks in the stub. Programs count their reads there, and each read adds [`READ_TIME`] to
+/// both clocks.
 #[derive(Debug)]
 pub(crate) struct ClockPage {
     stub: File,
@@ -92,7 +97,8 @@ impl ClockPage {
     }
 }
 
-/// The two vectors for `execve`, each with a final zero, and then their strings. They will be at the address `at`.
+/// The two vectors for `execve`, each with a final zero, and then their strings. They will be at
+/// the address `at`.
 pub(super) fn string_vectors(at: Pointer, first: &[Vec<u8>], second: &[Vec<u8>]) -> Vec<u8> {
     let vectors_size = 8 * (first.len() + second.len() + 2);
     let (mut vectors, mut strings) = (Vec::new(), Vec::new());
@@ -110,8 +116,8 @@ pub(super) fn string_vectors(at: Pointer, first: &[Vec<u8>], second: &[Vec<u8>])
 /// The offset of the versions of the symbols, between the strings and the code.
 const VERSIONS: usize = 896;
 
-/// Gives all functions the version that they have in Linux. Go crashes on a vDSO without versions. Returns the entries
-/// `DT_VERSYM` and `DT_VERDEF`.
+/// Gives all functions the version that they have in Linux. Go crashes on a vDSO without versions.
+/// Returns the entries `DT_VERSYM` and `DT_VERDEF`.
 fn add_versions(file: &mut Structure, strings: &mut Vec<u8>) -> [(u64, usize); 2] {
     const DEFINITION: usize = VERSIONS + 32;
     const INDEX: u16 = 2;

@@ -1,7 +1,8 @@
 //! The backtrace of a real thread.
 //!
-//! Compilers describe each function's frame in the section `.eh_frame`, which even a stripped file has. That leads to the caller
-//! exactly. For code without it, such as Go's, the frame pointer is followed, and all further frames count as guesses.
+//! Compilers describe each function's frame in the section `.eh_frame`, which even a stripped file
+//! has. That leads to the caller exactly. For code without it, such as Go's, the frame pointer is
+//! followed, and all further frames count as guesses.
 //!
 //! Source: the Linux Standard Base, "Exception Frames".
 

@@ -1,6 +1,8 @@
-//! Interrupts a thread that has computed for long without a system call, so that elara can [look at it](super::spinning).
+//! Interrupts a thread that has computed for long without a system call, so that elara can [look at
+//! it](super::spinning).
 //!
-//! The moment depends on the real time. So nothing that follows may depend on it, except the end of a run at a limit.
+//! The moment depends on the real time. So nothing that follows may depend on it, except the end of
+//! a run at a limit.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
@@ -31,7 +33,8 @@ static WATCHED: Mutex<Vec<Watched>> = Mutex::new(Vec::new());
 /// Shows the watchdog which process of a node runs.
 #[derive(Debug)]
 pub(super) struct Watch {
-    /// The number of the resumption in the upper half, and the process in the lower one; 0 if none runs.
+    /// The number of the resumption in the upper half, and the process in the lower one; 0 if none
+    /// runs.
     running: Arc<AtomicU64>,
     resumptions: u32,
 }
@@ -86,7 +89,8 @@ impl Watched {
             (self.seen, self.used) = (running, used);
         } else if used >= self.used + USED_MIN {
             self.used = used;
-            // All other threads are stopped, so the running one gets it. An untraced process would ignore it.
+            // All other threads are stopped, so the running one gets it. An untraced process would
+            // ignore it.
             let _ = kill(process, Signal::SIGURG);
         }
         true

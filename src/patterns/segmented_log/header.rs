@@ -64,7 +64,8 @@ impl SegmentHeader {
         bytes.try_into().expect("resized to one sector")
     }
 
-    /// Decodes the header at the start of `bytes`; `None` if it is damaged or its format is unknown.
+    /// Decodes the header at the start of `bytes`; `None` if it is damaged or its format is
+    /// unknown.
     #[must_use]
     pub fn decode(bytes: &[u8]) -> Option<Self> {
         let sector = bytes.get(..HEADER_BYTES)?;
@@ -105,7 +106,8 @@ impl SegmentHeader {
     }
 }
 
-/// The file name of the segment that begins with record `first`. The fixed width makes names sort by index.
+/// The file name of the segment that begins with record `first`. The fixed width makes names sort
+/// by index.
 #[must_use]
 pub fn file_name(first: LogIndex) -> String {
     format!("{:020}.log", first.0)

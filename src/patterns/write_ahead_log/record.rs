@@ -5,15 +5,17 @@
 //! | len | crc32c | kind | lag | generation | index | prev_crc | payload, zeros up to a multiple of 8 |
 //! ```
 //!
-//! All numbers are little-endian. The checksum covers the length and everything after the checksum. `prev_crc` is the checksum of
-//! the previous record. It links the records, so an old record in reused space is not mistaken for the next one.
+//! All numbers are little-endian. The checksum covers the length and everything after the checksum.
+//! `prev_crc` is the checksum of the previous record. It links the records, so an old record in
+//! reused space is not mistaken for the next one.
 
 use elara_base::primitives::ids::{Generation, LogIndex};
 
 /// The size of a record's header, in bytes.
 pub const HEADER_BYTES: usize = 30;
 
-/// The maximum size of a payload, in bytes. A greater length is invalid, so a damaged length allocates no memory.
+/// The maximum size of a payload, in bytes. A greater length is invalid, so a damaged length
+/// allocates no memory.
 pub const PAYLOAD_BYTES_MAX: usize = 64 << 20;
 
 /// The lag of a record that proves nothing about earlier records.
@@ -24,8 +26,8 @@ pub const LAG_UNKNOWN: u8 = u8::MAX;
 pub struct RecordView<'a> {
     /// The type of the payload; the log ignores it.
     pub kind: u8,
-    /// The number of records directly before this one that were not yet known to be durable when it was appended. All records
-    /// before those were durable. [`LAG_UNKNOWN`] proves nothing.
+    /// The number of records directly before this one that were not yet known to be durable when it
+    /// was appended. All records before those were durable. [`LAG_UNKNOWN`] proves nothing.
     pub lag: u8,
     /// The generation of the leader that created the record.
     pub generation: Generation,
@@ -43,7 +45,8 @@ impl RecordView<'_> {
         LogIndex(self.index.previous().0.saturating_sub(unsynced))
     }
 
-    /// Appends the encoded record to `out`. `previous` is the checksum of the record before it. Returns its own checksum.
+    /// Appends the encoded record to `out`. `previous` is the checksum of the record before it.
+    /// Returns its own checksum.
     pub(super) fn encode(&self, previous: u32, out: &mut Vec<u8>) -> u32 {
         let start = out.len();
         out.extend_from_slice(&(self.payload.len() as u32).to_le_bytes());

@@ -1,14 +1,17 @@
-//! Classifies the end of a log after a power failure: a torn append must be truncated, but damage must not.
+//! Classifies the end of a log after a power failure: a torn append must be truncated, but damage
+//! must not.
 //!
-//! A power failure keeps any subset of the unsynced sectors. So an intact record *after* an invalid one proves nothing by itself:
-//! both may belong to one unsynced append. Therefore each record contains its *lag*: the number of records directly before it
-//! that were not yet known to be durable when it was appended. If the lag of a later record proves that the invalid one was
-//! durable, the disk is damaged. Damage to the records of the last sync cannot be detected: they look like records that were
-//! never synced. The paper named below has the same limit.
+//! A power failure keeps any subset of the unsynced sectors. So an intact record *after* an invalid
+//! one proves nothing by itself: both may belong to one unsynced append. Therefore each record
+//! contains its *lag*: the number of records directly before it that were not yet known to be
+//! durable when it was appended. If the lag of a later record proves that the invalid one was
+//! durable, the disk is damaged. Damage to the records of the last sync cannot be detected: they
+//! look like records that were never synced. The paper named below has the same limit.
 //!
-//! For example, records 1 to 6 are synced. Then 7, 8 and 9 are appended, with the lags 0, 1 and 2. After a power failure, 7 is
-//! invalid and 9 is intact. Record 9 proves only that 1 to 6 were durable, so this is a torn append. If there is also a record 10
-//! with lag 0, it was appended after 7 to 9 were synced: the disk has lost record 7.
+//! For example, records 1 to 6 are synced. Then 7, 8 and 9 are appended, with the lags 0, 1 and 2.
+//! After a power failure, 7 is invalid and 9 is intact. Record 9 proves only that 1 to 6 were
+//! durable, so this is a torn append. If there is also a record 10 with lag 0, it was appended
+//! after 7 to 9 were synced: the disk has lost record 7.
 //!
 //! Source: Alagappan et al., *Protocol-Aware Recovery for Consensus-Based Storage*, FAST 2018.
 
@@ -25,7 +28,8 @@ pub enum LogEnd {
         /// The number of intact records after the torn one, which are truncated too.
         stranded: usize,
     },
-    /// With a durable record missing. Do not truncate: the lost record must come from another replica.
+    /// With a durable record missing. Do not truncate: the lost record must come from another
+    /// replica.
     Damaged,
 }
 
@@ -34,8 +38,9 @@ pub(super) fn classify(rest: &[u8], tail: LogTail) -> LogEnd {
     if rest.is_empty() {
         return LogEnd::Clean;
     }
-    // Records after the invalid one cannot be linked to `tail`, so they only have to be intact and later. A payload that looks
-    // like a record may cause a false report of damage, but never a wrong truncation.
+    // Records after the invalid one cannot be linked to `tail`, so they only have to be intact and
+    // later. A payload that looks like a record may cause a false report of damage, but never a
+    // wrong truncation.
     let is_later = |later: &IntactRecord<'_>| {
         later.record.index > tail.index.next() && later.record.generation >= tail.generation
     };
@@ -64,7 +69,8 @@ mod tests {
 
     #[test]
     fn a_missing_durable_record_is_damage() {
-        // The usual bug is to truncate at the first invalid record: this deletes acknowledged records.
+        // The usual bug is to truncate at the first invalid record: this deletes acknowledged
+        // records.
         let (mut bytes, begins) = log(&[1, 1, 2]);
         bytes[begins[1] + 31] ^= 1;
         assert_eq!(replayed(&bytes), (1, LogEnd::Damaged));
@@ -88,7 +94,8 @@ mod tests {
 
     #[test]
     fn a_hole_in_an_unsynced_group_is_a_torn_tail() {
-        // The opposite bug is to report damage here: the node would refuse to start after any power failure under load.
+        // The opposite bug is to report damage here: the node would refuse to start after any power
+        // failure under load.
         let (mut bytes, begins) = log(&[1, 3]);
         bytes[begins[2]..begins[3]].fill(0);
         assert_eq!(replayed(&bytes), (2, LogEnd::TornTail { stranded: 1 }));

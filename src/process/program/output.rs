@@ -47,7 +47,8 @@ impl Output {
         }
     }
 
-    /// Adds a reply to a client. A definite failure is a result, like that of a compare-and-set that finds another value.
+    /// Adds a reply to a client. A definite failure is a result, like that of a compare-and-set
+    /// that finds another value.
     pub fn add_reply(&mut self, reply: &Reply) {
         let earlier = self.error_replies.map_or(0, |(count, _)| count);
         self.error_replies = match *reply {
@@ -56,7 +57,8 @@ impl Output {
         };
     }
 
-    /// A clause about the errors with which the program has answered since its last result, if there are any.
+    /// A clause about the errors with which the program has answered since its last result, if
+    /// there are any.
     pub fn error_replies(&self) -> Option<String> {
         Some(match self.error_replies? {
             (1, text) => format!("answered its last request with the error \"{text}\""),
@@ -88,8 +90,9 @@ impl Output {
     }
 }
 
-/// The index of the line that starts a panic in Rust, if little but its message and its indented backtrace follows. A program
-/// may survive the panic of a thread, and end much later for another reason.
+/// The index of the line that starts a panic in Rust, if little but its message and its indented
+/// backtrace follows. A program may survive the panic of a thread, and end much later for another
+/// reason.
 fn final_panic(lines: &[&str]) -> Option<usize> {
     let start =
         lines.iter().rposition(|line| line.starts_with("thread '") && line.contains(PANICKED))?;
@@ -101,8 +104,9 @@ fn is_go_error(line: &str) -> bool {
     line.starts_with("panic: ") || line.starts_with("fatal error: ")
 }
 
-/// The line with the error in the last output of a program: the last one that is not part of a stack trace or of general advice.
-/// Of a panic in Rust, it is the place and the first line of the message.
+/// The line with the error in the last output of a program: the last one that is not part of a
+/// stack trace or of general advice. Of a panic in Rust, it is the place and the first line of the
+/// message.
 pub(crate) fn error_message(errors: &str) -> Option<&str> {
     let lines: Vec<&str> = errors.split_inclusive('\n').collect();
     if let Some(index) = final_panic(&lines) {
@@ -129,7 +133,8 @@ mod tests {
             "goroutine 1 [running]:\nmain.main()\n\t/node.go:1 +0x25\n".repeat(9)
         );
         for errors in [
-            "starting\nTraceback (most recent call last):\n  File \"node.py\", line 1\nKeyError: boom\n",
+            "starting\nTraceback (most recent call last):\n  File \"node.py\", line 1\nKeyError: \
+             boom\n",
             "thread 'main' panicked at main.rs:1:1:\nboom\nnote: run with `RUST_BACKTRACE=1`\n",
             "Error: boom\n    at main (node.js:1:1) {\n  code: 7\n}\n\nNode.js v20.20.2\n",
             &go,
@@ -148,7 +153,8 @@ mod tests {
     fn a_panic_has_its_place_and_backtrace_unless_the_program_went_on() {
         let frames = "   0: store::apply\n      at src/store.rs:7:5\n".repeat(10);
         let panic = format!(
-            "log\nthread 'main' (7) panicked at src/store.rs:7:5:\nboom\n  left: 2\nstack backtrace:\n{frames}"
+            "log\nthread 'main' (7) panicked at src/store.rs:7:5:\nboom\n  left: 2\nstack \
+             backtrace:\n{frames}"
         );
         assert_eq!(error_message(&panic), Some("panicked at src/store.rs:7:5:\nboom"));
         let mut output = Output::default();

@@ -82,7 +82,8 @@ impl Program {
             Err(why) => {
                 let line = excerpt(line);
                 return Err(format!(
-                    "wrote a line that is not a message ({why}); write other text to standard error: {line}"
+                    "wrote a line that is not a message ({why}); write other text to standard \
+                     error: {line}"
                 ));
             }
         }
@@ -126,7 +127,8 @@ impl Program {
         Ok(())
     }
 
-    /// Any node may answer a request. As in Maelstrom, a client ignores all messages but the first reply.
+    /// Any node may answer a request. As in Maelstrom, a client ignores all messages but the first
+    /// reply.
     fn reply(&mut self, client: u32, message: &Message, ctx: &mut Context<'_, Self>) {
         let body = message.body();
         let Some(attempt) = body["in_reply_to"].as_u64() else {
@@ -145,13 +147,15 @@ impl Program {
         }
     }
 
-    /// Sends a reply to a client. Clients retry after some errors and then report only a timeout, so the text is kept here.
+    /// Sends a reply to a client. Clients retry after some errors and then report only a timeout,
+    /// so the text is kept here.
     fn answer(&mut self, token: ReplyToken, reply: Reply, ctx: &mut Context<'_, Self>) {
         self.guest.output.add_reply(&reply);
         ctx.reply(token, reply);
     }
 
-    /// Remembers a message that a client ignores. It may be the reason why the program seems silent.
+    /// Remembers a message that a client ignores. It may be the reason why the program seems
+    /// silent.
     pub(super) fn note_stray_reply(&mut self, message: &Message) {
         self.stray_reply = Some(message.clone());
     }

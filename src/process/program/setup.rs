@@ -1,5 +1,6 @@
-//! The start of a program, as in Maelstrom: all nodes answer `init`, then all answer `topology` if the workload has one, and only
-//! then do clients and random faults begin. A node that restarts goes through the same steps alone.
+//! The start of a program, as in Maelstrom: all nodes answer `init`, then all answer `topology` if
+//! the workload has one, and only then do clients and random faults begin. A node that restarts
+//! goes through the same steps alone.
 
 use std::cell::Cell;
 use std::rc::{Rc, Weak};
@@ -17,11 +18,13 @@ use crate::protocol::replies::result_field;
 use crate::protocol::{Message, excerpt};
 use crate::topology::neighbours;
 
-/// The senders of `init` and `topology`. In Maelstrom they are two clients, and some programs rely on the form of their names.
+/// The senders of `init` and `topology`. In Maelstrom they are two clients, and some programs rely
+/// on the form of their names.
 const INIT_CLIENT: &str = "c99998";
 const TOPOLOGY_CLIENT: &str = "c99999";
 
-/// The shortest and the longest time after which a node looks again whether the others are as far as it is.
+/// The shortest and the longest time after which a node looks again whether the others are as far
+/// as it is.
 const WAIT: (Duration, Duration) = (Duration::from_millis(1), Duration::from_millis(100));
 
 /// How far a node is.
@@ -36,7 +39,8 @@ pub(super) enum Stage {
     Serving,
 }
 
-/// The stages of all nodes in their first life. Nobody waits for a node that has stopped: its entry has expired.
+/// The stages of all nodes in their first life. Nobody waits for a node that has stopped: its entry
+/// has expired.
 #[derive(Debug, Default)]
 pub(super) struct FirstStages(SortedMap<NodeId, Weak<Cell<Stage>>>);
 
@@ -127,7 +131,8 @@ impl Program {
         Ok(())
     }
 
-    /// Takes the next step if all nodes are ready for it. The node has waited this long since it last looked.
+    /// Takes the next step if all nodes are ready for it. The node has waited this long since it
+    /// last looked.
     pub(super) fn continue_setup(&mut self, waited: Duration, ctx: &mut Context<'_, Self>) {
         let stage = self.stage.get();
         assert!(

@@ -24,10 +24,12 @@ const SETUP: [(&str, &str, Duration); 2] = [
     ("topology", TOPOLOGY_SENT, Duration::from_secs(5)),
 ];
 
-/// Checks that programs answer the requests of the setup, write only messages, and that their replies fit the schemas.
+/// Checks that programs answer the requests of the setup, write only messages, and that their
+/// replies fit the schemas.
 #[derive(Debug, Default)]
 pub struct WellFormed {
-    /// The request of the setup that each node has not answered: its type, its time, and its time limit.
+    /// The request of the setup that each node has not answered: its type, its time, and its time
+    /// limit.
     unanswered: SortedMap<NodeId, (&'static str, Instant, Duration)>,
     /// The errors that have replaced malformed replies. Each counts when a client gets it.
     malformed: SortedSet<String>,
@@ -48,7 +50,8 @@ impl Checker for WellFormed {
     fn property(&self) -> Property {
         Property {
             name: "protocol",
-            about: "Programs answer the requests of the set-up, and each reply has the fields of its function.",
+            about: "Programs answer the requests of the set-up, and each reply has the fields of \
+                its function.",
             when: When::Always,
             severity: Severity::InternalRule,
             relies_on_disks: false,
@@ -110,7 +113,8 @@ impl Checker for WellFormed {
     }
 
     fn finish(&mut self, end: Instant) -> Verdict {
-        // A program may need its disk or its peers for the answer, so only time without faults counts.
+        // A program may need its disk or its peers for the answer, so only time without faults
+        // counts.
         let is_late = |since: Instant, limit: Duration| {
             self.quiet.fault_free_since().is_some_and(|calm| since.max(calm) + limit <= end)
         };

@@ -1,7 +1,7 @@
 //! The replies of a program to clients: their schemas, and their meaning.
 //!
-//! As in Maelstrom, a reply has the type of its request with `_ok`, `in_reply_to`, its results and perhaps a `msg_id`, and no
-//! other field. An error may have any fields.
+//! As in Maelstrom, a reply has the type of its request with `_ok`, `in_reply_to`, its results and
+//! perhaps a `msg_id`, and no other field. An error may have any fields.
 
 use elara_base::history::{Operation, Value, ValueShape};
 use elara_base::node::Reply;
@@ -16,8 +16,9 @@ use crate::protocol::{Message, excerpt};
 const TEMPORARILY_UNAVAILABLE: u64 = 11;
 const KEY_DOES_NOT_EXIST: u64 = 20;
 
-/// The error codes after which an operation has definitely not taken effect. After any other code its outcome is unknown: after
-/// a timeout (0), a crash (13), and every code that a program defines itself.
+/// The error codes after which an operation has definitely not taken effect. After any other code
+/// its outcome is unknown: after a timeout (0), a crash (13), and every code that a program defines
+/// itself.
 const DEFINITE_ERRORS: [u64; 9] = [1, 10, 11, 12, 14, 20, 21, 22, 30];
 
 /// The meaning of a program's reply to an operation. `body` is that of the message.
@@ -78,8 +79,8 @@ fn result(operation: &Operation, message: &Message, body: &Json) -> Result<Value
     }
 }
 
-/// Checks the type and the names of the fields of a reply to a request of this kind. Returns its field `result`; `null` for a
-/// reply that only acknowledges.
+/// Checks the type and the names of the fields of a reply to a request of this kind. Returns its
+/// field `result`; `null` for a reply that only acknowledges.
 pub(crate) fn result_field<'a>(
     kind: &str,
     body: &'a Json,

@@ -33,7 +33,8 @@ pub struct CommandsSucceed {
     started: u64,
     succeeded: u64,
     failed: u64,
-    /// Whether the commands are meant to test something. The command `true` leaves the verdict to the other checkers.
+    /// Whether the commands are meant to test something. The command `true` leaves the verdict to
+    /// the other checkers.
     are_tests: bool,
     /// The number of commands that had succeeded when the first fault began.
     before_faults: Option<u64>,
@@ -94,8 +95,9 @@ impl Checker for CommandsSucceed {
     fn finish(&mut self, _: Instant) -> Verdict {
         if self.succeeded + self.failed < self.started {
             return Verdict::Unknown(
-                "a command had not ended within `workload.timeout`; raise that, or make this a violation \
-                 with `\"forbid\": [\"killed-client\"]`".into(),
+                "a command had not ended within `workload.timeout`; raise that, or make this a \
+                 violation with `\"forbid\": [\"killed-client\"]`"
+                    .into(),
             );
         }
         if self.are_tests && self.started > 0 && self.before_faults == Some(self.succeeded) {
@@ -117,7 +119,8 @@ impl Checker for CleanLogs {
     fn property(&self) -> Property {
         Property {
             name: "logs",
-            about: "No line in the log of a server shows a bug, such as a panic or a failed assertion.",
+            about: "No line in the log of a server shows a bug, such as a panic or a failed \
+                assertion.",
             when: When::Always,
             severity: Severity::InternalRule,
             relies_on_disks: false,

@@ -1,8 +1,9 @@
 //! The machine of a client or an administrator.
 //!
-//! A client's program is sequential: it reads an operation, and prints the result. It is started for its first operation, and
-//! again after it has ended. If elara has given up an operation, the program is killed before the next one, as Jepsen replaces a
-//! client after a timeout: a late result would pass for that of the next operation.
+//! A client's program is sequential: it reads an operation, and prints the result. It is started
+//! for its first operation, and again after it has ended. If elara has given up an operation, the
+//! program is killed before the next one, as Jepsen replaces a client after a timeout: a late
+//! result would pass for that of the next operation.
 
 use std::rc::Rc;
 
@@ -25,8 +26,8 @@ use crate::servers::exceptions::Exceptions;
 use crate::servers::setup::{LOOK_INTERVAL, Setup};
 use crate::servers::{Site, results};
 
-/// The number of ends before the first result after which the program of the clients is taken to be broken. It may also have met
-/// a fault while it connected.
+/// The number of ends before the first result after which the program of the clients is taken to be
+/// broken. It may also have met a fault while it connected.
 const EARLY_ENDS_MAX: u32 = 12;
 
 /// The reason why an operation has no result.
@@ -47,7 +48,8 @@ pub(super) struct ClientProgram {
     pending: Option<Request>,
     /// The steps that remain, if this machine takes them.
     setup: Option<Setup>,
-    /// The number of operations since the last one that succeeded or failed definitely, and the reason of the last one.
+    /// The number of operations since the last one that succeeded or failed definitely, and the
+    /// reason of the last one.
     unanswered: (u64, Setback),
     /// Whether it has run the command of a fault, whose failure is no symptom.
     has_administered: bool,
@@ -88,7 +90,8 @@ impl ClientProgram {
         assert!(self.setup.is_none(), "operations wait for the set-up");
         let site = Rc::clone(&self.site);
         let line = &site.deployment.client;
-        // The value of a client's operation comes from a script, whose texts nobody was asked to trust.
+        // The value of a client's operation comes from a script, whose texts nobody was asked to
+        // trust.
         if let (true, Value::Text(run)) = (ctx.id() >= site.administrator, &request.operation.value)
         {
             let line = CommandLine { run: run.to_string(), ..line.clone() };
@@ -243,7 +246,8 @@ impl ClientProgram {
                 Setback::Error(why) => (no_result(why), ""),
                 Setback::Timeout => (
                     no_result("timeout"),
-                    "A client must print each result as one line of JSON, and flush standard output.",
+                    "A client must print each result as one line of JSON, and flush standard \
+                     output.",
                 ),
             },
         };

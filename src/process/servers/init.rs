@@ -1,6 +1,7 @@
 //! Prepares the new disk of each server: writes the `files` of its kind, and runs its `init`.
 //!
-//! This happens in a simulation of its own, before time 0. Its machines do not hear each other, and stop when they are done.
+//! This happens in a simulation of its own, before time 0. Its machines do not hear each other, and
+//! stop when they are done.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -17,7 +18,8 @@ use crate::guest::{Activity, Guest, GuestContext};
 use crate::program::{ProgramMessage, Timer};
 use crate::servers::Site;
 
-/// For each server whose disk is not ready: its last output, and a clause about the reason, unless it is still at work.
+/// For each server whose disk is not ready: its last output, and a clause about the reason, unless
+/// it is still at work.
 pub type UnreadyDisks = Rc<RefCell<SortedMap<NodeId, (Vec<String>, Option<String>)>>>;
 
 /// The machines that prepare the disks, and the place where they say how far they are.

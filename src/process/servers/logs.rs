@@ -1,4 +1,5 @@
-//! The meaning of a server's log: claims, coverage points, signs of bugs, and the sign that it is ready.
+//! The meaning of a server's log: claims, coverage points, signs of bugs, and the sign that it is
+//! ready.
 
 mod bugs;
 
@@ -55,7 +56,8 @@ impl Log {
         }
     }
 
-    /// Reads the lines of one step, and makes their claims and coverage points. Returns the first line that shows a bug.
+    /// Reads the lines of one step, and makes their claims and coverage points. Returns the first
+    /// line that shows a bug.
     pub fn read(
         &mut self,
         lines: &[String],
@@ -114,7 +116,8 @@ impl Log {
         }
     }
 
-    /// Of several signs of one bug, the first is the cause. Of other errors, the last is the one that the server gives up at.
+    /// Of several signs of one bug, the first is the cause. Of other errors, the last is the one
+    /// that the server gives up at.
     fn add_error(&mut self, gravity: Gravity, line: &str, now: LocalTime) {
         let stays = |(known, at, _): &(Gravity, LocalTime, String)| {
             now <= *at + AGE_MAX && (*known > gravity || *known == Gravity::Bug)

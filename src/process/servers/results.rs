@@ -1,7 +1,8 @@
 //! The results that the program of a client prints.
 //!
-//! A result is a JSON object on one line. It has the fields of Maelstrom's reply without `type` and `in_reply_to`, such as
-//! `{"value": 3}` or `{}`. Or it has one key for an operation that has not succeeded, with the reason.
+//! A result is a JSON object on one line. It has the fields of Maelstrom's reply without `type` and
+//! `in_reply_to`, such as `{"value": 3}` or `{}`. Or it has one key for an operation that has not
+//! succeeded, with the reason.
 
 use elara_base::history::Operation;
 use elara_base::node::Reply;
@@ -13,7 +14,8 @@ use crate::protocol::{Message, excerpt, replies};
 
 type ErrorReply = fn(&'static str) -> Reply;
 
-/// The keys of an operation that has not succeeded: it was executed without an effect; it was not executed; it may take effect.
+/// The keys of an operation that has not succeeded: it was executed without an effect; it was not
+/// executed; it may take effect.
 const ERRORS: [(&str, ErrorReply); 3] =
     [("fail", Reply::Fail), ("refused", Reply::Refused), ("unknown", Reply::Unknown)];
 

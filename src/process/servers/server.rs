@@ -1,4 +1,5 @@
-//! A server under its supervisor. If it ends, its node stops, and the simulation starts it again after the delay of its kind.
+//! A server under its supervisor. If it ends, its node stops, and the simulation starts it again
+//! after the delay of its kind.
 
 use std::rc::Rc;
 
@@ -29,7 +30,8 @@ pub(super) struct Server {
     log: Log,
     exceptions: Exceptions,
     is_ready: bool,
-    /// Whether the latest sign of a bug in its log came during the set-up. It was not reported, so it announces no crash.
+    /// Whether the latest sign of a bug in its log came during the set-up. It was not reported, so
+    /// it announces no crash.
     has_early_bug: bool,
     /// The time of its last line, or else of its start.
     silent_since: LocalTime,
@@ -120,7 +122,8 @@ impl Server {
         }
     }
 
-    /// A panic during the set-up is most often the complaint about a wrong setting, so it only makes the run unknown.
+    /// A panic during the set-up is most often the complaint about a wrong setting, so it only
+    /// makes the run unknown.
     fn read_log(&mut self, lines: &[String], ctx: &mut GuestContext<'_>) {
         if lines.is_empty() {
             return;
@@ -162,8 +165,9 @@ impl Server {
         }
     }
 
-    /// A server may exit on purpose, for its supervisor to start it again. Only a crash is a violation by itself, unless the log
-    /// has announced it: then the line is the violation, or the scenario ignores it.
+    /// A server may exit on purpose, for its supervisor to start it again. Only a crash is a
+    /// violation by itself, unless the log has announced it: then the line is the violation, or the
+    /// scenario ignores it.
     fn on_end(&mut self, end: &ProgramEnd, ctx: &mut GuestContext<'_>) {
         let is_deliberate = end.crash_signal().is_none_or(|signal| signal == "SIGABRT");
         let (error, is_announced) =

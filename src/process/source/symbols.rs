@@ -1,4 +1,5 @@
-//! The symbols of a real file. `addr2line`, of binutils, reads them: a library for all their forms would take long to build.
+//! The symbols of a real file. `addr2line`, of binutils, reads them: a library for all their forms
+//! would take long to build.
 
 use std::collections::BTreeSet;
 use std::process::{Command, Stdio};
@@ -17,7 +18,8 @@ pub(super) struct Symbol {
     pub line: Option<String>,
 }
 
-/// For each frame its function, after those that were inlined into it. Without binutils there are none.
+/// For each frame its function, after those that were inlined into it. Without binutils there are
+/// none.
 pub(super) fn look_up(frames: &[&StackFrame]) -> Vec<Vec<Symbol>> {
     let mut symbols = vec![Vec::new(); frames.len()];
     for file in frames.iter().map(|frame| &frame.file).collect::<BTreeSet<_>>() {

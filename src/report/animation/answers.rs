@@ -1,4 +1,5 @@
-//! The panel of the clients: each operation with its answer, or the counts of each group if there are many. Harm is red.
+//! The panel of the clients: each operation with its answer, or the counts of each group if there
+//! are many. Harm is red.
 
 use elara_base::primitives::time::nanos;
 use elara_base::words::{format_duration, operations, pictures, with_thousands_separators};
@@ -119,7 +120,8 @@ impl<'a> Answers<'a> {
             Some(limit) if took > limit && self.script.is_too_slow() => {
                 ("lost", format!("late: {}", format_duration(took)))
             }
-            // An answer after a lost write or a wrong answer may be wrong too, so it is not called ok.
+            // An answer after a lost write or a wrong answer may be wrong too, so it is not called
+            // ok.
             _ if has_answer && follows_harm => ("box", operations::short_answer(&ended.operation)),
             Some(_) => {
                 let latency = format!(", in {}", format_duration(took));
@@ -157,7 +159,8 @@ impl<'a> Answers<'a> {
             && applications.all(is_undone)
     }
 
-    /// Draws the changes that a group of clients has asked for: acknowledged, lost, and without success.
+    /// Draws the changes that a group of clients has asked for: acknowledged, lost, and without
+    /// success.
     fn draw_group(&self, canvas: &mut Canvas, (group, name): (usize, &str), y: i32, now: u64) {
         let is_change =
             |it: &TracedOperation<'_>| !functions::is_read(&it.invoked.operation.function);

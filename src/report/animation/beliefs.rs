@@ -1,5 +1,5 @@
-//! The view of beliefs: the news that each node has heard, the leader that it names, the nodes that it suspects, and the latest
-//! change that it was notified of.
+//! The view of beliefs: the news that each node has heard, the leader that it names, the nodes that
+//! it suspects, and the latest change that it was notified of.
 
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::sorted::SortedMap;

@@ -1,8 +1,9 @@
-//! The view of clocks: timestamps in the order of real time, linked to their places in the order of their values; and below, the
-//! interval that each clock could vouch for, beside the real time of the operation.
+//! The view of clocks: timestamps in the order of real time, linked to their places in the order of
+//! their values; and below, the interval that each clock could vouch for, beside the real time of
+//! the operation.
 //!
-//! Two crossed lines are red if the later timestamp had to be greater: its node had seen the other one, or the other operation
-//! had ended before its own began.
+//! Two crossed lines are red if the later timestamp had to be greater: its node had seen the other
+//! one, or the other operation had ended before its own began.
 
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
@@ -111,7 +112,8 @@ impl<'a> Clocks<'a> {
         }
     }
 
-    /// The stamps whose intervals are drawn, with these intervals. Beside another view they have no room.
+    /// The stamps whose intervals are drawn, with these intervals. Beside another view they have no
+    /// room.
     fn intervals(&self) -> impl Iterator<Item = (&Issued<'a>, (u64, u64))> + Clone {
         let limit = self.stamps[0].event.at.as_nanos() + INTERVALS_SPAN_NS;
         let early = self.stamps.iter().filter(move |it| it.event.at.as_nanos() <= limit);

@@ -1,4 +1,5 @@
-//! The panel of the cluster: its nodes in their regions, its links, its leaders, its faults, and its clients.
+//! The panel of the cluster: its nodes in their regions, its links, its leaders, its faults, and
+//! its clients.
 
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::sorted::SortedMap;
@@ -41,7 +42,8 @@ fn strip_height(script: &Script<'_>) -> Option<i32> {
     is_strip.then(|| STRIP_ROW * clients.clamp(2, CLIENTS_MAX) as i32 + STRIP_NOTES)
 }
 
-/// The places of the first nodes and clients. Two or three small regions are columns; otherwise the nodes form a ring.
+/// The places of the first nodes and clients. Two or three small regions are columns; otherwise the
+/// nodes form a ring.
 pub(super) fn places(script: &Script<'_>) -> Vec<Place> {
     let cluster = &script.run.overview.cluster;
     let regions = cluster.regions.iter().filter(|region| !region.nodes.is_empty());
@@ -72,7 +74,8 @@ pub(super) fn places(script: &Script<'_>) -> Vec<Place> {
         let last = columns.len() as i32 - 1;
         for (column, (region, nodes)) in (0..).zip(&columns) {
             for (row, node) in (0..).zip(nodes) {
-                // The middle one of three stands aside, so that the link between the other two can be seen.
+                // The middle one of three stands aside, so that the link between the other two can
+                // be seen.
                 let aside = if (nodes.len(), row) == (3, 1) {
                     if column == 0 { -36 } else { 36 }
                 } else {
@@ -102,7 +105,8 @@ pub(super) fn places(script: &Script<'_>) -> Vec<Place> {
 
 /// The position of one of `count` nodes on an ellipse.
 fn on_ring(number: i32, count: i32) -> (i32, i32) {
-    // Bhaskara's approximation, in thousandths, because floating point may differ between platforms.
+    // Bhaskara's approximation, in thousandths, because floating point may differ between
+    // platforms.
     let sine = |degrees: i32| {
         let (sign, angle) = (if degrees % 360 < 180 { 1 } else { -1 }, degrees % 180);
         sign * 4_000 * angle * (180 - angle) / (40_500 - angle * (180 - angle))

@@ -1,4 +1,5 @@
-//! The view of files: what one node has written to its disk, what of it is synced, and what is lost.
+//! The view of files: what one node has written to its disk, what of it is synced, and what is
+//! lost.
 
 use std::path::Path;
 
@@ -45,7 +46,8 @@ pub(super) struct Files {
     deleted: u64,
     /// Whether the latest write found no room.
     is_full: bool,
-    /// The size of the disk, if it is limited; the length of the longest file of the run; and the most files at one time.
+    /// The size of the disk, if it is limited; the length of the longest file of the run; and the
+    /// most files at one time.
     capacity: Option<u64>,
     longest: u64,
     most: usize,

@@ -1,8 +1,8 @@
 //! The messages that an animation shows, as dots that fly from place to place.
 //!
-//! They are a sample: a link has a few dots per second of the animation. A dot leaves when its message does. If the message is too
-//! quick for the eye, the dot arrives after it. A lesson has all messages that it has labels for, in
-//! their true positions.
+//! They are a sample: a link has a few dots per second of the animation. A dot leaves when its
+//! message does. If the message is too quick for the eye, the dot arrives after it. A lesson has
+//! all messages that it has labels for, in their true positions.
 
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_run::report::{Claim, Endpoint, Event, Fact, LossReason, Phase, StateView};
@@ -13,7 +13,8 @@ use crate::animation::cluster::Place;
 use crate::animation::pace::{AnimationFrame, ms};
 use crate::animation::{Script, messages};
 
-/// The shortest flight, and the shortest time between two dots on one link, in milliseconds of the animation.
+/// The shortest flight, and the shortest time between two dots on one link, in milliseconds of the
+/// animation.
 const FLIGHT_MIN_MS: u32 = 280;
 const INTERVAL_MIN_MS: u32 = 330;
 /// In a run with at most this many operations, each hop of a request has a frame.
@@ -44,7 +45,8 @@ pub(super) struct Flight {
 
 /// The messages that are worth showing.
 pub(super) struct Traffic {
-    /// The types of messages that elect leaders and copy logs, if the animation is about something else.
+    /// The types of messages that elect leaders and copy logs, if the animation is about something
+    /// else.
     hidden: SortedSet<&'static str>,
     /// The numbers of the events that follow from requests of clients, without a timer in between.
     of_requests: SortedSet<u64>,
@@ -159,7 +161,8 @@ impl Traffic {
                 && times.contains(&sent.at.as_nanos());
             if is_shown || is_rare {
                 departures.insert((from, to), departure);
-                // The animation may rest at the moment of the departure. A dot waits for the end of the rest.
+                // The animation may rest at the moment of the departure. A dot waits for the end of
+                // the rest.
                 let arrival = ms(frames, end.at.as_nanos());
                 let departure = ms(frames, sent.at.as_nanos() + 1).min(arrival.max(departure));
                 flights.push(flight(
@@ -180,8 +183,8 @@ fn fields(script: &Script<'_>, sent: &Event) -> Vec<(String, String)> {
     message_fields(content, protocol, &script.words)
 }
 
-/// The times of a [`Flight`] that is in the air exactly between two events. A message that a cut link
-/// drops at once gets the shortest flight instead.
+/// The times of a [`Flight`] that is in the air exactly between two events. A message that a cut
+/// link drops at once gets the shortest flight instead.
 fn true_times(
     script: &Script<'_>,
     frames: &[AnimationFrame],

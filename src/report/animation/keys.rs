@@ -1,4 +1,5 @@
-//! The view of keys: the values that each partition or replica stores, committed or prepared, and what reads find there.
+//! The view of keys: the values that each partition or replica stores, committed or prepared, and
+//! what reads find there.
 
 use elara_base::primitives::ids::{GroupId, NodeId};
 use elara_base::primitives::sorted::{SortedMap, SortedSet};

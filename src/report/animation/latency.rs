@@ -1,4 +1,5 @@
-//! The view of latency: the median time that successful operations took, over time, against the scenario's service level.
+//! The view of latency: the median time that successful operations took, over time, against the
+//! scenario's service level.
 
 use std::time::Duration;
 
@@ -13,10 +14,12 @@ const HEIGHT: i32 = 130;
 const COLUMNS: u64 = 48;
 
 pub(super) struct Latency {
-    /// For each step of time in which operations succeeded: its number, its end, and the median latency.
+    /// For each step of time in which operations succeeded: its number, its end, and the median
+    /// latency.
     columns: Vec<(u64, u64, u64)>,
     limit: Option<u64>,
-    /// The class of a column above the limit. A run may have a few of them, and still keep its promise.
+    /// The class of a column above the limit. A run may have a few of them, and still keep its
+    /// promise.
     late: &'static str,
     /// The latency at the top of the scale.
     top: u64,

@@ -1,7 +1,9 @@
-//! The view of logs: the entries of each node, coloured by generation, with what is synced and what is committed.
+//! The view of logs: the entries of each node, coloured by generation, with what is synced and what
+//! is committed.
 //!
-//! Red are the entries that are applied in contradiction to another node or to an earlier entry, those that a reader has seen too
-//! early, and in a row of their own the acknowledged writes that are lost.
+//! Red are the entries that are applied in contradiction to another node or to an earlier entry,
+//! those that a reader has seen too early, and in a row of their own the acknowledged writes that
+//! are lost.
 
 mod claimed;
 
@@ -43,7 +45,8 @@ pub(super) fn main_group(trace: &[Event]) -> GroupId {
     counts.into_iter().rev().max_by_key(|(_, count)| *count).map_or(GroupId(0), |(group, _)| group)
 }
 
-/// The group, the index and the digest of a request's entry: where it was first applied, or else where it was appended.
+/// The group, the index and the digest of a request's entry: where it was first applied, or else
+/// where it was appended.
 fn entry_of(index: &TraceIndex<'_>, request: RequestId) -> Option<(GroupId, u64, u64)> {
     let appended = index.arrivals(request).last().map(|arrival| index.handler_of(arrival));
     index.applications(request).into_iter().chain(appended.into_iter().flatten()).find_map(
@@ -56,7 +59,8 @@ fn entry_of(index: &TraceIndex<'_>, request: RequestId) -> Option<(GroupId, u64,
     )
 }
 
-/// The harm to operations, each with the time at which it shows. A write is lost when the last log drops it.
+/// The harm to operations, each with the time at which it shows. A write is lost when the last log
+/// drops it.
 pub(super) fn dated_harms(
     run: &RunReport,
     index: &TraceIndex<'_>,
@@ -163,7 +167,8 @@ impl<'a> Logs<'a> {
         LEFT + scaled(index.saturating_sub(self.skipped), self.length, WIDTH - LEFT - 8)
     }
 
-    /// Draws entries, each with its index, its digest and its class. In a long log, neighbours of one class are one bar.
+    /// Draws entries, each with its index, its digest and its class. In a long log, neighbours of
+    /// one class are one bar.
     fn draw_entries(
         &self,
         canvas: &mut Canvas,
@@ -203,7 +208,8 @@ impl<'a> Logs<'a> {
         self.length <= if self.script.first_action().is_some() { 2 } else { 1 } * LABELLED_MAX
     }
 
-    /// The content of an entry for a cell of this width. In a narrow one, the value says more than the function.
+    /// The content of an entry for a cell of this width. In a narrow one, the value says more than
+    /// the function.
     fn label(&self, digest: u64, room: i32) -> String {
         let words = &self.script.words;
         let content = words.short_content(digest);
@@ -242,7 +248,8 @@ impl<'a> Logs<'a> {
                 &format!("{name}: a snapshot through index {}", log.snapshot),
             );
         }
-        // Of entries that contradict each other, the one that most nodes have applied is taken to be right.
+        // Of entries that contradict each other, the one that most nodes have applied is taken to
+        // be right.
         let is_contradicted = |index: &u64, entry: &Entry| {
             let applied = || {
                 self.nodes

@@ -1,7 +1,7 @@
 //! The panel of what a lesson's nodes have in memory: their variables, and their timers.
 //!
-//! A timer is a graph of the time that it has left. So one that is reset again and again looks like a
-//! saw, and one that fires runs down to the ground.
+//! A timer is a graph of the time that it has left. So one that is reset again and again looks like
+//! a saw, and one that fires runs down to the ground.
 
 use std::time::Duration;
 

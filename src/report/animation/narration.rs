@@ -1,4 +1,5 @@
-//! Chooses the captions of an animation: those of a lesson, of an explanation, or of the run's landmarks.
+//! Chooses the captions of an animation: those of a lesson, of an explanation, or of the run's
+//! landmarks.
 //!
 //! After an action in the playground, the past keeps its captions, and landmarks follow them.
 
@@ -14,7 +15,8 @@ const LEAD_OUT_NS: u64 = 500_000_000;
 pub(super) struct Narration {
     /// The captions, in order.
     pub captions: Vec<TimedCaption>,
-    /// The end of the animation, if its captions decide that. Otherwise the changes of its panels do.
+    /// The end of the animation, if its captions decide that. Otherwise the changes of its panels
+    /// do.
     pub end: Option<Moment>,
     /// Whether the last caption says how the run has ended, as that of a lesson does.
     pub has_conclusion: bool,

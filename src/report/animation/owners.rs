@@ -1,7 +1,8 @@
-//! The view of owners: which node believes that it owns each partition, over time; and its lease as a span on two clocks, its own
-//! and the grantor's.
+//! The view of owners: which node believes that it owns each partition, over time; and its lease as
+//! a span on two clocks, its own and the grantor's.
 //!
-//! A bar is pale where the owner's lease is over by its own clock. Red are the times in which two nodes count on one partition.
+//! A bar is pale where the owner's lease is over by its own clock. Red are the times in which two
+//! nodes count on one partition.
 
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
@@ -38,7 +39,8 @@ pub(super) struct Owners<'a> {
     ranges: Vec<KeyRange>,
     nodes: Vec<NodeId>,
     has_leases: bool,
-    /// The time at the end of the scale: a little after the lesson, the violation, or the last operation.
+    /// The time at the end of the scale: a little after the lesson, the violation, or the last
+    /// operation.
     end: u64,
     owned: SortedMap<(KeyRange, NodeId), Spans>,
     /// The lease of each holder by the grantor's clock (`false`), and by its own.
@@ -209,7 +211,8 @@ impl Painter for Owners<'_> {
             }
             (Fact::Stopped(_), _) => end(&|_| true),
             (_, Some((_, ShownState::Lease { holder, remaining }))) => {
-                // A follower of the grantor applies a renewal late, which does not prolong the lease.
+                // A follower of the grantor applies a renewal late, which does not prolong the
+                // lease.
                 let mut roles = self.script.scene.roles.iter();
                 let role = roles.rfind(|it| it.lane == node.index() && it.from_ns <= now);
                 if *holder != node && role.is_some_and(|it| it.role != Role::Leader) {

@@ -1,8 +1,8 @@
 //! The frames of an animation, and its time.
 //!
-//! Each change of a panel gets a frame; in a long run, each n-th change. The time between two frames grows with the fourth root
-//! of the virtual time between them: a millisecond plays for a third of a second, and a wait of ten seconds for three. The animation
-//! rests on each caption.
+//! Each change of a panel gets a frame; in a long run, each n-th change. The time between two
+//! frames grows with the fourth root of the virtual time between them: a millisecond plays for a
+//! third of a second, and a wait of ten seconds for three. The animation rests on each caption.
 
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::nanos;
@@ -139,8 +139,8 @@ pub(super) fn plan(
     (frames, captions)
 }
 
-/// The number of actions up to a time. Each part of an animation between two actions has its own limits
-/// of frames and length, so that a later action does not speed it up.
+/// The number of actions up to a time. Each part of an animation between two actions has its own
+/// limits of frames and length, so that a later action does not speed it up.
 fn part(actions: &[u64], ns: u64) -> usize {
     actions.partition_point(|action| *action <= ns)
 }
@@ -156,7 +156,8 @@ fn verdict(script: &Script<'_>, frame: usize) -> Caption {
     Caption { frame, text: verdict.to_owned(), is_wrong, sets_scene: false }
 }
 
-/// Moments within the first replays of logs after restarts. A replay takes almost no virtual time, so it would have no frame.
+/// Moments within the first replays of logs after restarts. A replay takes almost no virtual time,
+/// so it would have no frame.
 fn replays(script: &Script<'_>) -> Vec<Moment> {
     let (mut moments, mut claims, mut count) = (Vec::new(), SortedMap::<_, Vec<Moment>>::new(), 0);
     for (position, event) in
@@ -183,7 +184,8 @@ fn replays(script: &Script<'_>) -> Vec<Moment> {
     moments
 }
 
-/// Gives each moment its time in the animation. A moment with a rest has two frames, and so has the last one.
+/// Gives each moment its time in the animation. A moment with a rest has two frames, and so has the
+/// last one.
 fn timed(rests: &SortedMap<Moment, u64>, actions: &[u64]) -> Vec<AnimationFrame> {
     let times: Vec<u64> = rests.keys().map(|(_, ns)| *ns).collect();
     let gaps: Vec<u64> =

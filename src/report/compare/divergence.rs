@@ -1,7 +1,8 @@
 //! Where two runs diverge: the last event that both have, and its consequences in each of them.
 //!
-//! The first event that differs often explains little, because it may only be missing in one of the runs. So the report names the
-//! cause, which both runs share, and for each run the consequences that the other run does not have:
+//! The first event that differs often explains little, because it may only be missing in one of the
+//! runs. So the report names the cause, which both runs share, and for each run the consequences
+//! that the other run does not have:
 //!
 //! ```text
 //! n2 receives message append-reply from n1. Then
@@ -33,9 +34,11 @@ pub struct Divergence {
     pub at_ns: u64,
     /// The number of events before it, which are the same.
     pub same_events: u64,
-    /// The last cause that both runs share, in a sentence; empty if the differing events have no common cause.
+    /// The last cause that both runs share, in a sentence; empty if the differing events have no
+    /// common cause.
     pub cause: String,
-    /// The events that only the first run had then, and those that only the second one had, in words.
+    /// The events that only the first run had then, and those that only the second one had, in
+    /// words.
     pub then: [String; 2],
 }
 
@@ -99,7 +102,8 @@ fn consequences<'a>(run: &'a RunReport, cause: Option<&Event>, number: u64) -> V
     later.filter(|event| event.cause == cause.number).take(COMPARED_MAX).collect()
 }
 
-/// Whether two events are the same step, though perhaps with other contents. A timer is only the same at the same time.
+/// Whether two events are the same step, though perhaps with other contents. A timer is only the
+/// same at the same time.
 fn are_alike(one: &Event, other: &Event) -> bool {
     let are_alike = match (&one.fact, &other.fact) {
         (Fact::Sent { to, kind, .. }, Fact::Sent { to: other_to, kind: other_kind, .. }) => {
@@ -121,8 +125,9 @@ fn are_alike(one: &Event, other: &Event) -> bool {
     are_alike && (one.node, one.group) == (other.node, other.group)
 }
 
-/// Whether a later event is the commit or the decision that a step of the other run has made already. Other steps, such as a
-/// message or a sync, come again and again, so a later one need not be the same.
+/// Whether a later event is the commit or the decision that a step of the other run has made
+/// already. Other steps, such as a message or a sync, come again and again, so a later one need not
+/// be the same.
 fn catches_up(later: &Event, step: &Event) -> bool {
     let is_same = match (&later.fact, &step.fact) {
         (Fact::Claimed(Claim::Commit { index }), Fact::Claimed(Claim::Commit { index: first })) => {
@@ -222,7 +227,8 @@ fn content(run: &RunReport, words: &Words<'_>, event: &Event) -> String {
         .unwrap_or_default()
 }
 
-/// The words of a text around the first one in which it differs from the other text. The texts are the nodes' own, of any form.
+/// The words of a text around the first one in which it differs from the other text. The texts are
+/// the nodes' own, of any form.
 fn excerpt(text: &str, other: &str) -> String {
     let words: Vec<&str> = text.split(' ').collect();
     let same = words.iter().zip(other.split(' ')).take_while(|(one, other)| *one == other).count();

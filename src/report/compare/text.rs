@@ -147,7 +147,8 @@ impl Table {
         text + "\n"
     }
 
-    /// The steps of both runs. Those that only one run has are in its column, beside those of the other run at the same time.
+    /// The steps of both runs. Those that only one run has are in its column, beside those of the
+    /// other run at the same time.
     fn steps(&self, comparison: &Comparison<'_>) -> String {
         let mut text = self.style.colors.paint(TextColor::Bold, "What happened") + "\n";
         for steps in comparison.steps.chunk_by(|one, next| one.at_ns == next.at_ns) {

@@ -21,8 +21,10 @@ pub fn render(report: &CrashReport) -> String {
     let (subject, conditions) = (escaped(&subject(report)), conditions(report));
     let mut body = format!(
         "<header class=\"{verdict}\">\n\
-         <p class=\"verdict\"><strong>{verdict}</strong> · <code>{subject}</code> {conditions}</p>\n\
-         <h1>{}</h1>\n</header>\n",
+         <p class=\"verdict\"><strong>{verdict}</strong> · <code>{subject}</code> \
+         {conditions}</p>\n\
+         <h1>{}</h1>\n\
+         </header>\n",
         marked(&title)
     );
     body += &figures(report);
@@ -32,9 +34,19 @@ pub fn render(report: &CrashReport) -> String {
     body += &list("Notes", &report.remarks);
     body.extend(report.groups.iter().map(mistake));
     format!(
-        "<!DOCTYPE html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n\
-         <meta name=\"viewport\" content=\"width=device-width\">\n<title>{} · elara</title>\n<style>{STYLE}</style>\n</head>\n\
-         <body style=\"margin: 0\">\n<div class=\"elara\"><div class=\"page crashes\">\n{body}</div></div>\n</body>\n</html>\n",
+        "<!DOCTYPE html>\n\
+         <html lang=\"en\">\n\
+         <head>\n\
+         <meta charset=\"utf-8\">\n\
+         <meta name=\"viewport\" content=\"width=device-width\">\n\
+         <title>{} · elara</title>\n\
+         <style>{STYLE}</style>\n\
+         </head>\n\
+         <body style=\"margin: 0\">\n\
+         <div class=\"elara\"><div class=\"page crashes\">\n\
+         {body}</div></div>\n\
+         </body>\n\
+         </html>\n",
         escaped(&title)
     )
 }
@@ -79,8 +91,14 @@ fn mistake(group: &FailureGroup) -> String {
     }
     text += &format!("<p class=\"conclusion\">{}</p>\n{}", marked(conclusion), paragraphs(notes));
     format!(
-        "<section class=\"part\">\n<h2>{}</h2>\n<div class=\"mistake\">\n<div>\n{text}</div>\n{}</div>\n\
-         <p class=\"command\"><span>Run it again</span><code>{}</code></p>\n</section>\n",
+        "<section class=\"part\">\n\
+         <h2>{}</h2>\n\
+         <div class=\"mistake\">\n\
+         <div>\n\
+         {text}</div>\n\
+         {}</div>\n\
+         <p class=\"command\"><span>Run it again</span><code>{}</code></p>\n\
+         </section>\n",
         capitalized(&group.summary()),
         steps(&group.finding.steps),
         escaped(&group.replay)

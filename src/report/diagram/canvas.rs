@@ -163,7 +163,8 @@ pub(crate) fn overlap(a: &Area, b: &Area) -> bool {
     a[0] < b[2] && b[0] < a[2] && a[1] < b[3] && b[1] < a[3]
 }
 
-/// An upper bound for the width of a text. Character widths are those of a wide font, in hundredths of the font size.
+/// An upper bound for the width of a text. Character widths are those of a wide font, in hundredths
+/// of the font size.
 pub(crate) fn width(text: &str, size: i32) -> i32 {
     let hundredths: i32 = text
         .chars()

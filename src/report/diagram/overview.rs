@@ -11,7 +11,8 @@ use crate::scene::{Absence, Scene, SceneFault, SceneRole};
 use crate::xml::escaped;
 
 const NAME_WIDTH: i32 = 76;
-/// The minimal height of a lane, the height of each of its groups, the gap below it, and the extra gap for a partition.
+/// The minimal height of a lane, the height of each of its groups, the gap below it, and the extra
+/// gap for a partition.
 const LANE: i32 = 20;
 const GROUP_HEIGHT: i32 = 14;
 const LANE_GAP: i32 = 7;
@@ -306,7 +307,8 @@ impl Overview<'_> {
     }
 }
 
-/// The side of a partition that a lane is on; `None` for clients, and for nodes that reach all sides.
+/// The side of a partition that a lane is on; `None` for clients, and for nodes that reach all
+/// sides.
 fn side(partition: &SceneFault, lane: usize) -> Option<usize> {
     partition.sides.iter().position(|side| side.iter().any(|node| node.index() == lane))
 }

@@ -1,4 +1,5 @@
-//! The style of diagrams: their own background, colours for light and dark mode, and shapes that are clear without colours.
+//! The style of diagrams: their own background, colours for light and dark mode, and shapes that
+//! are clear without colours.
 //!
 //! Colours are written out twice, because not every program that draws SVG supports variables.
 

@@ -209,7 +209,8 @@ fn wrapped_lines_fit_the_width() {
     }
 }
 
-/// Checks that a text is XML: elements are closed in order, attributes are quoted, and special characters are escaped.
+/// Checks that a text is XML: elements are closed in order, attributes are quoted, and special
+/// characters are escaped.
 fn well_formed(text: &str) -> Result<(), String> {
     let mut open: Vec<&str> = Vec::new();
     for (index, part) in text.split('<').enumerate() {

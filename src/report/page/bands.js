@@ -1,4 +1,5 @@
-// Bands: roles, absences and operations on a lane, and faults beside the lanes. Each band extends from one event to another.
+// Bands: roles, absences and operations on a lane, and faults beside the lanes. Each band extends
+// from one event to another.
 
 /** @typedef {import("./data.js").Known} Known */
 /** @typedef {{ lane: number, from: number, to: number, part?: [number, number] }} Band `part`: see `SceneRole` */

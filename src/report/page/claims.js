@@ -1,4 +1,5 @@
-// The state of each node at a moment, from its claims up to then. When a node stops, its state is cleared.
+// The state of each node at a moment, from its claims up to then. When a node stops, its state is
+// cleared.
 
 import { make } from "./dom.js";
 

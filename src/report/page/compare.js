@@ -1,5 +1,6 @@
-// The page that compares two runs: their animations with a switch, how each run ended, where they diverge, and their explanations side by
-// side. Below is the full page of the run that the switch selects.
+// The page that compares two runs: their animations with a switch, how each run ended, where they
+// diverge, and their explanations side by side. Below is the full page of the run that the switch
+// selects.
 
 import { make, moment, sentence, span } from "./dom.js";
 import { player } from "./player.js";

@@ -1,61 +1,74 @@
-// The data of the page: the types of the data that the program writes, and what the page derives from them.
+// The data of the page: the types of the data that the program writes, and what the page derives
+// from them.
 //
-// `scene.rs` describes the scene, and `docs/reference/traces.md` the fields of events.
-// The page decides by these fields. It shows the words
-// of an event (`subject`, which is `on` by default, `clause` and `detail`) as they are, and never reads them. It
-// identifies an event by its index in `events`. The violation is an event too, so the reader can select it like any other.
+// `scene.rs` describes the scene, and `docs/reference/traces.md` the fields of events. The page
+// decides by these fields. It shows the words of an event (`subject`, which is `on` by default,
+// `clause` and `detail`) as they are, and never reads them. It identifies an event by its index in
+// `events`. The violation is an event too, so the reader can select it like any other.
 
 import { firstWhere } from "./dom.js";
 
 /**
  * @typedef {{ "wall-ns": number | string, counter: number | string, text: string }} Stamp
- * @typedef {{ event: number, "at-ns": number, cause?: number, on?: string, group?: number, kind: string, subject?: string,
- *   clause: string, detail?: string, rank?: number, late?: boolean, from?: string, to?: string,
- *   message?: string, number?: number, reason?: string, text?: string, claim?: string, protocol?: string, name?: string,
- *   role?: string, generation?: number, index?: number, applied?: number, action?: string, error?: string, lost?: number,
- *   torn?: number, "knows-of"?: string, stamp?: Stamp }} Event
+ * @typedef {{ event: number, "at-ns": number, cause?: number, on?: string, group?: number, kind:
+ *   string, subject?: string, clause: string, detail?: string, rank?: number, late?: boolean,
+ *   from?: string, to?: string, message?: string, number?: number, reason?: string, text?: string,
+ *   claim?: string, protocol?: string, name?: string, role?: string, generation?: number, index?:
+ *   number, applied?: number, action?: string, error?: string, lost?: number, torn?: number,
+ *   "knows-of"?: string, stamp?: Stamp }} Event
  * @typedef {{ "from-ns": number, "to-ns": number }} Span
  * @typedef {Span & { kind: string, text: string }} Fault
  * @typedef {Span & { lane: number, "is-pause": boolean, text: string }} Absence
- * @typedef {Span & { lane: number, role: string, generation: number, group?: number, part: [number, number], colour: number,
- *   text: string }} Role
- * @typedef {Span & { lane: number, key: unknown, asked: string, outcome: string | null, result: string, events: number[],
- *   proves?: "named" | "involved" | "evidence", harm?: "lost" | "wrong" | "unanswered" }} Operation
+ * @typedef {Span & { lane: number, role: string, generation: number, group?: number, part: [number,
+ *   number], colour: number, text: string }} Role
+ * @typedef {Span & { lane: number, key: unknown, asked: string, outcome: string | null, result:
+ *   string, events: number[], proves?: "named" | "involved" | "evidence", harm?: "lost" | "wrong" |
+ *   "unanswered" }} Operation
  * @typedef {{ "at-ns": number, text: string, events: number[], "is-wrong"?: boolean }} Step
  * @typedef {{ lanes: { name: string, group?: string }[], "length-ns": number, "focus-ns": number,
- *   "mistake-ns": number | null, expectation: string, explanation: Step[], contradiction?: string, violation: string,
- *   causes: number[], off: string[], faults: Fault[], absences: Absence[], roles: Role[],
- *   operations: Operation[], events: Event[], checker: string, "is-seen": boolean, "around-ns": number,
- *   missing: [number, number][], evidence: [string, number | null][], "also-violated": [number, string][],
- *   diagnosis?: string[], states?: StateChange[], "states-end-ns"?: number, plot?: string }} Scene
+ *   "mistake-ns": number | null, expectation: string, explanation: Step[], contradiction?: string,
+ *   violation: string, causes: number[], off: string[], faults: Fault[], absences: Absence[],
+ *   roles: Role[], operations: Operation[], events: Event[], checker: string, "is-seen": boolean,
+ *   "around-ns": number, missing: [number, number][], evidence: [string, number | null][],
+ *   "also-violated": [number, string][], diagnosis?: string[], states?: StateChange[],
+ *   "states-end-ns"?: number, plot?: string }} Scene
  * @typedef {{ event: number, lane: number, fields: [string, string | null][] }} StateChange
- * @typedef {{ checker: string, "at-ns": number, message: string, evidence: string[], state?: string[] }} Violation
- * @typedef {{ elara: string, scenario: string, system: string, seed: number | string, without: string[], verdict: string,
- *   "as-expected": boolean, violations: Violation[], "unknown-because": string[], held: string[],
- *   "nothing-to-check": Record<string, string>, "never-reached": string[], digest: string, "virtual-ns": number,
- *   events: number, coverage: Record<string, number>, operations: Record<string, number>, messages: Record<string, number>,
- *   notices?: { kind: string, reason: string, count: number, machines: string[] }[],
- *   replay: string }} Report
- * @typedef {{ run: Report, scene: Scene, animation: import("./player.js").Animation, metrics: string[][], scenario?: string }} RunPage
- * @typedef {{ "at-ns": number, "same-events": number, cause: string, then: [string, string] }} Divergence
+ * @typedef {{ checker: string, "at-ns": number, message: string, evidence: string[], state?:
+ *   string[] }} Violation
+ * @typedef {{ elara: string, scenario: string, system: string, seed: number | string, without:
+ *   string[], verdict: string, "as-expected": boolean, violations: Violation[], "unknown-because":
+ *   string[], held: string[], "nothing-to-check": Record<string, string>, "never-reached":
+ *   string[], digest: string, "virtual-ns": number, events: number, coverage: Record<string,
+ *   number>, operations: Record<string, number>, messages: Record<string, number>, notices?: {
+ *   kind: string, reason: string, count: number, machines: string[] }[], replay: string }} Report
+ * @typedef {{ run: Report, scene: Scene, animation: import("./player.js").Animation, metrics:
+ *   string[][], scenario?: string }} RunPage
+ * @typedef {{ "at-ns": number, "same-events": number, cause: string, then: [string, string] }}
+ *   Divergence
  * @typedef {{ label: string, result: string, off: string[], report: Report }} ComparedRun
- * @typedef {{ compare: { runs: ComparedRun[], divergence: Divergence | null }, runs: RunPage[] }} ComparePage
+ * @typedef {{ compare: { runs: ComparedRun[], divergence: Divergence | null }, runs: RunPage[] }}
+ *   ComparePage
  * @typedef {{ type: string, message: string, operations: number[], evidence: string[] }} Anomaly
- * @typedef {{ history: string, model: string, consistency: string, verdict: string, summary: string, operations: number,
- *   anomalies: Anomaly[], "unknown-because": string[], "not-checked": string[] }} Check
- * @typedef {{ index: number, ended: number | null, process: number, from: number, to: number | null, label: string,
- *   outcome: string }} Recorded
+ * @typedef {{ history: string, model: string, consistency: string, verdict: string, summary:
+ *   string, operations: number, anomalies: Anomaly[], "unknown-because": string[], "not-checked":
+ *   string[] }} Check
+ * @typedef {{ index: number, ended: number | null, process: number, from: number, to: number |
+ *   null, label: string, outcome: string }} Recorded
  * @typedef {{ check: Check, operations: Recorded[], omitted: number }} CheckPage
- * @typedef {{ seed: number | string, checker: string, cause: string, file: string | null, replay: string }} Failure
- * @typedef {{ cause: string, runs: number, example: Failure, message: string, "first-broken"?: string }} Cause
+ * @typedef {{ seed: number | string, checker: string, cause: string, file: string | null, replay:
+ *   string }} Failure
+ * @typedef {{ cause: string, runs: number, example: Failure, message: string, "first-broken"?:
+ *   string }} Cause
  * @typedef {{ held: number, failed: number, "nothing-to-check": number, why?: string }} CheckerRuns
- * @typedef {{ scenario: string, system: string, without: string[], runs: number, ok: number, violations: number,
- *   unknown: number, causes: Cause[], failures: Failure[], checkers: Record<string, CheckerRuns>,
- *   "unknown-because": Record<string, { runs: number, "first-seed": number | string }>,
- *   "not-deterministic": number[], events: number, "virtual-ns": number, coverage: Record<string, number>,
- *   faults: Record<string, number>, "never-reached": string[], notices?: Record<string, number>,
- *   stopped?: string, setting?: string[], remembered: { runs: number } }} Sweep
- * @typedef {{ sweep: Sweep[], examples: RunPage[][], metrics: string[][][], plot: string }} SweepPage
+ * @typedef {{ scenario: string, system: string, without: string[], runs: number, ok: number,
+ *   violations: number, unknown: number, causes: Cause[], failures: Failure[], checkers:
+ *   Record<string, CheckerRuns>, "unknown-because": Record<string, { runs: number, "first-seed":
+ *   number | string }>, "not-deterministic": number[], events: number, "virtual-ns": number,
+ *   coverage: Record<string, number>, faults: Record<string, number>, "never-reached": string[],
+ *   notices?: Record<string, number>, stopped?: string, setting?: string[], remembered: { runs:
+ *   number } }} Sweep
+ * @typedef {{ sweep: Sweep[], examples: RunPage[][], metrics: string[][][], plot: string }}
+ *   SweepPage
  * @typedef {RunPage | ComparePage | CheckPage | SweepPage} Page
  */
 
@@ -137,7 +150,8 @@ export function knownOf({ run, scene }) {
       let [next, left] = [/** @type {number | undefined} */ (start), PATH_MAX];
       while (next !== undefined && !seen.has(next) && left-- > 0) {
         seen.add(next);
-        // A timer is mostly set when it fired before, so its causes would only be the same timer again and again.
+        // A timer is mostly set when it fired before, so its causes would only be the same timer
+        // again and again.
         [next] = events[next].kind === "timer" ? [] : causes(next);
       }
     }
@@ -171,7 +185,8 @@ export function knownOf({ run, scene }) {
 }
 
 /**
- * The periods in which a node had unsynced writes. The sync of one file ends the period for all files of the node.
+ * The periods in which a node had unsynced writes. The sync of one file ends the period for all
+ * files of the node.
  * @param {Event[]} events
  * @returns {{ on: string, from: number, to: number, lost: boolean }[]}
  */

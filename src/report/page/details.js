@@ -1,4 +1,5 @@
-// The details of the current event: its fields, its causes and effects, and the claims of all nodes up to then.
+// The details of the current event: its fields, its causes and effects, and the claims of all nodes
+// up to then.
 
 import { make, moment, sentence } from "./dom.js";
 import { said } from "./data.js";

@@ -3,8 +3,8 @@
 /** @typedef {Record<string, string | number | boolean | undefined | ((event: any) => void)>} Attributes */
 
 /**
- * Sets the attributes and the content of an element. If the value of an attribute is a function, it listens to the event of that
- * name.
+ * Sets the attributes and the content of an element. If the value of an attribute is a function, it
+ * listens to the event of that name.
  * @template {Element} T
  * @param {T} element
  * @param {Attributes} attributes

@@ -7,7 +7,8 @@ import { groupOf } from "./data.js";
 const LANES = 10;
 
 /**
- * The lanes that are hidden at first, if there are many: those without an event that led to the focus, and clients before nodes.
+ * The lanes that are hidden at first, if there are many: those without an event that led to the
+ * focus, and clients before nodes.
  * @param {import("./data.js").Known} known
  * @param {Set<number>} past
  */

@@ -1,4 +1,5 @@
-// The parts around the picture: the verdict, the explanation, the coverage, and the command that repeats the run.
+// The parts around the picture: the verdict, the explanation, the coverage, and the command that
+// repeats the run.
 
 import { counted, grouped, make, moment, sentence, span } from "./dom.js";
 
@@ -34,7 +35,8 @@ export function copied(command, title = "Run it again") {
     "button",
     {
       click: async () => {
-        // A page that was opened from a file may not be allowed to use the clipboard. The selected text can be copied by hand.
+        // A page that was opened from a file may not be allowed to use the clipboard. The selected
+        // text can be copied by hand.
         getSelection()?.selectAllChildren(code);
         const isDone = await navigator.clipboard?.writeText(command).then(
           () => true,
@@ -92,7 +94,8 @@ function checked(run) {
 }
 
 /**
- * The explanation: numbered steps, other violations, and the evidence. A click on a line selects its event.
+ * The explanation: numbered steps, other violations, and the evidence. A click on a line selects
+ * its event.
  * @param {Known} known
  * @param {(index: number) => void} select
  */

@@ -1,4 +1,5 @@
-// The legend: the keys, and the symbols of the picture. They use the same style sheet as the picture.
+// The legend: the keys, and the symbols of the picture. They use the same style sheet as the
+// picture.
 
 import { draw, make } from "./dom.js";
 

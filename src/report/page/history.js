@@ -1,12 +1,15 @@
-// A history: a bar for each operation, from its invocation to its end. Operations that prove a violation are marked.
+// A history: a bar for each operation, from its invocation to its end. Operations that prove a
+// violation are marked.
 //
-// The horizontal axis is not to scale: every invocation and every end gets the same room. So two bars overlap exactly if their
-// operations were concurrent, and pauses take no room. The view opens at the operation that fits into no legal order.
+// The horizontal axis is not to scale: every invocation and every end gets the same room. So two
+// bars overlap exactly if their operations were concurrent, and pauses take no room. The view opens
+// at the operation that fits into no legal order.
 
 import { counted, make, moment } from "./dom.js";
 
 /**
- * An operation. `from` and `to` may have any unit, because only their order matters; `to` is infinite if it never ended.
+ * An operation. `from` and `to` may have any unit, because only their order matters; `to` is
+ * infinite if it never ended.
  * @typedef {{ who: string, key?: string, from: number, to: number, label: string, outcome: string,
  *   proof: "" | "proof" | "bad", about: () => string, go?: () => void }} Bar
  */

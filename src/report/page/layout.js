@@ -1,18 +1,21 @@
-// The vertical position of each event in the picture. Time runs downwards, but not to scale: important events get more room.
+// The vertical position of each event in the picture. Time runs downwards, but not to scale:
+// important events get more room.
 //
-// An important event gets a line of text, a routine event a few pixels, and a detail at most one pixel. A long pause gets one
-// mark, whatever its length. Zooming in makes routine events tall enough for text. So the layout suits 200 events and 40,000.
+// An important event gets a line of text, a routine event a few pixels, and a detail at most one
+// pixel. A long pause gets one mark, whatever its length. Zooming in makes routine events tall
+// enough for text. So the layout suits 200 events and 40,000.
 
 import { firstWhere } from "./dom.js";
 import { groupOf } from "./data.js";
 
 /** @typedef {import("./data.js").Known} Known */
 /**
- * The state of the view: `at` is the index of the current event, `past` are the events that led to it, and `node` is the node
- * whose claims are shown. `off` is filtered out, for example `lane n1`, `group disks` or `message append`. `opened` is the
- * stretch of routine events that the reader opened.
- * @typedef {{ at: number, past: Set<number>, zoom: number, node: string, off: Set<string>, opened: [number, number],
- *   isNarrow: boolean }} View
+ * The state of the view: `at` is the index of the current event, `past` are the events that led to
+ * it, and `node` is the node whose claims are shown. `off` is filtered out, for example `lane n1`,
+ * `group disks` or `message append`. `opened` is the stretch of routine events that the reader
+ * opened.
+ * @typedef {{ at: number, past: Set<number>, zoom: number, node: string, off: Set<string>, opened:
+ *   [number, number], isNarrow: boolean }} View
  */
 
 /** The heights of events by rank, in pixels. The zoom does not change rank 3, because these events explain the violation. */
@@ -79,8 +82,8 @@ export function layout(known, view) {
   }
   tops[events.length] = top;
   if (known.missing.has(events.length)) top += MISSING;
-  // The events that have a text whichever event is current. Steps go from text to text, but before the first and after the last
-  // of these events they stop at every event.
+  // The events that have a text whichever event is current. Steps go from text to text, but before
+  // the first and after the last of these events they stop at every event.
   /** @param {number} index */
   const hasText = (index) => shown[index] === 1 && (ranks[index] === 3 || usual(index) >= WORDS_MIN);
   const firstText = events.findIndex((_, index) => hasText(index));
@@ -143,7 +146,8 @@ function stretches(heights, shown) {
 /** @typedef {ReturnType<typeof layout>} Layout */
 
 /**
- * The shortest pause that is marked: longer than 95% of all pauses, and at least 0.5% of the whole time.
+ * The shortest pause that is marked: longer than 95% of all pauses, and at least 0.5% of the whole
+ * time.
  * @param {import("./data.js").Event[]} events
  * @param {Uint8Array} shown
  */

@@ -1,7 +1,8 @@
-// The picture: a lane for each node and client, arrows for messages, and a text for each event. Time runs downwards.
+// The picture: a lane for each node and client, arrows for messages, and a text for each event.
+// Time runs downwards.
 //
-// Only the visible part is drawn. The content of the scroller has the height of the whole picture; one sheet in it stays in view,
-// and is drawn again whenever the reader scrolls.
+// Only the visible part is drawn. The content of the scroller has the height of the whole picture;
+// one sheet in it stays in view, and is drawn again whenever the reader scrolls.
 
 import { counted, draw, firstWhere, make, moment, span } from "./dom.js";
 import { said } from "./data.js";
@@ -12,8 +13,8 @@ import { bands } from "./bands.js";
 /** @typedef {import("./layout.js").View} View */
 /** @typedef {import("./bands.js").Band} Band */
 /**
- * @typedef {{ select: (index: number) => void, node: (name: string) => void, open: (from: number, to: number) => void,
- *   missing: (ns: number) => void }} Actions
+ * @typedef {{ select: (index: number) => void, node: (name: string) => void, open: (from: number,
+ *   to: number) => void, missing: (ns: number) => void }} Actions
  */
 /** @typedef {{ from: number, to: number, start: number, end: number, kind: string }} Message */
 
@@ -116,7 +117,8 @@ export function picture(known, view, actions) {
       const [x, from, to] = [middle(band), Math.max(2, y(band.from)), y(band.to)];
       const hasNumber = band.group === undefined ? isWide && band.generation > 0 : band.role === "leader";
       if (x !== undefined && to - from > 18 && hasNumber) {
-        // The band of one of several groups is too narrow for a number, so its group is written beside the lane.
+        // The band of one of several groups is too narrow for a number, so its group is written
+        // beside the lane.
         const beside = { x: (shape.order.get(band.lane) ?? x) + 18, y: from + 12 * (band.part[0] + 1) };
         const number =
           band.group === undefined
@@ -340,8 +342,8 @@ export function picture(known, view, actions) {
   }
 
   /**
-   * Sets the height of the picture. It ends at the lower edge of the window, unless it would be too small. If the details are
-   * below the picture, their beginning stays visible.
+   * Sets the height of the picture. It ends at the lower edge of the window, unless it would be too
+   * small. If the details are below the picture, their beginning stays visible.
    */
   function fill() {
     const column = element.parentElement;
@@ -417,7 +419,8 @@ function sentMessages({ events, lanes, effects }) {
     const kind = loss === "cut" || loss === "cut-in-flight" ? "cut" : loss ? "lost" : arrival;
     for (const end of ends) all.push({ from, to, start, end, kind });
   });
-  // The latest end of all messages up to each index. It never decreases, so a binary search finds the messages in flight.
+  // The latest end of all messages up to each index. It never decreases, so a binary search finds
+  // the messages in flight.
   const latest = new Float64Array(all.length);
   all.forEach((message, it) => (latest[it] = Math.max(message.end, latest[it - 1] ?? 0)));
   return {

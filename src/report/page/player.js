@@ -1,5 +1,6 @@
-// The player of animations. `animation.rs` has laid out every frame; the player exchanges the shapes, and moves the dots of messages.
-// With two animations it has a switch, which keeps the time of the run.
+// The player of animations. `animation.rs` has laid out every frame; the player exchanges the
+// shapes, and moves the dots of messages. With two animations it has a switch, which keeps the time
+// of the run.
 
 import { draw, firstWhere, make, moment, sentence } from "./dom.js";
 import { PANEL_WIDTH, drawDots } from "./dots.js";
@@ -8,7 +9,8 @@ import { clusterButtons, inspect } from "./inspector.js";
 /**
  * @typedef {{ lane: number, name: string, "is-node": boolean, region: string | null, x: number,
  *   y: number }} Spot
- * @typedef {{ name: string, height: number, shapes: string[], changes: [number, number[]][] }} Panel
+ * @typedef {{ name: string, height: number, shapes: string[], changes: [number, number[]][] }}
+ *   Panel
  * @typedef {{ "from-ns": number, "to-ns": number }} TimeSpan
  * @typedef {{ verdict: string, frames: { ms: number, ns: number }[], panels: Panel[],
  *   faults: [number, number, string][], places: Spot[], flights: Flight[], "is-lesson": boolean,
@@ -295,7 +297,8 @@ export function player(animations, options, signal) {
   function flip() {
     const ns = at < length() && !animation["is-lesson"] ? converted("ms", "ns", at) : undefined;
     side = 1 - side;
-    // A lesson begins again. So does an animation that has ended, if it has played by itself before.
+    // A lesson begins again. So does an animation that has ended, if it has played by itself
+    // before.
     if (ns === undefined) load(start === undefined && !animation["is-lesson"] ? undefined : 0, start !== undefined);
     else load(ns, isPlaying);
     options.onSwitch?.(side);

@@ -1,5 +1,5 @@
-// The page of a run. Its animation is at the top; below it, side by side, are the explanation, the picture, and the details of the
-// current event.
+// The page of a run. Its animation is at the top; below it, side by side, are the explanation, the
+// picture, and the details of the current event.
 
 import { counted, make, moment } from "./dom.js";
 import { knownOf } from "./data.js";

@@ -1,4 +1,5 @@
-// Finds the events of the page whose words have a text: messages with their content, notes and logs.
+// Finds the events of the page whose words have a text: messages with their content, notes and
+// logs.
 
 import { make } from "./dom.js";
 import { said } from "./data.js";

@@ -1,4 +1,5 @@
-// What stands in the address of the page after `#`: a shipped scenario's name, and the scenario itself if it was changed.
+// What stands in the address of the page after `#`: a shipped scenario's name, and the scenario
+// itself if it was changed.
 //
 //     #west-coast-partition
 //     #west-coast-partition=q1YqSS0...     (deflate, then base64 as addresses have it)
@@ -10,7 +11,8 @@ const SIDES = ["on", "off"];
 export const linkTo = (name) => `#${encodeURIComponent(name).replaceAll("%2F", "/").replaceAll("~", "%7E")}`;
 
 /**
- * @param {{ name: string, text?: string, side?: number }} place `text` is left out if the scenario is as it was shipped
+ * @param {{ name: string, text?: string, side?: number }} place `text` is left out if the scenario
+ *   is as it was shipped
  */
 export async function addressOf({ name, text, side }) {
   const state = side === undefined ? "" : `~${SIDES[side]}`;

@@ -5,10 +5,12 @@ import { marked } from "../page/head.js";
 import { linkTo } from "./address.js";
 
 /**
- * A scenario that is shown with a pattern, its `subject`, and without it. `part` is its list in the contents.
+ * A scenario that is shown with a pattern, its `subject`, and without it. `part` is its list in the
+ * contents.
  *
- * @typedef {{ name: string, part: string, scenario: string, title: string, subject: string, about: string, intro: string,
- *   effect: string, naive: string, rule: string, file: string | null, chapter: number | null, publication: string | null }} Lesson
+ * @typedef {{ name: string, part: string, scenario: string, title: string, subject: string, about:
+ *   string, intro: string, effect: string, naive: string, rule: string, file: string | null,
+ *   chapter: number | null, publication: string | null }} Lesson
  */
 /** @typedef {{ pattern: string, about: string }} Ablation */
 /**

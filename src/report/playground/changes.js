@@ -1,20 +1,21 @@
-// What visitors change, as `--set` options. elara itself makes the change and writes the scenario back, so that a change is
-// checked as strictly as a file, and nothing here has to know the format but for the fields that it changes.
+// What visitors change, as `--set` options. elara itself makes the change and writes the scenario
+// back, so that a change is checked as strictly as a file, and nothing here has to know the format
+// but for the fields that it changes.
 
 /** @typedef {import("../page/data.js").Event} Event */
 /** @typedef {import("../page/inspector.js").Action} Action */
 /**
- * @typedef {{ from: string, to: string, number: number, lost?: boolean, damaged?: boolean, delay?: string,
- *   duplicate?: string }} Message
+ * @typedef {{ from: string, to: string, number: number, lost?: boolean, damaged?: boolean, delay?:
+ *   string, duplicate?: string }} Message
  */
 /** @typedef {{ at: string, upon?: unknown, for?: string, restart?: unknown, draws?: number, yields?: boolean }} Fault */
 
 /**
  * A scenario, as elara writes it: with everything that has a default spelled out.
  *
- * @typedef {{ about: string, system: { kind: string }, without: string[], faults: Fault[],
- *   nemesis: unknown[] | string, network: { messages?: Message[] }, ablations: { off: string[] }[], failure?: object,
- *   lesson?: object }} Scenario
+ * @typedef {{ about: string, system: { kind: string }, without: string[], faults: Fault[], nemesis:
+ *   unknown[] | string, network: { messages?: Message[] }, ablations: { off: string[] }[],
+ *   failure?: object, lesson?: object }} Scenario
  */
 
 /** @param {string} path @param {unknown} value */

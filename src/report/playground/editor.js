@@ -11,7 +11,8 @@ export class Editor {
   /**
    * @param {HTMLTextAreaElement} input
    * @param {HTMLElement} mark is laid over it
-   * @param {(text: string) => void} changed is called once the visitor has stopped typing for a moment
+   * @param {(text: string) => void} changed is called once the visitor has stopped typing for a
+   *   moment
    */
   constructor(input, mark, changed) {
     this.input = input;

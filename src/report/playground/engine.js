@@ -1,4 +1,5 @@
-// The simulator: the server of `elara playground`, or the program as WebAssembly if the page contains it.
+// The simulator: the server of `elara playground`, or the program as WebAssembly if the page
+// contains it.
 
 /**
  * `src/cli/playground/request.rs` describes it. The answer is what it wants, or `{ error }`.

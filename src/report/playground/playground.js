@@ -1,7 +1,8 @@
 // The playground: a visitor changes the scenario, elara runs it, and the animation follows.
 //
-// The address holds the scenario. So the browser's way back undoes a change, and a copied address shows the same run. If it names
-// a lesson, the same scenario runs with the pattern and without it, and the switch chooses between the two animations.
+// The address holds the scenario. So the browser's way back undoes a change, and a copied address
+// shows the same run. If it names a lesson, the same scenario runs with the pattern and without it,
+// and the switch chooses between the two animations.
 
 import { make } from "../page/dom.js";
 import { show } from "../page/main.js";
@@ -26,8 +27,8 @@ const engine = new Engine(byId("program").textContent, byId("worker").textConten
 const editor = new Editor(byId("json"), byId("mistake"), (text) => go({ ...current, text }));
 
 /**
- * @typedef {{ name: string, text?: string, side?: number }} Place a scenario's name, its text if it is not as it was shipped, and
- *   in a lesson the run that the switch selects
+ * @typedef {{ name: string, text?: string, side?: number }} Place a scenario's name, its text if it
+ *   is not as it was shipped, and in a lesson the run that the switch selects
  */
 /** @typedef {import("./changes.js").Scenario} Scenario */
 /** @typedef {import("./book.js").Ablation} Ablation */
@@ -36,7 +37,8 @@ const editor = new Editor(byId("json"), byId("mistake"), (text) => go({ ...curre
 /**
  * What the visitor sees: the run, which in a lesson is the one without the pattern, and, once
  * the visitor has opened the list of events, the data with those.
- * @type {Place & { data?: RunPage, runs?: RunPage[], shown?: import("../page/data.js").Page, scenario?: Scenario }}
+ * @type {Place & { data?: RunPage, runs?: RunPage[], shown?: import("../page/data.js").Page,
+ *   scenario?: Scenario }}
  */
 let current = { name: catalog.first };
 /** The patterns that were off since this scenario was chosen: their switches stay where they are. @type {Set<string>} */
@@ -53,8 +55,8 @@ let staged = { digests: "", ends: new AbortController() };
  * Runs a scenario and shows what happened.
  *
  * @param {Place} place
- * @param {{ set?: string[], keep?: boolean, from?: number }} [how] options that change the scenario; whether the
- *   address follows; the time from which the animation plays
+ * @param {{ set?: string[], keep?: boolean, from?: number }} [how] options that change the
+ *   scenario; whether the address follows; the time from which the animation plays
  */
 async function go({ name, text, side }, { set = [], keep = true, from = 0 } = {}) {
   running.abort();
@@ -276,7 +278,8 @@ async function redraw() {
 function controls() {
   const { name, text, data, scenario } = current;
   if (!data || !scenario) return;
-  // The keyboard stays in the group that has made the change, and on its button if that is still there.
+  // The keyboard stays in the group that has made the change, and on its button if that is still
+  // there.
   const focused = document.activeElement;
   const group = focused?.closest("#patterns, #troubles");
   byId("scenario").value = name;
@@ -297,7 +300,8 @@ function controls() {
 }
 
 /**
- * A switch for each pattern that this system can do without: first those that this scenario is about.
+ * A switch for each pattern that this system can do without: first those that this scenario is
+ * about.
  *
  * @param {Scenario} scenario
  */
@@ -326,7 +330,8 @@ function patterns(scenario) {
 }
 
 /**
- * Changes the scenario that is shown. Then nobody expects its old verdict, nor does the explanation of a recorded failure hold.
+ * Changes the scenario that is shown. Then nobody expects its old verdict, nor does the explanation
+ * of a recorded failure hold.
  *
  * @param {string[]} set
  */
@@ -395,7 +400,8 @@ byId("share").onclick = share;
 byId("save").onclick = save;
 byId("details").ontoggle = redraw;
 window.onpopstate = visit;
-// For the browser's console: await simulate({ want: "verdict", name: "patterns/11-paxos", set: ["seed=7"] })
+// For the browser's console: await simulate({ want: "verdict", name: "patterns/11-paxos", set:
+// ["seed=7"] })
 Object.assign(window, { simulate: engine.ask.bind(engine) });
 
 contents(catalog.lessons);

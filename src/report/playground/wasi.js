@@ -1,8 +1,8 @@
-// What the program elara, compiled for wasm32-wasip1, needs of the machine that it runs on: arguments, a clock, and the
-// standard streams. It has no files.
+// What the program elara, compiled for wasm32-wasip1, needs of the machine that it runs on:
+// arguments, a clock, and the standard streams. It has no files.
 //
-// Nothing here can change a run, which depends on its scenario and its seed only. What the program asks for beyond this gets
-// the answer "not supported".
+// Nothing here can change a run, which depends on its scenario and its seed only. What the program
+// asks for beyond this gets the answer "not supported".
 
 const SUCCESS = 0;
 const BAD_DESCRIPTOR = 8;
@@ -25,8 +25,8 @@ class Exit extends Error {
  * @param {WebAssembly.Module} program
  * @param {string[]} args its arguments, without its name
  * @param {string} input its standard input
- * @returns {{ exit: number, out: string, err: string }} how it ended, and what it printed. The exit is -1 if it broke down:
- *   nobody can catch a panic in WebAssembly.
+ * @returns {{ exit: number, out: string, err: string }} how it ended, and what it printed. The exit
+ *   is -1 if it broke down: nobody can catch a panic in WebAssembly.
  */
 export function run(program, args, input) {
   const [out, err] = [stream(), stream()];
@@ -68,8 +68,8 @@ function joined(chunks) {
 }
 
 /**
- * The calls, by their names in "wasi_snapshot_preview1". They take addresses, lengths and descriptors, write their results
- * to these addresses, and return an error number.
+ * The calls, by their names in "wasi_snapshot_preview1". They take addresses, lengths and
+ * descriptors, write their results to these addresses, and return an error number.
  *
  * @param {{ memory?: WebAssembly.Memory }} machine
  * @param {string[]} args

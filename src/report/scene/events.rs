@@ -1,4 +1,5 @@
-//! The events of a scene: their words, and which of them are worth showing, for pictures and pages alike.
+//! The events of a scene: their words, and which of them are worth showing, for pictures and pages
+//! alike.
 
 use std::time::Duration;
 
@@ -52,7 +53,8 @@ pub enum Rank {
 }
 
 impl SceneEvent {
-    /// Whether the event is a step of a node's own: a decision, or a change of its process or its disk.
+    /// Whether the event is a step of a node's own: a decision, or a change of its process or its
+    /// disk.
     pub(super) fn is_step_of_node(&self) -> bool {
         match &self.event.fact {
             Fact::Claimed(claim) => match *claim {
@@ -152,7 +154,8 @@ pub(super) fn in_words(
     events
 }
 
-/// Marks the messages that took much longer than others on the same link, and says at each sending what became of the message.
+/// Marks the messages that took much longer than others on the same link, and says at each sending
+/// what became of the message.
 fn follow_messages(events: &mut [SceneEvent]) {
     let mut losses = vec![None; events.len()];
     let mut arrivals = vec![0; events.len()];
@@ -218,7 +221,8 @@ pub(super) fn rank(scene: &mut Scene) {
     }
 }
 
-/// The rank of an event that does not help to explain the violation. `count` is the number of events of its kind.
+/// The rank of an event that does not help to explain the violation. `count` is the number of
+/// events of its kind.
 fn usual_rank(fact: &Fact, count: usize) -> Rank {
     let if_rare = |most| if count <= most { Rank::Notable } else { Rank::Routine };
     match fact {

@@ -35,7 +35,8 @@ pub struct SceneOperation {
     /// The harm that it came to.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub harm: Option<Harm>,
-    /// The numbers of the events of its invocation and of its end; only the first if it never ended.
+    /// The numbers of the events of its invocation and of its end; only the first if it never
+    /// ended.
     pub events: Vec<u64>,
     /// When it was invoked.
     pub from_ns: u64,
@@ -67,7 +68,8 @@ pub enum Harm {
     Unanswered,
 }
 
-/// The operations that the violations of a run have harmed, each with the time at which that was certain.
+/// The operations that the violations of a run have harmed, each with the time at which that was
+/// certain.
 pub(crate) fn harms(run: &RunReport, index: &TraceIndex<'_>) -> SortedMap<RequestId, (Harm, u64)> {
     let mut harms = SortedMap::new();
     for violation in &run.violations {
@@ -75,7 +77,8 @@ pub(crate) fn harms(run: &RunReport, index: &TraceIndex<'_>) -> SortedMap<Reques
             let Some(operation) = index.operation(*request) else { continue };
             let harm =
                 match (violation.severity(), operation.succeeded().map(|end| end.at.as_nanos())) {
-                    // The loss of a write shows after its acknowledgement, perhaps in the answer to a read.
+                    // The loss of a write shows after its acknowledgement, perhaps in the answer to
+                    // a read.
                     (Severity::DataLoss, Some(end)) if end < violation.at_ns => {
                         (Harm::Lost, violation.at_ns)
                     }

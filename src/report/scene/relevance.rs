@@ -1,7 +1,8 @@
 //! Weighs how relevant each event is for the violation.
 //!
-//! The evidence, the steps of the explanation, leaders and client operations have a weight. Each passes it on to its cause, reduced at
-//! every step, so that an election is explained by its votes and not by everything before it.
+//! The evidence, the steps of the explanation, leaders and client operations have a weight. Each
+//! passes it on to its cause, reduced at every step, so that an election is explained by its votes
+//! and not by everything before it.
 
 use elara_base::primitives::ids::RequestId;
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
@@ -12,11 +13,13 @@ use crate::scene::{Scene, SceneEvent};
 
 /// The maximal number of events that are marked as causes.
 const CAUSES_MAX: usize = 6;
-/// The weight that is lost with each step back: within a node, over the network, and to the handler that set a timer.
+/// The weight that is lost with each step back: within a node, over the network, and to the handler
+/// that set a timer.
 const LOCAL_COST: u32 = 2;
 const MESSAGE_COST: u32 = 10;
 const TIMER_COST: u32 = 12;
-/// The weight of steps of the explanation, and of events about the same entry or the same node as the violation.
+/// The weight of steps of the explanation, and of events about the same entry or the same node as
+/// the violation.
 const EXPLANATION_WEIGHT: u32 = 80;
 const SAME_SUBJECT_WEIGHT: u32 = 38;
 /// The weight of the requests and log entries of operations that are drawn.
@@ -32,7 +35,8 @@ pub(crate) struct Relevance<'a> {
 }
 
 impl<'a> Relevance<'a> {
-    /// `events` are the first events of the scene, and `operations` the indices of the operations that are drawn.
+    /// `events` are the first events of the scene, and `operations` the indices of the operations
+    /// that are drawn.
     pub fn of(scene: &Scene, events: &'a [SceneEvent], operations: &[usize]) -> Self {
         // Without a mistake, the chains of causes end at the evidence.
         let causes: Vec<u64> = match &scene.causes[..] {
@@ -82,7 +86,8 @@ impl<'a> Relevance<'a> {
                 _ => weight(it),
             };
             relevance.propagate(it.number(), own_weight, is_cause);
-            // The steps of the explanation are drawn. Their causes are drawn only if they have their own weight.
+            // The steps of the explanation are drawn. Their causes are drawn only if they have
+            // their own weight.
             if explanation_events.contains(&it.number()) {
                 relevance.weights[index] = EXPLANATION_WEIGHT.max(relevance.weights[index]);
                 // A note shows little without the message that led to it.
@@ -119,7 +124,8 @@ impl<'a> Relevance<'a> {
     }
 }
 
-/// Identifies a step of an atomic commitment, whichever replica claims it: its transaction, its phase and its participant.
+/// Identifies a step of an atomic commitment, whichever replica claims it: its transaction, its
+/// phase and its participant.
 fn commit_step(event: &SceneEvent) -> Option<(u64, u8, u64)> {
     let Claim::Agreement(claim) = event.claim()? else { return None };
     match claim {
@@ -130,7 +136,8 @@ fn commit_step(event: &SceneEvent) -> Option<(u64, u8, u64)> {
     }
 }
 
-/// Whether two claims are about the same log entry, or are opinions of one node about the same other node.
+/// Whether two claims are about the same log entry, or are opinions of one node about the same
+/// other node.
 fn are_related(one: &SceneEvent, other: &SceneEvent) -> bool {
     let index = |it: &SceneEvent| match it.claim()? {
         Claim::Append { index, .. }

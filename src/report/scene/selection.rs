@@ -1,7 +1,8 @@
-//! Selects the key events of a scene: those that led to the violation, the steps of the explanation, and the operations of clients.
+//! Selects the key events of a scene: those that led to the violation, the steps of the
+//! explanation, and the operations of clients.
 //!
-//! Each of these has a weight, and passes a smaller one on to its cause. Events without weight are routine, such as heartbeats
-//! and their answers.
+//! Each of these has a weight, and passes a smaller one on to its cause. Events without weight are
+//! routine, such as heartbeats and their answers.
 
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_run::report::{Fact, Value};
@@ -50,8 +51,8 @@ pub(super) fn key_events(scene: &Scene) -> SortedSet<u64> {
 }
 
 /// The operations, the most important first: the one that the violation names, those of the first
-/// mistake, those of the explanation, or else others of the violation and others on the same key. Without
-/// an explanation, the latest ones fill the space.
+/// mistake, those of the explanation, or else others of the violation and others on the same key.
+/// Without an explanation, the latest ones fill the space.
 fn operations(scene: &Scene) -> Vec<usize> {
     let steps: SortedSet<u64> =
         scene.explanation.iter().flat_map(|step| step.events.clone()).collect();

@@ -102,7 +102,8 @@ pub(super) fn absences(run: &RunReport) -> Vec<Absence> {
     absences.collect()
 }
 
-/// The roles in these events, each until the next one of its node and group, or until the node stopped.
+/// The roles in these events, each until the next one of its node and group, or until the node
+/// stopped.
 pub(super) fn roles(events: &[&Event], run: &RunReport) -> Vec<SceneRole> {
     let role_of = |event: &Event| match event.claim()? {
         (node, &Claim::Role { generation, role, .. }) => Some((node, generation, role)),

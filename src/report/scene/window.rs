@@ -1,5 +1,6 @@
-//! Selects the events of a scene: all events around the focus and around each step of the explanation, which may be minutes earlier.
-//! The rest of the run only has landmarks: faults, restarts and elections.
+//! Selects the events of a scene: all events around the focus and around each step of the
+//! explanation, which may be minutes earlier. The rest of the run only has landmarks: faults,
+//! restarts and elections.
 //!
 //! Each complete part begins with the latest claims of each node, because they still hold.
 
@@ -13,7 +14,8 @@ type Gap = (u64, u64);
 
 /// The maximal number of events around the focus.
 const AROUND_FOCUS: usize = 25_000;
-/// The number of events shown before and after an event of the explanation, and the maximal number of such events.
+/// The number of events shown before and after an event of the explanation, and the maximal number
+/// of such events.
 const AROUND_STEP: usize = 250;
 const STEPS_MAX: usize = 30;
 /// The maximal number of landmarks.
@@ -62,7 +64,8 @@ impl Window {
         Self(parts)
     }
 
-    /// The events to show, and the gaps between them. A gap at the end has the number after the last event.
+    /// The events to show, and the gaps between them. A gap at the end has the number after the
+    /// last event.
     pub fn events<'a>(&self, index: &TraceIndex<'a>) -> (Vec<&'a Event>, Vec<Gap>) {
         let trace = index.events();
         let is_inside = |position: &usize| self.0.iter().any(|part| part.contains(position));

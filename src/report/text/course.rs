@@ -1,4 +1,5 @@
-//! The explanation of a run without a violation: its faults and leaders, what they meant for the clients, and who recovered from disk.
+//! The explanation of a run without a violation: its faults and leaders, what they meant for the
+//! clients, and who recovered from disk.
 
 use elara_base::primitives::time::Instant;
 use elara_run::report::{Overview, RunReport, ServiceMetrics, TimeSpan};

@@ -8,7 +8,8 @@ use crate::text::{Page, comma_list, count_of, span, wrapped};
 
 const FIELD: &str = "Noticed";
 
-/// The number of reasons of each kind that a report shows, unless it is verbose or has an explanation.
+/// The number of reasons of each kind that a report shows, unless it is verbose or has an
+/// explanation.
 const REASONS_MAX: usize = 3;
 
 pub(super) fn of_run(run: &RunReport, is_verbose: bool, page: &mut Page) {

@@ -1,4 +1,5 @@
-//! The part of a verbose report that counts operations, messages and coverage, and has the checkers' own evidence.
+//! The part of a verbose report that counts operations, messages and coverage, and has the
+//! checkers' own evidence.
 
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::nanos;

@@ -1,4 +1,5 @@
-//! The part "What happened" of a verbose report: each phase of the run, with its faults, leaders and failed checks.
+//! The part "What happened" of a verbose report: each phase of the run, with its faults, leaders
+//! and failed checks.
 
 use elara_base::primitives::time::{Instant, nanos};
 use elara_explanation::faults;
@@ -14,7 +15,8 @@ pub(super) fn render(run: &RunReport, style: Style, text: &mut String) {
     let events = course::with_effects(run);
     *text += &format!("{}\n", style.colors.paint(TextColor::Bold, "What happened"));
     for (index, phase) in run.overview.phases.iter().enumerate() {
-        // As precise as the times of the events, so that none of them seems to be outside its phase.
+        // As precise as the times of the events, so that none of them seems to be outside its
+        // phase.
         let [from, to] = [phase.from, phase.to].map(|at| match at.as_nanos() {
             nanos @ ..1_000_000_000 => span(nanos),
             _ => format!("{}s", precise(at).trim_end_matches(['s', '0']).trim_end_matches('.')),

@@ -1,4 +1,5 @@
-//! The fields of a report that runs of programs have: the last words of a broken node, and the measurements.
+//! The fields of a report that runs of programs have: the last words of a broken node, and the
+//! measurements.
 
 use elara_base::words::join_list;
 use elara_run::report::{NodeSymptoms, RunReport, RunVerdict, StackFrame, Symptoms, ThreadPlace};
@@ -8,7 +9,8 @@ use crate::text::Page;
 /// The number of unreached coverage points that a report names unless it is verbose.
 const COVERAGE_POINTS_MAX: usize = 5;
 
-/// The nodes that have ended or are silent. The nodes run the same program, so only a verbose report has the lines of them all.
+/// The nodes that have ended or are silent. The nodes run the same program, so only a verbose
+/// report has the lines of them all.
 pub(super) fn symptoms(run: &RunReport, is_verbose: bool, page: &mut Page) {
     let mut nodes: Vec<&NodeSymptoms> = run.symptoms.iter().collect();
     // Silence without a word is normal in a partition.

@@ -73,9 +73,9 @@ fn the_first_line_is_the_answer() {
 #[test]
 fn a_quiet_report_is_the_verdict_and_the_replay() {
     let style = Style { detail: Detail::Quiet, ..Style::default() };
-    let expected = "west-coast-partition seed 7: violation of state-machine-safety, with majority-quorum off: \
-                    e1 and w1 applied different writes\n  \
-                    replay: elara run west-coast-partition --seed 7 --without majority-quorum\n";
+    let expected = "west-coast-partition seed 7: violation of state-machine-safety, with \
+        majority-quorum off: e1 and w1 applied different writes\n  replay: elara run \
+        west-coast-partition --seed 7 --without majority-quorum\n";
     assert_eq!(render(&sample::split_brain(), Some(&explanation(3)), NEXT, style), expected);
     let mut good = sample::split_brain();
     good.as_expected = true;

@@ -1,4 +1,5 @@
-//! The fields of claims. No pattern here has a `..`, so a new field of a claim is a compile error until the trace has it.
+//! The fields of claims. No pattern here has a `..`, so a new field of a claim is a compile error
+//! until the trace has it.
 
 use elara_base::primitives::ids::{NodeId, RequestId};
 use elara_run::report::{
@@ -83,7 +84,8 @@ const fn protocol(claim: Claim) -> Option<&'static str> {
     })
 }
 
-/// The topic of a claim: its protocol, or else its name. Claims of one topic are frequent or rare together.
+/// The topic of a claim: its protocol, or else its name. Claims of one topic are frequent or rare
+/// together.
 pub(crate) fn topic(claim: Claim) -> &'static str {
     match claim {
         Claim::Custom { name, .. } | Claim::Gauge { resource: name, .. } => name,

@@ -37,8 +37,8 @@ fn a_line_has_the_names_of_nodes_and_clients_and_the_content_of_a_message() {
     assert_eq!(lines, expected, "\n{lines}");
 }
 
-/// Returns facts of all kinds, one after the other, with all fields that they can have. A new kind breaks this `match`:
-/// describe it in `docs/reference/traces.md`.
+/// Returns facts of all kinds, one after the other, with all fields that they can have. A new kind
+/// breaks this `match`: describe it in `docs/reference/traces.md`.
 #[deny(clippy::wildcard_enum_match_arm)]
 fn next_fact(fact: &Fact) -> Option<Fact> {
     let (from, to, number, kind, digest) = (Endpoint(0), Endpoint(1), 0, "append", 0);

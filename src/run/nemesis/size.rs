@@ -1,8 +1,9 @@
 //! The size of a swarm's run. The scenario states the maximum, and most seeds draw less.
 //!
-//! Most bugs need a few operations and the right faults. A run's cost comes from its operations, so a small one tries the same
-//! faults for a fraction of the time. It also comes closer to the limits: with few nodes a majority hangs on one of them, with
-//! few keys operations meet, and with small limits snapshots and merges happen all the time.
+//! Most bugs need a few operations and the right faults. A run's cost comes from its operations, so
+//! a small one tries the same faults for a fraction of the time. It also comes closer to the
+//! limits: with few nodes a majority hangs on one of them, with few keys operations meet, and with
+//! small limits snapshots and merges happen all the time.
 
 use std::time::Duration;
 
@@ -16,18 +17,20 @@ use elara_simulation::world::nemesis::swarm::stream_of;
 use crate::nemesis::scope_of;
 use crate::nemesis::surroundings::{eager_clients, mix};
 
-/// One seed in this many keeps the whole size, for the bugs and the coverage points that need it. These take about a quarter of a
-/// sweep's time.
+/// One seed in this many keeps the whole size, for the bugs and the coverage points that need it.
+/// These take about a quarter of a sweep's time.
 const WHOLE_SIZE_EVERY: u64 = 16;
 
-/// A limit of the system is halved at most this often. Far below its usual value, the extra work may outlast the system's
-/// timeouts.
+/// A limit of the system is halved at most this often. Far below its usual value, the extra work
+/// may outlast the system's timeouts.
 const LIMIT_HALVINGS_MAX: u64 = 4;
 
-/// A limit up to this, such as the size of a batch, is often 1: then a fault can part any two items.
+/// A limit up to this, such as the size of a batch, is often 1: then a fault can part any two
+/// items.
 const SMALL_LIMIT_MAX: u64 = 64;
 
-/// A smaller run has time for about this many operations at least, so that its checkers have something to check.
+/// A smaller run has time for about this many operations at least, so that its checkers have
+/// something to check.
 const OPERATIONS_MIN: u64 = 200;
 
 /// The shortest time for faults: of simulated nodes, and of programs, whose timeouts are seconds.
@@ -82,7 +85,8 @@ pub(super) fn depends_on_its_size(scenario: &Scenario) -> bool {
         || scenario.availability.is_some()
 }
 
-/// `whole` divided by 1, 2, 4 and so on, up to this many halvings, but at least `min`. `None` if that is not less than `whole`.
+/// `whole` divided by 1, 2, 4 and so on, up to this many halvings, but at least `min`. `None` if
+/// that is not less than `whole`.
 fn fraction(whole: u64, halvings: u64, min: u64, stream: &mut Stream) -> Option<u64> {
     Some((whole >> stream.below(halvings + 1)).max(min)).filter(|part| *part < whole)
 }
@@ -125,7 +129,8 @@ fn fewer_nodes(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
     (size < whole).then(|| format!("{size} of {whole} nodes"))
 }
 
-/// Clients still invoke several operations in the quiet phase, which show whether the system makes progress.
+/// Clients still invoke several operations in the quiet phase, which show whether the system makes
+/// progress.
 fn slower_clients(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
     let think = scenario.workload.think;
     let for_quiet = (scenario.quiet / 24).as_nanos().checked_div(mean(think).as_nanos())? as u64;
@@ -140,7 +145,8 @@ fn slower_clients(scenario: &mut Scenario, stream: &mut Stream) -> Option<String
     Some(format!("clients that think {factor} times as long"))
 }
 
-/// Each group keeps two clients, so that operations can overlap. Clients that keep their nodes still cover all of them.
+/// Each group keeps two clients, so that operations can overlap. Clients that keep their nodes
+/// still cover all of them.
 fn fewer_clients(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
     let whole = scenario.workload.groups().count();
     let divisor = (1 << stream.below(2)).min(spare_operations(scenario)) as u32;

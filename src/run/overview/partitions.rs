@@ -9,7 +9,8 @@ use elara_simulation::world::fault::{Fault, Partition, PartitionMode, PartitionS
 use crate::report::Overview;
 
 impl Overview {
-    /// The nodes on each side of a partition; empty if the fault does not divide the cluster into sides.
+    /// The nodes on each side of a partition; empty if the fault does not divide the cluster into
+    /// sides.
     #[must_use]
     pub fn nodes_by_side(&self, span: &FaultSpan) -> Vec<Vec<NodeId>> {
         let Fault::Partition(partition) = &span.fault else { return Vec::new() };
@@ -25,7 +26,8 @@ impl Overview {
         }
     }
 
-    /// The pairs among these nodes between which a partition lets no message through, in at least one direction.
+    /// The pairs among these nodes between which a partition lets no message through, in at least
+    /// one direction.
     #[must_use]
     pub fn cut_pairs(&self, span: &FaultSpan, nodes: &[NodeId]) -> Vec<(NodeId, NodeId)> {
         let between = |one: &[NodeId], other: &[NodeId]| -> Vec<(NodeId, NodeId)> {

@@ -1,6 +1,8 @@
-//! The disks with which real servers begin: the `files` of their kinds, and all that `init` has written.
+//! The disks with which real servers begin: the `files` of their kinds, and all that `init` has
+//! written.
 //!
-//! They depend on neither the seed nor the devices of a scenario. So they are made once, for all runs and all threads.
+//! They depend on neither the seed nor the devices of a scenario. So they are made once, for all
+//! runs and all threads.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -19,7 +21,8 @@ use elara_simulation::world::cluster::Cluster;
 use elara_simulation::world::disk::FirstDisk;
 use elara_simulation::world::options::ClockOptions;
 
-/// The virtual time in which `init` must end. It begins this long before time 0, so no file is from the future.
+/// The virtual time in which `init` must end. It begins this long before time 0, so no file is from
+/// the future.
 const TIME_MAX: Duration = Duration::from_secs(600);
 
 /// The number of deployments whose disks are kept.
@@ -51,7 +54,8 @@ fn make(deployment: &Deployment) -> Made {
     let options = SimulationOptions {
         cluster: Cluster::of_servers(deployment),
         clock: ClockOptions { offset: (earlier, earlier), ..ClockOptions::default() },
-        // The clients wait for a set-up that never ends, and the quiet phase, which would start the nodes again, never comes.
+        // The clients wait for a set-up that never ends, and the quiet phase, which would start the
+        // nodes again, never comes.
         has_setup: true,
         duration: 2 * TIME_MAX,
         ..SimulationOptions::default()
@@ -66,8 +70,8 @@ fn make(deployment: &Deployment) -> Made {
     let kind = deployment.kind_of(server).expect("only servers have first disks");
     let lines: String = lines.iter().flat_map(|line| ["\n  | ", line]).collect();
     Err(format!(
-        "the disk of {} cannot be prepared: {}{lines}\ncorrect `init` or `files` of `servers.{}`; `init` runs \
-         without a network, and not as root",
+        "the disk of {} cannot be prepared: {}{lines}\ncorrect `init` or `files` of `servers.{}`; \
+         `init` runs without a network, and not as root",
         deployment.host_name(server),
         reason.clone().unwrap_or_else(too_long),
         kind.name

@@ -10,7 +10,8 @@ use elara_simulation::world::fault::{
 
 use crate::fault::FaultSpec;
 
-/// All kinds of faults. The first match wins, so `restart` must come after the faults that have a `restart` key.
+/// All kinds of faults. The first match wins, so `restart` must come after the faults that have a
+/// `restart` key.
 pub const FAULTS: [FaultSpec; 26] = [
     FaultSpec {
         name: "partition",
@@ -126,7 +127,8 @@ pub const FAULTS: [FaultSpec; 26] = [
     FaultSpec {
         name: "restore",
         synonyms: &["snapshot", "backup", "restore-disk", "restore-snapshot"],
-        about: "The disk is replaced by an older copy of itself; a node that runs loses power first.",
+        about: "The disk is replaced by an older copy of itself; a node that runs loses power \
+            first.",
         example: r#"{ "at": "9s", "restore": "n3", "age": "5s", "restart": "1s" }"#,
         has_duration: false,
         default_fault: || Fault::Restore {
@@ -138,7 +140,8 @@ pub const FAULTS: [FaultSpec; 26] = [
     FaultSpec {
         name: "damage",
         synonyms: &["corrupt-file", "file-corruption", "truncate-file", "corrupt", "delete-file"],
-        about: "A file gets flipped bits or zeros, is cut, or is removed; a node that runs loses power first.",
+        about: "A file gets flipped bits or zeros, is cut, or is removed; a node that runs loses \
+            power first.",
         example: r#"{ "at": "9s", "damage": { "nodes": "n3", "file": "*", "how": "flip" }, "restart": "1s" }"#,
         has_duration: false,
         default_fault: || Fault::Damage(FileDamage::of(Target::All, "*", DamageKind::Flip)),
@@ -146,7 +149,8 @@ pub const FAULTS: [FaultSpec; 26] = [
     FaultSpec {
         name: "pause",
         synonyms: &["sigstop", "hammer-time", "suspend", "gc", "gc-pause", "stop-the-world"],
-        about: "No code runs on the node, as after SIGSTOP; its clock goes on, and its kernel answers TCP.",
+        about: "No code runs on the node, as after SIGSTOP; its clock goes on, and its kernel \
+            answers TCP.",
         example: r#"{ "at": "7s", "pause": "n1", "for": "3s" }"#,
         has_duration: true,
         default_fault: || MachineFault::Pause.on(Target::All),
@@ -204,7 +208,8 @@ pub const FAULTS: [FaultSpec; 26] = [
     FaultSpec {
         name: "swizzle",
         synonyms: &["swizzle-clog", "clog"],
-        about: "A random half of the nodes fails, one after the other, and recovers in another order.",
+        about: "A random half of the nodes fails, one after the other, and recovers in another \
+            order.",
         example: r#"{ "at": "7s", "swizzle": "cut", "for": "6s" }"#,
         has_duration: true,
         default_fault: || Fault::Swizzle { mode: Swizzle::Cut },

@@ -73,8 +73,12 @@ impl Object for ServerKind {
         keys.key("init", "a command that prepares a new disk, such as `initdb -D data`")
             .synonyms(&["initialize", "prepare", "format"])
             .optional(&mut self.init, COMMAND);
-        keys.key("ready", "the sign that it is ready: a `port`, a line of its `log`, or a `command` that succeeds")
-            .optional(&mut self.ready, READINESS);
+        keys.key(
+            "ready",
+            "the sign that it is ready: a `port`, a line of its `log`, or a \
+            `command` that succeeds",
+        )
+        .optional(&mut self.ready, READINESS);
         keys.key(
             "restart",
             "the delay before a server that has ended by itself starts again; default 1s",
@@ -85,7 +89,8 @@ impl Object for ServerKind {
             .omit_default(&mut self.is_spared, FLAG);
         keys.key(
             "logs",
-            "regular expressions over its log: `leader`, `follower`, `candidate`, `violation`, `ignore`, and coverage points",
+            "regular expressions over its log: `leader`, `follower`, `candidate`, `violation`, \
+             `ignore`, and coverage points",
         )
         .omit_default(&mut self.logs, LOGS);
         keys.key("group", "kinds with the same group have one leader; default: the kind's name")

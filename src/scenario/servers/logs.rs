@@ -65,8 +65,8 @@ fn read_meaning(entry: &JsonEntry) -> Decoded<LogMeaning> {
         KnownName { name: "ignore", synonyms: &["exempt", "allow"] },
     ];
     let hint = did_you_mean(name, known).unwrap_or_else(|| {
-        "write `leader`, `follower`, `candidate`, `violation`, `ignore`, or a coverage point of two words, such as \
-         \"snapshot.sent\""
+        "write `leader`, `follower`, `candidate`, `violation`, `ignore`, or a coverage point of \
+         two words, such as \"snapshot.sent\""
             .to_owned()
     });
     Err(Problem::at_id(entry.id, format!("a line cannot mean `{}`", shorten(name))).hint(hint))

@@ -120,7 +120,8 @@ impl Scenario {
         self.levels().iter().any(|level| level.property.when == When::Eventually)
     }
 
-    /// Rejects a checker or a level that does not fit the workload: it would accuse a correct system.
+    /// Rejects a checker or a level that does not fit the workload: it would accuse a correct
+    /// system.
     pub(crate) fn check_levels(&self, json: &Json) -> Decoded<()> {
         let (Some(kind), mut levels) = (self.workload.kind, self.levels()) else { return Ok(()) };
         let place = |key| json.get(key).unwrap_or(json);
@@ -149,7 +150,8 @@ impl Scenario {
         })
     }
 
-    /// The thing under test, for headings: the workload of programs and servers, or else the system.
+    /// The thing under test, for headings: the workload of programs and servers, or else the
+    /// system.
     #[must_use]
     #[doc(hidden)]
     pub fn subject(&self) -> &'static str {

@@ -54,7 +54,8 @@ impl Client {
             Reply::Unknown(reason) if !self.retries_forever || !self.may_retry() => {
                 self.complete(Completion::Info(reason), now, actions);
             }
-            // The remaining replies only steer the next attempt. Ignore them if it was already sent or scheduled.
+            // The remaining replies only steer the next attempt. Ignore them if it was already sent
+            // or scheduled.
             _ if token.attempt != self.attempt || self.backing_off => {}
             Reply::Unknown(_) => {
                 if let State::Waiting { request_state, .. } = &mut self.state {
@@ -88,8 +89,8 @@ impl Client {
         }
     }
 
-    /// Handles an attempt that a node refused. The operation ends when all near nodes have refused. With `retries_forever` set,
-    /// the client cycles through all nodes instead.
+    /// Handles an attempt that a node refused. The operation ends when all near nodes have refused.
+    /// With `retries_forever` set, the client cycles through all nodes instead.
     fn on_refusal(&mut self, reason: &'static str, now: Instant, actions: &mut Vec<Action>) {
         self.refusals += 1;
         if self.retries_forever {
@@ -114,8 +115,9 @@ impl Client {
         (self.routing == Routing::Fixed).then(|| NodeId(self.id.0 % self.nodes.len() as u32))
     }
 
-    /// Whether it waits for an answer from this node, and would notice at once if the node were down. A client with a fixed node
-    /// does: it has no other node to try, so it would test nothing until its timeout.
+    /// Whether it waits for an answer from this node, and would notice at once if the node were
+    /// down. A client with a fixed node does: it has no other node to try, so it would test nothing
+    /// until its timeout.
     pub fn is_connected_to(&self, node: NodeId) -> bool {
         let is_waiting = matches!(self.state, State::Waiting { .. }) && !self.backing_off;
         self.routing == Routing::Fixed && self.pinned_node == Some(node) && is_waiting
@@ -169,9 +171,9 @@ impl Client {
         }
     }
 
-    /// Whether the current request may be retried although it may have been executed: it changes nothing, its session suppresses
-    /// duplicates, or it is a reconfiguration, which is idempotent. A client with a fixed node retries only when it must get an
-    /// answer.
+    /// Whether the current request may be retried although it may have been executed: it changes
+    /// nothing, its session suppresses duplicates, or it is a reconfiguration, which is idempotent.
+    /// A client with a fixed node retries only when it must get an answer.
     fn may_retry(&self) -> bool {
         let State::Waiting { operation, .. } = &self.state else {
             unreachable!("only an operation that was invoked is retried");
@@ -207,7 +209,8 @@ impl Client {
 
     fn take_operation(&mut self, now: Instant) -> Option<Operation> {
         if let Some(operation) = self.to_reinvoke.take() {
-            // The script has this reinvocation too, because it lists all invocations of the recorded run.
+            // The script has this reinvocation too, because it lists all invocations of the
+            // recorded run.
             let is_reinvocation = |next: &ScriptedOperation| {
                 next.at == now && as_scripted(&next.operation) == as_scripted(&operation)
             };
@@ -248,7 +251,8 @@ impl Client {
         }
     }
 
-    /// Assigns the next sequence number, or starts a new session. Reads need no session, because they are idempotent.
+    /// Assigns the next sequence number, or starts a new session. Reads need no session, because
+    /// they are idempotent.
     fn begin_request(&mut self, operation: &Operation) -> RequestState {
         if self.sessions == SessionSupport::Opened {
             if operation.is_read() {
@@ -312,9 +316,11 @@ impl Client {
             }
             return node;
         }
-        // Later attempts continue after the drawn node, so that each node gets a request before any node gets a second one.
+        // Later attempts continue after the drawn node, so that each node gets a request before any
+        // node gets a second one.
         if let Some(index) = random_index {
-            // A reinvoked operation ignores the draw and takes the next node, so that it cannot keep picking dead ones.
+            // A reinvoked operation ignores the draw and takes the next node, so that it cannot
+            // keep picking dead ones.
             if self.attempt != self.reinvoked_attempt {
                 self.nodes[..self.near_count].rotate_left(index);
             }
@@ -329,8 +335,8 @@ impl Client {
         self.nodes[..self.near_count].rotate_left(1);
     }
 
-    /// The request id of an operation. Reads are numbered separately, so that the numbers of a session's updates have no gaps.
-    /// The request that opens a session has number 0.
+    /// The request id of an operation. Reads are numbered separately, so that the numbers of a
+    /// session's updates have no gaps. The request that opens a session has number 0.
     fn request_id(&self, operation: &Operation) -> RequestId {
         if operation.function == functions::OPEN_SESSION {
             return RequestId { session: self.session, sequence: 0 };
@@ -391,8 +397,8 @@ impl Client {
                 event.operation.value = value;
             }
         } else if phase == Phase::Info {
-            // The operation may still be pending, so the client continues as a new process; after an update, also in a new
-            // session.
+            // The operation may still be pending, so the client continues as a new process; after
+            // an update, also in a new session.
             self.process += self.process_stride;
             self.session_open &= event.operation.is_read();
         }

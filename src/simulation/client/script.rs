@@ -1,7 +1,8 @@
 //! A script: all operations of a workload, with their clients and times. Nothing in it is random.
 //!
-//! It has absolute times instead of think times, and names the nodes that get the requests. So an operation can be removed, and
-//! all others keep their times and nodes, as far as the system allows it.
+//! It has absolute times instead of think times, and names the nodes that get the requests. So an
+//! operation can be removed, and all others keep their times and nodes, as far as the system allows
+//! it.
 
 use elara_base::history::{HistoryEvent, Operation, Phase};
 use elara_base::primitives::ids::NodeId;
@@ -26,7 +27,8 @@ pub struct ScriptedOperation {
 }
 
 impl ScriptedOperation {
-    /// The entry that repeats an invocation; `None` if its client derives all of it from earlier answers.
+    /// The entry that repeats an invocation; `None` if its client derives all of it from earlier
+    /// answers.
     #[must_use]
     pub fn of(invocation: &HistoryEvent, to: Option<NodeId>) -> Option<Self> {
         let operation = as_scripted(&invocation.operation)?;
@@ -65,13 +67,15 @@ impl Client {
     }
 }
 
-/// The script of a run: the operations that its first `clients` clients invoked before `until`, when the final reads began.
+/// The script of a run: the operations that its first `clients` clients invoked before `until`,
+/// when the final reads began.
 ///
-/// A run of the script has the same history up to `until`, if everything else is the same. The administrator is the next client
-/// after these; its operations are in the fault schedule.
+/// A run of the script has the same history up to `until`, if everything else is the same. The
+/// administrator is the next client after these; its operations are in the fault schedule.
 #[must_use]
 pub fn script_from_trace(trace: &[Event], clients: u32, until: Instant) -> Vec<ScriptedOperation> {
-    // The first message that an invocation causes is its request, or the request that opens a session for it.
+    // The first message that an invocation causes is its request, or the request that opens a
+    // session for it.
     let mut first_receivers: SortedMap<u64, NodeId> = SortedMap::new();
     for event in trace {
         if let Fact::Sent { to, .. } = event.fact {
@@ -89,7 +93,8 @@ pub fn script_from_trace(trace: &[Event], clients: u32, until: Instant) -> Vec<S
     script
 }
 
-/// An invocation without the arguments that its client derives from earlier answers; `None` if the client derives all of it.
+/// An invocation without the arguments that its client derives from earlier answers; `None` if the
+/// client derives all of it.
 pub(super) fn as_scripted(operation: &Operation) -> Option<Operation> {
     let value = (operation.function.definition().scripted)(operation)?;
     Some(Operation { value, ..operation.clone() })

@@ -282,7 +282,8 @@ fn consumer(script: impl IntoIterator<Item = Operation>) -> Client {
     create_clients(1, &Cluster::of_size(1), &workload, SessionSupport::None, 0).swap_remove(0)
 }
 
-/// The reply of a node whose log 7 has events at the offsets 0 and 2, and that returns one at a time.
+/// The reply of a node whose log 7 has events at the offsets 0 and 2, and that returns one at a
+/// time.
 fn one_event(operation: &Operation) -> Reply {
     let from =
         elara_base::history::logs::offsets(operation).find(|(log, _)| **log == Value::Int(7));

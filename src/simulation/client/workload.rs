@@ -27,13 +27,15 @@ pub struct WorkloadOptions {
     pub clients: Vec<ClientGroup>,
     /// The function names from which operations are drawn, with their weights.
     pub operations: Vec<(String, u32)>,
-    /// The minimum and the maximum argument of functions that the system defines; each operation draws one. Functions that are
-    /// not listed have no argument.
+    /// The minimum and the maximum argument of functions that the system defines; each operation
+    /// draws one. Functions that are not listed have no argument.
     pub arguments: Vec<(String, (i64, i64))>,
-    /// The number of keys. They are numbered from 0, and each operation draws one. With 0, the key of each is nil.
+    /// The number of keys. They are numbered from 0, and each operation draws one. With 0, the key
+    /// of each is nil.
     pub keys: u64,
-    /// The number of writes after which a new key replaces a key of transactions or logs. Then `keys` keys are active at a time,
-    /// each twice as likely as the one before. `None`: the keys never change.
+    /// The number of writes after which a new key replaces a key of transactions or logs. Then
+    /// `keys` keys are active at a time, each twice as likely as the one before. `None`: the keys
+    /// never change.
     pub writes_per_key: Option<u64>,
     /// The maximum number of reads and writes in a transaction; `None`: 4.
     pub transaction_length: Option<u64>,
@@ -45,18 +47,20 @@ pub struct WorkloadOptions {
     /// Whether clients stop thinking when a fault is due, when one ends, and when a leader is
     /// elected. So even slow clients are busy at the moments that matter.
     pub eager: bool,
-    /// The time after which a client gives up an operation. From the quiet phase on, it applies only to updates that cannot be
-    /// retried.
+    /// The time after which a client gives up an operation. From the quiet phase on, it applies
+    /// only to updates that cannot be retried.
     pub timeout: Duration,
-    /// The time after which an unanswered request is retried at another node, with the same request id. Some updates are never
-    /// retried: see [`SessionSupport`](elara_base::system::SessionSupport).
+    /// The time after which an unanswered request is retried at another node, with the same request
+    /// id. Some updates are never retried: see
+    /// [`SessionSupport`](elara_base::system::SessionSupport).
     pub retry: Duration,
     /// The time from which clients retry as in the quiet phase, if that begins later.
     pub retry_forever_from: Option<Instant>,
     /// The pause of a client between a refusal and its next attempt.
     pub backoff: Duration,
-    /// Whether an update with an unknown outcome is never invoked again. Otherwise clients invoke it again in the quiet phase,
-    /// until it is answered. A run sets it if its checkers need unique values.
+    /// Whether an update with an unknown outcome is never invoked again. Otherwise clients invoke
+    /// it again in the quiet phase, until it is answered. A run sets it if its checkers need unique
+    /// values.
     pub once: bool,
     /// The maximum number of operations of each client; `None`: no limit.
     pub limit: Option<u64>,
@@ -64,8 +68,8 @@ pub struct WorkloadOptions {
     pub until: WorkloadEnd,
     /// The nodes to which clients send their operations.
     pub routing: Routing,
-    /// An explicit list of all operations, sorted by time for each client. With it, `operations`, `keys` and `limit` are ignored,
-    /// and `think` is only the pause between final reads.
+    /// An explicit list of all operations, sorted by time for each client. With it, `operations`,
+    /// `keys` and `limit` are ignored, and `think` is only the pause between final reads.
     pub script: Option<Vec<ScriptedOperation>>,
 }
 
@@ -217,8 +221,8 @@ impl Default for WorkloadOptions {
 pub struct ClientGroup {
     /// The number of clients.
     pub count: u32,
-    /// The region of the clients, by its index in the cluster. They send to its nodes first, their links have its properties, and
-    /// a partition of the region includes them. `None`: no region.
+    /// The region of the clients, by its index in the cluster. They send to its nodes first, their
+    /// links have its properties, and a partition of the region includes them. `None`: no region.
     pub near: Option<usize>,
     /// Operations that replace the workload's, if not empty.
     pub operations: Vec<(String, u32)>,
@@ -227,7 +231,8 @@ pub struct ClientGroup {
 }
 
 impl ClientGroup {
-    /// A group of `count` clients without a region, with the operations and the routing of the workload.
+    /// A group of `count` clients without a region, with the operations and the routing of the
+    /// workload.
     #[must_use]
     pub const fn of(count: u32) -> Self {
         Self { count, near: None, operations: Vec::new(), routing: None }
@@ -244,15 +249,16 @@ pub enum Routing {
     ReadsNear,
     /// Each operation to a random near node.
     Roaming,
-    /// Each operation once, to the client's own node, as in Jepsen: client `i` has node `i`, modulo the number of nodes. The
-    /// client notices at once if that node is down.
+    /// Each operation once, to the client's own node, as in Jepsen: client `i` has node `i`, modulo
+    /// the number of nodes. The client notices at once if that node is down.
     Fixed,
 }
 
 /// The phase at whose beginning the workload ends.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum WorkloadEnd {
-    /// The quiet phase is free of operations, as in Jepsen. Its time counts from the end of the last one.
+    /// The quiet phase is free of operations, as in Jepsen. Its time counts from the end of the
+    /// last one.
     Quiet,
     /// Operations continue in the quiet phase, which shows whether the system makes progress again.
     #[default]

@@ -1,7 +1,8 @@
 //! The faults that administrators carry out: `reconfigure` and `administer`.
 //!
-//! Each takes an idle administrator, so several may overlap. One with a duration is given up when it ends: the request stays in
-//! doubt and is not repeated, and a command is killed. A command is no operation of the history, so no checker judges it.
+//! Each takes an idle administrator, so several may overlap. One with a duration is given up when
+//! it ends: the request stays in doubt and is not repeated, and a command is killed. A command is
+//! no operation of the history, so no checker judges it.
 
 use elara_base::history::{Function, Operation, Phrases, Value, functions};
 use elara_base::node::host::Input;
@@ -15,7 +16,8 @@ use crate::faults::FaultId;
 use crate::world::fault::Fault;
 use crate::{Simulation, SimulationPhase};
 
-/// The flag in the token of a command, whose other bits are its fault. The attempts of operations never reach it.
+/// The flag in the token of a command, whose other bits are its fault. The attempts of operations
+/// never reach it.
 const COMMAND: u64 = 1 << 63;
 
 static RECONFIGURE: Function = Function {
@@ -24,7 +26,8 @@ static RECONFIGURE: Function = Function {
 };
 
 impl Simulation {
-    /// The first administrator that waits neither for an answer nor for a command. The set-up of servers occupies them all.
+    /// The first administrator that waits neither for an answer nor for a command. The set-up of
+    /// servers occupies them all.
     pub(super) fn idle_administrator(&self) -> Option<usize> {
         let is_idle = |&index: &usize| {
             let task = self.faults.tasks.get(&index).map(|&it| &self.scheduled_fault(it).fault);
@@ -54,7 +57,8 @@ impl Simulation {
         NodeId((self.options.cluster.size() + client) as u32)
     }
 
-    /// Makes an administrator request these members now, and repeat that until it succeeds or is given up.
+    /// Makes an administrator request these members now, and repeat that until it succeeds or is
+    /// given up.
     pub(super) fn reconfigure(&mut self, fault_id: FaultId, members: &[NodeId]) {
         let members = members.iter().map(|node| Value::Int(i64::from(node.0)));
         let operation = Operation::new(&RECONFIGURE, Value::Nil, Value::list(members));
@@ -97,7 +101,8 @@ impl Simulation {
         self.deliver_input(machine, self.cause, Input::Invocation(NodeId(0), Box::new(request)));
     }
 
-    /// Takes a result from the machine of a client. Returns whether it is that of an administrator's command.
+    /// Takes a result from the machine of a client. Returns whether it is that of an
+    /// administrator's command.
     pub(crate) fn take_command_result(&mut self, token: ReplyToken, reply: &Reply) -> bool {
         if token.attempt & COMMAND == 0 {
             return false;
@@ -118,8 +123,9 @@ impl Simulation {
         true
     }
 
-    /// Gives up a change of the members, unless it has ended. In the quiet phase, an administrator is as patient as any client:
-    /// `progress` expects an answer to each request that is pending then.
+    /// Gives up a change of the members, unless it has ended. In the quiet phase, an administrator
+    /// is as patient as any client: `progress` expects an answer to each request that is pending
+    /// then.
     pub(super) fn give_up_request(&mut self, fault_id: FaultId) {
         if let Some(administrator) = self.release_administrator(fault_id)
             && self.phase < SimulationPhase::Quiet

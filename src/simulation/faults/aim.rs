@@ -1,9 +1,10 @@
 //! Aimed power failures: they wait for a moment at which one of their nodes has something to lose.
 //!
-//! A node that syncs has unsynced data only for a small part of its time, so a power failure at a random time mostly tests
-//! nothing. An aimed one is armed like a fault with a trigger. Its *moments* are the actions of its nodes (disk operations,
-//! messages and replies) after which something is unsynced. It lets a random number of them pass, so that it hits every phase of
-//! an update.
+//! A node that syncs has unsynced data only for a small part of its time, so a power failure at a
+//! random time mostly tests nothing. An aimed one is armed like a fault with a trigger. Its
+//! *moments* are the actions of its nodes (disk operations, messages and replies) after which
+//! something is unsynced. It lets a random number of them pass, so that it hits every phase of an
+//! update.
 
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::random::{Purpose, Stream};
@@ -18,8 +19,8 @@ use crate::{QueuedEvent, Simulation};
 const MOMENTS_MAX: u64 = 8;
 
 impl Simulation {
-    /// Whether a fault that is due waits, or has begun while it waited. At the end of its time it is due again, and waits no
-    /// more.
+    /// Whether a fault that is due waits, or has begun while it waited. At the end of its time it
+    /// is due again, and waits no more.
     pub(super) fn takes_aim(&mut self, index: ScheduleIndex) -> bool {
         if self.faults.aimed.remove(&index).is_some() {
             let position = self.faults.armed.iter().position(|armed| armed.index == index);

@@ -114,15 +114,17 @@ impl Simulation {
         }
     }
 
-    /// Tells a process that its wall clock was set, as an event of its own: a fault may begin in the middle of a handler.
+    /// Tells a process that its wall clock was set, as an event of its own: a fault may begin in
+    /// the middle of a handler.
     pub(crate) fn on_clock_step(&mut self, node: NodeId, incarnation: u32) {
         if self.machines[node.index()].is_running(incarnation) {
             self.deliver_input(node, 0, Input::ClockStep);
         }
     }
 
-    /// When a disk fault on these nodes ends. The disk needs this time when the fault begins, because it computes the end of a
-    /// stalled operation as soon as the operation is called. The quiet phase heals all remaining faults.
+    /// When a disk fault on these nodes ends. The disk needs this time when the fault begins,
+    /// because it computes the end of a stalled operation as soon as the operation is called. The
+    /// quiet phase heals all remaining faults.
     fn disk_fault_end(&self, fault_id: FaultId, nodes: &[NodeId]) -> Instant {
         let quiet = Instant::ZERO + self.options.duration;
         let lasts = self.scheduled_fault(fault_id).lasts;
@@ -130,7 +132,8 @@ impl Simulation {
         self.next_heal_time(nodes).map_or(ends, |heal| ends.min(heal)) // a heal ends the fault on all nodes
     }
 
-    /// Changes a clock at the end of the running handler. Timers keep their remaining time, as that clock measures it.
+    /// Changes a clock at the end of the running handler. Timers keep their remaining time, as that
+    /// clock measures it.
     fn change_clock(&mut self, node: NodeId, change: impl FnOnce(&mut Clocks, Instant)) {
         let machine = &mut self.machines[node.index()];
         let at = machine.busy_until.max(self.now);
@@ -150,8 +153,8 @@ impl Simulation {
         self.queue_timers(node);
     }
 
-    /// The next time at which the schedule heals one of these nodes. Heals that target a role are ignored, because their nodes
-    /// are not known yet.
+    /// The next time at which the schedule heals one of these nodes. Heals that target a role are
+    /// ignored, because their nodes are not known yet.
     fn next_heal_time(&self, nodes: &[NodeId]) -> Option<Instant> {
         let heals = |fault: &&ScheduledFault| match &fault.fault {
             Fault::Heal { target } if fault.trigger.is_none() => target

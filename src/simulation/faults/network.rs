@@ -40,7 +40,8 @@ impl Simulation {
         self.schedule_flap(fault_id);
     }
 
-    /// The nodes that cannot exchange messages with a majority (including themselves) during this fault.
+    /// The nodes that cannot exchange messages with a majority (including themselves) during this
+    /// fault.
     fn nodes_cut_off(&self, effect: &LinkEffect) -> Vec<NodeId> {
         if !matches!(effect.impairment, Impairment::Cut(_) | Impairment::Stalled(_)) {
             return Vec::new();

@@ -1,9 +1,10 @@
 //! Crashes, restarts, power failures and pauses of nodes.
 //!
-//! These faults may overlap. So a machine records which fault stopped it, and only the end of that fault (or a heal) starts it
-//! again. Stops are counted, so that a restart or a repeated failure that was scheduled before the last stop is ignored. A
-//! machine without power cannot lose it again, so of several overlapping outages the longest one applies. A paused process
-//! continues when its last pause has ended.
+//! These faults may overlap. So a machine records which fault stopped it, and only the end of that
+//! fault (or a heal) starts it again. Stops are counted, so that a restart or a repeated failure
+//! that was scheduled before the last stop is ignored. A machine without power cannot lose it
+//! again, so of several overlapping outages the longest one applies. A paused process continues
+//! when its last pause has ended.
 
 use std::time::Duration;
 
@@ -33,7 +34,8 @@ use crate::{QueuedEvent, Simulation};
 const REPEATED_OUTAGES_MAX: u32 = 3;
 
 impl Simulation {
-    /// Stops a running node, for the active fault `fault_id` if there is one. Returns whether the node was running.
+    /// Stops a running node, for the active fault `fault_id` if there is one. Returns whether the
+    /// node was running.
     pub(crate) fn stop_node(
         &mut self,
         node: NodeId,
@@ -152,7 +154,8 @@ impl Simulation {
         }
     }
 
-    /// Records that this fault keeps the node down. Restarts and power failures that earlier stops scheduled become stale.
+    /// Records that this fault keeps the node down. Restarts and power failures that earlier stops
+    /// scheduled become stale.
     pub(super) fn keep_down(&mut self, node: NodeId, fault_id: Option<FaultId>) {
         let machine = &mut self.machines[node.index()];
         machine.stop_count += 1;
@@ -210,7 +213,8 @@ impl Simulation {
         self.start_node(node);
     }
 
-    /// Ends the faults that end now, so that a node which restarts at this moment finds a healthy disk.
+    /// Ends the faults that end now, so that a node which restarts at this moment finds a healthy
+    /// disk.
     pub(super) fn end_due_faults(&mut self) {
         for fault_id in self.healing_order() {
             let lasts = self.scheduled_fault(fault_id).lasts;
@@ -246,7 +250,8 @@ impl Simulation {
         }
     }
 
-    /// Cuts a node's power, and schedules its return. With `stop_count`, only if the node has not stopped since.
+    /// Cuts a node's power, and schedules its return. With `stop_count`, only if the node has not
+    /// stopped since.
     pub(crate) fn power_off(&mut self, node: NodeId, fault_id: FaultId, stop_count: Option<u32>) {
         let fault = &self.faults.injected[fault_id as usize];
         let is_stale = stop_count
@@ -284,8 +289,8 @@ impl Simulation {
         }
     }
 
-    /// Decides whether power fails again while this node recovers. This happens before the start: without disk latency, the whole
-    /// recovery happens at one instant.
+    /// Decides whether power fails again while this node recovers. This happens before the start:
+    /// without disk latency, the whole recovery happens at one instant.
     fn maybe_fail_again(&mut self, node: NodeId, fault_id: FaultId) {
         let machine = &self.machines[node.index()];
         let has_ended = self.faults.injected[fault_id as usize].state == FaultState::Ended;

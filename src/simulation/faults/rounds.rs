@@ -158,7 +158,8 @@ impl Simulation {
     }
 
     /// Whether all healed nodes run steadily, each client has had an answer, and an update has
-    /// succeeded. A function that has never succeeded gets more time, or the run would be *unknown*.
+    /// succeeded. A function that has never succeeded gets more time, or the run would be
+    /// *unknown*.
     fn has_recovered_since(&self, quiet: Instant) -> bool {
         let is_stable = |it: &Downtime| {
             it.to + if it.reason == "exit" { STABLE_AFTER_EXIT } else { STABLE_MIN } <= self.now

@@ -4,7 +4,8 @@
 //!   is asked to stop ---- runs on ----> shuts down, or is killed after the grace ---- restart ----> starts
 //! ```
 //!
-//! A process that is stopping still runs, so other faults may strike it. One that stops the node takes over from this one.
+//! A process that is stopping still runs, so other faults may strike it. One that stops the node
+//! takes over from this one.
 
 use std::time::Duration;
 
@@ -38,7 +39,8 @@ impl Simulation {
         let incarnation = machine.incarnation;
         self.faults.mark_effective(fault);
         self.reopen_span(fault);
-        // The request is queued, because a trigger may have interrupted the effects of this very process.
+        // The request is queued, because a trigger may have interrupted the effects of this very
+        // process.
         self.queue.push(self.now, QueuedEvent::StopRequest { node, incarnation });
         self.queue.push(self.now + grace, QueuedEvent::GraceEnds { node, incarnation });
         true
@@ -70,14 +72,16 @@ impl Simulation {
         }
     }
 
-    /// The event of the fault that has asked this process to stop; `None` unless the process is stopping.
+    /// The event of the fault that has asked this process to stop; `None` unless the process is
+    /// stopping.
     fn cause_of_stop(&self, node: NodeId, incarnation: u32) -> Option<u64> {
         let machine = &self.machines[node.index()];
         let stopping = machine.stopping.filter(|_| machine.is_running(incarnation))?;
         Some(self.faults.injected[stopping.fault as usize].start_event)
     }
 
-    /// Ends a process that has been asked to stop. Only the fault starts it again, not a supervisor.
+    /// Ends a process that has been asked to stop. Only the fault starts it again, not a
+    /// supervisor.
     pub(crate) fn finish_stop(&mut self, node: NodeId, cause: u64, stop: Stop) {
         let stopping = self.machines[node.index()].stopping.take();
         let Stopping { fault, restart } = stopping.expect("the process has been asked to stop");
@@ -90,14 +94,16 @@ impl Simulation {
         self.plan_next_upgrade(fault, restart.unwrap_or_default());
     }
 
-    /// Lets an upgrade continue when its gap has passed after this delay. Does nothing for another fault.
+    /// Lets an upgrade continue when its gap has passed after this delay. Does nothing for another
+    /// fault.
     pub(super) fn plan_next_upgrade(&mut self, fault: FaultId, delay: Duration) {
         if let Fault::Upgrade(upgrade) = &self.scheduled_fault(fault).fault {
             self.queue.push(self.now + delay + upgrade.gap, QueuedEvent::UpgradeContinues(fault));
         }
     }
 
-    /// Takes the next node of an upgrade. One that is down or stopping only gets the version, for its next start.
+    /// Takes the next node of an upgrade. One that is down or stopping only gets the version, for
+    /// its next start.
     pub(crate) fn upgrade_next_node(&mut self, fault_id: FaultId) {
         let Fault::Upgrade(upgrade) = self.scheduled_fault(fault_id).fault.clone() else {
             unreachable!("only an upgrade has a next node");
@@ -123,7 +129,8 @@ impl Simulation {
         }
     }
 
-    /// The version that an upgrade would give this node; `None` if it is a server without that version, or without any other.
+    /// The version that an upgrade would give this node; `None` if it is a server without that
+    /// version, or without any other.
     pub(super) fn new_version(&self, node: NodeId, upgrade: &Upgrade) -> Option<&'static str> {
         let versions = match self.options.deployment.as_ref().and_then(|it| it.kind_of(node)) {
             Some(kind) => kind.version_names().map(interned).collect(),

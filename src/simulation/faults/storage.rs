@@ -1,6 +1,7 @@
 //! The faults that alter a disk while its machine is off: `wipe`, `restore` and `damage`.
 //!
-//! They cut the power first. So no process sees its files change, and no page cache hides the change or writes over it.
+//! They cut the power first. So no process sees its files change, and no page cache hides the
+//! change or writes over it.
 
 use std::time::Duration;
 
@@ -22,7 +23,8 @@ pub(super) struct Backup {
 }
 
 impl Simulation {
-    /// Plans the copies for a fault, if it is a `restore`. So only runs with this fault copy anything.
+    /// Plans the copies for a fault, if it is a `restore`. So only runs with this fault copy
+    /// anything.
     pub(crate) fn plan_backup(&mut self, index: ScheduleIndex) {
         let scheduled = &self.options.faults[index as usize];
         if let Fault::Restore { age, .. } = scheduled.fault {
@@ -77,7 +79,8 @@ impl Simulation {
         }
     }
 
-    /// Cuts the power of a disk that is replaced. It does not matter any more what that disk has lost silently.
+    /// Cuts the power of a disk that is replaced. It does not matter any more what that disk has
+    /// lost silently.
     fn discard_disk(&mut self, node: NodeId, fault_id: FaultId) {
         let losses_before = self.faults.silent_losses.len();
         self.lose_power(node, fault_id);

@@ -1,11 +1,14 @@
-//! The start of the quiet phase: which nodes are healed, and which stay unavailable (`tail` in a scenario).
+//! The start of the quiet phase: which nodes are healed, and which stay unavailable (`tail` in a
+//! scenario).
 //!
-//! A replicated system must work with a majority, so a healed majority is enough to check liveness. A random *core* of nodes is
-//! healed. Each other node is switched off with probability 1/2. Otherwise it stays as it is: running, down, paused or isolated.
-//! Faults that only degrade a node (a slow disk, a drifting clock) end everywhere, because a correct design may wait for such a
+//! A replicated system must work with a majority, so a healed majority is enough to check liveness.
+//! A random *core* of nodes is healed. Each other node is switched off with probability 1/2.
+//! Otherwise it stays as it is: running, down, paused or isolated. Faults that only degrade a node
+//! (a slow disk, a drifting clock) end everywhere, because a correct design may wait for such a
 //! node. Source: the liveness phase of `TigerBeetle`'s simulator.
 //!
-//! If disks were damaged or members changed, all nodes are healed, because the simulator cannot tell which are needed.
+//! If disks were damaged or members changed, all nodes are healed, because the simulator cannot
+//! tell which are needed.
 
 use elara_base::node::effects::Effect;
 use elara_base::primitives::ids::NodeId;
@@ -20,7 +23,8 @@ use crate::world::assumptions::{damages_or_reconfigures, has_lying_sync};
 use crate::world::fault::{Fault, MachineFault, Partition, PartitionMode, PartitionShape};
 use crate::world::nemesis::HealScope;
 
-/// The id of the random stream that picks the core. It cannot collide with the index of a generator.
+/// The id of the random stream that picks the core. It cannot collide with the index of a
+/// generator.
 const CORE_STREAM: u64 = u64::MAX;
 
 impl Simulation {

@@ -12,8 +12,8 @@ use crate::world::fault::{Fault, MachineFault, Target};
 use crate::world::network::shape::draw_shape;
 
 impl Simulation {
-    /// The fault with its targets resolved to nodes, and the affected nodes; `None` if a target does not exist now,
-    /// or if the fault can affect none of its nodes.
+    /// The fault with its targets resolved to nodes, and the affected nodes; `None` if a target
+    /// does not exist now, or if the fault can affect none of its nodes.
     pub(crate) fn resolve_targets(&self, index: ScheduleIndex) -> Option<(Fault, Vec<NodeId>)> {
         let id = self.stream_id(index);
         let mut fault = self.options.faults[index as usize].fault.clone();

@@ -1,9 +1,11 @@
-//! Faults with triggers: they begin after a commit, during an election, between two disk operations, or at a line of a log.
+//! Faults with triggers: they begin after a commit, during an election, between two disk
+//! operations, or at a line of a log.
 //!
-//! A fault with a trigger is armed when it is due. Armed faults see the nodes' claims and actions; without armed faults
-//! this costs one comparison. The fault begins immediately after its trigger, before the node does anything else. If it stops the
-//! node, the rest of the node's handler never happens; if it pauses the node, the rest waits. If its target does not exist at
-//! that moment, the fault waits for the next trigger.
+//! A fault with a trigger is armed when it is due. Armed faults see the nodes' claims and actions;
+//! without armed faults this costs one comparison. The fault begins immediately after its trigger,
+//! before the node does anything else. If it stops the node, the rest of the node's handler never
+//! happens; if it pauses the node, the rest waits. If its target does not exist at that moment, the
+//! fault waits for the next trigger.
 
 use elara_base::claim::{Claim, Role};
 use elara_base::node::disk::{DiskAction, DiskFile};
@@ -67,8 +69,8 @@ impl Simulation {
         self.faults.armed.push(ArmedFault::new(index, trigger));
     }
 
-    /// Begins the faults that this sign triggers, with its `event` as their cause. The signs of the machines of clients do
-    /// not count.
+    /// Begins the faults that this sign triggers, with its `event` as their cause. The signs of the
+    /// machines of clients do not count.
     #[inline]
     pub(crate) fn check_sign_triggers(&mut self, node: NodeId, event: u64, seen: SeenSign<'_>) {
         if !self.faults.armed.is_empty() && node.index() < self.options.cluster.size() {
@@ -142,7 +144,8 @@ impl Simulation {
         }
     }
 
-    /// Counts an action of a node for the faults that `counts` selects, and begins those that have waited for it.
+    /// Counts an action of a node for the faults that `counts` selects, and begins those that have
+    /// waited for it.
     fn count_action(&mut self, node: NodeId, counts: impl Fn(&Self, &ArmedFault) -> bool) {
         for position in 0..self.faults.armed.len() {
             if counts(self, &self.faults.armed[position]) {
@@ -162,7 +165,8 @@ impl Simulation {
         }
     }
 
-    /// Whether a fault counts this node's disk operations, because its first target may include the node.
+    /// Whether a fault counts this node's disk operations, because its first target may include the
+    /// node.
     fn counts_operations_of(&self, index: ScheduleIndex, node: NodeId) -> bool {
         let targets = self.options.faults[index as usize].fault.targets();
         targets.first().is_none_or(|target| self.may_include(target, node))
@@ -189,7 +193,8 @@ impl Simulation {
         }
     }
 
-    /// Begins the due faults, in the order in which they were armed. A fault whose target does not exist stays armed.
+    /// Begins the due faults, in the order in which they were armed. A fault whose target does not
+    /// exist stays armed.
     fn begin_triggered(&mut self, node: NodeId, is_due: impl Fn(&Self, &ArmedFault) -> bool) {
         let mut next = 0;
         while let Some(&armed) = self.faults.armed.get(next) {

@@ -1,22 +1,25 @@
-//! The assumptions of a replicated system, and whether faults violated them. The same rule holds back random faults, and checks a
-//! run afterwards.
+//! The assumptions of a replicated system, and whether faults violated them. The same rule holds
+//! back random faults, and checks a run afterwards.
 //!
-//! A replicated system survives damage to a minority of its disks: checksums reveal it, and the others repair what was lost. If
-//! half of the voters or more have damaged disks, the intact ones are not a majority, and no design can repair every loss.
-//! Source for what replication can repair: Alagappan et al. 2018 (Protocol-Aware Recovery for Consensus-Based Storage).
+//! A replicated system survives damage to a minority of its disks: checksums reveal it, and the
+//! others repair what was lost. If half of the voters or more have damaged disks, the intact ones
+//! are not a majority, and no design can repair every loss. Source for what replication can repair:
+//! Alagappan et al. 2018 (Protocol-Aware Recovery for Consensus-Based Storage).
 //!
-//! A single disk violates an assumption if it loses the newest records after a sync has reported them as durable. Its node cannot
-//! notice that, and votes as if nothing was missing. So the cluster may elect a leader that lacks acknowledged writes.
+//! A single disk violates an assumption if it loses the newest records after a sync has reported
+//! them as durable. Its node cannot notice that, and votes as if nothing was missing. So the
+//! cluster may elect a leader that lacks acknowledged writes.
 //!
-//! The rule applies to the initial members and to the members of each reconfiguration, because the simulator cannot tell when a
-//! new configuration takes effect.
+//! The rule applies to the initial members and to the members of each reconfiguration, because the
+//! simulator cannot tell when a new configuration takes effect.
 //!
-//! An empty or restored disk counts as damage only until it is repaired: its node restarts, is readmitted and catches up. Repair
-//! needs time without other faults, because a partitioned majority cannot repair a node. Silent corruption is never repaired,
-//! because it may stay undetected.
+//! An empty or restored disk counts as damage only until it is repaired: its node restarts, is
+//! readmitted and catches up. Repair needs time without other faults, because a partitioned
+//! majority cannot repair a node. Silent corruption is never repaired, because it may stay
+//! undetected.
 //!
-//! Reported errors break no assumption. The system must cope with a failed sync, a full disk and a read error. A power
-//! failure loses nothing that was synced.
+//! Reported errors break no assumption. The system must cope with a failed sync, a full disk and a
+//! read error. A power failure loses nothing that was synced.
 
 use std::time::Duration;
 
@@ -27,10 +30,11 @@ use elara_base::system::Assumption;
 
 use crate::world::fault::{Fault, MachineFault};
 
-const CLOCK_BOUND_EXCEEDED: &str = "the error of a clock may exceed its stated bound, but the system relies on the error bounds \
-                               of its clocks";
+const CLOCK_BOUND_EXCEEDED: &str = "the error of a clock may exceed its stated bound, but the \
+    system relies on the error bounds of its clocks";
 
-const LYING_DISK: &str = "a disk that lies about syncs may lose acknowledged data when power fails, and no node can notice that";
+const LYING_DISK: &str = "a disk that lies about syncs may lose acknowledged data when power \
+    fails, and no node can notice that";
 
 /// The limits for random faults.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -51,7 +55,8 @@ pub struct Assumptions {
     pub relies_on: &'static [Assumption],
     /// Whether the clocks' error may exceed their reported bound even without faults.
     pub clocks_understate: bool,
-    /// The longest time that replication takes to fill an empty disk, with the node up and no other fault.
+    /// The longest time that replication takes to fill an empty disk, with the node up and no other
+    /// fault.
     pub repair: Duration,
 }
 
@@ -64,7 +69,8 @@ pub struct PastFault<'a> {
     pub nodes: &'a [NodeId],
     /// When it began.
     pub from: Instant,
-    /// When it ended; in the future while it lasts. A crash or a power failure ends when the last of its nodes is up again.
+    /// When it ended; in the future while it lasts. A crash or a power failure ends when the last
+    /// of its nodes is up again.
     pub to: Instant,
 }
 
@@ -89,14 +95,16 @@ pub struct SilentLoss {
 impl From<&SilentLoss> for BrokenAssumption {
     fn from(&SilentLoss { at, node }: &SilentLoss) -> Self {
         let reason = format!(
-            "when power failed at {node}, its disk lost data that a sync had reported as durable, and no node can notice that"
+            "when power failed at {node}, its disk lost data that a sync had reported as durable, \
+             and no node can notice that"
         );
         Self { at, reason }
     }
 }
 
 impl Assumptions {
-    /// The first assumption that these faults violated. The faults are in the order in which they began.
+    /// The first assumption that these faults violated. The faults are in the order in which they
+    /// began.
     #[must_use]
     pub fn broken_by(&self, faults: &[PastFault<'_>]) -> Option<BrokenAssumption> {
         if self.clocks_understate && self.relies_on.contains(&Assumption::BoundedClockError) {
@@ -141,8 +149,8 @@ impl Assumptions {
         None
     }
 
-    /// Whether a replaced disk was repaired when the last of these faults began: its node had been up for the repair time without
-    /// other faults.
+    /// Whether a replaced disk was repaired when the last of these faults began: its node had been
+    /// up for the repair time without other faults.
     fn is_repaired(&self, damage: &PastFault<'_>, faults: &[PastFault<'_>]) -> bool {
         let Some(now) = faults.last().map(|last| last.from) else { return false };
         if !matches!(damage.fault, Fault::Wipe { .. } | Fault::Restore { .. }) || damage.to > now {
@@ -171,7 +179,8 @@ pub fn harms_disk(fault: &Fault) -> bool {
     !silent_damage(fault).is_empty()
 }
 
-/// Why the nemesis must never inject this fault into a system with these assumptions; `None` if it may.
+/// Why the nemesis must never inject this fault into a system with these assumptions; `None` if it
+/// may.
 pub(crate) fn exclusion_reason(relies_on: &[Assumption], fault: &Fault) -> Option<&'static str> {
     if has_lying_sync(fault) { Some(LYING_DISK) } else { unsurvivable_reason(relies_on, fault) }
 }
@@ -180,7 +189,8 @@ pub(crate) fn has_lying_sync(fault: &Fault) -> bool {
     matches!(fault, Fault::Machine { effect: MachineFault::Disk(effect), .. } if effect.has_lying_sync())
 }
 
-/// Why a system with these assumptions cannot survive this fault on even one node; `None` if it can.
+/// Why a system with these assumptions cannot survive this fault on even one node; `None` if it
+/// can.
 fn unsurvivable_reason(relies_on: &[Assumption], fault: &Fault) -> Option<&'static str> {
     relies_on.iter().find_map(|assumption| match (assumption, fault) {
         (Assumption::FixedMembers, Fault::Reconfigure { .. }) => {
@@ -281,7 +291,8 @@ mod tests {
         Instant::from_nanos(count * 1_000_000_000)
     }
 
-    /// A cluster of five voters. One fault begins each second, on these nodes, and lasts for this many seconds.
+    /// A cluster of five voters. One fault begins each second, on these nodes, and lasts for this
+    /// many seconds.
     fn broken(faults: &[(Fault, &[u32], u64)]) -> Option<BrokenAssumption> {
         let nodes = |nodes: &[u32]| nodes.iter().map(|&node| NodeId(node)).collect::<Vec<_>>();
         let damaged: Vec<Vec<NodeId>> =
@@ -332,8 +343,8 @@ mod tests {
         assert!(found.reason.contains("(bit-rot, misdirected-write, wipe)"), "{}", found.reason);
     }
 
-    /// Two disks are replaced, at 0 s and 1 s; their nodes are up a second later. `meanwhile` begins at 2 s and lasts for
-    /// `lasts` seconds. The third disk is replaced at `at`.
+    /// Two disks are replaced, at 0 s and 1 s; their nodes are up a second later. `meanwhile`
+    /// begins at 2 s and lasts for `lasts` seconds. The third disk is replaced at `at`.
     fn third_wipe(at: u64, meanwhile: Fault, lasts: u64) -> Option<BrokenAssumption> {
         let mut all = vec![(wipe(), &[0][..], 1), (wipe(), &[1], 1), (meanwhile, &[3], lasts)];
         let nothing = disk(DiskFault::default());

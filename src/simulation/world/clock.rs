@@ -1,7 +1,8 @@
 //! The nodes' clocks: offset, drift, and the effects of clock faults.
 //!
-//! Between two changes, a clock is a straight line ([`ClockLine`]) from true time to the node's reading. A change
-//! starts a new line at the current reading, so a clock jumps only in a clock step or when its node starts:
+//! Between two changes, a clock is a straight line ([`ClockLine`]) from true time to the node's
+//! reading. A change starts a new line at the current reading, so a clock jumps only in a clock
+//! step or when its node starts:
 //!
 //! ```text
 //!     wall |            ,-'  runs fast
@@ -13,15 +14,16 @@
 //!
 //! # The error bound
 //!
-//! A clock reports an error bound. The bound is *honest* if the real error never exceeds it. A configured bound is used as it
-//! is, honest or not. The default bound is honest: it starts with the greatest configured offset and grows with the greatest
-//! configured drift, as a TrueTime clock's uncertainty does between two synchronisations (Corbett and others, *Spanner*, OSDI
-//! 2012, section 3). Faults can make it dishonest.
+//! A clock reports an error bound. The bound is *honest* if the real error never exceeds it. A
+//! configured bound is used as it is, honest or not. The default bound is honest: it starts with
+//! the greatest configured offset and grows with the greatest configured drift, as a TrueTime
+//! clock's uncertainty does between two synchronisations (Corbett and others, *Spanner*, OSDI 2012,
+//! section 3). Faults can make it dishonest.
 //!
 //! # Randomness
 //!
-//! Draw 0 gives the initial offset (word 0) and the drift (word 1). Draw `k` gives the offset after the node's `k`-th start, if
-//! the options reset the clock at each boot.
+//! Draw 0 gives the initial offset (word 0) and the drift (word 1). Draw `k` gives the offset after
+//! the node's `k`-th start, if the options reset the clock at each boot.
 
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::random::{Purpose, Stream, scaled};
@@ -36,7 +38,8 @@ const RATE_PER_PPM: i64 = 1_000;
 /// The slowest drift: a clock never stops, whatever the sum of its drifts.
 const SLOWEST_PPM: i64 = -999_999;
 
-/// Rounding error, in nanoseconds, that the default bound allows for a drifting clock: each new line rounds by one.
+/// Rounding error, in nanoseconds, that the default bound allows for a drifting clock: each new
+/// line rounds by one.
 const ROUNDING_NANOS: u64 = 1_000;
 
 #[derive(Clone, Debug)]
@@ -89,8 +92,8 @@ impl Clocks {
         &self.clocks[node.index()].line
     }
 
-    /// Starts a clock fault. If a handler is running, `at` must be its end: the node may already have read its clock up to then,
-    /// and a slowed monotonic clock must not go back.
+    /// Starts a clock fault. If a handler is running, `at` must be its end: the node may already
+    /// have read its clock up to then, and a slowed monotonic clock must not go back.
     ///
     /// The end of the fault does not undo a clock step.
     ///
@@ -127,8 +130,8 @@ impl Clocks {
         right.saturating_sub(wrong)
     }
 
-    /// Starts the clocks of a node: its monotonic clock begins at 0. If its machine boots too, its wall clock is set again, if
-    /// the options say so.
+    /// Starts the clocks of a node: its monotonic clock begins at 0. If its machine boots too, its
+    /// wall clock is set again, if the options say so.
     pub fn start(&mut self, node: NodeId, boots: bool, now: Instant) {
         let clock = &mut self.clocks[node.index()];
         clock.starts += 1;
@@ -147,8 +150,9 @@ impl Clocks {
 
     /// Starts a new line at the current reading, with the rate that follows from drift and faults.
     ///
-    /// The old line may start after `at`: a clock fault during a handler starts it at the handler's planned end, and then the
-    /// node crashes. This does no harm, because a crashed node reads no clock.
+    /// The old line may start after `at`: a clock fault during a handler starts it at the handler's
+    /// planned end, and then the node crashes. This does no harm, because a crashed node reads no
+    /// clock.
     fn start_line(&mut self, node: NodeId, at: Instant) {
         let options = self.options;
         let clock = &mut self.clocks[node.index()];
@@ -201,8 +205,8 @@ fn true_wall(at: Instant) -> i64 {
     i64::try_from(at.as_nanos()).unwrap_or(i64::MAX)
 }
 
-/// The wall clock's reading on this line. `at` may be before the line starts: after a crash, a node can boot before its
-/// interrupted handler would have ended.
+/// The wall clock's reading on this line. `at` may be before the line starts: after a crash, a node
+/// can boot before its interrupted handler would have ended.
 fn wall_at(line: &ClockLine, at: Instant) -> i64 {
     if at >= line.origin {
         return line.wall(at).time.as_nanos();

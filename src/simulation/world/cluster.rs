@@ -158,8 +158,9 @@ impl Cluster {
         &self.names[node.index()]
     }
 
-    /// Selects a node's random streams. It depends on the node's name, not its number, so removing another node
-    /// from a scenario does not change what this one draws. The machines of clients follow the nodes.
+    /// Selects a node's random streams. It depends on the node's name, not its number, so removing
+    /// another node from a scenario does not change what this one draws. The machines of clients
+    /// follow the nodes.
     pub(crate) fn stream_name(&self, node: NodeId) -> u64 {
         match self.names.get(node.index()) {
             Some(name) => Digest::of(name.as_str()),

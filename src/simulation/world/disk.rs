@@ -1,9 +1,11 @@
-//! The simulated disk: files and directories in a write-back cache, above a platter with the durable data.
+//! The simulated disk: files and directories in a write-back cache, above a platter with the
+//! durable data.
 //!
 //! # Guarantees
 //!
-//! A write goes into the cache; a sync of the file, or of a range of it, moves it to the platter. Changes of names, lengths
-//! and attributes wait in the cache too, by the rules of the [`FileSystem`]:
+//! A write goes into the cache; a sync of the file, or of a range of it, moves it to the platter.
+//! Changes of names, lengths and attributes wait in the cache too, by the rules of the
+//! [`FileSystem`]:
 //!
 //! | | a change is durable after | in a power failure |
 //! |---|---|---|
@@ -20,20 +22,21 @@
 //!   unsynced()  --- drawn in shapes, or listed --->  [Loss]  --- applied exactly --->  the disk after the failure
 //! ```
 //!
-//! Of each file's unsynced data there survives nothing, a prefix, the length with zeros at the end, all but some holes, or all.
-//! One of the sectors being written may be torn: its first bytes are new, the rest old. A sector has only two versions, on the
-//! platter and in the cache, so no failure brings back data that were overwritten or cut off before they were synced.
+//! Of each file's unsynced data there survives nothing, a prefix, the length with zeros at the end,
+//! all but some holes, or all. One of the sectors being written may be torn: its first bytes are
+//! new, the rest old. A sector has only two versions, on the platter and in the cache, so no
+//! failure brings back data that were overwritten or cut off before they were synced.
 //!
 //! # Holes and attributes
 //!
-//! A write beyond the end of a file, or an extension, leaves a hole. Holes are never dirty, take no time to sync, and do not rot.
-//! They do count against the capacity, as if their space were reserved. [`elara_base::node::inodes`] has the rules for
-//! attributes.
+//! A write beyond the end of a file, or an extension, leaves a hole. Holes are never dirty, take no
+//! time to sync, and do not rot. They do count against the capacity, as if their space were
+//! reserved. [`elara_base::node::inodes`] has the rules for attributes.
 //!
 //! # Why operations can be undone
 //!
-//! A handler runs in zero simulated time, but its disk operations begin and end later. If the node crashes or loses power between
-//! them, the later operations have not happened:
+//! A handler runs in zero simulated time, but its disk operations begin and end later. If the node
+//! crashes or loses power between them, the later operations have not happened:
 //!
 //! ```text
 //!   handler    append ----> sync =========> rename -> (the handler returned long ago)
@@ -42,23 +45,26 @@
 //!                                   and may be torn, the rename has not happened
 //! ```
 //!
-//! So an undo log records how to undo each operation of the current handler. [`crash`] and [`power_failure`] first undo
-//! the operations that had not happened. [`begin_handler`] clears the log.
+//! So an undo log records how to undo each operation of the current handler. [`crash`] and
+//! [`power_failure`] first undo the operations that had not happened. [`begin_handler`] clears the
+//! log.
 //!
-//! Background syncs continue during later operations. They complete in time order among those operations, and the undo log
-//! records them too.
+//! Background syncs continue during later operations. They complete in time order among those
+//! operations, and the undo log records them too.
 //!
 //! # Costs
 //!
-//! A cache operation (open, read, write, rename, resize, list) takes `access` plus the cost of its bytes. Reads cost as
-//! much as writes, because a restarted node may find nothing cached. Reading a file's length is free. A sync takes
-//! `sync` plus the cost of the dirty bytes. The device runs one sync at a time, in the order of the calls. Cache
-//! operations do not wait for syncs: otherwise a background sync would gain nothing.
+//! A cache operation (open, read, write, rename, resize, list) takes `access` plus the cost of its
+//! bytes. Reads cost as much as writes, because a restarted node may find nothing cached. Reading a
+//! file's length is free. A sync takes `sync` plus the cost of the dirty bytes. The device runs one
+//! sync at a time, in the order of the calls. Cache operations do not wait for syncs: otherwise a
+//! background sync would gain nothing.
 //!
-//! A failed sync of a file drops its dirty data: no later sync writes it. A failed sync of a directory keeps the name changes.
+//! A failed sync of a file drops its dirty data: no later sync writes it. A failed sync of a
+//! directory keeps the name changes.
 //!
-//! Faults begin and end at the start of a handler. The n-th operation always uses the n-th random numbers, whatever came before.
-//! Crashes and power failures draw from the power stream.
+//! Faults begin and end at the start of a handler. The n-th operation always uses the n-th random
+//! numbers, whatever came before. Crashes and power failures draw from the power stream.
 //!
 //! [`crash`]: SimulatedDisk::crash
 //! [`power_failure`]: SimulatedDisk::power_failure
@@ -207,7 +213,8 @@ pub struct SimulatedDisk {
     alterations: u64,
 }
 
-/// Bit rot and latent sector errors use the draws from this index on, far beyond those of operations.
+/// Bit rot and latent sector errors use the draws from this index on, far beyond those of
+/// operations.
 const FIRST_DAMAGE_DRAW: u64 = 1 << 56;
 /// Each fault has this many draws for bits, and as many for sectors.
 const DRAWS_PER_DAMAGE: u64 = 1 << 20;
@@ -215,8 +222,8 @@ const DRAWS_PER_DAMAGE: u64 = 1 << 20;
 const DAMAGE_STREAMS: u64 = 1 << 32;
 
 impl SimulatedDisk {
-    /// An empty disk. `fault_stream` ([`Purpose::Disk`]) decides latencies and faults; `power_stream` ([`Purpose::Power`])
-    /// decides the outcomes of crashes and power failures.
+    /// An empty disk. `fault_stream` ([`Purpose::Disk`]) decides latencies and faults;
+    /// `power_stream` ([`Purpose::Power`]) decides the outcomes of crashes and power failures.
     ///
     /// [`Purpose::Disk`]: elara_base::primitives::random::Purpose::Disk
     /// [`Purpose::Power`]: elara_base::primitives::random::Purpose::Power
@@ -264,14 +271,15 @@ impl SimulatedDisk {
         FirstDisk(Arc::new(std::mem::take(&mut self.tree)))
     }
 
-    /// Replaces the chances and the stream that decide later crashes and power failures. So a test can try several outcomes of
-    /// one failure, each on a clone of the disk.
+    /// Replaces the chances and the stream that decide later crashes and power failures. So a test
+    /// can try several outcomes of one failure, each on a clone of the disk.
     pub fn set_power_odds(&mut self, survival: Probability, tearing: Probability, stream: Stream) {
         (self.options.survival, self.options.tearing) = (survival, tearing);
         self.power_stream = stream;
     }
 
-    /// Changes the rules of a disk on which nothing is unsynced: after a power failure, or after a sync of everything.
+    /// Changes the rules of a disk on which nothing is unsynced: after a power failure, or after a
+    /// sync of everything.
     pub fn set_file_system(&mut self, file_system: FileSystem) {
         self.commit();
         self.tree.settle(|_| true);
@@ -285,14 +293,15 @@ impl SimulatedDisk {
         self.statistics
     }
 
-    /// A digest of all that a program could see: names, inode numbers, attributes and bytes. It reads only
-    /// the bytes that have changed since the last digest of this disk or of a clone.
+    /// A digest of all that a program could see: names, inode numbers, attributes and bytes. It
+    /// reads only the bytes that have changed since the last digest of this disk or of a clone.
     #[must_use]
     pub fn digest(&self) -> u64 {
         self.tree.digest()
     }
 
-    /// Starts the node's next handler: the last handler's operations are final now, and queued faults begin and end.
+    /// Starts the node's next handler: the last handler's operations are final now, and queued
+    /// faults begin and end.
     #[inline]
     pub fn begin_handler(&mut self) {
         if !self.undo_log.records.is_empty() || self.faults.has_queued() {
@@ -305,8 +314,9 @@ impl SimulatedDisk {
         self.device_free_at
     }
 
-    /// Queues a fault for the next handler. It ends at the first handler after [`end_fault`](Self::end_fault). `stream_id`
-    /// selects its random draws. A stalled operation ends at `until`, the planned end of the fault.
+    /// Queues a fault for the next handler. It ends at the first handler after
+    /// [`end_fault`](Self::end_fault). `stream_id` selects its random draws. A stalled operation
+    /// ends at `until`, the planned end of the fault.
     pub fn begin_fault(&mut self, id: u32, stream_id: u64, fault: DiskFault, until: Instant) {
         self.faults.begin(id, stream_id, fault, until);
     }

@@ -1,7 +1,7 @@
 //! The faults that can be injected, as plain data.
 //!
-//! A fault has a [`Target`], which is resolved to nodes when the fault begins. A fault with a duration is
-//! undone afterwards. A fault without a duration lasts until it is healed.
+//! A fault has a [`Target`], which is resolved to nodes when the fault begins. A fault with a
+//! duration is undone afterwards. A fault without a duration lasts until it is healed.
 
 mod disk;
 mod maintenance;
@@ -36,10 +36,11 @@ pub struct ScheduledFault {
     pub fault: Fault,
     /// The event that triggers it, from `at` on; `None`: it begins at `at`.
     pub trigger: Option<Trigger>,
-    /// Selects its random streams; `None`: its index in the schedule. With an explicit id, its draws stay the same when other
-    /// faults are removed.
+    /// Selects its random streams; `None`: its index in the schedule. With an explicit id, its
+    /// draws stay the same when other faults are removed.
     pub stream_id: Option<u64>,
-    /// Whether the nemesis drew it. A random fault is held back if it would violate an assumption, and it need not take effect.
+    /// Whether the nemesis drew it. A random fault is held back if it would violate an assumption,
+    /// and it need not take effect.
     pub can_be_held_back: bool,
 }
 
@@ -106,7 +107,8 @@ pub enum Fault {
         /// The delay until the node restarts; `None`: not by itself.
         restart: Option<Distribution>,
     },
-    /// The disk is replaced by an older copy of itself, as from a snapshot. A running node loses power first.
+    /// The disk is replaced by an older copy of itself, as from a snapshot. A running node loses
+    /// power first.
     Restore {
         /// The nodes whose disks are replaced.
         target: Target,
@@ -129,21 +131,22 @@ pub enum Fault {
         /// How they fail.
         mode: Swizzle,
     },
-    /// An administrator runs a command against real servers. If the fault has a duration, the command is killed at its end.
+    /// An administrator runs a command against real servers. If the fault has a duration, the
+    /// command is killed at its end.
     Administer {
         /// The server of the placeholder `{server}`. Of several, one is drawn.
         server: Target,
         /// The command for a shell.
         command: String,
     },
-    /// An administrator asks the system to change its members to this set. If the fault has a duration, the request is given
-    /// up at its end.
+    /// An administrator asks the system to change its members to this set. If the fault has a
+    /// duration, the request is given up at its end.
     Reconfigure {
         /// The new members.
         members: Target,
     },
-    /// Ends all active faults that affect the target (partitions, links, pauses, disks, clock drift), and starts its
-    /// stopped nodes.
+    /// Ends all active faults that affect the target (partitions, links, pauses, disks, clock
+    /// drift), and starts its stopped nodes.
     Heal {
         /// The nodes to heal; `All` heals everything.
         target: Target,
@@ -218,7 +221,8 @@ impl Fault {
 /// A fault of a single machine, until it ends.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MachineFault {
-    /// The process is suspended; its clock and its inbound buffers continue, and so does its kernel.
+    /// The process is suspended; its clock and its inbound buffers continue, and so does its
+    /// kernel.
     Pause,
     /// Like a pause, but the kernel of a program stands still too.
     Freeze,
@@ -226,7 +230,8 @@ pub enum MachineFault {
     Kernel(Intervention),
     /// Each handler takes this much processor time.
     SlowCpu(Duration),
-    /// The fault point of this name fires: see [`Machine::fault_point`](elara_base::node::context::Machine::fault_point).
+    /// The fault point of this name fires: see
+    /// [`Machine::fault_point`](elara_base::node::context::Machine::fault_point).
     Point(&'static str),
     /// The disk misbehaves.
     Disk(DiskFault),
@@ -291,9 +296,11 @@ pub enum PartitionShape {
     RandomSides,
     /// Two halves that only this node connects, as in Jepsen's `bridge`.
     Bridge(Target),
-    /// Jepsen's `majorities-ring`: each node reaches only its neighbours on a ring, which form a majority with it.
+    /// Jepsen's `majorities-ring`: each node reaches only its neighbours on a ring, which form a
+    /// majority with it.
     RingMajority,
-    /// One of Jepsen's four usual shapes: one node, less than a third or half of the nodes against the others, or a ring.
+    /// One of Jepsen's four usual shapes: one node, less than a third or half of the nodes against
+    /// the others, or a ring.
     RandomShape,
     /// Only these pairs, in both directions.
     Pairs(Vec<(NodeId, NodeId)>),
@@ -339,8 +346,8 @@ pub struct LinkChange {
 }
 
 impl LinkChange {
-    /// Combines this change with a later one on the same link. The stronger fault wins, except for delays, which cannot be
-    /// compared: there, the later one wins.
+    /// Combines this change with a later one on the same link. The stronger fault wins, except for
+    /// delays, which cannot be compared: there, the later one wins.
     pub(crate) fn merge(self, later: Self) -> Self {
         let slower =
             |bandwidth: u64| later.bandwidth.map_or(bandwidth, |other| other.min(bandwidth));
@@ -376,16 +383,19 @@ pub struct PowerFailure {
     pub within: Duration,
     /// The delay until a node's power returns; `None`: not by itself.
     pub restart: Option<Distribution>,
-    /// The probability that power fails again within `again_within` after it returned; at most three times in a row.
+    /// The probability that power fails again within `again_within` after it returned; at most
+    /// three times in a row.
     pub again: Probability,
     /// The time after a start in which power may fail again.
     pub again_within: Duration,
-    /// If set, power always fails a second time: immediately after the k-th disk operation since the restart, from 1. So it
-    /// can fail at each step of the recovery.
+    /// If set, power always fails a second time: immediately after the k-th disk operation since
+    /// the restart, from 1. So it can fail at each step of the recovery.
     pub again_after_operations: Option<u64>,
-    /// The losses of these nodes, when it first cuts their power. Those of other nodes, and of later failures, are drawn.
+    /// The losses of these nodes, when it first cuts their power. Those of other nodes, and of
+    /// later failures, are drawn.
     pub loses: Vec<(NodeId, Vec<Loss>)>,
-    /// If its nodes have nothing unsynced when it is due, it waits at most this long for a moment at which one of them has.
+    /// If its nodes have nothing unsynced when it is due, it waits at most this long for a moment
+    /// at which one of them has.
     pub aim: Duration,
 }
 
@@ -411,8 +421,10 @@ impl PowerFailure {
 pub struct ClockFault {
     /// The wall clock jumps by this many nanoseconds.
     pub step: Option<i64>,
-    /// The additional drift while the fault lasts, in parts per million; negative if the clock is slowed.
+    /// The additional drift while the fault lasts, in parts per million; negative if the clock is
+    /// slowed.
     pub drift_ppm: Option<i64>,
-    /// The error bound that the clock reports while the fault lasts, even if the real error is greater.
+    /// The error bound that the clock reports while the fault lasts, even if the real error is
+    /// greater.
     pub bound: Option<Duration>,
 }

@@ -1,9 +1,10 @@
 //! The nemesis: random faults, drawn from the seed into a concrete schedule. Generators are drawn
 //! before the run, and the rounds of a [`swarm`] during it.
 //!
-//! A fault still draws some details when it begins (its nodes, the sides of a partition), from its own stream:
-//! [`ScheduledFault::stream_id`]. So a run can be recorded, and removing one fault changes no other. Removing a generator
-//! changes no other generator either, because each has its own random streams.
+//! A fault still draws some details when it begins (its nodes, the sides of a partition), from its
+//! own stream: [`ScheduledFault::stream_id`]. So a run can be recorded, and removing one fault
+//! changes no other. Removing a generator changes no other generator either, because each has its
+//! own random streams.
 
 pub mod swarm;
 pub mod swizzle;
@@ -26,7 +27,8 @@ const AIM_MAX: Duration = Duration::from_secs(1);
 /// The shortest duration that a schedule can express.
 const DURATION_MIN: Duration = Duration::from_nanos(1);
 
-/// Generator `i` uses the stream ids from `i + 1` times this number on. Explicit faults use their indices.
+/// Generator `i` uses the stream ids from `i + 1` times this number on. Explicit faults use their
+/// indices.
 const STREAM_IDS_PER_GENERATOR: u64 = 1_000_000;
 const _: () = assert!(
     FAULTS_PER_GENERATOR_MAX < STREAM_IDS_PER_GENERATOR,
@@ -38,8 +40,8 @@ const _: () = assert!(
 pub struct Generator {
     /// The time from the start of one fault to the start of the next.
     pub every: Distribution,
-    /// Whether the first fault begins at once, and `every` counts from the end of each fault, as in Jepsen. Then the faults
-    /// never overlap, and every run has one.
+    /// Whether the first fault begins at once, and `every` counts from the end of each fault, as in
+    /// Jepsen. Then the faults never overlap, and every run has one.
     pub in_turn: bool,
     /// The duration of each fault; `None` if it is instantaneous or lasts until it is healed.
     pub lasts: Option<Distribution>,
@@ -126,7 +128,8 @@ impl fmt::Display for TooManyFaults {
         let index = self.generator;
         write!(
             f,
-            "nemesis[{index}] draws more than {FAULTS_PER_GENERATOR_MAX} faults in a run; give it a longer `every`"
+            "nemesis[{index}] draws more than {FAULTS_PER_GENERATOR_MAX} faults in a run; give it \
+             a longer `every`"
         )
     }
 }
@@ -181,7 +184,8 @@ pub fn draw(
     Ok(schedule)
 }
 
-/// The generator's fault. Three of four power failures are aimed, for less than the `gap` before the next one.
+/// The generator's fault. Three of four power failures are aimed, for less than the `gap` before
+/// the next one.
 fn maybe_aimed(generator: &Generator, gap: Duration, stream: &mut Stream) -> Fault {
     let mut fault = generator.fault.clone();
     if let Fault::PowerFailure(failure) = &mut fault

@@ -1,11 +1,13 @@
 //! The network: decides whether and when each message arrives.
 //!
-//! It stores no payloads and schedules nothing. The event loop calls it once when a message is sent, and again when the message
-//! is due, because the link may have been cut or stalled meanwhile.
+//! It stores no payloads and schedules nothing. The event loop calls it once when a message is
+//! sent, and again when the message is due, because the link may have been cut or stalled
+//! meanwhile.
 //!
-//! Each pair of endpoints (nodes first, then clients) has one link in each direction, created when first used. A link caches its
-//! current properties, computed from the region's options and the active faults. They are recomputed only when a fault begins
-//! or ends. So faults may overlap and end in any order, and after the last one the network is as before.
+//! Each pair of endpoints (nodes first, then clients) has one link in each direction, created when
+//! first used. A link caches its current properties, computed from the region's options and the
+//! active faults. They are recomputed only when a fault begins or ends. So faults may overlap and
+//! end in any order, and after the last one the network is as before.
 
 pub(crate) mod effect;
 pub mod fates;
@@ -49,7 +51,8 @@ pub(crate) struct SendResult {
     /// The link's epoch at the send, for [`Network::arrives`]. The module `link` explains epochs.
     pub epoch: u32,
     pub fate: Fate,
-    /// When an intact second copy arrives, if there is one. Its delivery is checked like that of the first.
+    /// When an intact second copy arrives, if there is one. Its delivery is checked like that of
+    /// the first.
     pub duplicate: Option<Instant>,
 }
 
@@ -62,7 +65,8 @@ pub(crate) enum Fate {
         frame: Frame,
     },
     Lost(LossReason),
-    /// The link holds it. When the link is released, all held messages arrive immediately, in the order of their numbers.
+    /// The link holds it. When the link is released, all held messages arrive immediately, in the
+    /// order of their numbers.
     Held {
         frame: Frame,
     },
@@ -153,7 +157,8 @@ impl Network {
         self.statistics
     }
 
-    /// Sends a message. A message to the sender itself does not use the network: it arrives immediately.
+    /// Sends a message. A message to the sender itself does not use the network: it arrives
+    /// immediately.
     #[inline]
     pub fn send(&mut self, now: Instant, envelope: Envelope) -> SendResult {
         let must_drop = self.has_pending_drops() && self.count_down_drops(&envelope);
@@ -175,8 +180,9 @@ impl Network {
         sent
     }
 
-    /// Whether a message of this epoch arrives, now that its delivery or release is due. It is lost if the link has lost its
-    /// messages in flight since the send, even if the cut has ended. A stalled link holds it until the release.
+    /// Whether a message of this epoch arrives, now that its delivery or release is due. It is lost
+    /// if the link has lost its messages in flight since the send, even if the cut has ended. A
+    /// stalled link holds it until the release.
     #[inline]
     pub fn arrives(&mut self, from: Endpoint, to: Endpoint, epoch: u32) -> ArrivalFate {
         let arrival = self.link(from, to).arrives(epoch);
@@ -216,7 +222,8 @@ impl Network {
         self.faults.iter().any(|&(other, _)| other == id)
     }
 
-    /// Ends a fault, if it is active. Returns the links that release their held messages now, by sender and then by receiver.
+    /// Ends a fault, if it is active. Returns the links that release their held messages now, by
+    /// sender and then by receiver.
     pub fn end_fault(&mut self, id: u32) -> Vec<(Endpoint, Endpoint)> {
         self.pending_drops.retain(|&(other, _)| other != id);
         let Some(index) = self.faults.iter().position(|&(other, _)| other == id) else {
@@ -243,7 +250,8 @@ impl Network {
         self.link(from, to).lose_in_flight();
     }
 
-    /// Drops one future message. The fault ends at that message, or at [`end_fault`](Self::end_fault).
+    /// Drops one future message. The fault ends at that message, or at
+    /// [`end_fault`](Self::end_fault).
     ///
     /// # Panics
     /// If its `nth` is 0.

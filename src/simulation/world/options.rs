@@ -1,4 +1,5 @@
-//! The properties of network, disks, clocks and processors, as plain data. Every default means "no fault, no delay".
+//! The properties of network, disks, clocks and processors, as plain data. Every default means "no
+//! fault, no delay".
 
 use std::time::Duration;
 
@@ -19,10 +20,10 @@ pub struct NetworkOptions {
     pub regions: Vec<RegionLink>,
     /// The delay between clients and nodes, in both directions; `None`: that of the other links.
     pub client_delay: Option<Distribution>,
-    /// Whether nodes communicate over connections, as with TCP. Then the messages from one node to another arrive in order and
-    /// once. A message that would be lost or damaged is retransmitted, which takes
-    /// [`RETRANSMISSION`](crate::world::network::RETRANSMISSION). Only a cut or a restart loses messages, and
-    /// [`Node::on_link`](elara_base::node::Node::on_link) reports it.
+    /// Whether nodes communicate over connections, as with TCP. Then the messages from one node to
+    /// another arrive in order and once. A message that would be lost or damaged is retransmitted,
+    /// which takes [`RETRANSMISSION`](crate::world::network::RETRANSMISSION). Only a cut or a
+    /// restart loses messages, and [`Node::on_link`](elara_base::node::Node::on_link) reports it.
     pub ordered: bool,
     /// Messages with explicit fates, each at most once.
     pub fates: Vec<MessageFate>,
@@ -38,8 +39,8 @@ impl NetworkOptions {
             .fold(self.link.delay.tenth_percentile(), Duration::min)
     }
 
-    /// The same network without randomness: each message takes `delay`, and none is lost, duplicated or damaged, unless it has an
-    /// explicit fate.
+    /// The same network without randomness: each message takes `delay`, and none is lost,
+    /// duplicated or damaged, unless it has an explicit fate.
     #[must_use]
     pub fn without_randomness(&self, delay: Duration) -> Self {
         let delay = Distribution::Constant(delay);
@@ -102,14 +103,16 @@ pub struct DiskOptions {
     pub capacity: Option<u64>,
     /// The rules by which a power failure loses unsynced changes.
     pub file_system: FileSystem,
-    /// The chance of each coin that decides in favour of something unsynced. With 0 nothing survives, and with 1 all.
+    /// The chance of each coin that decides in favour of something unsynced. With 0 nothing
+    /// survives, and with 1 all.
     pub survival: Probability,
     /// The probability that a power failure tears one of the sectors being written.
     pub tearing: Probability,
 }
 
 impl DiskOptions {
-    /// The defaults for this file system. On ext4 no sector is torn, because real devices write a sector atomically.
+    /// The defaults for this file system. On ext4 no sector is torn, because real devices write a
+    /// sector atomically.
     #[must_use]
     pub fn of(file_system: FileSystem) -> Self {
         match file_system {
@@ -142,14 +145,16 @@ pub struct ClockOptions {
     pub offset: (i64, i64),
     /// The range of the clock's drift, in parts per million.
     pub drift_ppm: (i64, i64),
-    /// The error bound that the clock reports; `None`: one that covers all errors that these options allow.
+    /// The error bound that the clock reports; `None`: one that covers all errors that these
+    /// options allow.
     pub bound: Option<Duration>,
     /// Whether the wall clock draws a new offset at each boot.
     pub reset_on_boot: bool,
 }
 
 impl ClockOptions {
-    /// Whether the error of a clock may exceed its reported bound within this time, without any fault.
+    /// Whether the error of a clock may exceed its reported bound within this time, without any
+    /// fault.
     #[must_use]
     pub fn may_exceed_bound(&self, within: Duration) -> bool {
         self.bound.is_some_and(|bound| bound < self.error_max(within))
@@ -170,14 +175,17 @@ pub struct CpuOptions {
     pub handler: Duration,
 }
 
-/// The budget of a run. A run that exceeds it is stopped. `None`: the limit is derived from the rest of the scenario.
+/// The budget of a run. A run that exceeds it is stopped. `None`: the limit is derived from the
+/// rest of the scenario.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Limits {
     /// The number of events of the whole run. Without it, `pace` applies.
     pub events: Option<u64>,
-    /// The number of events in a second of virtual time, unless `events` is given. A run may be four seconds ahead of it.
+    /// The number of events in a second of virtual time, unless `events` is given. A run may be
+    /// four seconds ahead of it.
     pub pace: Option<u64>,
-    /// The memory for undelivered messages and queued events, in bytes. It is estimated from their numbers.
+    /// The memory for undelivered messages and queued events, in bytes. It is estimated from their
+    /// numbers.
     pub memory: Option<u64>,
     /// The number of events in the trace, if one is kept.
     pub trace: Option<u64>,

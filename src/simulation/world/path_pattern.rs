@@ -3,7 +3,8 @@
 use elara_base::node::layout::{OUTSIDE, REMOVED};
 use regex_lite::Regex;
 
-/// The regular expression of a pattern. [`FileDamage::file`](super::fault::FileDamage::file) has the rules.
+/// The regular expression of a pattern. [`FileDamage::file`](super::fault::FileDamage::file) has
+/// the rules.
 pub(crate) fn compile(pattern: &str) -> Regex {
     let mut expression = String::from(if pattern.contains('/') { "^" } else { "(?:^|/)" });
     let mut rest = pattern.strip_prefix("./").unwrap_or(pattern);

@@ -1,4 +1,5 @@
-//! Encodes commands and states as bytes: little-endian numbers, a length before each sequence, a tag before each variant.
+//! Encodes commands and states as bytes: little-endian numbers, a length before each sequence, a
+//! tag before each variant.
 //!
 //! Decoding returns `None` for anything that encoding does not produce.
 
@@ -111,8 +112,8 @@ impl<'a> Reader<'a> {
         self.take(8)?.try_into().ok().map(u64::from_le_bytes)
     }
 
-    /// Reads the length of a sequence. Each item takes at least one byte, so a length beyond the remaining bytes is invalid, and
-    /// allocates nothing.
+    /// Reads the length of a sequence. Each item takes at least one byte, so a length beyond the
+    /// remaining bytes is invalid, and allocates nothing.
     pub fn count(&mut self) -> Option<usize> {
         let count = usize::try_from(self.number()?).ok()?;
         (count <= self.bytes.len()).then_some(count)

@@ -1,9 +1,10 @@
 //! The state machine of a [consistent core](elara_patterns::consistent_core), replicated by a
-//! [`Group`](crate::components::group::Group): the live members, and the owner of each partition. Its only command is a member's
-//! report that it is alive.
+//! [`Group`](crate::components::group::Group): the live members, and the owner of each partition.
+//! Its only command is a member's report that it is alive.
 //!
-//! Members get no response to a report: they see its effect by watching the state. A report needs no session, because executing
-//! it twice or late is harmless: at worst, a dead member owns partitions until its lease expires.
+//! Members get no response to a report: they see its effect by watching the state. A report needs
+//! no session, because executing it twice or late is harmless: at worst, a dead member owns
+//! partitions until its lease expires.
 
 use std::time::Duration;
 
@@ -87,7 +88,8 @@ impl CoreState {
         &self.facts
     }
 
-    /// A partition whose owner has not reported for `silence`, and that owner. There is none if leases end within that time.
+    /// A partition whose owner has not reported for `silence`, and that owner. There is none if
+    /// leases end within that time.
     #[must_use]
     pub fn grant_of_silent_member(&self, silence: Duration) -> Option<(u64, Member)> {
         let LeaseTable { length, leases, grants, .. } = &self.facts.owners;
@@ -106,7 +108,8 @@ impl CoreState {
     }
 }
 
-/// The note that the lease of a member ends after this time, by the clock of the node that makes the note.
+/// The note that the lease of a member ends after this time, by the clock of the node that makes
+/// the note.
 #[must_use]
 pub fn lease_note(holder: NodeId, remaining: Duration) -> Note {
     const YEAR: Duration = Duration::from_secs(365 * 24 * 60 * 60);
@@ -216,7 +219,8 @@ mod tests {
         }
     }
 
-    /// So tokens and revisions continue after a restart, and leases expire at the same time as without a restart.
+    /// So tokens and revisions continue after a restart, and leases expire at the same time as
+    /// without a restart.
     #[test]
     fn a_snapshot_has_leases_tokens_and_changes() {
         on_machine(&mut TestDisk::default(), |machine| {

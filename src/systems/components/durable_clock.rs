@@ -1,7 +1,7 @@
 //! A hybrid clock that stores an upper bound of its timestamps on disk.
 //!
-//! The clock uses the latest time that the wall clock's error allows, so no timestamp is before true time; see
-//! [`clock_bound_wait`](elara_patterns::clock_bound_wait).
+//! The clock uses the latest time that the wall clock's error allows, so no timestamp is before
+//! true time; see [`clock_bound_wait`](elara_patterns::clock_bound_wait).
 
 use std::time::Duration;
 
@@ -20,7 +20,8 @@ use crate::components::storage::ReadRetries;
 
 const FILE: &str = "clock";
 const TEMPORARY_FILE: &str = "clock.new";
-/// A restarted clock resumes at its saved upper bound, which is at most this far ahead of the fastest wall clock.
+/// A restarted clock resumes at its saved upper bound, which is at most this far ahead of the
+/// fastest wall clock.
 const AHEAD_MAX: Duration = Duration::from_millis(250);
 
 /// Issues a timestamp: [`HybridClock::now`], unless an ablation replaces it.
@@ -34,11 +35,12 @@ pub struct DurableClock {
 }
 
 impl DurableClock {
-    /// Starts the clock at its saved upper bound. If the disk has lost the bound, the clock starts ahead of every other clock in
-    /// the cluster.
+    /// Starts the clock at its saved upper bound. If the disk has lost the bound, the clock starts
+    /// ahead of every other clock in the cluster.
     ///
     /// # Errors
-    /// Any disk error except `NotFound`. Once the retries are exhausted, an unreadable file counts as lost.
+    /// Any disk error except `NotFound`. Once the retries are exhausted, an unreadable file counts
+    /// as lost.
     pub fn start(
         issue_timestamp: IssueTimestamp,
         retries: ReadRetries,
@@ -60,8 +62,9 @@ impl DurableClock {
     /// # Errors
     /// Disk errors: the node must stop.
     pub fn now(&mut self, machine: &mut Machine<'_>) -> Result<HybridTime, DiskError> {
-        // `save` takes time, so the reading of the wall clock may be old afterwards. This is safe: a client operation that
-        // completes meanwhile is concurrent with this one, so it may have a later timestamp.
+        // `save` takes time, so the reading of the wall clock may be old afterwards. This is safe:
+        // a client operation that completes meanwhile is concurrent with this one, so it may have a
+        // later timestamp.
         let (wall, previous) = (machine.wall_clock(), self.clock.last());
         if let Some(until) = self.clock.reservation(wall.latest) {
             save(until, &mut machine.disk())?;
@@ -85,8 +88,8 @@ impl DurableClock {
         self.clock.last()
     }
 
-    /// Observes a timestamp of another node. Returns `false` if the timestamp is further ahead than two clocks can differ: then
-    /// ignore the message.
+    /// Observes a timestamp of another node. Returns `false` if the timestamp is further ahead than
+    /// two clocks can differ: then ignore the message.
     #[must_use]
     pub fn observe(&mut self, seen: HybridTime, machine: &Machine<'_>) -> bool {
         let limit = cluster_upper_bound(2, machine); // a clock that lost its bound may be this far ahead
@@ -97,8 +100,8 @@ impl DurableClock {
     }
 }
 
-/// Returns `latest + margins * (uncertainty + AHEAD_MAX)`. No clock of the cluster has reached this time, unless its uncertainty
-/// is larger than this node's.
+/// Returns `latest + margins * (uncertainty + AHEAD_MAX)`. No clock of the cluster has reached this
+/// time, unless its uncertainty is larger than this node's.
 fn cluster_upper_bound(margins: u32, machine: &Machine<'_>) -> HybridTime {
     let WallReading { earliest, latest, .. } = machine.wall_clock();
     let uncertainty = Duration::from_nanos(latest.as_nanos().abs_diff(earliest.as_nanos()));

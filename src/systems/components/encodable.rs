@@ -37,7 +37,8 @@ pub trait Encodable: Sized {
     }
 }
 
-/// Implements [`Encodable`] for a structure, or for an enum with named fields, whose variants each need a tag.
+/// Implements [`Encodable`] for a structure, or for an enum with named fields, whose variants each
+/// need a tag.
 macro_rules! impl_encodable {
     (struct $name:ty { $($field:tt),* }) => {
         impl $crate::components::encodable::Encodable for $name {

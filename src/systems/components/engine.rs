@@ -1,8 +1,8 @@
 //! An engine: the part of a node that replicates a log of commands by consensus.
 //!
-//! The engine elects a leader, replicates and commits commands, and stores its promises on disk. It knows nothing about keys,
-//! sessions or clients. The *host*, the node that contains it, proposes commands and takes the engine's [`Output`]s after each
-//! call.
+//! The engine elects a leader, replicates and commits commands, and stores its promises on disk. It
+//! knows nothing about keys, sessions or clients. The *host*, the node that contains it, proposes
+//! commands and takes the engine's [`Output`]s after each call.
 //!
 //! ```text
 //!  host                              engine
@@ -58,8 +58,8 @@ pub enum EntryContent<C> {
     },
 }
 
-/// The content of an entry, with its encoding and digest. It is encoded once, and shared by the logs of all nodes and the
-/// messages between them.
+/// The content of an entry, with its encoding and digest. It is encoded once, and shared by the
+/// logs of all nodes and the messages between them.
 #[derive(Clone)]
 pub struct Payload<C>(Rc<PayloadData<C>>);
 
@@ -150,7 +150,8 @@ impl<C> PartialEq for Payload<C> {
 impl<C> Eq for Payload<C> {}
 
 impl<C> Hash for Payload<C> {
-    /// The digest was computed once, so messages that contain the payload need not hash its bytes again.
+    /// The digest was computed once, so messages that contain the payload need not hash its bytes
+    /// again.
     fn hash<H: Hasher>(&self, state: &mut H) {
         state.write_u64(self.0.digest);
     }
@@ -159,20 +160,23 @@ impl<C> Hash for Payload<C> {
 /// An output of the engine for its host.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Output<C> {
-    /// The leader changed: it is this node, another one, or unknown. If this node has lost leadership, the host must answer all
-    /// clients with pending commands that their outcome is unknown.
+    /// The leader changed: it is this node, another one, or unknown. If this node has lost
+    /// leadership, the host must answer all clients with pending commands that their outcome is
+    /// unknown.
     Leader(Option<NodeId>),
     /// The next entry of the log is committed: apply it.
     Committed(Position, Payload<C>),
-    /// The state was replaced by a leader's snapshot, or restored from this node's own snapshot at the start. It covers the log
-    /// through this index.
+    /// The state was replaced by a leader's snapshot, or restored from this node's own snapshot at
+    /// the start. It covers the log through this index.
     Restored(LogIndex, Rc<[u8]>),
-    /// The read with this id may be served once this index is applied. `None`: this node knows no leader, or the node that it
-    /// forwarded the read to is not the leader.
+    /// The read with this id may be served once this index is applied. `None`: this node knows no
+    /// leader, or the node that it forwarded the read to is not the leader.
     ReadIndex(u64, Option<LogIndex>),
-    /// Once all entries committed so far are applied, the state contains every write that was acknowledged before this time.
+    /// Once all entries committed so far are applied, the state contains every write that was
+    /// acknowledged before this time.
     Fresh(LocalTime),
-    /// The requested change of members is committed at this index, or was refused or abandoned for this reason.
+    /// The requested change of members is committed at this index, or was refused or abandoned for
+    /// this reason.
     Reconfigured(Result<LogIndex, &'static str>),
 }
 
@@ -191,9 +195,11 @@ pub struct EngineOptions {
     pub segment_bytes: u64,
     /// The number of committed entries between two snapshots.
     pub snapshot_every: u64,
-    /// The number of entries that the log keeps before a snapshot, so that a slightly lagging follower needs no snapshot.
+    /// The number of entries that the log keeps before a snapshot, so that a slightly lagging
+    /// follower needs no snapshot.
     pub log_kept: u64,
-    /// The node that is elected first in a new cluster: at the first start, the others wait one election timeout longer.
+    /// The node that is elected first in a new cluster: at the first start, the others wait one
+    /// election timeout longer.
     pub first_leader: Option<NodeId>,
     /// The directory on the node's disk. Each consensus group of a node needs its own.
     pub directory: String,
@@ -222,7 +228,8 @@ pub enum EngineTimer {
     Election,
     /// The heartbeat interval of a leader.
     Heartbeat,
-    /// Flushes the cache. Only needed for [`WritePolicy::WriteBack`](crate::components::storage::WritePolicy::WriteBack).
+    /// Flushes the cache. Only needed for
+    /// [`WritePolicy::WriteBack`](crate::components::storage::WritePolicy::WriteBack).
     WriteBack,
 }
 
@@ -231,7 +238,8 @@ pub type EngineContext<'a, E> = PartContext<'a, <E as Engine>::Message, EngineTi
 
 /// A replicated log.
 ///
-/// After each call, including `propose` and `read_index`, the host takes all [outputs](Self::next_output).
+/// After each call, including `propose` and `read_index`, the host takes all
+/// [outputs](Self::next_output).
 pub trait Engine: Sized + 'static {
     /// The commands in the log.
     type Command: Command;
@@ -240,11 +248,13 @@ pub trait Engine: Sized + 'static {
     /// Options, and the rules that an ablation may replace.
     type Settings: Clone + 'static;
 
-    /// Recovers the state from disk, and reports it to the checkers ([`Claim::Recovered`](elara_base::claim::Claim::Recovered)).
-    /// The host has claimed `Recovering` before its first attempt.
+    /// Recovers the state from disk, and reports it to the checkers
+    /// ([`Claim::Recovered`](elara_base::claim::Claim::Recovered)). The host has claimed
+    /// `Recovering` before its first attempt.
     ///
     /// # Errors
-    /// Disk errors. After a read error nothing has changed, so the host may retry if `retries` is `Left`.
+    /// Disk errors. After a read error nothing has changed, so the host may retry if `retries` is
+    /// `Left`.
     fn start(
         settings: &Self::Settings,
         retries: ReadRetries,
@@ -291,8 +301,8 @@ pub trait Engine: Sized + 'static {
     /// Whether a sync is in progress. New commands may then wait, and share the next sync.
     fn is_syncing(&self) -> bool;
 
-    /// Appends commands to the log, and returns the position of the first. `None` if this node does not lead: then the commands
-    /// have no effect.
+    /// Appends commands to the log, and returns the position of the first. `None` if this node does
+    /// not lead: then the commands have no effect.
     ///
     /// # Errors
     /// Disk errors: the host stops the node.
@@ -302,14 +312,15 @@ pub trait Engine: Sized + 'static {
         ctx: &mut EngineContext<'_, Self>,
     ) -> Result<Option<Position>, DiskError>;
 
-    /// Requests the index at which a linearizable read may be served. [`Output::ReadIndex`] returns it with the same id. The
-    /// response may be lost, so the host needs a timeout.
+    /// Requests the index at which a linearizable read may be served. [`Output::ReadIndex`] returns
+    /// it with the same id. The response may be lost, so the host needs a timeout.
     ///
     /// # Errors
     /// Disk errors: the host stops the node.
     fn read_index(&mut self, read_id: u64, ctx: &mut EngineContext<'_, Self>) -> DiskResult;
 
-    /// Changes the members of the cluster, if this node leads. [`Output::Reconfigured`] reports the result.
+    /// Changes the members of the cluster, if this node leads. [`Output::Reconfigured`] reports the
+    /// result.
     ///
     /// # Errors
     /// Disk errors: the host stops the node.
@@ -318,13 +329,15 @@ pub trait Engine: Sized + 'static {
     /// Whether a snapshot is due.
     fn wants_snapshot(&self) -> bool;
 
-    /// Saves the host's state, which includes all committed entries, and discards the log before it.
+    /// Saves the host's state, which includes all committed entries, and discards the log before
+    /// it.
     ///
     /// # Errors
     /// Disk errors: the host stops the node.
     fn save_snapshot(&mut self, state: &[u8], ctx: &mut EngineContext<'_, Self>) -> DiskResult;
 
-    /// Describes the event that this node waits for. The report of a run that makes no progress shows it.
+    /// Describes the event that this node waits for. The report of a run that makes no progress
+    /// shows it.
     fn waits_for(&self) -> String;
 
     /// See [`Node::variables`](elara_base::node::Node::variables).

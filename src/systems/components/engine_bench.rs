@@ -1,5 +1,5 @@
-//! A test bench for the handlers of a single engine: it delivers one input and returns the exact effects. There is no
-//! cluster and no network, and time passes only when the test advances it.
+//! A test bench for the handlers of a single engine: it delivers one input and returns the exact
+//! effects. There is no cluster and no network, and time passes only when the test advances it.
 
 use std::time::Duration;
 
@@ -15,7 +15,8 @@ use crate::components::engine::{Engine, EngineContext, EngineTimer, Output};
 use crate::components::storage::ReadRetries;
 use crate::components::storage::test_disk::TestDisk;
 
-/// An effect of a call. Coverage points, notes and disk writes without a sync are left out; timers and outputs come last.
+/// An effect of a call. Coverage points, notes and disk writes without a sync are left out; timers
+/// and outputs come last.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Observed<M, C> {
     Synced,

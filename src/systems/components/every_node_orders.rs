@@ -1,8 +1,9 @@
 //! The ablation of *leader and followers*: every node accepts updates.
 //!
-//! This engine replaces Raft or Paxos in the same service. A node appends an update to its own log, executes it, responds, and
-//! broadcasts it; the other nodes execute it when it arrives. This is fast, and works until two nodes receive updates at the same
-//! time: each executes its own first, and their states diverge.
+//! This engine replaces Raft or Paxos in the same service. A node appends an update to its own log,
+//! executes it, responds, and broadcasts it; the other nodes execute it when it arrives. This is
+//! fast, and works until two nodes receive updates at the same time: each executes its own first,
+//! and their states diverge.
 
 use std::collections::VecDeque;
 use std::rc::Rc;

@@ -1,9 +1,11 @@
-//! A store that many nodes share, such as a disk array or an object store. It keeps the objects of partitions, and checks the
-//! [fencing token](elara_patterns::fencing_token) of each request: only the newest owner of a partition can change it.
+//! A store that many nodes share, such as a disk array or an object store. It keeps the objects of
+//! partitions, and checks the [fencing token](elara_patterns::fencing_token) of each request: only
+//! the newest owner of a partition can change it.
 //!
-//! A new owner opens the partition first. From then on, the store refuses the previous owner, whose last write may still be in
-//! flight. So the objects that the new owner has read change only by its own writes. An owner may retry a request with the same
-//! number; each new request has a higher one.
+//! A new owner opens the partition first. From then on, the store refuses the previous owner, whose
+//! last write may still be in flight. So the objects that the new owner has read change only by its
+//! own writes. An owner may retry a request with the same number; each new request has a higher
+//! one.
 
 use std::rc::Rc;
 
@@ -59,7 +61,8 @@ pub enum StoreOutcome {
     Opened(Rc<Objects>),
     /// The object is written, durably.
     Written,
-    /// The partition has a newer owner. If the request is a retry, an earlier copy may have been executed.
+    /// The partition has a newer owner. If the request is a retry, an earlier copy may have been
+    /// executed.
     Refused,
 }
 

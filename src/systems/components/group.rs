@@ -1,7 +1,8 @@
 //! A replicated log with its state machine, as a part of a node.
 //!
-//! A node can take part in several replicated logs, for example to shard its data; it has one [`Group`] for each log. A group
-//! serves its own node, which submits commands and gets the results. To serve clients from a single log, use
+//! A node can take part in several replicated logs, for example to shard its data; it has one
+//! [`Group`] for each log. A group serves its own node, which submits commands and gets the
+//! results. To serve clients from a single log, use
 //! [`Replicated`](crate::components::replicated::Replicated), which is a whole node.
 
 use elara_base::claim::Claim;
@@ -18,22 +19,24 @@ use crate::components::engine::{
 };
 use crate::components::storage::{READ_RETRY_INTERVAL, ReadAttempts};
 
-/// A state machine: only the commands of a log change it. It must be deterministic: it uses no clock and no random numbers.
+/// A state machine: only the commands of a log change it. It must be deterministic: it uses no
+/// clock and no random numbers.
 pub trait GroupState: Clone + 'static {
     /// The commands that change it.
     type Command: Command;
     /// The result of a command.
     type Response;
 
-    /// Executes a command. Returns its result, and the id of the client's request that took effect through it, if there is one.
-    /// `machine` is only for claims, notes and coverage points.
+    /// Executes a command. Returns its result, and the id of the client's request that took effect
+    /// through it, if there is one. `machine` is only for claims, notes and coverage points.
     fn apply(
         &mut self,
         command: &Self::Command,
         machine: &mut Machine<'_>,
     ) -> (Self::Response, Option<RequestId>);
 
-    /// Called when this node becomes the leader. It may change only local state, which [`encode`](Self::encode) leaves out.
+    /// Called when this node becomes the leader. It may change only local state, which
+    /// [`encode`](Self::encode) leaves out.
     fn on_elected(&mut self, now: LocalTime) {
         let _ = now;
     }
@@ -41,7 +44,8 @@ pub trait GroupState: Clone + 'static {
     /// Writes the whole state, the same bytes for the same state.
     fn encode(&self, writer: &mut Writer);
 
-    /// Replaces the state by one that [`encode`](Self::encode) wrote; `None` if the bytes are invalid.
+    /// Replaces the state by one that [`encode`](Self::encode) wrote; `None` if the bytes are
+    /// invalid.
     fn restore(&mut self, reader: &mut Reader<'_>) -> Option<()>;
 }
 
@@ -63,8 +67,8 @@ pub enum GroupInput<E: Engine, W> {
     Message(NodeId, E::Message),
     /// A background sync ended.
     Disk(DiskTicket, DiskResult),
-    /// A command to execute, if this node leads the group. If no result arrives, retry after a timeout. The command may
-    /// then be executed twice.
+    /// A command to execute, if this node leads the group. If no result arrives, retry after a
+    /// timeout. The command may then be executed twice.
     Execute(E::Command, W),
 }
 
@@ -134,7 +138,8 @@ where
         result
     }
 
-    /// Reads the disk. After a read error, `replica` stays `None` and the caller sets a timer to retry.
+    /// Reads the disk. After a read error, `replica` stays `None` and the caller sets a timer to
+    /// retry.
     fn start(&mut self, ctx: &mut EngineContext<'_, E>) -> DiskResult {
         if self.attempts.is_first() {
             ctx.claim(Claim::Recovering);
@@ -230,7 +235,8 @@ where
             }
             Output::Leader(leader) => {
                 if std::mem::replace(&mut self.is_leader, leader == Some(ctx.id())) {
-                    // The outcome of these commands is unknown. Their waiters retry with the next leader.
+                    // The outcome of these commands is unknown. Their waiters retry with the next
+                    // leader.
                     self.waiting.clear();
                 }
                 if self.is_leader {

@@ -1,7 +1,8 @@
 //! Proves that a leader still leads: a majority must acknowledge a round of heartbeats.
 //!
-//! A read waits for a round that starts after the read arrived ([`follower_reads`](elara_patterns::follower_reads)). The same
-//! rounds prove how fresh the state of each follower is, and that the leader still reaches a majority.
+//! A read waits for a round that starts after the read arrived
+//! ([`follower_reads`](elara_patterns::follower_reads)). The same rounds prove how fresh the state
+//! of each follower is, and that the leader still reaches a majority.
 
 use std::collections::VecDeque;
 
@@ -10,7 +11,8 @@ use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::LocalTime;
 use elara_patterns::follower_reads::{ReadIndex, Round};
 
-/// A time on the clock of one incarnation of a node. Times of different incarnations are not comparable.
+/// A time on the clock of one incarnation of a node. Times of different incarnations are not
+/// comparable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct NodeTime {
     /// The incarnation: a random number, drawn when the node started.
@@ -31,8 +33,8 @@ pub(crate) enum PendingRead {
 #[derive(Clone, Copy, Debug, Default)]
 struct FollowerProof {
     acked_round: Round,
-    /// The first round that started after a response arrived, and the time in that response. When the round is proven, the time
-    /// becomes `fresh_since`.
+    /// The first round that started after a response arrived, and the time in that response. When
+    /// the round is proven, the time becomes `fresh_since`.
     unproven_time: Option<(Round, NodeTime)>,
     /// A time on the follower's clock. The leader still led at some moment after it.
     fresh_since: Option<NodeTime>,
@@ -77,8 +79,8 @@ impl LeadershipProof {
         self.round_starts.push_back((self.round, now));
     }
 
-    /// Adds a read that may be served at `index`. Returns whether to start a round for it. If other reads wait already, it waits
-    /// for the next round.
+    /// Adds a read that may be served at `index`. Returns whether to start a round for it. If other
+    /// reads wait already, it waits for the next round.
     pub fn add_read(&mut self, index: LogIndex, read: PendingRead) -> bool {
         let is_first = self.reads.is_empty();
         self.reads.add(self.round, index, read);
@@ -96,20 +98,23 @@ impl LeadershipProof {
         self.followers.get(&follower).map_or(Round(0), |proof| proof.acked_round)
     }
 
-    /// A time on the follower's clock, if one is known. The leader still led at some moment after it.
+    /// A time on the follower's clock, if one is known. The leader still led at some moment after
+    /// it.
     pub fn fresh_since(&self, follower: NodeId) -> Option<NodeTime> {
         self.followers.get(&follower).and_then(|proof| proof.fresh_since)
     }
 
-    /// A majority acknowledged the rounds through `round`, so the leader still leads. Updates [`proven_at`](Self::proven_at).
+    /// A majority acknowledged the rounds through `round`, so the leader still leads. Updates
+    /// [`proven_at`](Self::proven_at).
     pub fn on_majority_ack(&mut self, round: Round) {
         let latest = self.round_starts.iter().rev().find(|(started, _)| *started <= round);
         self.proven_at = latest.map_or(self.proven_at, |&(_, start)| start);
     }
 
-    /// A majority acknowledged the rounds through `proven`, and the leader has committed everything that earlier leaders
-    /// committed. So its state was up to date when round `proven` started. Returns that time, unless an earlier call did. Also
-    /// updates [`fresh_since`](Self::fresh_since) for the followers.
+    /// A majority acknowledged the rounds through `proven`, and the leader has committed everything
+    /// that earlier leaders committed. So its state was up to date when round `proven` started.
+    /// Returns that time, unless an earlier call did. Also updates
+    /// [`fresh_since`](Self::fresh_since) for the followers.
     pub fn advance_freshness(&mut self, proven: Round) -> Option<LocalTime> {
         let mut newly_proven = None;
         while let Some(&(round, start)) = self.round_starts.front()

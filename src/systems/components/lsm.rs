@@ -1,13 +1,14 @@
 //! A storage engine for one node: a log-structured merge (LSM) tree with a write-ahead log.
 //!
-//! Each change is appended to the log and inserted into the memtable. A full memtable is flushed to a sorted run, and runs are
-//! merged into larger ones. So the disk sees only appends, and files that never change.
+//! Each change is appended to the log and inserted into the memtable. A full memtable is flushed to
+//! a sorted run, and runs are merged into larger ones. So the disk sees only appends, and files
+//! that never change.
 //!
-//! The engine relies on these patterns: [`write_ahead_log`](elara_patterns::write_ahead_log) keeps the changes that are only in
-//! memory, [`manifest`](elara_patterns::manifest) records which runs are live,
-//! [`sequence_numbers`](elara_patterns::sequence_numbers) order the versions of a key,
-//! [`tombstone_retention`](elara_patterns::tombstone_retention) decides which versions a merge drops, and a
-//! [`bloom_filter`](elara_patterns::bloom_filter) makes reads cheap.
+//! The engine relies on these patterns: [`write_ahead_log`](elara_patterns::write_ahead_log) keeps
+//! the changes that are only in memory, [`manifest`](elara_patterns::manifest) records which runs
+//! are live, [`sequence_numbers`](elara_patterns::sequence_numbers) order the versions of a key,
+//! [`tombstone_retention`](elara_patterns::tombstone_retention) decides which versions a merge
+//! drops, and a [`bloom_filter`](elara_patterns::bloom_filter) makes reads cheap.
 //!
 //! ```text
 //! <directory>/000000000042.run    sorted runs
@@ -15,8 +16,8 @@
 //! <directory>-log/                the write-ahead log, see `storage`
 //! ```
 //!
-//! If your node has its own log, use only the [`LsmTree`]. After a restart, replay your log from the entry after
-//! [`LsmTree::flushed`].
+//! If your node has its own log, use only the [`LsmTree`]. After a restart, replay your log from
+//! the entry after [`LsmTree::flushed`].
 
 mod manifest_log;
 mod notes;
@@ -48,7 +49,8 @@ pub const COVERAGE_POINTS: &[&str] = &["lsm.flushed", "lsm.merged"];
 /// The options of the engine.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LsmOptions {
-    /// The directory of the runs, in the root of the disk. The names of the other two directories start with it.
+    /// The directory of the runs, in the root of the disk. The names of the other two directories
+    /// start with it.
     pub directory: String,
     /// The size of a full memtable, and of merged runs, in bytes.
     pub memtable_bytes: usize,
@@ -67,7 +69,8 @@ impl Default for LsmOptions {
 pub struct LsmRules {
     /// Whether a run found on disk is live.
     pub is_live: fn(&LiveFiles, FileNumber) -> bool,
-    /// The sort key of a run in the search order, from its level, newest sequence number and file number.
+    /// The sort key of a run in the search order, from its level, newest sequence number and file
+    /// number.
     pub search_order: fn(u8, LogIndex, FileNumber) -> (u8, Reverse<u64>),
     /// Whether a merge keeps a version.
     pub is_needed: fn(&MergedVersion<'_>) -> bool,
@@ -162,14 +165,16 @@ impl LsmStore {
             insert(&mut tree, record.index, &changes);
             replayed.push((record.index, changes));
         }
-        // Power may have failed between a flush and the truncation of the log; or the log may end before the flushed changes.
+        // Power may have failed between a flush and the truncation of the log; or the log may end
+        // before the flushed changes.
         log.install_snapshot(disk, &flush_marker(flushed))?;
         Ok(OpenedStore { store: Self { log, tree }, replayed })
     }
 
-    /// Applies several changes atomically, and returns their sequence number. They are not durable yet: acknowledge them when
-    /// [`durable`](Self::durable) has reached that number. If flushes have fallen behind, the write stalls: it runs
-    /// [`step`](Self::step) until they have caught up.
+    /// Applies several changes atomically, and returns their sequence number. They are not durable
+    /// yet: acknowledge them when [`durable`](Self::durable) has reached that number. If flushes
+    /// have fallen behind, the write stalls: it runs [`step`](Self::step) until they have caught
+    /// up.
     ///
     /// # Errors
     /// Disk errors: stop the node.
@@ -211,7 +216,8 @@ impl LsmStore {
         self.log.start_sync(disk)
     }
 
-    /// Writes cached data to disk, if the log does not do so at each sync (`WritePolicy::WriteBack`).
+    /// Writes cached data to disk, if the log does not do so at each sync
+    /// (`WritePolicy::WriteBack`).
     ///
     /// # Errors
     /// Disk errors: stop the node.
@@ -282,7 +288,8 @@ impl LsmStore {
     }
 }
 
-/// The snapshot that replaces the flushed part of the log. Its body is empty, because the runs contain the state.
+/// The snapshot that replaces the flushed part of the log. Its body is empty, because the runs
+/// contain the state.
 fn flush_marker(flushed: LogIndex) -> Snapshot {
     Snapshot { index: flushed, generation: Generation(1), body: Rc::from([]) }
 }

@@ -1,4 +1,5 @@
-//! Membership: tracks which nodes are alive and which one leads, without a central server. Any node can contain it.
+//! Membership: tracks which nodes are alive and which one leads, without a central server. Any node
+//! can contain it.
 //!
 //! ```text
 //!   clients: "announce this here", "what do all announce?", "who is a member?"
@@ -10,8 +11,9 @@
 //!   view --------- the members; the oldest one leads               patterns/emergent_leader
 //! ```
 //!
-//! Each node publishes one [`Announcement`]. It contains everything that other members need: the values of its clients,
-//! suspicions and their refutations, and the view. So a single mechanism spreads all of it.
+//! Each node publishes one [`Announcement`]. It contains everything that other members need: the
+//! values of its clients, suspicions and their refutations, and the view. So a single mechanism
+//! spreads all of it.
 
 pub mod detector;
 pub mod messages;
@@ -54,8 +56,8 @@ pub const COVERAGE_POINTS: &[&str] = &[
 /// The key under which clients read the members, leader first.
 pub const MEMBERS: &str = "members";
 
-/// The objects on which all members must eventually agree: the announced values, and the view. They are separate because clients
-/// may change the values all the time.
+/// The objects on which all members must eventually agree: the announced values, and the view. They
+/// are separate because clients may change the values all the time.
 const ANNOUNCEMENTS: u64 = 0;
 const VIEW: u64 = 1;
 
@@ -99,7 +101,8 @@ pub struct Membership {
 }
 
 impl Membership {
-    /// Starts a member. It waits until the cluster admits it, or forms a new cluster with the others.
+    /// Starts a member. It waits until the cluster admits it, or forms a new cluster with the
+    /// others.
     #[must_use]
     pub fn start(settings: Settings, ctx: &mut Ctx<'_>) -> Self {
         let generation = new_generation(ctx);
@@ -206,7 +209,8 @@ impl Membership {
         }
     }
 
-    /// The values that live nodes announce under a key. Under [`MEMBERS`] it returns the members, oldest first.
+    /// The values that live nodes announce under a key. Under [`MEMBERS`] it returns the members,
+    /// oldest first.
     fn announced_values(&self, key: &Value, ctx: &Ctx<'_>) -> Value {
         if *key == Value::from(MEMBERS) {
             let view = self.announcement().view.iter();
@@ -276,7 +280,8 @@ impl Membership {
         }
     }
 
-    /// Requests indirect pings of the nodes that sent no ack: the fault may be in the link, not in the node.
+    /// Requests indirect pings of the nodes that sent no ack: the fault may be in the link, not in
+    /// the node.
     fn send_ping_requests(&mut self, ctx: &mut Ctx<'_>) {
         let DetectorOptions::Swim(count) = self.settings.detector else { return };
         if self.settings.rules.on_ping_timeout == OnPingTimeout::Suspect {
@@ -324,7 +329,8 @@ impl Membership {
         }
     }
 
-    /// With [`Spreading::Once`], a record contains only the changed values. Adds the unchanged ones from the stored record.
+    /// With [`Spreading::Once`], a record contains only the changed values. Adds the unchanged ones
+    /// from the stored record.
     fn fill_in_values(&self, mut updated: Vec<MemberRecord>) -> Vec<MemberRecord> {
         for record in &mut updated {
             if let Some(stored) = self.records.get(record.node) {
@@ -343,7 +349,8 @@ impl Membership {
         let generation = self.me().generation;
         let updated = self.records.merge(records);
         if self.me().generation != generation {
-            // This node had a higher generation before its restart, so the others have ignored its new records.
+            // This node had a higher generation before its restart, so the others have ignored its
+            // new records.
             self.leave(ctx);
         }
         for node in updated {
@@ -408,10 +415,11 @@ impl Membership {
     }
 }
 
-/// A new generation, taken from the clock so that it needs no disk. The lowest bits are random, so two starts have different
-/// generations even if the clock is reset each time.
+/// A new generation, taken from the clock so that it needs no disk. The lowest bits are random, so
+/// two starts have different generations even if the clock is reset each time.
 fn new_generation(ctx: &mut Ctx<'_>) -> u64 {
-    // The clock may show a negative time. Flipping the highest bit keeps the order of signed numbers.
+    // The clock may show a negative time. Flipping the highest bit keeps the order of signed
+    // numbers.
     let clock = (ctx.wall_clock().time.as_nanos() as u64) ^ (1 << 63);
     (clock & !0xffff) | ctx.random().below(1 << 16)
 }

@@ -1,5 +1,5 @@
-//! The state that every engine has: the role of this node and its leader, the election timeout, and the pending outputs for the
-//! host. Each engine adds its protocol.
+//! The state that every engine has: the role of this node and its leader, the election timeout, and
+//! the pending outputs for the host. Each engine adds its protocol.
 
 use std::collections::VecDeque;
 use std::rc::Rc;
@@ -23,7 +23,8 @@ const DOUBLINGS_MAX: u32 = 2;
 /// The messages between a follower and its leader about a read index.
 pub trait ReadIndexMessage {
     fn request(read: u64) -> Self;
-    /// `index` was proven to be current after the request arrived; `None` from a node that does not lead.
+    /// `index` was proven to be current after the request arrived; `None` from a node that does not
+    /// lead.
     fn response(read: u64, index: Option<LogIndex>) -> Self;
 }
 
@@ -37,8 +38,8 @@ pub fn random_timeout(random: &mut Stream, (min, max): (Duration, Duration)) -> 
 
 pub(crate) struct Participant<C> {
     pub id: NodeId,
-    /// The incarnation of this node: a random number, drawn when it started. Clock times and read ids are valid only within
-    /// one incarnation.
+    /// The incarnation of this node: a random number, drawn when it started. Clock times and read
+    /// ids are valid only within one incarnation.
     pub incarnation: u64,
     pub options: EngineOptions,
     /// The pending outputs for the host.
@@ -107,7 +108,8 @@ impl<C> Participant<C> {
         }
     }
 
-    /// Reports the role to the checkers and the leader to the host, if they have changed. The generation must be durable.
+    /// Reports the role to the checkers and the leader to the host, if they have changed. The
+    /// generation must be durable.
     pub fn announce<M, T>(&mut self, generation: Generation, ctx: &mut PartContext<'_, M, T>) {
         let (role, leader) = (self.role(), self.leader());
         if self.claimed_role.replace((generation, role)) != Some((generation, role)) {
@@ -125,8 +127,9 @@ impl<C> Participant<C> {
         self.reset_election_timer(ctx);
     }
 
-    /// Whether this node leads, or has received a message from its leader within the minimum election timeout. Vote requests do
-    /// not count: a leader that restarts requests votes, but no longer leads.
+    /// Whether this node leads, or has received a message from its leader within the minimum
+    /// election timeout. Vote requests do not count: a leader that restarts requests votes, but no
+    /// longer leads.
     pub fn has_leader(&self, now: LocalTime) -> bool {
         let is_recent = |contact| now.since(contact) < self.options.election_timeout.0;
         match (self.role(), self.leadership.leader()) {
@@ -136,7 +139,8 @@ impl<C> Participant<C> {
         }
     }
 
-    /// Doubles the election timeout if no majority responded to the last election, and resets it otherwise.
+    /// Doubles the election timeout if no majority responded to the last election, and resets it
+    /// otherwise.
     pub const fn back_off(&mut self, majority_responded: bool) {
         self.unanswered_elections =
             if majority_responded { 0 } else { self.unanswered_elections + 1 };
@@ -150,7 +154,8 @@ impl<C> Participant<C> {
         }
     }
 
-    /// Starts the first election timeout. In a new cluster, the [`first_leader`](EngineOptions::first_leader) gets a head start.
+    /// Starts the first election timeout. In a new cluster, the
+    /// [`first_leader`](EngineOptions::first_leader) gets a head start.
     pub fn start_election_timer<M>(&self, ctx: &mut PartContext<'_, M, EngineTimer>) {
         let mut timeout = self.draw_timeout(ctx.random());
         if ctx.is_first_start() && self.options.first_leader.is_some_and(|first| first != self.id) {
@@ -165,7 +170,8 @@ impl<C> Participant<C> {
         (self.draw_timeout)(random, (min * factor, max * factor))
     }
 
-    /// Forwards a read of this node's host to the leader. A read of another node is refused, because this node does not lead.
+    /// Forwards a read of this node's host to the leader. A read of another node is refused,
+    /// because this node does not lead.
     pub fn forward_read<M: ReadIndexMessage, T>(
         &mut self,
         read: PendingRead,
@@ -190,8 +196,9 @@ impl<C> Participant<C> {
         }
     }
 
-    /// Answers the reads whose round is proven. If `is_current` (the leader has committed everything that its predecessors
-    /// acknowledged), also reports the freshness to the host. Returns whether other reads need a new round.
+    /// Answers the reads whose round is proven. If `is_current` (the leader has committed
+    /// everything that its predecessors acknowledged), also reports the freshness to the host.
+    /// Returns whether other reads need a new round.
     pub fn serve_reads<M: ReadIndexMessage, T>(
         &mut self,
         proof: &mut LeadershipProof,

@@ -1,7 +1,8 @@
-//! Paxos: an [`Engine`] with one instance of [`paxos`](elara_patterns::paxos) for each slot of a log, and a leader.
+//! Paxos: an [`Engine`] with one instance of [`paxos`](elara_patterns::paxos) for each slot of a
+//! log, and a leader.
 //!
-//! Source: Lamport, *Paxos Made Simple*, 2001; section 3 describes the log. Its *proposal number* is a ballot number here, and a
-//! generation in the rest of elara.
+//! Source: Lamport, *Paxos Made Simple*, 2001; section 3 describes the log. Its *proposal number*
+//! is a ballot number here, and a generation in the rest of elara.
 //!
 //! # The paper's terms, and where to find them
 //!
@@ -27,11 +28,12 @@
 //!   |<-----------|---- Accept(..., chosen) ------------------>| Committed
 //! ```
 //!
-//! Slots are accepted in any order, and applied strictly in sequence. If a follower lacks a value, the leader proposes the slot
-//! to it again: for a chosen slot, it can only propose the chosen value.
+//! Slots are accepted in any order, and applied strictly in sequence. If a follower lacks a value,
+//! the leader proposes the slot to it again: for a chosen slot, it can only propose the chosen
+//! value.
 //!
-//! Two features of [`raft`](crate::components::raft) are missing: the members are fixed, and a node whose disk lost its promises
-//! cannot be readmitted, so it stops.
+//! Two features of [`raft`](crate::components::raft) are missing: the members are fixed, and a node
+//! whose disk lost its promises cannot be readmitted, so it stops.
 
 mod acceptors;
 mod election;
@@ -124,7 +126,8 @@ pub struct PaxosSettings {
 pub struct Paxos<C> {
     rules: Rules,
     me: Participant<C>,
-    /// The promises and accepted proposals of this node. They are durable before any message depends on them.
+    /// The promises and accepted proposals of this node. They are durable before any message
+    /// depends on them.
     acceptors: Acceptors<C>,
     snapshot: Option<HostSnapshot>,
     /// All slots through this one are known to be chosen, and were given to the host.
@@ -141,7 +144,8 @@ pub struct Paxos<C> {
 }
 
 impl<C: Command> Paxos<C> {
-    /// Changes the role. A leader that steps down drops its leader state, and refuses the pending reads.
+    /// Changes the role. A leader that steps down drops its leader state, and refuses the pending
+    /// reads.
     fn change_role(&mut self, event: RoleEvent, ctx: &mut Ctx<'_, C>) {
         self.me.change_role(event);
         if self.me.role() != Role::Leader
@@ -154,7 +158,8 @@ impl<C: Command> Paxos<C> {
         }
     }
 
-    /// Reports the role to the checkers and the leader to the host, if they have changed. The generation must be durable.
+    /// Reports the role to the checkers and the leader to the host, if they have changed. The
+    /// generation must be durable.
     fn announce(&mut self, ctx: &mut Ctx<'_, C>) {
         let is_leader = self.me.role() == Role::Leader;
         assert_eq!(is_leader, self.leader.is_some(), "only a leader has leader state");

@@ -1,8 +1,9 @@
 //! Raft: an [`Engine`] that elects a leader by majority vote, and replicates the leader's log.
 //!
-//! Source: Ongaro and Ousterhout, *In Search of an Understandable Consensus Algorithm* (extended version, 2014). Section numbers
-//! in this folder refer to that paper, or to Ongaro's dissertation (*Consensus: Bridging Theory and Practice*, Stanford 2014)
-//! where they say so. Its *term* is called generation here, like the pattern that all engines share.
+//! Source: Ongaro and Ousterhout, *In Search of an Understandable Consensus Algorithm* (extended
+//! version, 2014). Section numbers in this folder refer to that paper, or to Ongaro's dissertation
+//! (*Consensus: Bridging Theory and Practice*, Stanford 2014) where they say so. Its *term* is
+//! called generation here, like the pattern that all engines share.
 //!
 //! # The paper's figure 2, and where to find it
 //!
@@ -38,8 +39,9 @@
 //!   |<-----------|---- AppendRequest(..., commit) ------------>| Committed
 //! ```
 //!
-//! The leader syncs its log while it waits for the followers, so it counts its own copy only after that sync. A follower syncs
-//! before it responds. All votes and acknowledgements are on disk before they are sent.
+//! The leader syncs its log while it waits for the followers, so it counts its own copy only after
+//! that sync. A follower syncs before it responds. All votes and acknowledgements are on disk
+//! before they are sent.
 
 mod election;
 mod follower;
@@ -190,9 +192,9 @@ pub struct Raft<C> {
 impl<C: Command> Raft<C> {
     /// Whether this node may start an election: it must be a voter and a member.
     ///
-    /// A removed node may still campaign, without counting its own vote, until its removal is committed. It may be the only node
-    /// that can win (dissertation §4.2.2). After a restart it does not know the commit index, so it may campaign again; nodes
-    /// that have a leader refuse.
+    /// A removed node may still campaign, without counting its own vote, until its removal is
+    /// committed. It may be the only node that can win (dissertation §4.2.2). After a restart it
+    /// does not know the commit index, so it may campaign again; nodes that have a leader refuse.
     fn may_campaign(&self) -> bool {
         let (members, configured_at) = (self.members.current(), self.members.current_index());
         let may_win = members.contains(self.me.id) || configured_at > self.commit.get();
@@ -215,7 +217,8 @@ impl<C: Command> Raft<C> {
         (self.rules.quorum)(self.members.current(), &self.reachable(ctx))
     }
 
-    /// Changes the role. A leader that steps down drops its leader state, and refuses the pending reads.
+    /// Changes the role. A leader that steps down drops its leader state, and refuses the pending
+    /// reads.
     fn change_role(&mut self, event: RoleEvent, ctx: &mut Ctx<'_, C>) {
         self.me.change_role(event);
         if self.me.role() != Role::Leader
@@ -230,7 +233,8 @@ impl<C: Command> Raft<C> {
         }
     }
 
-    /// Reports the role to the checkers and the leader to the host, if they have changed. The generation must be durable.
+    /// Reports the role to the checkers and the leader to the host, if they have changed. The
+    /// generation must be durable.
     fn announce(&mut self, ctx: &mut Ctx<'_, C>) {
         let is_leader = self.me.role() == Role::Leader;
         assert_eq!(is_leader, self.leader.is_some(), "only a leader has leader state");
@@ -267,7 +271,8 @@ impl<C: Command> Engine for Raft<C> {
         message: RaftMessage<C>,
         ctx: &mut Ctx<'_, C>,
     ) -> DiskResult {
-        // For a leader, only responses count as contact: a follower that receives no heartbeats still sends requests for votes.
+        // For a leader, only responses count as contact: a follower that receives no heartbeats
+        // still sends requests for votes.
         if self.leader.is_none() || matches!(message, RaftMessage::AppendResponse(_)) {
             self.monitor.stop(from);
         }

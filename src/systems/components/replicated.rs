@@ -1,4 +1,5 @@
-//! A replicated service: clients on one side, an [`Engine`] on the other, and a [`StateMachine`] in between.
+//! A replicated service: clients on one side, an [`Engine`] on the other, and a [`StateMachine`] in
+//! between.
 //!
 //! ```text
 //!  client --request--> Replicated --propose, read--> engine <===messages===> the other nodes
@@ -7,11 +8,13 @@
 //!                          +--apply, query--> state machine
 //! ```
 //!
-//! An update is batched, proposed, committed, applied and answered. A read is served from the applied state, with the requested
-//! guarantee. Every request gets a response: a node that does not lead refuses it at once, an update that takes too long gets
-//! *unknown*, and pending requests are answered when leadership is lost.
+//! An update is batched, proposed, committed, applied and answered. A read is served from the
+//! applied state, with the requested guarantee. Every request gets a response: a node that does not
+//! lead refuses it at once, an update that takes too long gets *unknown*, and pending requests are
+//! answered when leadership is lost.
 //!
-//! This file drives the engine and the state machine; `updates` and `reads` handle the clients' requests.
+//! This file drives the engine and the state machine; `updates` and `reads` handle the clients'
+//! requests.
 
 pub mod log_clock;
 mod reads;
@@ -57,8 +60,8 @@ pub struct ServiceOptions {
     pub batch_max: usize,
     /// The time that an update waits for others, if a sync is in progress.
     pub batch_linger: Duration,
-    /// The timeout of a request. Updates then get *unknown*, and reads are refused (session reads after a quarter of it). The
-    /// node checks every eighth of it.
+    /// The timeout of a request. Updates then get *unknown*, and reads are refused (session reads
+    /// after a quarter of it). The node checks every eighth of it.
     pub request_deadline: Duration,
     /// The maximum staleness of the state for `read-bounded`.
     pub staleness_bound: Duration,
@@ -220,8 +223,9 @@ where
         }
     }
 
-    /// Calls a handler of the replica, if the disk has been read. After a disk error the node stops, because a failed disk is not
-    /// trusted again (see [`storage`](crate::components::storage)). The next start recovers the durable state.
+    /// Calls a handler of the replica, if the disk has been read. After a disk error the node
+    /// stops, because a failed disk is not trusted again (see
+    /// [`storage`](crate::components::storage)). The next start recovers the durable state.
     fn with_replica(
         &mut self,
         ctx: &mut Ctx<'_, E, S>,

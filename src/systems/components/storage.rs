@@ -1,12 +1,12 @@
 //! The durable state of a replica on one disk: hard state, log and snapshot.
 //!
-//! Why this file is long: half of it documents the data and the guarantees of the public interface, which belong together. The
-//! implementation is in the files below.
+//! Why this file is long: half of it documents the data and the guarantees of the public interface,
+//! which belong together. The implementation is in the files below.
 //!
-//! Three patterns are used: [`write_ahead_log`](elara_patterns::write_ahead_log) decides which bytes are valid,
-//! [`segmented_log`](elara_patterns::segmented_log) links the files to one log, and
-//! [`low_water_mark`](elara_patterns::low_water_mark) decides what can be deleted. The patterns do no I/O; only this component
-//! accesses the disk.
+//! Three patterns are used: [`write_ahead_log`](elara_patterns::write_ahead_log) decides which
+//! bytes are valid, [`segmented_log`](elara_patterns::segmented_log) links the files to one log,
+//! and [`low_water_mark`](elara_patterns::low_water_mark) decides what can be deleted. The patterns
+//! do no I/O; only this component accesses the disk.
 //!
 //! ```text
 //! <directory>/superblock                     hard state and id of the log, in two alternating slots
@@ -17,22 +17,25 @@
 //!
 //! # Guarantees
 //!
-//! - [`sync`](Storage::sync), [`save_hard_state`](Storage::save_hard_state), [`save_snapshot`](Storage::save_snapshot),
-//!   [`install_snapshot`](Storage::install_snapshot), [`truncate_from`](Storage::truncate_from) and [`reset`](Storage::reset) are
-//!   durable when they return. If power fails between two of their disk operations, [`open`](Storage::open) finds the old or the
-//!   new state, or completes the change.
-//! - Everything that `open` returns is durable. After a process crash, files may show data that is only cached. If the node used
-//!   a vote or a record from the cache, a later power failure could lose it and break a promise.
-//! - Every replacement of the whole log is a single write of the superblock, which contains the id of the new log. The files
-//!   of the old log are deleted before the new one gets records.
+//! - [`sync`](Storage::sync), [`save_hard_state`](Storage::save_hard_state),
+//!   [`save_snapshot`](Storage::save_snapshot), [`install_snapshot`](Storage::install_snapshot),
+//!   [`truncate_from`](Storage::truncate_from) and [`reset`](Storage::reset) are durable when they
+//!   return. If power fails between two of their disk operations, [`open`](Storage::open) finds the
+//!   old or the new state, or completes the change.
+//! - Everything that `open` returns is durable. After a process crash, files may show data that is
+//!   only cached. If the node used a vote or a record from the cache, a later power failure could
+//!   lose it and break a promise.
+//! - Every replacement of the whole log is a single write of the superblock, which contains the id
+//!   of the new log. The files of the old log are deleted before the new one gets records.
 //!
 //! # When a disk operation fails
 //!
-//! After a failed sync, it is unknown which pages reached the disk, and the operating system may have marked them clean. So a
-//! second sync that succeeds proves nothing (Rebello et al., *Can Applications Recover from fsync Failures?*, USENIX ATC 2020).
-//! An error therefore poisons the store: all later operations return it, so stop the node. There are two exceptions. After
-//! `Full` or `Write` from [`append`](Storage::append), the log is as it was before the records that did not fit. If a snapshot
-//! cannot be written, the previous one stays.
+//! After a failed sync, it is unknown which pages reached the disk, and the operating system may
+//! have marked them clean. So a second sync that succeeds proves nothing (Rebello et al., *Can
+//! Applications Recover from fsync Failures?*, USENIX ATC 2020). An error therefore poisons the
+//! store: all later operations return it, so stop the node. There are two exceptions. After `Full`
+//! or `Write` from [`append`](Storage::append), the log is as it was before the records that did
+//! not fit. If a snapshot cannot be written, the previous one stays.
 
 mod compaction;
 mod log;
@@ -55,7 +58,8 @@ pub use crate::components::storage::retries::{READ_RETRY_INTERVAL, ReadAttempts,
 pub use crate::components::storage::rules::{DiscardRule, LogRules};
 use crate::components::storage::superblock::SuperblockFile;
 
-/// The interval at which cached data is written to disk under [`WritePolicy::WriteBack`], similar to that of an operating system.
+/// The interval at which cached data is written to disk under [`WritePolicy::WriteBack`], similar
+/// to that of an operating system.
 pub const WRITE_BACK_EVERY: Duration = Duration::from_millis(500);
 
 /// The coverage points of a store.
@@ -78,7 +82,8 @@ pub struct LogRecord {
     pub generation: Generation,
     /// The index in the log. Indices have no gaps.
     pub index: LogIndex,
-    /// The content, shared so that a leader encodes an entry only once for its disk and all followers.
+    /// The content, shared so that a leader encodes an entry only once for its disk and all
+    /// followers.
     pub payload: Rc<[u8]>,
 }
 
@@ -99,8 +104,8 @@ pub struct HardState {
     pub generation: Generation,
     /// The candidate that it voted for in that generation.
     pub voted_for: Option<NodeId>,
-    /// Whether its votes and acknowledgements count. [`Storage::reset`] revokes this durably. Save [`VotingRights::Full`] after
-    /// the others have readmitted the replica.
+    /// Whether its votes and acknowledgements count. [`Storage::reset`] revokes this durably. Save
+    /// [`VotingRights::Full`] after the others have readmitted the replica.
     pub voting_rights: VotingRights,
 }
 
@@ -121,8 +126,8 @@ pub enum WritePolicy {
     /// At each sync, before the call returns.
     #[default]
     WriteThrough,
-    /// Later, when a timer calls [`Storage::flush`]. A sync returns at once, and its caller wrongly believes that the data is
-    /// durable. This is the bug of trusting the page cache.
+    /// Later, when a timer calls [`Storage::flush`]. A sync returns at once, and its caller wrongly
+    /// believes that the data is durable. This is the bug of trusting the page cache.
     WriteBack,
 }
 
@@ -193,10 +198,11 @@ impl StorageStart {
 pub enum StorageCondition {
     /// All of it.
     Sound,
-    /// Everything since the last reset. The replica is not readmitted yet, and continues to catch up.
+    /// Everything since the last reset. The replica is not readmitted yet, and continues to catch
+    /// up.
     Rejoining,
-    /// The hard state is lost. The replica must not vote or acknowledge before it is readmitted. Call [`reset`](Storage::reset)
-    /// before using the store.
+    /// The hard state is lost. The replica must not vote or acknowledge before it is readmitted.
+    /// Call [`reset`](Storage::reset) before using the store.
     Amnesia(&'static str),
     /// Durable records are lost. Call [`reset`](Storage::reset) before using the store.
     Damaged(&'static str),
@@ -234,11 +240,12 @@ pub struct Storage {
 }
 
 impl Storage {
-    /// Opens the store: reads the hard state, the snapshot and the log, and makes them durable. At the first start, it formats
-    /// the disk.
+    /// Opens the store: reads the hard state, the snapshot and the log, and makes them durable. At
+    /// the first start, it formats the disk.
     ///
     /// # Errors
-    /// Disk errors. `Read` may be transient, so retry. When no retries are left, an unreadable file counts as lost instead.
+    /// Disk errors. `Read` may be transient, so retry. When no retries are left, an unreadable file
+    /// counts as lost instead.
     pub fn open(
         disk: &mut Disk<'_>,
         options: StorageOptions,
@@ -256,8 +263,9 @@ impl Storage {
     /// Appends records to the cached log. Do not acknowledge them before a sync.
     ///
     /// # Errors
-    /// `Full`, `Write`: perhaps only a prefix of the records was appended, see [`last_index`](Self::last_index); the caller
-    /// may continue. `Sync` if a new segment was needed: stop the node.
+    /// `Full`, `Write`: perhaps only a prefix of the records was appended, see
+    /// [`last_index`](Self::last_index); the caller may continue. `Sync` if a new segment was
+    /// needed: stop the node.
     ///
     /// # Panics
     /// If a record does not follow the previous one.
@@ -288,8 +296,8 @@ impl Storage {
         }
     }
 
-    /// Starts a background sync of all appended records; `None` if they are durable already. When `on_disk` gets the ticket, pass
-    /// it to [`sync_ended`](Self::sync_ended).
+    /// Starts a background sync of all appended records; `None` if they are durable already. When
+    /// `on_disk` gets the ticket, pass it to [`sync_ended`](Self::sync_ended).
     ///
     /// # Errors
     /// The error of an earlier failed operation.
@@ -396,7 +404,8 @@ impl Storage {
         self.log().boundary()
     }
 
-    /// The last index that may be acknowledged: the last durable one, or under [`WritePolicy::WriteBack`] simply the last one.
+    /// The last index that may be acknowledged: the last durable one, or under
+    /// [`WritePolicy::WriteBack`] simply the last one.
     #[must_use]
     pub fn acknowledgeable_index(&self) -> LogIndex {
         match self.options.log {

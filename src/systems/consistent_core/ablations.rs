@@ -1,4 +1,5 @@
-//! The ablations of consistent-core: each replaces a pattern with the design of a reasonable engineer who does not know it.
+//! The ablations of consistent-core: each replaces a pattern with the design of a reasonable
+//! engineer who does not know it.
 
 use std::time::Duration;
 
@@ -24,9 +25,10 @@ pub const TABLE: [Replacement<Parts>; 12] = [
     (
         Ablation {
             name: "singular-update-queue",
-            about: "A data node serves each client in a task of its own, which reads the value, computes the new one, and \
-                writes it to the store. While one task writes, another one still reads the old value, so one of the two \
-                updates is lost. This happens without any fault.",
+            about: "A data node serves each client in a task of its own, which reads the value, \
+                computes the new one, and writes it to the store. While one task writes, another \
+                one still reads the old value, so one of the two updates is lost. This happens \
+                without any fault.",
             violates: &["linearizability"],
         },
         |parts| parts.queue_of = |request| request.id.session,
@@ -34,9 +36,9 @@ pub const TABLE: [Replacement<Parts>; 12] = [
     (
         Ablation {
             name: "consistent-core",
-            about: "The data nodes monitor each other with heartbeats, and a fixed rule divides the partitions among the \
-                live nodes. When two nodes cannot reach each other, each takes over the partitions of the other one, and \
-                both serve them.",
+            about: "The data nodes monitor each other with heartbeats, and a fixed rule divides \
+                the partitions among the live nodes. When two nodes cannot reach each other, each \
+                takes over the partitions of the other one, and both serve them.",
             violates: &["ownership-cover", "linearizability"],
         },
         |parts| {
@@ -47,8 +49,9 @@ pub const TABLE: [Replacement<Parts>; 12] = [
     (
         Ablation {
             name: "lease",
-            about: "A data node owns a partition until it gives it back. A node that crashes gives nothing back, and does \
-                not know after its restart what it owned. So nobody ever serves its partitions again.",
+            about: "A data node owns a partition until it gives it back. A node that crashes gives \
+                nothing back, and does not know after its restart what it owned. So nobody ever \
+                serves its partitions again.",
             violates: &["progress", "ownership-cover"],
         },
         |parts| {
@@ -59,9 +62,10 @@ pub const TABLE: [Replacement<Parts>; 12] = [
     (
         Ablation {
             name: "lease-check",
-            about: "A data node serves a partition until it learns of another owner, and never looks at its clock. A node \
-                that was paused beyond the end of its lease does not know yet that its partitions have new owners, and \
-                answers with stale values from its memory.",
+            about: "A data node serves a partition until it learns of another owner, and never \
+                looks at its clock. A node that was paused beyond the end of its lease does not \
+                know yet that its partitions have new owners, and answers with stale values from \
+                its memory.",
             violates: &["linearizability"],
         },
         |parts| parts.may_serve = |_, _| true,
@@ -69,8 +73,9 @@ pub const TABLE: [Replacement<Parts>; 12] = [
     (
         Ablation {
             name: "fencing-token",
-            about: "The store executes every write, even if its sender no longer owns the partition. If a write is \
-                delayed until another node owns the partition, it overwrites the values of the new owner.",
+            about: "The store executes every write, even if its sender no longer owns the \
+                partition. If a write is delayed until another node owns the partition, it \
+                overwrites the values of the new owner.",
             violates: &["mutual-exclusion", "linearizability"],
         },
         |parts| {
@@ -83,9 +88,9 @@ pub const TABLE: [Replacement<Parts>; 12] = [
     (
         Ablation {
             name: "state-watch",
-            about: "A data node polls the table of owners once a second, and compares it with the last one. If a \
-                partition has moved to another node and back in between, the node sees no change, and continues with \
-                stale values in its memory.",
+            about: "A data node polls the table of owners once a second, and compares it with the \
+                last one. If a partition has moved to another node and back in between, the node \
+                sees no change, and continues with stale values in its memory.",
             violates: &["watch-completeness", "linearizability"],
         },
         |parts| {

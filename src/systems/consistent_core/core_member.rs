@@ -1,8 +1,10 @@
-//! A node of the core: it keeps the owners in a replicated log, and informs the data nodes that report to it.
+//! A node of the core: it keeps the owners in a replicated log, and informs the data nodes that
+//! report to it.
 //!
-//! A data node may report to any node of the core. That node forwards the report to the leader, and sends the data node the
-//! changes from its own replica. One message carries both the changes and the lease renewal. So a data node whose lease was
-//! renewed at some log entry also knows which partitions it owned at that entry.
+//! A data node may report to any node of the core. That node forwards the report to the leader, and
+//! sends the data node the changes from its own replica. One message carries both the changes and
+//! the lease renewal. So a data node whose lease was renewed at some log entry also knows which
+//! partitions it owned at that entry.
 
 use std::time::Duration;
 
@@ -37,7 +39,8 @@ pub struct CoreMember {
     /// The replicated log of the core. Reports have no results.
     group: Group<Raft<StampedReport>, CoreState, ()>,
     watchers: SortedMap<Member, Watcher>,
-    /// The length of a lease. A watcher that has not reported for this long is dropped: it has switched to another node.
+    /// The length of a lease. A watcher that has not reported for this long is dropped: it has
+    /// switched to another node.
     lease: Duration,
 }
 
@@ -79,7 +82,8 @@ impl CoreMember {
         Ok(())
     }
 
-    /// Appends a report to the log, if this node leads. Otherwise the report is lost, and the data node soon sends the next one.
+    /// Appends a report to the log, if this node leads. Otherwise the report is lost, and the data
+    /// node soon sends the next one.
     pub(super) fn propose(&mut self, report: MemberReport, ctx: &mut Ctx<'_>) -> DiskResult {
         let Some(state) = self.group.state() else { return Ok(()) };
         ctx.note_if(|| {
@@ -96,7 +100,8 @@ impl CoreMember {
         self.handle(GroupInput::Execute(command, ()), ctx)
     }
 
-    /// Sends each watcher its missing changes and its lease renewal, and drops the watchers that have ended.
+    /// Sends each watcher its missing changes and its lease renewal, and drops the watchers that
+    /// have ended.
     fn notify_watchers(&mut self, ctx: &mut Ctx<'_>) {
         let Some(facts) = self.group.state().map(CoreState::facts) else { return };
         let (now, watcher_timeout) = (ctx.now(), self.lease);
@@ -118,7 +123,8 @@ impl CoreMember {
             if let Subscription::ChangesAfter(revision) = &mut watcher.subscription {
                 *revision = facts.changes.revision;
             }
-            // A full table or `Forgotten` ends the subscription. The data node subscribes again with its next report.
+            // A full table or `Forgotten` ends the subscription. The data node subscribes again
+            // with its next report.
             let stays_subscribed =
                 matches!(&content, OwnerUpdate::Nothing | OwnerUpdate::Changes { .. });
             let has_too_many = facts.has_too_many(member);

@@ -1,8 +1,9 @@
 //! A data node: it reports to the core, and learns from it which partitions it owns.
 //!
-//! A data node may serve a partition while its lease is valid and the last change that it has seen names it as the owner. This is
-//! safe because one message carries both the lease renewal and the changes: when the lease was renewed, no other node owned the
-//! partition. No other node gets the partition before the lease expires, unless this node releases it, and it stops serving the
+//! A data node may serve a partition while its lease is valid and the last change that it has seen
+//! names it as the owner. This is safe because one message carries both the lease renewal and the
+//! changes: when the lease was renewed, no other node owned the partition. No other node gets the
+//! partition before the lease expires, unless this node releases it, and it stops serving the
 //! partition before it does.
 
 use std::rc::Rc;
@@ -48,7 +49,8 @@ pub struct WatchState {
 pub struct DataNode {
     pub(super) settings: Settings,
     pub(super) roles: Rc<Roles>,
-    /// This node. Its random `generation` tells responses to this incarnation from those to an earlier one.
+    /// This node. Its random `generation` tells responses to this incarnation from those to an
+    /// earlier one.
     pub(super) me: Member,
     pub(super) lease: HeldLease,
     /// The owners of all partitions, as of the last change that this node knows.
@@ -59,7 +61,8 @@ pub struct DataNode {
     table_requested_at: LocalTime,
     /// The partitions that this node owns.
     pub(super) open: SortedMap<u64, Partition>,
-    /// The partition that this node is releasing, and its token, until the core confirms the release.
+    /// The partition that this node is releasing, and its token, until the core confirms the
+    /// release.
     released: Option<(u64, u64)>,
     pub(super) last_store_request: u64,
     /// The index in `roles.core` of the node that gets the reports.
@@ -147,7 +150,8 @@ impl DataNode {
                 self.position = None;
                 return;
             }
-            // An older table may still name this node as the owner of a partition that it has released.
+            // An older table may still name this node as the owner of a partition that it has
+            // released.
             (OwnerUpdate::Owners { revision, owners }, None)
                 if revision >= self.min_table_revision =>
             {
@@ -176,8 +180,8 @@ impl DataNode {
         }
     }
 
-    /// Starts a watch from the full table of owners. All partitions are closed first: even those that this node still owns may
-    /// have had another owner in between.
+    /// Starts a watch from the full table of owners. All partitions are closed first: even those
+    /// that this node still owns may have had another owner in between.
     fn start_watch(&mut self, revision: u64, owners: &Owners, ctx: &mut Ctx<'_>) {
         ctx.cover("data.begins-anew");
         let (watcher, from) = (self.me.generation, revision + 1);

@@ -19,13 +19,15 @@ use crate::options;
 pub static DESCRIPTION: Description = Description {
     name: "consistent-core",
     synonyms: &["zookeeper", "chubby"],
-    about: "Data nodes that serve partitions, and a small replicated core that assigns the partitions to them.",
-    text: "A few nodes, the core, agree by Raft on which nodes are alive and which node owns each partition. The other \
-           nodes report to the core, hold leases, and watch the changes of owners. The owner of a partition answers \
-           reads from memory, and writes each update to a shared store. The store refuses writes of earlier owners, \
-           because their fencing tokens are too old. One node acts as the store, in place of a disk array or an object \
-           store. Without this node, the system cannot work, and its disk must keep all synced data. Sources: Burrows, \
-           The Chubby Lock Service (2006); Hunt et al., ZooKeeper (2010).",
+    about: "Data nodes that serve partitions, and a small replicated core that assigns the \
+        partitions to them.",
+    text: "A few nodes, the core, agree by Raft on which nodes are alive and which node owns each \
+        partition. The other nodes report to the core, hold leases, and watch the changes of \
+        owners. The owner of a partition answers reads from memory, and writes each update to a \
+        shared store. The store refuses writes of earlier owners, because their fencing tokens are \
+        too old. One node acts as the store, in place of a disk array or an object store. Without \
+        this node, the system cannot work, and its disk must keep all synced data. Sources: \
+        Burrows, The Chubby Lock Service (2006); Hunt et al., ZooKeeper (2010).",
     patterns: &[
         "write-ahead-log",
         "heartbeat",
@@ -50,8 +52,8 @@ pub static DESCRIPTION: Description = Description {
     ]),
     invariants: &["leader-append-only", "log-matching", "leader-completeness"],
     relies_on: &[Assumption::FixedMembers, Assumption::DurableDisks, Assumption::AllNodesReturn],
-    // The core elects a leader. Then the leases of failed nodes expire, and the core reassigns and balances their partitions.
-    // Each step takes a few reports.
+    // The core elects a leader. Then the leases of failed nodes expire, and the core reassigns and
+    // balances their partitions. Each step takes a few reports.
     times: |config, latencies| TimeBounds {
         recovery: options::election_time(config)
             + 3 * config.duration("lease")
@@ -116,7 +118,8 @@ const OPTIONS: [OptionSchema; 8] = [
         exceeds: &[],
     },
     OptionSchema {
-        about: "how long a node of the core waits for its leader before it starts an election; random within this range",
+        about: "how long a node of the core waits for its leader before it starts an election; \
+            random within this range",
         ..options::ELECTION_TIMEOUT
     },
     OptionSchema {

@@ -1,7 +1,8 @@
-//! Data nodes without the pattern *consistent core*: each decides for itself which node owns which partition.
+//! Data nodes without the pattern *consistent core*: each decides for itself which node owns which
+//! partition.
 //!
-//! They send each other heartbeats, and a fixed rule assigns the partitions to the live nodes. As long as all nodes see the same
-//! live nodes, they agree.
+//! They send each other heartbeats, and a fixed rule assigns the partitions to the live nodes. As
+//! long as all nodes see the same live nodes, they agree.
 
 use std::time::Duration;
 
@@ -37,7 +38,8 @@ impl LocalView {
         self.monitor.stop(from);
     }
 
-    /// The owners of all partitions in this node's view. Partitions are spread evenly over the live nodes.
+    /// The owners of all partitions in this node's view. Partitions are spread evenly over the live
+    /// nodes.
     pub(super) fn owners(
         &mut self,
         me: Member,

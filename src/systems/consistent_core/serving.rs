@@ -1,4 +1,5 @@
-//! A data node serves the partitions that it owns: reads from memory, and updates one after the other through the store.
+//! A data node serves the partitions that it owns: reads from memory, and updates one after the
+//! other through the store.
 
 use elara_base::claim::Claim;
 use elara_base::claim::ownership::{KeyRange, Ownership};
@@ -18,7 +19,8 @@ use crate::consistent_core::{Assigner, Ctx, Message, partition_of};
 /// The reason why an owner can answer at once, for the trace.
 const FROM_MEMORY: &str = "answers with what it has loaded from the store";
 
-/// The queue in which requests wait until the objects are loaded. With the pattern *singular update queue*, it is the only one.
+/// The queue in which requests wait until the objects are loaded. With the pattern *singular update
+/// queue*, it is the only one.
 pub(super) const MAIN_QUEUE: u64 = 0;
 
 /// An unanswered store request.

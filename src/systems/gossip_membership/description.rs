@@ -20,12 +20,13 @@ pub static DESCRIPTION: Description = Description {
     name: "gossip-membership",
     synonyms: &["membership", "serf", "memberlist"],
     about: "Tracks which nodes are alive and which one leads, without a central server.",
-    text: "Each node announces itself, and gossip spreads the announcement to all nodes. A failure detector, which you \
-           can choose, decides which nodes have failed. The oldest member leads: it admits new members, and removes \
-           those that have left. If the network splits, the side with more than half of the nodes continues. A client \
-           can write an announcement at any node (it disappears when the node stops), read the announcements of all live \
-           nodes under a key, and read the members under the key \"members\", with the leader first. Sources: Demers et \
-           al. (1987); Hayashibara et al. (2004); Das, Gupta and Motivala, SWIM (2002).",
+    text: "Each node announces itself, and gossip spreads the announcement to all nodes. A failure \
+        detector, which you can choose, decides which nodes have failed. The oldest member leads: \
+        it admits new members, and removes those that have left. If the network splits, the side \
+        with more than half of the nodes continues. A client can write an announcement at any node \
+        (it disappears when the node stops), read the announcements of all live nodes under a key, \
+        and read the members under the key \"members\", with the leader first. Sources: Demers et \
+        al. (1987); Hayashibara et al. (2004); Das, Gupta and Motivala, SWIM (2002).",
     patterns: &["gossip-dissemination", "emergent-leader", "phi-accrual", "swim", "heartbeat"],
     options: &OPTIONS,
     promises: Some(&[
@@ -43,8 +44,8 @@ pub static DESCRIPTION: Description = Description {
         let detection = dissemination
             + match settings.detector {
                 DetectorOptions::FixedTimeout(timeout) => timeout,
-                // phi exceeds the threshold after threshold * ln 10 mean intervals. A mean interval is at most two rounds and a
-                // round trip.
+                // phi exceeds the threshold after threshold * ln 10 mean intervals. A mean interval
+                // is at most two rounds and a round trip.
                 DetectorOptions::PhiAccrual(phi) => {
                     (phi * 23 / 10 + 1) as u32 * (2 * settings.period + latencies.round_trip)
                 }
@@ -53,7 +54,8 @@ pub static DESCRIPTION: Description = Description {
                     10 * settings.period + settings.refutation_time(latencies.nodes)
                 }
             };
-        // In the worst case no side has a majority, so all nodes have just left. Then a new cluster forms and admits them.
+        // In the worst case no side has a majority, so all nodes have just left. Then a new cluster
+        // forms and admits them.
         let recovery = detection + 4 * settings.split_time(latencies.nodes) + 3 * dissemination;
         TimeBounds { recovery, staleness: dissemination }
     },
@@ -80,7 +82,8 @@ const OPTIONS: [OptionSchema; 7] = [
     OptionSchema {
         name: "period",
         kind: OptionKind::Duration(Duration::from_millis(100)),
-        about: "the time from one round of gossip and pings to the next; at least three times the longest round trip",
+        about: "the time from one round of gossip and pings to the next; at least three times the \
+            longest round trip",
         exceeds: &[LowerBound::Handlers(2, "nodes answer pings too late, and are suspected")],
     },
     OptionSchema {
@@ -110,7 +113,8 @@ const OPTIONS: [OptionSchema; 7] = [
     OptionSchema {
         name: "stable-after",
         kind: OptionKind::Duration(Duration::from_secs(1)),
-        about: "the minimum time for which the same nodes are missing before the smaller side of a split leaves the cluster",
+        about: "the minimum time for which the same nodes are missing before the smaller side of a \
+            split leaves the cluster",
         exceeds: &[],
     },
 ];

@@ -19,11 +19,12 @@ pub static DESCRIPTION: Description = Description {
     name: "lsm-store",
     synonyms: &["lsm", "lsm-tree", "leveldb", "rocksdb"],
     about: "A key-value store on one node: a log-structured merge tree with a write-ahead log.",
-    text: "Each change is appended to a log and kept sorted in memory. When the changes in memory reach a limit, they \
-           are written to disk as a sorted file, and such files are merged into larger ones. Blocks have checksums, \
-           bloom filters avoid unnecessary reads, and a manifest lists the files that belong to the store. A client gets \
-           its answer when its change is durable. Sources: O'Neil et al., The Log-Structured Merge-Tree (1996); LevelDB, \
-           doc/impl.md.",
+    text: "Each change is appended to a log and kept sorted in memory. When the changes in memory \
+        reach a limit, they are written to disk as a sorted file, and such files are merged into \
+        larger ones. Blocks have checksums, bloom filters avoid unnecessary reads, and a manifest \
+        lists the files that belong to the store. A client gets its answer when its change is \
+        durable. Sources: O'Neil et al., The Log-Structured Merge-Tree (1996); LevelDB, \
+        doc/impl.md.",
     patterns: &[
         "write-ahead-log",
         "segmented-log",

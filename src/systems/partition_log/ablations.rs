@@ -1,4 +1,5 @@
-//! The ablations of partition-log: each replaces a pattern with the design of a reasonable engineer who does not know it.
+//! The ablations of partition-log: each replaces a pattern with the design of a reasonable engineer
+//! who does not know it.
 
 use elara_base::primitives::ids::LogIndex;
 use elara_base::system::{Ablation, Replacement};
@@ -14,9 +15,10 @@ use crate::partition_log::{OnOlderEpoch, Parts};
 pub const TABLE: [Replacement<Parts>; 10] = [
     (
         Ablation {
-            about: "A node acknowledges an event before its log is synced; the operating system writes the pages back every \
-                half second or so. A node that loses power comes back with a shorter log, and still counts as in sync. If \
-                it becomes the leader, the others cut their logs to match, and delete the last copies.",
+            about: "A node acknowledges an event before its log is synced; the operating system \
+                writes the pages back every half second or so. A node that loses power comes back \
+                with a shorter log, and still counts as in sync. If it becomes the leader, the \
+                others cut their logs to match, and delete the last copies.",
             violates: &["durability", "consistent-offsets", "recovery-equivalence"],
             ..WRITE_AHEAD_LOG.0
         },
@@ -24,8 +26,9 @@ pub const TABLE: [Replacement<Parts>; 10] = [
     ),
     (
         Ablation {
-            about: "Every node appends the events that it receives, and then sends them to the others. Two concurrent events \
-                reach two nodes in different orders, and get the same offset. This happens without any fault.",
+            about: "Every node appends the events that it receives, and then sends them to the \
+                others. Two concurrent events reach two nodes in different orders, and get the \
+                same offset. This happens without any fault.",
             violates: &["consistent-offsets"],
             ..LEADER_AND_FOLLOWERS
         },
@@ -44,8 +47,9 @@ pub const TABLE: [Replacement<Parts>; 10] = [
     (
         Ablation {
             name: "generation-clock",
-            about: "A follower compares no leader epochs, and follows whichever node has connected to it last. If a deposed \
-                leader reaches it, it cuts its log to match, and deletes events that the successor has committed.",
+            about: "A follower compares no leader epochs, and follows whichever node has connected \
+                to it last. If a deposed leader reaches it, it cuts its log to match, and deletes \
+                events that the successor has committed.",
             violates: &["state-machine-safety", "leader-completeness", "durability"],
         },
         |parts| parts.on_older_epoch = OnOlderEpoch::Follow,
@@ -53,8 +57,9 @@ pub const TABLE: [Replacement<Parts>; 10] = [
     (
         Ablation {
             name: "high-water-mark",
-            about: "A consumer sees an event as soon as it is in the log of the node that it asks. If the leader changes \
-                before the other nodes have the event, the event is lost, and another one gets its offset.",
+            about: "A consumer sees an event as soon as it is in the log of the node that it asks. \
+                If the leader changes before the other nodes have the event, the event is lost, \
+                and another one gets its offset.",
             violates: &["consistent-offsets", "no-dirty-read"],
         },
         |parts| parts.visible_through = |_, last| last,
@@ -62,8 +67,9 @@ pub const TABLE: [Replacement<Parts>; 10] = [
     (
         Ablation {
             name: "replicated-log",
-            about: "The leader forwards new events, and nobody compares positions in the log. When a connection breaks, the \
-                follower never gets the events that it has missed, and the later ones have other offsets there.",
+            about: "The leader forwards new events, and nobody compares positions in the log. When \
+                a connection breaks, the follower never gets the events that it has missed, and \
+                the later ones have other offsets there.",
             violates: &["log-matching", "consistent-offsets", "progress"],
         },
         |parts| {
@@ -74,8 +80,9 @@ pub const TABLE: [Replacement<Parts>; 10] = [
     (
         Ablation {
             name: "request-waiting-list",
-            about: "The leader answers a producer as soon as the event is in its own log, and waits for no follower (acks=1 \
-                in Kafka). If the leader is cut off or loses power, acknowledged events are lost.",
+            about: "The leader answers a producer as soon as the event is in its own log, and \
+                waits for no follower (acks=1 in Kafka). If the leader is cut off or loses power, \
+                acknowledged events are lost.",
             violates: &["durability", "consistent-offsets"],
         },
         |parts| parts.acknowledge = Acknowledge::WhenAppended,
@@ -83,8 +90,8 @@ pub const TABLE: [Replacement<Parts>; 10] = [
     (
         Ablation {
             name: "idempotent-receiver",
-            about: "The leader appends every event that arrives. If its answer is lost, the producer sends the event again, \
-                and consumers find it at two offsets.",
+            about: "The leader appends every event that arrives. If its answer is lost, the \
+                producer sends the event again, and consumers find it at two offsets.",
             violates: &["at-most-once", "consistent-offsets"],
         },
         |parts| parts.request_status = |_, _| RequestStatus::New,
@@ -92,10 +99,11 @@ pub const TABLE: [Replacement<Parts>; 10] = [
     (
         Ablation {
             name: "single-socket-channel",
-            about: "The leader has several connections to each follower and sends each batch on the next free one, which \
-                is faster. The follower appends batches as they arrive. But batches can overtake each other, and then \
-                the follower has the events in a different order. A consumer that switches between the two nodes sees \
-                one event twice and misses another one.",
+            about: "The leader has several connections to each follower and sends each batch on \
+                the next free one, which is faster. The follower appends batches as they arrive. \
+                But batches can overtake each other, and then the follower has the events in a \
+                different order. A consumer that switches between the two nodes sees one event \
+                twice and misses another one.",
             violates: &["consistent-offsets"],
         },
         |parts| {

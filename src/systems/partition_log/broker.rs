@@ -31,7 +31,8 @@ use crate::partition_log::{Batch, Ctx, PartitionMessage, ProducedEvent, Settings
 /// The maximum number of events in the answer to one poll.
 pub(super) const POLL_EVENTS_MAX: usize = 100;
 
-/// The epoch before the first connection of a generation. The generation is in the upper half, so epochs grow with it.
+/// The epoch before the first connection of a generation. The generation is in the upper half, so
+/// epochs grow with it.
 const fn epoch_before(generation: Generation) -> u64 {
     generation.0 << 32
 }
@@ -44,7 +45,8 @@ pub struct Broker {
     pub(super) high_water_mark: HighWaterMark,
     /// The newest epoch that this node has entered.
     newest_epoch: u64,
-    /// The newest generation that this node has entered. It is stored as the upper half of the newest epoch.
+    /// The newest generation that this node has entered. It is stored as the upper half of the
+    /// newest epoch.
     pub(super) generation: Generation,
     pub(super) leader: Option<NodeId>,
     /// `Some` exactly if this node leads.
@@ -63,8 +65,8 @@ pub struct Broker {
 }
 
 impl Broker {
-    /// Reads the disk. If the log is damaged, the node stops permanently and the result is `None`: it may have been the only node
-    /// with an acknowledged event.
+    /// Reads the disk. If the log is damaged, the node stops permanently and the result is `None`:
+    /// it may have been the only node with an acknowledged event.
     pub fn start(
         settings: &Settings,
         retries: ReadRetries,
@@ -117,7 +119,8 @@ impl Broker {
         }))
     }
 
-    /// Starts the timers. In a new cluster, the configured first leader does not wait for a leader, and the others wait longer.
+    /// Starts the timers. In a new cluster, the configured first leader does not wait for a leader,
+    /// and the others wait longer.
     pub fn start_timers(&mut self, ctx: &mut Ctx<'_>) -> DiskResult {
         self.reset_leader_timeout(ctx);
         let options = &self.settings.options;
@@ -168,7 +171,8 @@ impl Broker {
         self.handle_metadata(GroupInput::Execute(assignment, ()), ctx)
     }
 
-    /// Enters a connection and its generation. The epoch is saved first, so this node never accepts an older one again.
+    /// Enters a connection and its generation. The epoch is saved first, so this node never accepts
+    /// an older one again.
     pub(super) fn enter_epoch(
         &mut self,
         epoch: u64,
@@ -195,7 +199,8 @@ impl Broker {
         Ok(())
     }
 
-    /// Fails all waiting producers when this node stops leading. The next leader may or may not have their events.
+    /// Fails all waiting producers when this node stops leading. The next leader may or may not
+    /// have their events.
     pub(super) fn fail_producers(&mut self, ctx: &mut Ctx<'_>) {
         for producer in self.waiting.fail_all() {
             ctx.reply(producer, Reply::Unknown("leadership was lost"));

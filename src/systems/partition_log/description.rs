@@ -17,13 +17,15 @@ use crate::partition_log::{COVERAGE_POINTS, PartitionLog, Settings};
 pub static DESCRIPTION: Description = Description {
     name: "partition-log",
     synonyms: &["apache-kafka"],
-    about: "One partition of a log, as in Kafka: a leader, in-sync replicas, and consumers at every node.",
-    text: "Producers send events to the leader, which streams them to its followers on one ordered channel each. When \
-           all in-sync replicas have an event on disk, its producer gets the offset, and consumers may poll it from any \
-           node. Producers number their events, so that a retry is written once. The nodes agree by Raft on the leader and \
-           on the in-sync replicas. An in-sync replica whose disk has silently lost events may become the leader, so disks \
-           must keep all synced data. Events are never deleted. Sources: Kreps, Narkhede and Rao, Kafka (2011); KIP-98; \
-           KIP-101; Lin et al., PacificA (2008).",
+    about: "One partition of a log, as in Kafka: a leader, in-sync replicas, and consumers at \
+        every node.",
+    text: "Producers send events to the leader, which streams them to its followers on one ordered \
+        channel each. When all in-sync replicas have an event on disk, its producer gets the \
+        offset, and consumers may poll it from any node. Producers number their events, so that a \
+        retry is written once. The nodes agree by Raft on the leader and on the in-sync replicas. \
+        An in-sync replica whose disk has silently lost events may become the leader, so disks \
+        must keep all synced data. Events are never deleted. Sources: Kreps, Narkhede and Rao, \
+        Kafka (2011); KIP-98; KIP-101; Lin et al., PacificA (2008).",
     patterns: &[
         "write-ahead-log",
         "leader-and-followers",
@@ -81,8 +83,9 @@ pub static DESCRIPTION: Description = Description {
         "clock-drift",
         "clock-bound",
     ],
-    // In election timeouts: Raft elects a leader (7), a follower notices that the partition has none (2), its first proposal may
-    // come too late (2), and the new leader removes a lagging replica (1). Each step takes one or two exchanges.
+    // In election timeouts: Raft elects a leader (7), a follower notices that the partition has
+    // none (2), its first proposal may come too late (2), and the new leader removes a lagging
+    // replica (1). Each step takes one or two exchanges.
     times: |config, latencies| TimeBounds {
         recovery: 12 * config.duration_range("election-timeout").1 + 16 * latencies.exchange(),
         staleness: 2 * config.duration("heartbeat") + latencies.round_trip,

@@ -1,7 +1,8 @@
 //! The ablation of *leader and followers*: every node accepts events.
 //!
-//! A node appends an event to its own log, answers with the offset, and broadcasts the event; the other nodes append it when it
-//! arrives. This is fast, and works until two nodes receive events at the same time: each gives the same offset to its own.
+//! A node appends an event to its own log, answers with the offset, and broadcasts the event; the
+//! other nodes append it when it arrives. This is fast, and works until two nodes receive events at
+//! the same time: each gives the same offset to its own.
 
 use elara_base::claim::Claim;
 use elara_base::history::{Value, functions};

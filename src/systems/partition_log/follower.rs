@@ -32,8 +32,8 @@ pub(super) fn generation_ends(log: &ReplicatedLog<Payload<ProducedEvent>>) -> Ve
     last_entries
 }
 
-/// The last entry that two logs share, given the last entry of each generation in both. Only one leader writes a generation, so
-/// it begins after the same entry in every log.
+/// The last entry that two logs share, given the last entry of each generation in both. Only one
+/// leader writes a generation, so it begins after the same entry in every log.
 fn last_common(local_ends: &[Position], leader_ends: &[Position]) -> LogIndex {
     let shared = |leader: &Position| {
         let local = local_ends.iter().find(|local| local.generation == leader.generation)?;
@@ -89,8 +89,8 @@ impl Broker {
         self.channel = ChannelReceiver::after(epoch - 1);
     }
 
-    /// Truncates the log where it diverges from the leader's, at the start of a connection. The removed entries were never
-    /// acknowledged to a producer.
+    /// Truncates the log where it diverges from the leader's, at the start of a connection. The
+    /// removed entries were never acknowledged to a producer.
     fn truncate_to_leader(
         &mut self,
         leader_ends: &[Position],

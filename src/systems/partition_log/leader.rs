@@ -1,4 +1,5 @@
-//! A leader: it appends events, sends them to its followers, and tracks which followers are in sync.
+//! A leader: it appends events, sends them to its followers, and tracks which followers are in
+//! sync.
 
 use elara_base::claim::Role;
 use elara_base::claim::delivery::Delivery;
@@ -20,8 +21,9 @@ pub struct Leadership {
     /// The epoch of the newest connection.
     epoch: u64,
     followers: SortedMap<NodeId, Follower>,
-    /// The nodes that must have an event before it is committed: the in-sync replicas, and all that this leader has proposed,
-    /// because any proposal may still take effect. Kafka calls this the maximal ISR.
+    /// The nodes that must have an event before it is committed: the in-sync replicas, and all that
+    /// this leader has proposed, because any proposal may still take effect. Kafka calls this the
+    /// maximal ISR.
     required: SortedSet<NodeId>,
     pub(super) producers: Producers,
 }
@@ -33,10 +35,12 @@ struct Follower {
     /// The last entry that is durable on the follower.
     match_index: LogIndex,
     last_contact: LocalTime,
-    /// The end of the leader's log at `target_set_at`. A follower that does not reach it in time leaves the in-sync set.
+    /// The end of the leader's log at `target_set_at`. A follower that does not reach it in time
+    /// leaves the in-sync set.
     catch_up_target: LogIndex,
     target_set_at: LocalTime,
-    /// Whether the follower has reached a target. Then it has all entries that the leader had when it was elected.
+    /// Whether the follower has reached a target. Then it has all entries that the leader had when
+    /// it was elected.
     has_caught_up: bool,
 }
 
@@ -67,7 +71,8 @@ impl Broker {
         self.log.start_sync(ctx.machine())
     }
 
-    /// Opens a new connection to a follower. Its first frame contains the last entry of each generation in this log.
+    /// Opens a new connection to a follower. Its first frame contains the last entry of each
+    /// generation in this log.
     fn connect(&mut self, to: NodeId, ctx: &mut Ctx<'_>) {
         let Some(leadership) = &mut self.leadership else { return };
         leadership.epoch += 1;
@@ -174,8 +179,8 @@ impl Broker {
         self.advance_high_water_mark(ctx, |mark| mark.advance(committed));
     }
 
-    /// Sends heartbeats, and reopens broken connections. Then steps down if no majority responds, or proposes a new in-sync set
-    /// if necessary.
+    /// Sends heartbeats, and reopens broken connections. Then steps down if no majority responds,
+    /// or proposes a new in-sync set if necessary.
     pub(super) fn maintain_followers(&mut self, ctx: &mut Ctx<'_>) -> DiskResult {
         let (timeout_min, timeout_max) = self.settings.options.election_timeout;
         let is_broken = self.settings.parts.is_broken;
@@ -220,7 +225,8 @@ impl Broker {
         self.propose(next, ctx)
     }
 
-    /// Steps down because no majority responds. Another node may already lead, so producers must not wait here.
+    /// Steps down because no majority responds. Another node may already lead, so producers must
+    /// not wait here.
     fn step_down(&mut self, ctx: &mut Ctx<'_>) {
         (self.leadership, self.leader) = (None, None);
         ctx.claim_role(self.generation, Role::Follower);

@@ -1,4 +1,5 @@
-//! The metadata of the partition: who leads it, and which replicas are in sync. The nodes agree on it by Raft.
+//! The metadata of the partition: who leads it, and which replicas are in sync. The nodes agree on
+//! it by Raft.
 
 use elara_base::node::context::Machine;
 use elara_base::primitives::ids::{Generation, GroupId, NodeId, RequestId};
@@ -12,14 +13,15 @@ use crate::components::raft::Raft;
 /// The id of the Raft group for the metadata.
 pub const GROUP: GroupId = GroupId(1);
 
-/// One node's replica of the metadata. Proposals are retried until they take effect, so they need no results.
+/// One node's replica of the metadata. Proposals are retried until they take effect, so they need
+/// no results.
 pub type Metadata = Group<Raft<Assignment>, Assignment, ()>;
 
 /// The leader of the partition, and the replicas that are in sync.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Assignment {
-    /// The generation (leader epoch in Kafka). An assignment takes effect only if it directly follows the current one, so at most
-    /// one of two concurrent proposals does.
+    /// The generation (leader epoch in Kafka). An assignment takes effect only if it directly
+    /// follows the current one, so at most one of two concurrent proposals does.
     pub generation: Generation,
     /// The leader; `None` before the first assignment.
     pub leader: Option<NodeId>,

@@ -1,8 +1,10 @@
-//! A leader recognises the retries of producers ([`idempotent_receiver`](elara_patterns::idempotent_receiver)).
+//! A leader recognises the retries of producers
+//! ([`idempotent_receiver`](elara_patterns::idempotent_receiver)).
 //!
-//! Each event in the log has the session and the sequence number of its request, and events are never deleted. So the log is the
-//! replicated table of sessions, and a new leader reads the table from there. The check may come before the append, because a
-//! leader removes nothing from its log: if the first copy is there, it is committed with the rest, or the leader is deposed.
+//! Each event in the log has the session and the sequence number of its request, and events are
+//! never deleted. So the log is the replicated table of sessions, and a new leader reads the table
+//! from there. The check may come before the append, because a leader removes nothing from its log:
+//! if the first copy is there, it is committed with the rest, or the leader is deposed.
 
 use elara_base::history::Value;
 use elara_base::node::{Reply, ReplyToken};
@@ -41,8 +43,8 @@ impl Producers {
 }
 
 impl Broker {
-    /// The offset of a request's event; `None` if its producer has sent a later one. A new event gets the offset `next`, and the
-    /// caller must append it there.
+    /// The offset of a request's event; `None` if its producer has sent a later one. A new event
+    /// gets the offset `next`, and the caller must append it there.
     pub(super) fn offset_of(&mut self, request: RequestId, next: LogIndex) -> Option<LogIndex> {
         let leadership = self.leadership.as_mut().expect("only a leader has pending events");
         match (self.settings.parts.request_status)(&leadership.producers.0, request) {

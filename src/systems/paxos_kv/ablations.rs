@@ -1,4 +1,5 @@
-//! The ablations of paxos-kv: each replaces a pattern with the design of a reasonable engineer who does not know it.
+//! The ablations of paxos-kv: each replaces a pattern with the design of a reasonable engineer who
+//! does not know it.
 
 use elara_base::system::{Ablation, Replacement};
 
@@ -9,7 +10,8 @@ use crate::components::paxos::options::{Concurrency, OnAcceptedValue, PhaseOne};
 use crate::components::storage::WritePolicy;
 use crate::paxos_kv::Parts;
 
-/// Each ablation, and the part that it replaces: the patterns in the order of the book, then the further rules of Paxos.
+/// Each ablation, and the part that it replaces: the patterns in the order of the book, then the
+/// further rules of Paxos.
 pub const TABLE: [Replacement<Parts>; 17] = [
     in_part!(paxos.log: WRITE_AHEAD_LOG),
     in_part!(paxos.log: SEGMENTED_LOG),
@@ -18,8 +20,9 @@ pub const TABLE: [Replacement<Parts>; 17] = [
     (
         Ablation {
             name: "majority-quorum",
-            about: "Any two nodes are a quorum, however many there are. That is a majority of three nodes, but not of four \
-                or more. Then both sides of a partition elect a leader, and choose different values.",
+            about: "Any two nodes are a quorum, however many there are. That is a majority of \
+                three nodes, but not of four or more. Then both sides of a partition elect a \
+                leader, and choose different values.",
             violates: &["consensus", "state-machine-safety", "durability", "linearizability"],
         },
         |parts| parts.paxos.acceptors = |nodes| nodes.min(3),
@@ -28,9 +31,9 @@ pub const TABLE: [Replacement<Parts>; 17] = [
     (
         Ablation {
             name: "paxos",
-            about: "A node that does not hear from a leader proposes its own values at once, without asking which values \
-                the others have accepted, and acceptors accept every proposal. So two different values can be chosen for \
-                the same position of the log.",
+            about: "A node that does not hear from a leader proposes its own values at once, \
+                without asking which values the others have accepted, and acceptors accept every \
+                proposal. So two different values can be chosen for the same position of the log.",
             violates: &["consensus", "state-machine-safety"],
         },
         |parts| parts.paxos.phase_one = PhaseOne::Skipped,
@@ -39,9 +42,10 @@ pub const TABLE: [Replacement<Parts>; 17] = [
     (
         Ablation {
             name: "singular-update-queue",
-            about: "An acceptor handles prepare requests concurrently: each task compares the ballot number with the \
-                promise on disk, writes the new promise, and answers. While one task writes, another one still reads the \
-                old promise. So the acceptor gives two promises that contradict each other.",
+            about: "An acceptor handles prepare requests concurrently: each task compares the \
+                ballot number with the promise on disk, writes the new promise, and answers. While \
+                one task writes, another one still reads the old promise. So the acceptor gives \
+                two promises that contradict each other.",
             violates: &["consensus", "state-machine-safety"],
         },
         |parts| parts.paxos.concurrency = Concurrency::TaskPerRequest,
@@ -58,8 +62,9 @@ pub const TABLE: [Replacement<Parts>; 17] = [
     (
         Ablation {
             name: "adopt",
-            about: "A new leader proposes its own values, and ignores those that the acceptors have already accepted. So \
-                it may replace a value that a majority has accepted, and that is therefore chosen.",
+            about: "A new leader proposes its own values, and ignores those that the acceptors \
+                have already accepted. So it may replace a value that a majority has accepted, and \
+                that is therefore chosen.",
             violates: &["consensus", "state-machine-safety"],
         },
         |parts| parts.paxos.on_accepted_value = OnAcceptedValue::ProposeOwn,
@@ -67,9 +72,9 @@ pub const TABLE: [Replacement<Parts>; 17] = [
     (
         Ablation {
             name: "promise-durable",
-            about: "An acceptor answers a prepare request before its promise is synced. If it loses power right after \
-                that, it forgets the promise and accepts a proposal that it had promised to refuse. So two leaders each \
-                get a majority.",
+            about: "An acceptor answers a prepare request before its promise is synced. If it \
+                loses power right after that, it forgets the promise and accepts a proposal that \
+                it had promised to refuse. So two leaders each get a majority.",
             violates: &["consensus", "state-machine-safety"],
         },
         |parts| parts.paxos.promise_writes = WritePolicy::WriteBack,

@@ -18,11 +18,12 @@ pub static DESCRIPTION: Description = Description {
     name: "paxos-kv",
     synonyms: &["multi-paxos"],
     about: "The key-value store of raft-kv, replicated by Paxos with a leader.",
-    text: "Each update is the value of one instance of Paxos, and the nodes apply the instances in order. Only a leader \
-           proposes values. A new leader first gets the promises of a majority, for all instances at once, and then \
-           proposes again every value that may already be chosen. Clients, sessions and reads work as in raft-kv. The \
-           members are fixed. A node whose disk was replaced or damaged stops for good, because it has forgotten its \
-           promises. Source: Lamport, Paxos Made Simple (2001).",
+    text: "Each update is the value of one instance of Paxos, and the nodes apply the instances in \
+        order. Only a leader proposes values. A new leader first gets the promises of a majority, \
+        for all instances at once, and then proposes again every value that may already be chosen. \
+        Clients, sessions and reads work as in raft-kv. The members are fixed. A node whose disk \
+        was replaced or damaged stops for good, because it has forgotten its promises. Source: \
+        Lamport, Paxos Made Simple (2001).",
     patterns: &[
         "write-ahead-log",
         "segmented-log",

@@ -1,4 +1,5 @@
-//! The coordinator of a request: it reads from a majority, executes the operation, and writes to a majority.
+//! The coordinator of a request: it reads from a majority, executes the operation, and writes to a
+//! majority.
 
 use std::time::Duration;
 
@@ -128,8 +129,8 @@ impl QuorumKv {
         Ok(())
     }
 
-    /// Computes the new object and the result after the read round. The object is stored locally first, so its timestamp and its
-    /// dot are durable before another node sees them.
+    /// Computes the new object and the result after the read round. The object is stored locally
+    /// first, so its timestamp and its dot are durable before another node sees them.
     fn execute(&mut self, pending: &mut PendingRequest, ctx: &mut Ctx<'_>) -> DiskResult<Value> {
         let replica = self.replica.as_mut().expect("a coordinator has read its disk");
         let before = pending.object.clone();

@@ -18,13 +18,15 @@ use crate::quorum_kv::{QuorumKv, Settings, object};
 pub static DESCRIPTION: Description = Description {
     name: "quorum-kv",
     synonyms: &["dynamo", "riak", "cassandra", "leaderless"],
-    about: "A key-value store without a leader: every node accepts writes, and carts keep all concurrent changes.",
-    text: "A client sends its request to any node, which reads from a majority and writes to a majority. There are two \
-           kinds of objects. Clients write, delete and read registers: the last write wins, by its Lamport timestamp, \
-           and a deletion leaves a tombstone. And they add items to carts and read them: version vectors preserve all \
-           concurrent changes. Nodes compare their objects at regular intervals, so that replicas that missed a write \
-           catch up. Sources: DeCandia et al., Dynamo (2007); \
-           Attiya, Bar-Noy and Dolev, Sharing Memory Robustly in Message-Passing Systems (1995).",
+    about: "A key-value store without a leader: every node accepts writes, and carts keep all \
+        concurrent changes.",
+    text: "A client sends its request to any node, which reads from a majority and writes to a \
+        majority. There are two kinds of objects. Clients write, delete and read registers: the \
+        last write wins, by its Lamport timestamp, and a deletion leaves a tombstone. And they add \
+        items to carts and read them: version vectors preserve all concurrent changes. Nodes \
+        compare their objects at regular intervals, so that replicas that missed a write catch up. \
+        Sources: DeCandia et al., Dynamo (2007); Attiya, Bar-Noy and Dolev, Sharing Memory \
+        Robustly in Message-Passing Systems (1995).",
     patterns: &["version-vector", "lamport-clock", "majority-quorum"],
     functions: &[object::ADD, object::ITEMS],
     options: &[
@@ -46,7 +48,8 @@ pub static DESCRIPTION: Description = Description {
     promises: Some(&["linearizability", "progress"]),
     invariants: &["no-lost-update", "convergence", "clock-condition"],
     relies_on: &[Assumption::FixedMembers, Assumption::NoWipedDisks],
-    // All faults except those that lose synced data: two majorities may share only the replica that has lost it.
+    // All faults except those that lose synced data: two majorities may share only the replica that
+    // has lost it.
     survives: &[
         "partition",
         "link",

@@ -28,7 +28,8 @@ pub enum Key {
 }
 
 impl Key {
-    /// The id of the object in claims. Small integer names give small ids, which keeps reports readable.
+    /// The id of the object in claims. Small integer names give small ids, which keeps reports
+    /// readable.
     #[must_use]
     pub fn claim_id(&self) -> u64 {
         match self {
@@ -46,7 +47,8 @@ pub enum Object {
     LastWriteWins(Timestamp, Value),
     /// The values that no client has replaced yet, and the greatest timestamp of a write.
     Siblings(Siblings<Value>, Timestamp),
-    /// A deletion, and its time on the wall clock of its coordinator. It replaces the values with smaller timestamps.
+    /// A deletion, and its time on the wall clock of its coordinator. It replaces the values with
+    /// smaller timestamps.
     Tombstone(Timestamp, WallTime),
 }
 
@@ -162,8 +164,9 @@ pub fn items(value: &Value) -> &[Value] {
     }
 }
 
-/// Writes `contents` as a new version of a cart. It supersedes the versions in `read`, and concurrent versions stay as siblings.
-/// `local` is the cart on the writing node: it has that node's last dot, so the new version gets the next one.
+/// Writes `contents` as a new version of a cart. It supersedes the versions in `read`, and
+/// concurrent versions stay as siblings. `local` is the cart on the writing node: it has that
+/// node's last dot, so the new version gets the next one.
 #[must_use]
 pub fn write_cart(
     local: Option<&Object>,

@@ -38,8 +38,8 @@ impl Replica {
     /// Reads the objects from the disk.
     ///
     /// # Errors
-    /// Disk errors. Also `Lost` if the disk was replaced by an empty one: this node would reuse version numbers, and others would
-    /// ignore its new items.
+    /// Disk errors. Also `Lost` if the disk was replaced by an empty one: this node would reuse
+    /// version numbers, and others would ignore its new items.
     pub fn open(
         keeps_tombstone: TombstoneRule,
         machine: &mut Machine<'_>,
@@ -134,7 +134,8 @@ impl Replica {
         (!(self.keeps_tombstone)(age)).then_some(age)
     }
 
-    /// Drops the tombstones that this replica does not keep. The journal still has them, so a restart repeats this.
+    /// Drops the tombstones that this replica does not keep. The journal still has them, so a
+    /// restart repeats this.
     pub fn drop_tombstones(&mut self, machine: &mut Machine<'_>) {
         let objects = self.objects.iter();
         let expired =

@@ -1,4 +1,5 @@
-//! The ablations of raft-kv: each replaces a pattern with the design of a reasonable engineer who does not know it.
+//! The ablations of raft-kv: each replaces a pattern with the design of a reasonable engineer who
+//! does not know it.
 
 use elara_base::system::{Ablation, Replacement};
 use elara_patterns::majority_quorum::JointQuorum;
@@ -10,7 +11,8 @@ use crate::components::replicated::ReadPath;
 use crate::components::storage::WritePolicy;
 use crate::raft_kv::Parts;
 
-/// Each ablation, and the part that it replaces: the patterns in the order of the book, then the further rules of Raft.
+/// Each ablation, and the part that it replaces: the patterns in the order of the book, then the
+/// further rules of Raft.
 pub const TABLE: [Replacement<Parts>; 24] = [
     in_part!(raft.log: WRITE_AHEAD_LOG),
     in_part!(raft.log: SEGMENTED_LOG),
@@ -33,9 +35,10 @@ pub const TABLE: [Replacement<Parts>; 24] = [
     (
         Ablation {
             name: "pre-vote",
-            about: "A follower that does not hear from the leader increments its generation at once, even if only this \
-                follower is cut off. When the link is back, its higher generation deposes the healthy leader. This \
-                breaks no safety property, but it interrupts the service.",
+            about: "A follower that does not hear from the leader increments its generation at \
+                once, even if only this follower is cut off. When the link is back, its higher \
+                generation deposes the healthy leader. This breaks no safety property, but it \
+                interrupts the service.",
             violates: &["stability"],
         },
         |parts| parts.raft.election_start = ElectionStart::Vote,
@@ -43,8 +46,9 @@ pub const TABLE: [Replacement<Parts>; 24] = [
     (
         Ablation {
             name: "check-quorum",
-            about: "A leader that is cut off from the majority goes on leading, and answers reads from its own state. \
-                Clients on its side read old data, and their writes wait. Both CheckQuorum and ReadIndex are off.",
+            about: "A leader that is cut off from the majority goes on leading, and answers reads \
+                from its own state. Clients on its side read old data, and their writes wait. Both \
+                CheckQuorum and ReadIndex are off.",
             violates: &["linearizability"],
         },
         |parts| {
@@ -55,8 +59,9 @@ pub const TABLE: [Replacement<Parts>; 24] = [
     (
         Ablation {
             name: "durable-vote",
-            about: "A node grants its vote before the vote is synced. If it loses power during the election, it forgets \
-                the vote and votes a second time. Then two nodes can lead the same generation.",
+            about: "A node grants its vote before the vote is synced. If it loses power during the \
+                election, it forgets the vote and votes a second time. Then two nodes can lead the \
+                same generation.",
             violates: &["election-safety"],
         },
         |parts| parts.raft.vote_writes = WritePolicy::WriteBack,
@@ -64,8 +69,8 @@ pub const TABLE: [Replacement<Parts>; 24] = [
     (
         Ablation {
             name: "election-restriction",
-            about: "A node votes for the first candidate that asks, even if that candidate lacks committed entries. If \
-                this candidate wins, it overwrites them.",
+            about: "A node votes for the first candidate that asks, even if that candidate lacks \
+                committed entries. If this candidate wins, it overwrites them.",
             violates: &["leader-completeness", "state-machine-safety", "durability"],
         },
         |parts| parts.raft.up_to_date = |_, _| true,
@@ -73,8 +78,9 @@ pub const TABLE: [Replacement<Parts>; 24] = [
     (
         Ablation {
             name: "current-term-commit",
-            about: "A leader commits an entry of an older generation as soon as a majority has it. A node whose last entry \
-                has a higher generation can still be elected and overwrite it: this is figure 8 of the Raft paper.",
+            about: "A leader commits an entry of an older generation as soon as a majority has it. \
+                A node whose last entry has a higher generation can still be elected and overwrite \
+                it: this is figure 8 of the Raft paper.",
             violates: &["leader-completeness", "state-machine-safety"],
         },
         |parts| parts.raft.commits = |_, _| true,
@@ -82,8 +88,8 @@ pub const TABLE: [Replacement<Parts>; 24] = [
     (
         Ablation {
             name: "previous-entry-check",
-            about: "A follower appends entries without checking that the entry before them is the same as the leader's. So \
-                entries of an older leader can stay below new ones.",
+            about: "A follower appends entries without checking that the entry before them is the \
+                same as the leader's. So entries of an older leader can stay below new ones.",
             violates: &["log-matching", "state-machine-safety"],
         },
         |parts| {
@@ -96,8 +102,9 @@ pub const TABLE: [Replacement<Parts>; 24] = [
     (
         Ablation {
             name: "no-op-on-election",
-            about: "A new leader serves reads before it has committed an entry of its own generation. Until then \
-                its commit index may lag, so the reads miss writes that its predecessor has acknowledged.",
+            about: "A new leader serves reads before it has committed an entry of its own \
+                generation. Until then its commit index may lag, so the reads miss writes that its \
+                predecessor has acknowledged.",
             violates: &["linearizability"],
         },
         |parts| parts.raft.on_election = OnElection::AppendNothing,
@@ -105,8 +112,8 @@ pub const TABLE: [Replacement<Parts>; 24] = [
     (
         Ablation {
             name: "randomized-timeout",
-            about: "All nodes have the same election timeout. They become candidates at the same moment, each votes for \
-                itself, and nobody wins, again and again.",
+            about: "All nodes have the same election timeout. They become candidates at the same \
+                moment, each votes for itself, and nobody wins, again and again.",
             violates: &["progress"],
         },
         |parts| parts.raft.election_timeout = |_, (minimum, _)| minimum,
@@ -114,9 +121,10 @@ pub const TABLE: [Replacement<Parts>; 24] = [
     (
         Ablation {
             name: "joint-consensus",
-            about: "The cluster changes from the old members to the new ones in one step. A majority of the old and a \
-                majority of the new members need not share a node. If a partition separates them while the change is \
-                under way, each elects a leader, and both commit.",
+            about: "The cluster changes from the old members to the new ones in one step. A \
+                majority of the old and a majority of the new members need not share a node. If a \
+                partition separates them while the change is under way, each elects a leader, and \
+                both commit.",
             violates: &[
                 "state-machine-safety",
                 "leader-completeness",

@@ -18,14 +18,15 @@ pub static DESCRIPTION: Description = Description {
     name: "raft-kv",
     synonyms: &["raft", "etcd"],
     about: "A key-value store replicated by Raft, with its own write-ahead log and snapshots.",
-    text: "Nodes elect a leader (pre-vote, check-quorum, randomised time-outs), which orders all updates in a \
-           replicated log. An update is acknowledged when a majority has it on disk. Reads are linearizable by \
-           read index; followers serve bounded-staleness and session reads. Requests carry a session and a \
-           sequence number, so that a retry is executed once. Members change by joint consensus. A leader \
-           batches its syncs, but a follower syncs once for each message. So on slow disks its backlog \
-           can outlast the time-outs of clients; a smaller `window` makes the batches larger. Sources: Ongaro \
-           and Ousterhout, In Search of an Understandable Consensus Algorithm (2014); Ongaro, Consensus: Bridging \
-           Theory and Practice (2014).",
+    text: "Nodes elect a leader (pre-vote, check-quorum, randomised time-outs), which orders all \
+        updates in a replicated log. An update is acknowledged when a majority has it on disk. \
+        Reads are linearizable by read index; followers serve bounded-staleness and session reads. \
+        Requests carry a session and a sequence number, so that a retry is executed once. Members \
+        change by joint consensus. A leader batches its syncs, but a follower syncs once for each \
+        message. So on slow disks its backlog can outlast the time-outs of clients; a smaller \
+        `window` makes the batches larger. Sources: Ongaro and Ousterhout, In Search of an \
+        Understandable Consensus Algorithm (2014); Ongaro, Consensus: Bridging Theory and Practice \
+        (2014).",
     patterns: &[
         "write-ahead-log",
         "segmented-log",

@@ -29,12 +29,14 @@ pub struct TransactionStep {
     pub key: RoutedKey,
     /// The change; `None` for a read.
     pub change: Option<Change>,
-    /// The epoch of the key's range, as the coordinator knows it. The group refuses the step if the range has another one.
+    /// The epoch of the key's range, as the coordinator knows it. The group refuses the step if the
+    /// range has another one.
     pub epoch: Generation,
 }
 impl_encodable!(struct TransactionStep { index, key, change, epoch });
 
-/// A key, preceded by its point in the key space: the number of its partition, or its position in the order of keys.
+/// A key, preceded by its point in the key space: the number of its partition, or its position in
+/// the order of keys.
 pub type RoutedKey = (u64, Value);
 
 /// A version of a value.
@@ -82,7 +84,8 @@ pub enum TxnCommand {
     Place {
         /// The groups.
         groups: Vec<GroupId>,
-        /// The epoch of the partition table that the coordinator saw. If the table is a newer one, nothing changes.
+        /// The epoch of the partition table that the coordinator saw. If the table is a newer one,
+        /// nothing changes.
         after: Generation,
     },
     /// The source of a move stops serving a range.
@@ -98,7 +101,8 @@ pub enum TxnCommand {
         range: KeyInterval,
         /// Its values.
         rows: Vec<Row>,
-        /// An upper bound of the timestamps of the previous owner's reads and writes. The new owner commits only at later ones.
+        /// An upper bound of the timestamps of the previous owner's reads and writes. The new owner
+        /// commits only at later ones.
         floor: HybridTime,
     },
     /// The source of a move deletes its copy, because the target has adopted the range.

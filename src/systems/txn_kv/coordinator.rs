@@ -14,8 +14,8 @@ use crate::txn_kv::transaction::{Phase, Transaction};
 use crate::txn_kv::{Ctx, Timer, TxnKv, TxnMessage};
 
 impl TxnKv {
-    /// Sends the request of the current phase to the groups that have not responded. A group without a leader gets it at the next
-    /// retry.
+    /// Sends the request of the current phase to the groups that have not responded. A group
+    /// without a leader gets it at the next retry.
     pub(super) fn send_requests(&mut self, id: TransactionId, ctx: &mut Ctx<'_>) {
         let Some(transaction) = self.transactions.get_mut(&id) else { return };
         transaction.retry_at = ctx.now() + self.settings.retry_interval();
@@ -76,8 +76,9 @@ impl TxnKv {
                 self.end_commit_waits(ctx);
             }
             (Phase::Decide(_), CommandResult::Decided(None)) => {
-                // Another node took over. It either aborted the transaction, or committed it and deleted the decision afterwards.
-                // So the outcome is unknown, and this abort only releases the locks that remain.
+                // Another node took over. It either aborted the transaction, or committed it and
+                // deleted the decision afterwards. So the outcome is unknown, and this abort only
+                // releases the locks that remain.
                 self.abort(id, Reply::Unknown("others have ended the transaction"), ctx);
             }
             (Phase::Finish(_), CommandResult::Done)
@@ -98,7 +99,8 @@ impl TxnKv {
         Ok(())
     }
 
-    /// Makes transactions visible once their time has passed on every clock, and answers their clients.
+    /// Makes transactions visible once their time has passed on every clock, and answers their
+    /// clients.
     pub(super) fn end_commit_waits(&mut self, ctx: &mut Ctx<'_>) {
         let earliest = ctx.wall_clock().earliest;
         while let Some((id, at)) = self.commit_waits.pop_passed(earliest) {
@@ -121,7 +123,8 @@ impl TxnKv {
         }
         if let Some(remaining) = self.commit_waits.remaining(earliest) {
             ctx.cover("txn.hidden");
-            // The earliest possible time advances more slowly than the clock, because the clock's error grows.
+            // The earliest possible time advances more slowly than the clock, because the clock's
+            // error grows.
             ctx.set_timer(Timer::CommitWait, remaining.max(Duration::from_micros(100)));
         }
     }
@@ -144,7 +147,8 @@ impl TxnKv {
         }
     }
 
-    /// Ends a transaction that this node does not commit: answers the client, and releases the locks.
+    /// Ends a transaction that this node does not commit: answers the client, and releases the
+    /// locks.
     fn abort(&mut self, id: TransactionId, reply: Reply, ctx: &mut Ctx<'_>) {
         let Some(transaction) = self.transactions.get_mut(&id) else { return };
         ctx.note_if(|| transaction.note_on_partial_execution());
@@ -188,8 +192,8 @@ impl TxnKv {
         }
     }
 
-    /// Takes over the transactions of failed coordinators. It proposes to abort them, which returns the logged decision if there
-    /// is one.
+    /// Takes over the transactions of failed coordinators. It proposes to abort them, which returns
+    /// the logged decision if there is one.
     pub(super) fn recover_abandoned(&mut self, ctx: &mut Ctx<'_>) {
         let grace_period = 2 * self.settings.deadline;
         let cutoff = HybridTime::at(ctx.wall_clock().earliest).minus(grace_period);

@@ -21,12 +21,13 @@ pub static DESCRIPTION: Description = Description {
     name: "txn-kv",
     synonyms: &["spanner", "cockroachdb", "distributed-sql"],
     about: "Transactions over partitions, each of which is replicated by Raft.",
-    text: "Keys are in partitions, partitions move between groups, and each group is a replicated log. Any node can \
-           coordinate a transaction: the groups lock the keys and promise to commit, and then one of them writes the \
-           decision to its log. Values have versions, so reads see a consistent snapshot without locks. Versions are \
-           timestamps of hybrid clocks. A transaction stays hidden until its timestamp has passed on every clock, so \
-           that every later transaction sees it. Sources: Corbett et al., Spanner (2012); Taft et al., CockroachDB \
-           (2020).",
+    text: "Keys are in partitions, partitions move between groups, and each group is a replicated \
+        log. Any node can coordinate a transaction: the groups lock the keys and promise to \
+        commit, and then one of them writes the decision to its log. Values have versions, so \
+        reads see a consistent snapshot without locks. Versions are timestamps of hybrid clocks. A \
+        transaction stays hidden until its timestamp has passed on every clock, so that every \
+        later transaction sees it. Sources: Corbett et al., Spanner (2012); Taft et al., \
+        CockroachDB (2020).",
     patterns: &[
         "write-ahead-log",
         "segmented-log",
@@ -55,8 +56,8 @@ pub static DESCRIPTION: Description = Description {
         "leader-completeness",
     ],
     relies_on: &[Assumption::BoundedClockError, Assumption::NoRestoredDisks],
-    // After the election, unfinished transactions keep their locks until a leader looks up the decision. That may take two
-    // attempts.
+    // After the election, unfinished transactions keep their locks until a leader looks up the
+    // decision. That may take two attempts.
     times: |config, latencies| {
         let unlocked = options::election_time(config)
             + 4 * config.duration("transaction-deadline")
@@ -68,7 +69,8 @@ pub static DESCRIPTION: Description = Description {
     message_names: &[raft::MESSAGE_NAMES],
     message_fields: raft::MESSAGE_FIELDS,
     coverage_points: &[storage::COVERAGE_POINTS, raft::COVERAGE_POINTS, txn_kv::COVERAGE_POINTS],
-    // A timestamp is the latest possible time, and the answer waits until it is before the earliest possible time.
+    // A timestamp is the latest possible time, and the answer waits until it is before the earliest
+    // possible time.
     update_time: |latencies| {
         latencies.replicated_update().max(latencies.round_trip + 2 * latencies.clock_error)
     },
@@ -95,7 +97,8 @@ const OPTIONS: [OptionSchema; 14] = [
     OptionSchema {
         name: "founding-groups",
         kind: OptionKind::Count(3),
-        about: "how many groups have partitions at the start; a reconfiguration changes which groups have them",
+        about: "how many groups have partitions at the start; a reconfiguration changes which \
+            groups have them",
         exceeds: &[],
     },
     OptionSchema {
@@ -119,7 +122,8 @@ const OPTIONS: [OptionSchema; 14] = [
     OptionSchema {
         name: "transaction-deadline",
         kind: OptionKind::Duration(Duration::from_millis(500)),
-        about: "how long a coordinator waits for the groups; after twice this time, other nodes finish the transaction",
+        about: "how long a coordinator waits for the groups; after twice this time, other nodes \
+            finish the transaction",
         exceeds: &[
             LowerBound::RoundTrips(2, "coordinators give up before the groups can answer"),
             LowerBound::Syncs(

@@ -1,7 +1,8 @@
 //! Moves and splits of partitions, which the leaders of the groups perform in the background.
 //!
-//! At each tick, a leader inspects its group and requests the next step. It keeps no plan: every step is an idempotent command,
-//! and the states of the groups show which steps are done. So a new leader continues where the last one stopped.
+//! At each tick, a leader inspects its group and requests the next step. It keeps no plan: every
+//! step is an idempotent command, and the states of the groups show which steps are done. So a new
+//! leader continues where the last one stopped.
 
 use elara_base::claim::ownership::{KeyRange, Ownership};
 use elara_base::history::Value;
@@ -18,7 +19,8 @@ use crate::txn_kv::{Ctx, TxnGroup, TxnKv, TxnMessage};
 const GENERATIONS_MAX: u64 = 1_000_000;
 
 impl TxnKv {
-    /// The groups that a reconfiguration names. It lists nodes, and node `n` stands for group `n` modulo the number of groups.
+    /// The groups that a reconfiguration names. It lists nodes, and node `n` stands for group `n`
+    /// modulo the number of groups.
     pub(super) fn groups_of(&self, nodes: &Value) -> Option<Vec<GroupId>> {
         let Value::List(nodes) = nodes else { return None };
         let count = i64::from(self.settings.groups);
@@ -33,7 +35,8 @@ impl TxnKv {
         self.groups[group.0 as usize].state()
     }
 
-    /// Requests the next step for each group that this node leads, or retries the last step if it has not taken effect.
+    /// Requests the next step for each group that this node leads, or retries the last step if it
+    /// has not taken effect.
     pub(super) fn move_ranges(&mut self, ctx: &mut Ctx<'_>) {
         let now = ctx.now();
         for group in (0..self.settings.groups).map(GroupId) {
@@ -73,7 +76,8 @@ impl TxnKv {
         Some((group, TxnCommand::Split { at }))
     }
 
-    /// A range that should move, and its target: the owner in the table or, without a table, the group with the fewest ranges.
+    /// A range that should move, and its target: the owner in the table or, without a table, the
+    /// group with the fewest ranges.
     fn range_to_move(&self, group: GroupId, state: &Store) -> Option<(u64, GroupId)> {
         let owned = &state.ownership.owned.ranges;
         if let Some(table) = &self.state(GroupId(0))?.ownership.table {
@@ -90,8 +94,9 @@ impl TxnKv {
         Some((*last, target))
     }
 
-    /// Claims the ranges of the groups that this node leads. The claimed epoch has the range's epoch in the upper digits and the
-    /// leader's generation in the lower ones. So each new owner has a higher epoch, in the same group or in another one.
+    /// Claims the ranges of the groups that this node leads. The claimed epoch has the range's
+    /// epoch in the upper digits and the leader's generation in the lower ones. So each new owner
+    /// has a higher epoch, in the same group or in another one.
     pub(super) fn claim_owned(&mut self, ctx: &mut Ctx<'_>) {
         let mut served: SortedMap<u64, KeyInterval> = SortedMap::new();
         for group in self.groups.iter().filter(|group| group.leader() == Some(ctx.id())) {

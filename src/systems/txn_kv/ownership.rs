@@ -1,7 +1,8 @@
 //! The keys that a group owns, and how they move to another group.
 //!
-//! A key lies at a *point*: the number of its partition if partitions are fixed, or its position in the order of keys if they are
-//! ranges. A group owns ranges of points, and a move is a sequence of idempotent commands:
+//! A key lies at a *point*: the number of its partition if partitions are fixed, or its position in
+//! the order of keys if they are ranges. A group owns ranges of points, and a move is a sequence of
+//! idempotent commands:
 //!
 //! ```text
 //! source:  Release: stops serving the keys. Prepared transactions still finish.
@@ -32,7 +33,8 @@ pub enum Partitioning {
     Ranges(usize),
 }
 
-/// The point of a key in the order of keys. Whole numbers are in their order, and texts in the order of their first bytes.
+/// The point of a key in the order of keys. Whole numbers are in their order, and texts in the
+/// order of their first bytes.
 #[must_use]
 pub fn point_in_order(key: &Value) -> u64 {
     match key {
@@ -61,7 +63,8 @@ pub struct GroupRanges {
     pub owned: KeyRanges,
     /// The ranges that it has released, until their targets have adopted them.
     pub leaving: SortedMap<u64, ReleasedRange>,
-    /// The epochs of the adopted ranges, by first point. They detect a late duplicate of an `Adopt` command.
+    /// The epochs of the adopted ranges, by first point. They detect a late duplicate of an `Adopt`
+    /// command.
     adopted: SortedMap<u64, Generation>,
     /// The group that should own each fixed partition. Only the table of the first group is used.
     pub table: Option<FixedPartitions<GroupId>>,
@@ -124,7 +127,8 @@ impl GroupRanges {
         self.leaving.retain(|_, leaving| leaving.range != *range);
     }
 
-    /// Where to split a range that has more than `keys_max` of these keys: the first point of the upper half.
+    /// Where to split a range that has more than `keys_max` of these keys: the first point of the
+    /// upper half.
     #[must_use]
     pub fn split_point(&self, points: &SortedSet<u64>, keys_max: usize) -> Option<u64> {
         self.owned.ranges.values().find_map(|range| {

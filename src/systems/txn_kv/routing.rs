@@ -18,7 +18,8 @@ impl TxnKv {
         (self.parts.partitioning)(self.settings.partitioning)
     }
 
-    /// The point of a key (see [`ownership`](super::ownership)); `None` until the disk has been read.
+    /// The point of a key (see [`ownership`](super::ownership)); `None` until the disk has been
+    /// read.
     fn point_of(&self, key: &Value, ctx: &mut Ctx<'_>) -> Option<u64> {
         let Some(table) = &self.groups[0].state()?.ownership.table else {
             return Some(point_in_order(key));
@@ -29,7 +30,8 @@ impl TxnKv {
         Some(partition)
     }
 
-    /// The epoch and the owner of the range with this point, according to the local replicas; `None` while the range moves.
+    /// The epoch and the owner of the range with this point, according to the local replicas;
+    /// `None` while the range moves.
     fn owner_of(&self, point: u64) -> Option<(Generation, GroupId)> {
         let states = (0..).map(GroupId).zip(&self.groups);
         let owners = states.filter_map(|(group, replica)| {
@@ -72,7 +74,8 @@ impl TxnKv {
         Ok((if is_read_only { Phase::Read } else { (self.parts.first_phase)() }, steps))
     }
 
-    /// A note if a read of neighbouring keys needs several groups, in a cluster that was meant to keep neighbours together.
+    /// A note if a read of neighbouring keys needs several groups, in a cluster that was meant to
+    /// keep neighbours together.
     pub(super) fn note_on_scattered_read(
         &self,
         steps: &SortedMap<GroupId, Vec<TransactionStep>>,

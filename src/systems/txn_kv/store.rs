@@ -1,8 +1,9 @@
-//! The state of one group: its values with their versions, and the transactions that have prepared here.
+//! The state of one group: its values with their versions, and the transactions that have prepared
+//! here.
 //!
-//! Only the group's log changes this state, so all replicas are equal, and a new leader knows all prepared transactions and their
-//! locks. Reads go through the log too. So every later leader knows the timestamp of the latest read, and commits nothing before
-//! it.
+//! Only the group's log changes this state, so all replicas are equal, and a new leader knows all
+//! prepared transactions and their locks. Reads go through the log too. So every later leader knows
+//! the timestamp of the latest read, and commits nothing before it.
 
 mod contents;
 mod one_phase;
@@ -133,7 +134,8 @@ impl Store {
         serves
     }
 
-    /// The transactions that began before this time and are prepared but not finished here, with their participants.
+    /// The transactions that began before this time and are prepared but not finished here, with
+    /// their participants.
     pub fn prepared_before(
         &self,
         before: HybridTime,
@@ -250,7 +252,8 @@ impl Store {
         self.keep(id, prepared)
     }
 
-    /// Keeps the locks and the writes of a transaction until it is finished, or remembers that it was refused.
+    /// Keeps the locks and the writes of a transaction until it is finished, or remembers that it
+    /// was refused.
     fn keep(
         &mut self,
         id: TransactionId,
@@ -286,7 +289,8 @@ impl Store {
         (CommandResult::Decided(decision), request.filter(|_| is_new && decision.is_some()))
     }
 
-    /// Applies a decision, and releases the locks. The group that logged the decision does this last.
+    /// Applies a decision, and releases the locks. The group that logged the decision does this
+    /// last.
     fn finish(&mut self, id: TransactionId, commit: Option<HybridTime>, machine: &mut Machine<'_>) {
         self.transactions
             .forget_before(TransactionId { began: self.clock.last().minus(RETENTION), number: 0 });
@@ -302,8 +306,8 @@ impl Store {
         }
     }
 
-    /// Assigns the partitions to these groups. If the table is newer than `after`, the request is a duplicate, or it has lost a
-    /// race with another one.
+    /// Assigns the partitions to these groups. If the table is newer than `after`, the request is a
+    /// duplicate, or it has lost a race with another one.
     fn place(
         &mut self,
         groups: &[GroupId],

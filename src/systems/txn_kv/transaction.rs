@@ -8,7 +8,8 @@
 //!                 +--a no, or a timeout--> answer, Finish
 //! ```
 //!
-//! After a timeout in `Decide` the outcome is unknown, so the coordinator neither commits nor aborts.
+//! After a timeout in `Decide` the outcome is unknown, so the coordinator neither commits nor
+//! aborts.
 //!
 //! An administrator's request to place partitions has only one phase, `Place`.
 
@@ -30,12 +31,13 @@ pub enum Phase {
     Read,
     /// The groups lock the keys, and vote.
     Prepare,
-    /// The group with the lowest id logs the decision. `Some` proposes to commit with this timestamp, `None` to abort.
+    /// The group with the lowest id logs the decision. `Some` proposes to commit with this
+    /// timestamp, `None` to abort.
     Decide(Option<HybridTime>),
     /// The transaction is committed, but hidden until its timestamp has passed on every clock.
     CommitWait,
-    /// The groups apply the decision. After a commit, the group that logged the decision finishes last, because the others may
-    /// still look it up.
+    /// The groups apply the decision. After a commit, the group that logged the decision finishes
+    /// last, because the others may still look it up.
     Finish(Option<HybridTime>),
     /// The first group logs a new partition table.
     Place {
@@ -51,13 +53,15 @@ pub enum Phase {
 /// A transaction that this node coordinates.
 #[derive(Clone, Debug)]
 pub struct Transaction {
-    /// The client that waits; `None` if it has its answer, or if another node began the transaction.
+    /// The client that waits; `None` if it has its answer, or if another node began the
+    /// transaction.
     pub client: Option<Request>,
     /// The steps, by the group that has their keys.
     pub steps: SortedMap<GroupId, Vec<TransactionStep>>,
     /// Its phase.
     pub phase: Phase,
-    /// The coordinator's side of two-phase commit: it knows the groups that have not yet responded in this phase.
+    /// The coordinator's side of two-phase commit: it knows the groups that have not yet responded
+    /// in this phase.
     pub coordinator: Coordinator<GroupId>,
     /// The results so far.
     pub results: SortedMap<u64, Value>,
@@ -107,8 +111,8 @@ impl Transaction {
         self.coordinator = Coordinator::new(self.steps.keys().copied().skip(first).take(count));
     }
 
-    /// Call this when all awaited groups have finished; `last` responded last. From now on, only the group that logged the
-    /// decision is awaited. Returns whether it must still finish.
+    /// Call this when all awaited groups have finished; `last` responded last. From now on, only
+    /// the group that logged the decision is awaited. Returns whether it must still finish.
     pub fn advance_to_decider(&mut self, last: GroupId) -> bool {
         let decider = self.steps.keys().next().copied();
         let is_decider_left = matches!(self.phase, Phase::Finish(Some(_))) && decider != Some(last);
@@ -122,7 +126,8 @@ impl Transaction {
         self.coordinator.on_response(&group)
     }
 
-    /// A note if the coordinator gives up now, after some groups have executed their parts without a vote.
+    /// A note if the coordinator gives up now, after some groups have executed their parts without
+    /// a vote.
     #[must_use]
     pub fn note_on_partial_execution(&self) -> Option<Note> {
         let mut missing = self.coordinator.missing();

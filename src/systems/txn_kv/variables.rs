@@ -1,4 +1,5 @@
-//! The state of a node as lessons show it: that of its coordinator, and of the groups that it leads.
+//! The state of a node as lessons show it: that of its coordinator, and of the groups that it
+//! leads.
 
 use elara_base::history::Value;
 use elara_base::primitives::digest::Digest;

@@ -65,7 +65,8 @@ impl UdpSocket {
         either!(&self.0, socket => socket.try_send(bytes))
     }
 
-    /// Waits for a datagram, and returns its length and its sender. A rest that does not fit is lost.
+    /// Waits for a datagram, and returns its length and its sender. A rest that does not fit is
+    /// lost.
     pub async fn recv_from(&self, buffer: &mut [u8]) -> io::Result<(usize, SocketAddr)> {
         either!(&self.0, socket => socket.recv_from(buffer).await)
     }

@@ -1,11 +1,12 @@
 //! Chooses the keys of transactions and logs.
 //!
-//! Without `writes_per_key`, the keys are fixed and equally likely. With it, they are chosen as in Jepsen's tests of transactions
-//! (Kingsbury and Alvaro, VLDB 2020, section 7): each of `keys` slots holds an active key, and each slot is twice as likely as
-//! the one before. The writes of a key have the values 1, 2, 3 and so on. After the last one, a new key takes over the slot.
+//! Without `writes_per_key`, the keys are fixed and equally likely. With it, they are chosen as in
+//! Jepsen's tests of transactions (Kingsbury and Alvaro, VLDB 2020, section 7): each of `keys`
+//! slots holds an active key, and each slot is twice as likely as the one before. The writes of a
+//! key have the values 1, 2, 3 and so on. After the last one, a new key takes over the slot.
 //!
-//! A client draws the slots from its own stream. Only the keys in the slots are shared, so all clients contend for the same keys,
-//! however long some of them have waited for an answer.
+//! A client draws the slots from its own stream. Only the keys in the slots are shared, so all
+//! clients contend for the same keys, however long some of them have waited for an answer.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -71,7 +72,8 @@ impl KeyChooser {
         Value::Int(key as i64)
     }
 
-    /// The key for a write, and the value to write if keys retire. Such a value is unique only for its key.
+    /// The key for a write, and the value to write if keys retire. Such a value is unique only for
+    /// its key.
     pub(crate) fn write(&self, slot: KeySlot) -> (Value, Option<Value>) {
         let Self::Retiring(active) = self else { return (self.read(slot), None) };
         let number = active.borrow_mut().count_write(slot);
@@ -89,8 +91,8 @@ impl KeyChooser {
 }
 
 impl ActiveKeys {
-    /// Returns the number of this write of the slot's key. A key retires only when a further write is due, so that reads can
-    /// still see its last write.
+    /// Returns the number of this write of the slot's key. A key retires only when a further write
+    /// is due, so that reads can still see its last write.
     fn count_write(&mut self, KeySlot(slot): KeySlot) -> u64 {
         let (key, writes) = &mut self.slots[slot as usize];
         if *writes >= self.writes_per_key {

@@ -1,15 +1,19 @@
 //! Draws operations on logs, and keeps a client's positions in them.
 //!
-//! In most workloads, each poll names one log. If the workload has `list-committed-offsets`, its clients are
-//! [consumers](elara_base::history::logs), and behave like those of Maelstrom's Kafka workload:
+//! In most workloads, each poll names one log. If the workload has `list-committed-offsets`, its
+//! clients are [consumers](elara_base::history::logs), and behave like those of Maelstrom's Kafka
+//! workload:
 //!
-//! - They poll all logs that are assigned to them, at first none, each from the offset after the last event that they got.
+//! - They poll all logs that are assigned to them, at first none, each from the offset after the
+//!   last event that they got.
 //! - They commit what a poll has returned, at once.
 //! - `list-committed-offsets` assigns its logs. A new log is polled from 0, whatever the answer is.
-//! - They crash and lose their assignment: sometimes, and whenever the outcome of an operation is unknown.
+//! - They crash and lose their assignment: sometimes, and whenever the outcome of an operation is
+//!   unknown.
 //! - In the end, each polls all logs from 0 until it has caught up or makes no more progress.
 //!
-//! A script has neither their offsets nor their commits. So any part of a script still gives requests that follow these rules.
+//! A script has neither their offsets nor their commits. So any part of a script still gives
+//! requests that follow these rules.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -25,12 +29,14 @@ use crate::log::{COMMIT, LIST_COMMITTED, POLL, SEND};
 const POLLS_PER_CRASH: u64 = 64;
 /// The maximum number of logs in which a consumer is behind that it adds to an assignment.
 const LOGS_BEHIND_MAX: usize = 4;
-/// The number of logs that one final poll reads from 0. Maelstrom's library for Go ends at a line of 64 KiB. An answer with all
-/// logs would pass that limit earlier than in Maelstrom, whose values are shorter.
+/// The number of logs that one final poll reads from 0. Maelstrom's library for Go ends at a line
+/// of 64 KiB. An answer with all logs would pass that limit earlier than in Maelstrom, whose values
+/// are shorter.
 const FINAL_LOGS_MAX: usize = 100;
 /// The number of final polls without progress after which a consumer gives up.
 const STALLS_MAX: u32 = 15;
-/// Each of them makes the pause before the next final poll this much longer. The pauses add up to more than Maelstrom's 10 s.
+/// Each of them makes the pause before the next final poll this much longer. The pauses add up to
+/// more than Maelstrom's 10 s.
 const PAUSE_PER_STALL: Duration = Duration::from_millis(100);
 
 /// An offset for each of some logs.
@@ -46,7 +52,8 @@ pub(crate) struct LogPositions {
     last: Offsets,
     /// The same, of all clients.
     ends: Rc<RefCell<Offsets>>,
-    /// The greatest offset of an event that it sent, for the logs in which it has not polled that far.
+    /// The greatest offset of an event that it sent, for the logs in which it has not polled that
+    /// far.
     behind: Offsets,
     /// The last offsets of the previous poll, until they are committed.
     uncommitted: Offsets,
@@ -139,7 +146,8 @@ impl OperationGenerator for LogPositions {
         Operation::new(function, Value::Nil, Value::list([&log].into_iter().chain(behind).cloned()))
     }
 
-    /// Adds the offsets to a consumer's poll. A poll of no logs means that the consumer has crashed.
+    /// Adds the offsets to a consumer's poll. A poll of no logs means that the consumer has
+    /// crashed.
     fn complete(&mut self, operation: &mut Operation) {
         if logs::is_consumer_poll(operation) {
             match &operation.value {
@@ -179,8 +187,8 @@ impl OperationGenerator for LogPositions {
         (!polled.is_empty()).then(|| (Duration::ZERO, commit()))
     }
 
-    /// A consumer polls all logs from 0. For any other client, somebody polls each log from the last
-    /// event that this one sent or saw.
+    /// A consumer polls all logs from 0. For any other client, somebody polls each log from the
+    /// last event that this one sent or saw.
     fn begin_final(&mut self) -> Vec<Operation> {
         if !self.is_consumer {
             return self

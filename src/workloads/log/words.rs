@@ -39,7 +39,8 @@ pub(super) fn invocation(operation: &Operation) -> Option<Phrases> {
     Some(Phrases { noun: format!("{noun} {object}"), clause: format!("{verb} {object}"), short })
 }
 
-/// The result of a consumer's poll or of its request for committed offsets: in full, and in few words.
+/// The result of a consumer's poll or of its request for committed offsets: in full, and in few
+/// words.
 pub(super) fn result(completed: &Operation) -> Option<(String, String)> {
     if logs::is_consumer_poll(completed) {
         let filled = || logs::by_log(completed).filter(|(_, events)| !events.elements().is_empty());

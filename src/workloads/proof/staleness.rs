@@ -1,7 +1,9 @@
-//! Decides whether a read is stale: whether an acknowledged update had certainly replaced the value that it returned.
+//! Decides whether a read is stale: whether an acknowledged update had certainly replaced the value
+//! that it returned.
 //!
-//! A read that differs from the last acknowledged write need not be stale, because a concurrent write may have come later. So
-//! every update that could have produced its value must be known to precede that write.
+//! A read that differs from the last acknowledged write need not be stale, because a concurrent
+//! write may have come later. So every update that could have produced its value must be known to
+//! precede that write.
 
 use std::time::Duration;
 
@@ -14,7 +16,8 @@ use crate::proof::TracedHistory;
 pub(super) struct StaleRead<'a> {
     /// The acknowledged update that it had to see.
     pub missed: &'a TracedOperation<'a>,
-    /// The operations that show the value to be older: its write, and an earlier read if the time of that write is unknown.
+    /// The operations that show the value to be older: its write, and an earlier read if the time
+    /// of that write is unknown.
     pub sources: Vec<&'a TracedOperation<'a>>,
     /// The staleness that is allowed: zero, unless it is a bounded read.
     pub allowed: Duration,
@@ -40,7 +43,8 @@ pub(super) fn replaced<'a>(update: &TracedOperation<'a>) -> Option<&'a Value> {
     }
 }
 
-/// Whether the key may have this value right after the update. True for a function whose effect is not known here.
+/// Whether the key may have this value right after the update. True for a function whose effect is
+/// not known here.
 fn may_produce(update: &TracedOperation<'_>, value: &Value) -> bool {
     let operation = &update.invoked.operation;
     match (&*operation.function, &operation.value, value) {

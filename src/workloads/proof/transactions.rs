@@ -65,7 +65,8 @@ fn missed_append(
     let [reader, writer] = [read, update].map(|it| history.words.client(it.invoked.client));
     let after = time_after(update.ended()?.at, read.invoked.at);
     Some(format!(
-        "{harm} ({name}): {reader} reads key {key} without {value}, {after} {writer}'s append of it was acknowledged"
+        "{harm} ({name}): {reader} reads key {key} without {value}, {after} {writer}'s append of \
+         it was acknowledged"
     ))
 }
 

@@ -1,4 +1,5 @@
-//! cacache: a cache may forget an entry, but must return no wrong data, and must work again when the entry is written again.
+//! cacache: a cache may forget an entry, but must return no wrong data, and must work again when
+//! the entry is written again.
 use elara::crash_test::{CrashTest, StoreResult};
 
 fn run() -> StoreResult<()> {

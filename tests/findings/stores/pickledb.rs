@@ -1,4 +1,5 @@
-//! pickledb: it dumps all keys after each change, "in a crash-safe manner". Durability is not demanded here.
+//! pickledb: it dumps all keys after each change, "in a crash-safe manner". Durability is not
+//! demanded here.
 use elara::crash_test::*;
 use pickledb::{PickleDb, PickleDbDumpPolicy::AutoDump};
 

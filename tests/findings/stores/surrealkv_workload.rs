@@ -1,4 +1,5 @@
-//! surrealkv: `Durability::Immediate`, and a memtable that is small enough to be flushed and compacted.
+//! surrealkv: `Durability::Immediate`, and a memtable that is small enough to be flushed and
+//! compacted.
 use elara::crash_test::*;
 use surrealkv::{Durability, LSMIterator, Tree, TreeBuilder};
 

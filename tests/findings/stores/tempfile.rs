@@ -1,4 +1,5 @@
-//! tempfile: `persist` renames, and its documentation says that it syncs neither the file nor the directory.
+//! tempfile: `persist` renames, and its documentation says that it syncs neither the file nor the
+//! directory.
 use std::{fs, io::Write};
 
 use elara::crash_test::{CrashTest, StoreResult};

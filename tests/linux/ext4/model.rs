@@ -1,4 +1,5 @@
-//! Performs a sequence on the simulated disk, with the calls that elara's kernel makes for it, and reads what is on a disk.
+//! Performs a sequence on the simulated disk, with the calls that elara's kernel makes for it, and
+//! reads what is on a disk.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

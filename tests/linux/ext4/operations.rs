@@ -1,4 +1,5 @@
-//! Sequences of operations as text, which `real.py` and the simulated disk both perform: hand-picked ones, and random ones.
+//! Sequences of operations as text, which `real.py` and the simulated disk both perform:
+//! hand-picked ones, and random ones.
 //!
 //! ```text
 //!   create F   mkdir D   rename A B   link A B   remove F   truncate F LENGTH   allocate F LENGTH
@@ -11,8 +12,8 @@
 //!   fail   commit-and-fail           the last operation: the disk is cut off, at once or after a commit of the journal
 //! ```
 //!
-//! `write-back`, `commit` and `commit-and-fail` promise nothing, so the model ignores them. They make real ext4 do at a chosen
-//! moment what it may do at any.
+//! `write-back`, `commit` and `commit-and-fail` promise nothing, so the model ignores them. They
+//! make real ext4 do at a chosen moment what it may do at any.
 
 use std::collections::BTreeMap;
 

@@ -31,7 +31,8 @@ pub fn shapes_of(model: &mut Model, real: &State) -> Option<BTreeSet<Shape>> {
     found.flatten().min_by_key(|shapes| shapes.contains(&Shape::VersionBetween))
 }
 
-/// The same, if exactly this many of the changes survive. Then each file is independent of the others.
+/// The same, if exactly this many of the changes survive. Then each file is independent of the
+/// others.
 fn with_changes(
     model: &Model,
     unsynced: &Unsynced,
@@ -86,7 +87,8 @@ struct FileSearch<'a> {
 }
 
 impl FileSearch<'_> {
-    /// The fewest parts whose loss leaves this content. They begin and end only where drawn losses do.
+    /// The fewest parts whose loss leaves this content. They begin and end only where drawn losses
+    /// do.
     fn parts(&self, real: &[u8]) -> Option<Vec<LostPart>> {
         let sectors = self.file.dirty.iter().flat_map(|run| run.clone().step_by(SECTOR as usize));
         let mut cuts: Vec<u64> = sectors.map(|it| self.unsynced.boundary(self.file, it)).collect();
@@ -148,7 +150,8 @@ fn shape(file: &PendingFile, parts: &[LostPart], content: &[u8]) -> Shape {
     }
 }
 
-/// Whether each sector is that of some version, and the length is within theirs. A version continues with zeros.
+/// Whether each sector is that of some version, and the length is within theirs. A version
+/// continues with zeros.
 fn is_mixed_from(versions: &[Vec<u8>], content: &[u8]) -> bool {
     let has_sector = |(sector, start): (&[u8], usize)| {
         versions.iter().any(|version| {

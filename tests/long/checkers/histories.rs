@@ -66,7 +66,8 @@ fn the_history_of_each_system_has_the_verdict_of_its_run() {
     );
 }
 
-/// With its pattern, no history is accused. Without it, a history is accused exactly if a checker of histories accused the run.
+/// With its pattern, no history is accused. Without it, a history is accused exactly if a checker
+/// of histories accused the run.
 #[test]
 fn the_history_of_each_ablation_has_the_verdict_of_its_run() {
     let mut accused = Vec::new();

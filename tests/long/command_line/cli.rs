@@ -1,4 +1,5 @@
-//! Commands that take seconds without optimisation: `explain` with many words, `ablate`, and `check` on whole runs.
+//! Commands that take seconds without optimisation: `explain` with many words, `ablate`, and
+//! `check` on whole runs.
 
 use std::fs;
 

@@ -64,7 +64,8 @@ fn a_constant_latency_is_reported_exactly() {
 fn each_row_of_a_setting_is_its_run_and_shards_merge_to_the_same_files() {
     let place = Place::new();
     let sweep = format!(
-        "sweep calm.json {BLACKOUT} --seeds 3 --vary faults[0].restart=1s,2s --vary cluster.nodes=3,5"
+        "sweep calm.json {BLACKOUT} --seeds 3 --vary faults[0].restart=1s,2s --vary \
+         cluster.nodes=3,5"
     );
     let files = |name: &str| format!("--out {name}.json --csv {name}.csv --plot {name}.svg");
     let table = out(&place.elara(&format!("{sweep} {}", files("whole"))));

@@ -1,4 +1,5 @@
-//! What people read after a failure, for every pattern that can be switched off: it is short, and it has no ids.
+//! What people read after a failure, for every pattern that can be switched off: it is short, and
+//! it has no ids.
 
 use std::process::Command;
 

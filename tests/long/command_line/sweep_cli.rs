@@ -1,4 +1,5 @@
-//! `elara sweep` and `elara merge` from outside: documents, exit codes, and the files that they write.
+//! `elara sweep` and `elara merge` from outside: documents, exit codes, and the files that they
+//! write.
 
 use std::fs;
 use std::path::Path;

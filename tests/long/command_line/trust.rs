@@ -1,5 +1,5 @@
-//! The question about a command on a terminal, and the store of accepted commands. These tests need more than Rust, or start
-//! many processes.
+//! The question about a command on a terminal, and the store of accepted commands. These tests need
+//! more than Rust, or start many processes.
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::{PermissionsExt, symlink};

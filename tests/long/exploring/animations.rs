@@ -1,5 +1,6 @@
-//! The panels of an animation say only what the trace says. For each frame of each lesson, with its pattern and without it, the shapes
-//! are read back by their titles, and compared with the events up to that frame.
+//! The panels of an animation say only what the trace says. For each frame of each lesson, with its
+//! pattern and without it, the shapes are read back by their titles, and compared with the events
+//! up to that frame.
 
 use std::collections::BTreeMap;
 

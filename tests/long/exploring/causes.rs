@@ -1,4 +1,5 @@
-//! How well sweeps group failures by their causes. A pattern that is switched off is a bug whose failures are known.
+//! How well sweeps group failures by their causes. A pattern that is switched off is a bug whose
+//! failures are known.
 
 use std::collections::BTreeMap;
 

@@ -22,7 +22,8 @@ fn judged(scenario: &Scenario, run: &RunReport) -> (Explanation, String) {
     (explanation, text)
 }
 
-/// Acts out two view changes, in memory. The primary of the second one keeps its long log of view 0.
+/// Acts out two view changes, in memory. The primary of the second one keeps its long log of
+/// view 0.
 struct LongestLogWins {
     has_won: bool,
 }

@@ -1,7 +1,7 @@
 //! Brute force judges the states that a crash test visits, for random programs on three files.
 //!
-//! It shares no code with the search: it takes every subset of the unsynced changes and sectors, with
-//! every length of each file. The disk's own random power failures judge it in turn.
+//! It shares no code with the search: it takes every subset of the unsynced changes and sectors,
+//! with every length of each file. The disk's own random power failures judge it in turn.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroUsize;
@@ -21,7 +21,8 @@ use elara_simulation::world::options::DiskOptions;
 
 const NAMES: [&str; 3] = ["a", "b", "c"];
 
-/// Brute force ends here. A program with more lists of losses at one point is replaced, and counted.
+/// Brute force ends here. A program with more lists of losses at one point is replaced, and
+/// counted.
 const LISTS_MAX: usize = 1 << 16;
 
 /// All that a check can see: the number of acknowledgements, and the digest of each file.
@@ -254,7 +255,8 @@ fn compare(programs: usize, goes_on: bool) {
         }
     }
     println!(
-        "found, all: failures {failures:?}, states {states:?}; {complete} programs complete, {too_large} too large"
+        "found, all: failures {failures:?}, states {states:?}; {complete} programs complete, \
+         {too_large} too large"
     );
     assert!(100 * failures[0] >= 99 * failures[1]);
     assert_eq!(complete == programs, goes_on);

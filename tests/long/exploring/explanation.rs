@@ -1,4 +1,5 @@
-//! The explanation of a failure names its cause: who did not know what, which message was lost, which disk forgot.
+//! The explanation of a failure names its cause: who did not know what, which message was lost,
+//! which disk forgot.
 
 use std::ffi::OsStr;
 use std::process::Command;
@@ -320,7 +321,8 @@ fn a_write_that_fails_was_answered() {
     );
 }
 
-/// Writes its register to a new file, removes the old one, and only then gives the new one its name.
+/// Writes its register to a new file, removes the old one, and only then gives the new one its
+/// name.
 struct Remover;
 
 impl Node for Remover {

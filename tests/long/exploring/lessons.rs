@@ -1,4 +1,5 @@
-//! Each caption of a lesson is tied to events, and is shown only for the run that it was written for.
+//! Each caption of a lesson is tied to events, and is shown only for the run that it was written
+//! for.
 
 use elara_report::animation::Animation;
 use elara_report::scene::Scene;

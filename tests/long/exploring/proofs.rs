@@ -1,4 +1,5 @@
-//! An explanation has the operations of its proof and no others, and blames only a loss that matters.
+//! An explanation has the operations of its proof and no others, and blames only a loss that
+//! matters.
 
 use elara_explanation::{Explanation, ExplanationStep};
 use elara_explore::diagnosis::{DiagnosisEffort, add_diagnosis};

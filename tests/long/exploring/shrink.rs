@@ -1,4 +1,5 @@
-//! Shrinking: what is left is what the failure needs, whatever the number of threads, and its record replays.
+//! Shrinking: what is left is what the failure needs, whatever the number of threads, and its
+//! record replays.
 
 use std::fs;
 use std::num::NonZeroUsize;
@@ -51,8 +52,8 @@ impl Node for Yes {
     }
 }
 
-/// Objects once n2 has crashed, n3 was paused, two keys were written and any was incremented: three operations and two
-/// faults, in any order.
+/// Objects once n2 has crashed, n3 was paused, two keys were written and any was incremented: three
+/// operations and two faults, in any order.
 #[derive(Default)]
 struct Recipe([bool; 5]);
 

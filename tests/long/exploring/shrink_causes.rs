@@ -1,5 +1,5 @@
-//! Failures that depend on time shrink to their cause: clocks of different rates, and an answer that never comes. In both it
-//! matters which node is asked, and when.
+//! Failures that depend on time shrink to their cause: clocks of different rates, and an answer
+//! that never comes. In both it matters which node is asked, and when.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -32,7 +32,8 @@ struct Pending {
     reads: bool,
 }
 
-/// Keeps the last value of each key at a majority: the last one by the clocks of those who took the writes. That is its bug.
+/// Keeps the last value of each key at a majority: the last one by the clocks of those who took the
+/// writes. That is its bug.
 #[derive(Default)]
 struct LastWriteWins {
     data: BTreeMap<Value, (Stamp, Value)>,
@@ -124,7 +125,8 @@ enum Lock {
 }
 impl Message for Lock {}
 
-/// The first node hands out a lock for each key, and nobody gives back the lock of a node that has crashed: that is its bug.
+/// The first node hands out a lock for each key, and nobody gives back the lock of a node that has
+/// crashed: that is its bug.
 #[derive(Default)]
 struct Locks {
     working: BTreeMap<i64, Vec<ReplyToken>>,

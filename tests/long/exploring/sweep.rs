@@ -1,5 +1,5 @@
-//! Sweeps from Rust, over a system of your own: what they find depends on the seeds alone, not on threads, shards, or when
-//! somebody stops them.
+//! Sweeps from Rust, over a system of your own: what they find depends on the seeds alone, not on
+//! threads, shards, or when somebody stops them.
 
 use std::num::{NonZeroU64, NonZeroUsize};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -182,7 +182,8 @@ fn a_sweep_that_is_stopped_has_run_the_first_seeds() {
         (report.runs, report.ok, report.unknown, failing)
     };
     assert_eq!(outcome(&prefix), outcome(&stopped));
-    // A run that had found its violation when it was interrupted is kept, and is shorter than the whole run.
+    // A run that had found its violation when it was interrupted is kept, and is shorter than the
+    // whole run.
     if stopped.failures.iter().all(|failure| failure.stopped.is_none()) {
         assert_eq!(prefix, stopped);
     }

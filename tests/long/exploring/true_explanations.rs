@@ -1,7 +1,9 @@
-//! Explanations are checked like verdicts: the explanations of every ablation, over many seeds, are compared with their traces.
+//! Explanations are checked like verdicts: the explanations of every ablation, over many seeds, are
+//! compared with their traces.
 //!
-//! `FAILURES=34 cargo test --profile quick --test long true_explanations -- --nocapture` checks 34 failing runs of each ablation, and
-//! `EXPLANATIONS=FOLDER` writes their explanations there.
+//! `FAILURES=34 cargo test --profile quick --test long true_explanations --
+//! --nocapture` checks 34 failing runs of each ablation, and `EXPLANATIONS=FOLDER` writes their
+//! explanations there.
 
 #![allow(clippy::disallowed_methods, reason = "the size of the test comes from the environment")]
 
@@ -20,7 +22,8 @@ const FAILURES: u64 = 3;
 /// The search for them gives up after this many seeds for each.
 const SEEDS_EACH: u64 = 10;
 
-/// A swarm has all kinds of faults, and so the most confusing traces. But most of its seeds do not miss a given pattern.
+/// A swarm has all kinds of faults, and so the most confusing traces. But most of its seeds do not
+/// miss a given pattern.
 fn is_swarm(file: &str) -> bool {
     file.ends_with("/swarm.json")
 }
@@ -51,7 +54,8 @@ fn traced(scenario: &Scenario, seed: u64, without: &[String]) -> RunReport {
     elara_run::run(scenario, &options).expect("it runs")
 }
 
-/// The problems of the two explanations of a comparison, in which the run with the pattern has one too.
+/// The problems of the two explanations of a comparison, in which the run with the pattern has one
+/// too.
 fn comparison_problems(scenario: &Scenario, runs: [&RunReport; 2]) -> Vec<String> {
     let explanations = side_by_side(runs.map(|run| (scenario, run)));
     explanations

@@ -1,7 +1,9 @@
-//! Mistakes that people make with timestamps, each a small wrong part in a correct system, and the judge that finds it.
+//! Mistakes that people make with timestamps, each a small wrong part in a correct system, and the
+//! judge that finds it.
 //!
-//! In the first system nodes stamp messages, start again, and have clocks that are set anew. In the second, one node keeps a
-//! register, and the others read and write it for their clients, each with its own clock.
+//! In the first system nodes stamp messages, start again, and have clocks that are set anew. In the
+//! second, one node keeps a register, and the others read and write it for their clients, each with
+//! its own clock.
 
 use std::time::Duration;
 

@@ -1,5 +1,5 @@
-//! Mistakes that people make with a consistent core, leases and watches, each a small change around the real consistent-core,
-//! and the judge that finds it.
+//! Mistakes that people make with a consistent core, leases and watches, each a small change around
+//! the real consistent-core, and the judge that finds it.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -30,18 +30,20 @@ use crate::common::Mutants;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Mistake {
     None,
-    /// A data node goes on with what it owned although its lease is over. (The store still refuses its writes.)
+    /// A data node goes on with what it owned although its lease is over. (The store still refuses
+    /// its writes.)
     CachedOwnersAfterLeaseLoss,
     /// The holder counts its lease from the answer, not from when it asked.
     LeaseFromReplyTime,
-    /// A node of the core that was paused finds by its own clock that leases are over, and has the new leader end them
-    /// (etcd, issue 12528).
+    /// A node of the core that was paused finds by its own clock that leases are over, and has the
+    /// new leader end them (etcd, issue 12528).
     OldLeaderRevokes,
     /// The store looks at the tokens of writes only, not when a new owner reads the partition.
     ReadsBeforeItFences,
     /// The renewal of a lease and the changes of owners travel apart, and the changes get lost.
     RenewalWithoutChanges,
-    /// A data node that goes to another node of the core takes over its table, though that node may be behind.
+    /// A data node that goes to another node of the core takes over its table, though that node may
+    /// be behind.
     ResumesOnLaggingNode,
     /// A watch is resumed one revision too late.
     ResumesAfterAGap,
@@ -230,7 +232,8 @@ const SPLIT: &str =
 const ALONE: &str = r#"[
     { "at": "3s", "partition": [["data-1"], ["core-1", "core-2", "core-3"]], "for": "1.3s" },
     { "at": "6s", "partition": [["data-2"], ["core-1", "core-2", "core-3"]], "for": "1.3s" }]"#;
-/// The leader of the core is paused. When it is back, a data node does not hear from the core, for less than a lease.
+/// The leader of the core is paused. When it is back, a data node does not hear from the core, for
+/// less than a lease.
 const DEPOSED: &str = r#"[
     { "at": "4s", "pause": "leader", "for": "2s" },
     { "at": "5.95s", "partition": [["data-1"], ["core-1", "core-2", "core-3"]], "for": "700ms" }]"#;

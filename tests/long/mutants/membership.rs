@@ -1,8 +1,8 @@
-//! Mistakes that people make in gossip and in the splitting of clusters, each a small wrong part in a correct system, and the
-//! judge that finds it.
+//! Mistakes that people make in gossip and in the splitting of clusters, each a small wrong part in
+//! a correct system, and the judge that finds it.
 //!
-//! Both systems are the plainest that there are. In the first, each node sends all that it knows to a random other one. In the
-//! second, all nodes greet all others.
+//! Both systems are the plainest that there are. In the first, each node sends all that it knows to
+//! a random other one. In the second, all nodes greet all others.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -41,7 +41,8 @@ enum Mistake {
     MergeTakesLastReceived,
     /// A restarted node counts its changes from 0 again, in the same generation.
     VersionNotResetWithGeneration,
-    /// The record of a node that seems dead is removed; then somebody else sends it, and the node seems new.
+    /// The record of a node that seems dead is removed; then somebody else sends it, and the node
+    /// seems new.
     DeadRemovedTooEarly,
     /// A node that passes a record on changes it.
     RelayModifiesOthersState,
@@ -62,7 +63,8 @@ enum Mistake {
 /// A node that tells others what it knows of all numbers. Each number is one node's.
 struct Teller {
     mistake: Mistake,
-    /// Whether it looks for dead nodes. Then it talks to two others in a round, so that no live one is silent for long.
+    /// Whether it looks for dead nodes. Then it talks to two others in a round, so that no live one
+    /// is silent for long.
     detects: bool,
     records: Records<u64>,
     /// When there was news of each node.
@@ -361,7 +363,8 @@ fn explain(mistake: Mistake, tail: HealScope, seed: u64) -> RunReport {
     .unwrap_or_else(|error| panic!("{error}"))
 }
 
-/// The leader restarts, then the cluster is split into two sides, and at last each node is alone for a moment.
+/// The leader restarts, then the cluster is split into two sides, and at last each node is alone
+/// for a moment.
 fn greet(mistake: Mistake, seed: u64) -> RunReport {
     let nodes = if mistake == Mistake::EvenSplitWithoutTieBreak { 4 } else { 5 };
     let cut = |begin, sides: &[Range<u32>], millis| {

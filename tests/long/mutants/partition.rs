@@ -1,5 +1,5 @@
-//! Mistakes that people make in ordered channels and with high-water marks, each a small wrong part in partition-log, and the
-//! judge that finds it.
+//! Mistakes that people make in ordered channels and with high-water marks, each a small wrong part
+//! in partition-log, and the judge that finds it.
 //!
 //! Time-outs are so short that leaders and connections change all the time.
 
@@ -20,9 +20,11 @@ enum Mistake {
     OldEpochFramesAccepted,
     /// On a new connection, the leader goes on after what it sent, not after what the follower has.
     ResendFromSentNotAcknowledged,
-    /// On a new connection, the leader sends the last entry again, and the follower appends it again.
+    /// On a new connection, the leader sends the last entry again, and the follower appends it
+    /// again.
     ResendOverlapAppendedTwice,
-    /// The follower answers heartbeats of another connection, so the leader never gives up the one that lost a frame.
+    /// The follower answers heartbeats of another connection, so the leader never gives up the one
+    /// that lost a frame.
     HeartbeatOnOtherSocket,
     /// A follower believes the mark of a new leader as far as its own log reaches.
     FollowerMarkWithinLastIndex,

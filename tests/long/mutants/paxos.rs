@@ -1,7 +1,9 @@
-//! Mistakes that people make in Paxos, each a small wrong part in a correct system, and the judge that finds it.
+//! Mistakes that people make in Paxos, each a small wrong part in a correct system, and the judge
+//! that finds it.
 //!
-//! The system is the plainest that there is: one instance of [`paxos`](elara_patterns::paxos) for each slot of a log, and no
-//! leader. All nodes race for the next slots, and each finds out for itself what was chosen.
+//! The system is the plainest that there is: one instance of [`paxos`](elara_patterns::paxos) for
+//! each slot of a log, and no leader. All nodes race for the next slots, and each finds out for
+//! itself what was chosen.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -1,5 +1,5 @@
-//! Mistakes that people make with version vectors and Lamport clocks, each a small wrong part in quorum-kv, and the checker that
-//! finds it.
+//! Mistakes that people make with version vectors and Lamport clocks, each a small wrong part in
+//! quorum-kv, and the checker that finds it.
 
 use elara_base::primitives::ids::NodeId;
 use elara_base::system::SystemConfig;

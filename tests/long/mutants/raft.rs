@@ -1,7 +1,9 @@
-//! Mistakes that people make in Raft, each a small wrong part in a correct system, and the judge that finds it.
+//! Mistakes that people make in Raft, each a small wrong part in a correct system, and the judge
+//! that finds it.
 //!
-//! The system is the plainest that there is: it has no clients and no snapshots. A leader appends a number to its log at each
-//! heartbeat, and sends each follower the next two that it lacks. Time-outs are so short that leaders change all the time.
+//! The system is the plainest that there is: it has no clients and no snapshots. A leader appends a
+//! number to its log at each heartbeat, and sends each follower the next two that it lacks.
+//! Time-outs are so short that leaders change all the time.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

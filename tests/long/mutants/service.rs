@@ -1,5 +1,5 @@
-//! Mistakes that people make in the service in front of a replicated log, each a small wrong part around the real Raft, and the
-//! judge that finds it.
+//! Mistakes that people make in the service in front of a replicated log, each a small wrong part
+//! around the real Raft, and the judge that finds it.
 
 use std::collections::BTreeMap;
 
@@ -33,7 +33,8 @@ use crate::common::Mutants;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Mistake {
     None,
-    /// A repeated request is recognised when it arrives, not when it is executed: two copies can be under way.
+    /// A repeated request is recognised when it arrives, not when it is executed: two copies can be
+    /// under way.
     CheckAtProposeNotAtApply,
     /// Only the leader remembers which requests it has executed.
     TableOnLeaderOnly,
@@ -41,7 +42,8 @@ enum Mistake {
     TableNotInSnapshot,
     /// Each node decides by its own clock whether an update came too late.
     NondeterministicApply,
-    /// A client that waits for an index gets whatever is committed there, even after its leader was replaced.
+    /// A client that waits for an index gets whatever is committed there, even after its leader was
+    /// replaced.
     KeyedByIndexOnly,
     /// A read is served when its index is known, and not when it is applied.
     WaitForCommitNotApplied,
@@ -198,7 +200,8 @@ impl Engine for Careless {
                 Output::Committed(Position { generation: Generation(0), ..position }, payload)
             }
             (Mistake::KeyedByIndexOnly, Output::Leader(leader)) => {
-                // A host that led does not learn that it no longer leads, so it dismisses nobody who waits.
+                // A host that led does not learn that it no longer leads, so it dismisses nobody
+                // who waits.
                 if self.leads {
                     return self.next_output();
                 }

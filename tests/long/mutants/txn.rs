@@ -1,8 +1,8 @@
-//! Mistakes that people make with transactions over partitions and with ranges that move, each a small wrong part in a correct
-//! system, and the judge that finds it.
+//! Mistakes that people make with transactions over partitions and with ranges that move, each a
+//! small wrong part in a correct system, and the judge that finds it.
 //!
-//! Both systems are the plainest that there are. In the first, every node begins transactions in which all take part. In the
-//! second, a range is cut in two while others write to it.
+//! Both systems are the plainest that there are. In the first, every node begins transactions in
+//! which all take part. In the second, a range is cut in two while others write to it.
 
 use std::time::Duration;
 
@@ -36,7 +36,8 @@ enum Mistake {
     None,
     /// A participant that said yes and hears nothing for long aborts.
     TimesOutAndAbortsAfterYes,
-    /// Whoever is in doubt is answered with an abort if there is no decision, but nobody writes that down.
+    /// Whoever is in doubt is answered with an abort if there is no decision, but nobody writes
+    /// that down.
     PresumedAbortRacesCommit,
     /// A coordinator that misses a vote takes it for a yes.
     LostVoteCountedAsYes,

@@ -23,7 +23,8 @@ fn it_is_ok_as_it_is_and_loses_a_write_without_its_sync() {
         ["run", "db/scenario.json", "--trust", "--set", "nemesis={\"swarm\":[\"power-failure\"]}"];
     let correct = elara(&run);
     assert_eq!(correct.status.code(), Some(0), "{}", out(&correct));
-    // An earlier version dropped a record that zeros followed, which takes the two power failures of this seed.
+    // An earlier version dropped a record that zeros followed, which takes the two power failures
+    // of this seed.
     let twice = elara(&["run", "db/scenario.json", "--trust", "--seed", "7"]);
     assert_eq!(twice.status.code(), Some(0), "{}", out(&twice));
     replace("db/server.py", "            os.fsync(log.fileno())\n", "");

@@ -1,5 +1,5 @@
-//! Whatever a program writes, elara ends soon with a short report that is safe on a terminal. A command that cannot be started is
-//! a mistake in the input.
+//! Whatever a program writes, elara ends soon with a short report that is safe on a terminal. A
+//! command that cannot be started is a mistake in the input.
 
 use std::fs;
 use std::process::Command;

@@ -1,4 +1,5 @@
-//! The kernel under a command of a crash test: its folder, the order of its effects, and the export of its files.
+//! The kernel under a command of a crash test: its folder, the order of its effects, and the export
+//! of its files.
 
 mod like_linux;
 
@@ -174,8 +175,8 @@ fn output_and_stores_to_a_mapping_are_in_order_with_the_calls_of_the_disk() {
     let printed = bench.run("echo 1; echo a > a; echo 2; echo b > b").effects();
     assert_eq!(printed, "print 1, write a, print 2, write b");
     bench.natively(&format!("cc {}/tests/programs/stores.c -o stores", env!("CARGO_MANIFEST_DIR")));
-    let expected = "setlength mapped, write mapped, write , link named, write mapped, print stored, \
-                    write mapped, sync named, write mapped";
+    let expected = "setlength mapped, write mapped, write , link named, write mapped, print \
+        stored, write mapped, sync named, write mapped";
     assert_eq!(bench.run("./stores").effects(), expected);
     assert_eq!(bench.run("head -c 4 mapped; cat named").output, "abcdx");
 }
@@ -230,8 +231,9 @@ fn an_export_has_what_the_command_sees() {
     let mut bench = Bench::with_files();
     bench.natively("mkdir large; truncate -s 1G large/file; ln -s a link");
     bench.run(
-        "rm b; mv real moved; echo x > '%root'; ln '%root' hard; ln -s ../nowhere soft; mkfifo fifo; truncate -s 9G sparse; \
-         mkdir closed; echo y > closed/$(printf '\\377'); chmod 4500 closed/* closed; echo z > /var/lib/elara-test",
+        "rm b; mv real moved; echo x > '%root'; ln '%root' hard; ln -s ../nowhere soft; mkfifo \
+         fifo; truncate -s 9G sparse; mkdir closed; echo y > closed/$(printf '\\377'); chmod 4500 \
+         closed/* closed; echo z > /var/lib/elara-test",
     );
     let to = bench.folder.child("out");
     let exported = export(&mut bench.disk, Some(bench.folder.path()), &to).unwrap();
@@ -240,7 +242,8 @@ fn an_export_has_what_the_command_sees() {
         (vec![to.join("large")], vec![to.join("fifo")])
     );
     assert_eq!(fs::read(exported.outside.unwrap().join("var/lib/elara-test")).unwrap(), b"z\n");
-    let show = "cat a link moved/c hard closed/*; readlink soft; stat -c '%s %h %Y' a hard sparse; ls -d b real out 2>&1 | wc -l";
+    let show = "cat a link moved/c hard closed/*; readlink soft; stat -c '%s %h %Y' a hard sparse; \
+        ls -d b real out 2>&1 | wc -l";
     assert_eq!(
         bench.natively(&format!("cd out; {show}")),
         bench.run(&show.replace(" out", " none")).output
@@ -267,7 +270,8 @@ fn no_name_leads_an_export_out_of_its_folder() {
     assert_eq!(files, "./empty/%2E\n./empty/%2E%2E/escaped\n./empty/%root\n./empty/100%\n");
 }
 
-/// The places of the write and the sync of a command, after a real one has built it. An unknown one is empty.
+/// The places of the write and the sync of a command, after a real one has built it. An unknown one
+/// is empty.
 fn places(build: &str, line: &str) -> Vec<String> {
     needs::tool("addr2line");
     let mut bench = Bench::new();
@@ -306,7 +310,8 @@ fn the_place_of_a_call_is_in_the_programs_own_code() {
 #[test]
 fn a_place_that_is_not_certain_or_not_the_users_is_not_given() {
     needs::tool("cc");
-    let script = "-c 'import os; file = os.open(\"file\", 0o101); os.write(file, b\"text\"); os.fsync(file)'";
+    let script = "-c 'import os; file = os.open(\"file\", 0o101); os.write(file, b\"text\"); \
+        os.fsync(file)'";
     for (build, line) in [
         ("cc -s -rdynamic save.c -o save", "./save".to_owned()),
         ("cc -g save.c -o coreutils", "./coreutils".to_owned()),

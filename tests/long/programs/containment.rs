@@ -1,4 +1,5 @@
-//! A program changes nothing outside its node, whoever runs elara. And elara needs no more than a container allows.
+//! A program changes nothing outside its node, whoever runs elara. And elara needs no more than a
+//! container allows.
 
 use std::fs;
 use std::io::{self, ErrorKind};
@@ -18,7 +19,8 @@ use crate::common::program::out;
 use crate::common::stderr;
 use crate::common::user::ELARA;
 
-/// A line for a folder and for each file in it. Each change of a file's attributes sets its `ctime`.
+/// A line for a folder and for each file in it. Each change of a file's attributes sets its
+/// `ctime`.
 fn state_of_files(folder: &Path) -> io::Result<Vec<String>> {
     let mut lines = Vec::new();
     for path in fs::read_dir(folder)?.flatten().map(|it| it.path()).chain([folder.into()]) {
@@ -99,7 +101,8 @@ fn run_in_container(profile: &str, node: &str, options: &str) -> Output {
 
 #[test]
 fn under_the_default_profile_of_docker_verdicts_are_right_and_random_addresses_are_mentioned() {
-    let ids = "-w unique-ids --node-count 2 --time-limit 5 --rate 20 --nemesis power-failure --nemesis-interval 1 --seed 1";
+    let ids = "-w unique-ids --node-count 2 --time-limit 5 --rate 20 --nemesis power-failure \
+        --nemesis-interval 1 --seed 1";
     for (node, options, code) in [
         ("python3 src/cli/node/ids.py", ids, 0),
         ("python3 src/cli/node/ids.py no-sync", ids, 1),

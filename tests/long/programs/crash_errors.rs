@@ -23,7 +23,8 @@ fn built() -> CrashFolder {
 /// The crash test of `errors`, which ignores the result of this call.
 fn ignoring(call: &str, size: usize, folder: &CrashFolder) -> String {
     folder.write("expected", &"x".repeat(size));
-    let check = "! read _ || { [ -d folder -a -e marker -a -e twin -a ! -e old ] && exec cmp data expected; }";
+    let check = "! read _ || { [ -d folder -a -e marker -a -e twin -a ! -e old ] && exec cmp data \
+        expected; }";
     format!("elara crash-test --setup ': > old' --run './errors {size} {call}' --check '{check}'")
 }
 
@@ -106,7 +107,8 @@ fn a_full_disk_stays_full_and_the_call_that_matters_is_blamed() {
         let run = format!("echo begun > log; {twice}; sync; echo done");
         let setup = if twice.starts_with("mv") { "echo 1 > a" } else { ": > b" };
         let line = format!(
-            "elara crash-test --errors --setup '{setup}' --run '{run}' --check '! read _ || [ -s b ]'"
+            "elara crash-test --errors --setup '{setup}' --run '{run}' --check '! read _ || [ -s b \
+             ]'"
         );
         assert_ignores(&folder, &line, &[words]);
     }

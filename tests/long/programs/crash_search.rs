@@ -1,4 +1,5 @@
-//! Mistakes that a crash test finds only with several losses or a second life, and its words for them.
+//! Mistakes that a crash test finds only with several losses or a second life, and its words for
+//! them.
 
 use serde_json::Value;
 
@@ -94,7 +95,8 @@ fn a_second_life_must_not_trust_the_page_cache() {
     let finding = only_mistake(&folder, "--second-life");
     assert_eq!(
         finding["explanation"][0],
-        "The program wrote 2 bytes to blob. It was killed, and all its writes survived. Then it ran again."
+        "The program wrote 2 bytes to blob. It was killed, and all its writes survived. Then it \
+         ran again."
     );
     assert_eq!(finding["conclusion"], "Missing fsync of blob before that acknowledgement.");
 }

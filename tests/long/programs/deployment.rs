@@ -140,7 +140,8 @@ fn each_group_has_its_own_leader() {
     let kind = |number: u32| {
         json!({
             "count": 2, "logs": { "leader": "leads in term (\\d+)" },
-            "run": format!("sleep 0.{number}; test {{number}} = {number} && echo leads in term 1; {IDLE}"),
+            "run": format!("sleep 0.{number}; test {{number}} = {number} && echo leads in term 1; \
+                {IDLE}"),
         })
     };
     let pause = |target: Value| json!({ "at": "1s", "pause": target, "for": "1s" });

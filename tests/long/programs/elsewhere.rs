@@ -175,7 +175,8 @@ fn programs_see_the_same_directory_and_path_in_every_checkout() {
     other.install("sort", "");
     other.write("__pycache__/main.pyc", "");
     other.write("../library/__pycache__/helper.pyc", "");
-    let look = "tool -c 'pwd -P; echo $PATH; ls . ../library; cat __pycache__/main.pyc ../library/helper.py'";
+    let look = "tool -c 'pwd -P; echo $PATH; ls . ../library; cat __pycache__/main.pyc \
+        ../library/helper.py'";
     let seen = plain.seen_by(look);
     assert!(seen.ends_with("VERSION = 1"), "{seen}");
     assert_eq!(seen, other.seen_by(look));

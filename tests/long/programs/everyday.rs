@@ -1,4 +1,5 @@
-//! Ordinary programs cause no violation: they end children, log to `/tmp`, send much data and map large files.
+//! Ordinary programs cause no violation: they end children, log to `/tmp`, send much data and map
+//! large files.
 
 #![allow(
     clippy::disallowed_types,

@@ -68,7 +68,8 @@ fn no_output_rewrites_the_words_of_a_program() {
 
 #[test]
 fn an_indented_error_explains_an_end() {
-    let run = "sleep 1; echo Starting; echo '  10:00:00 [ERROR] no  id'; echo '  10:00:00 [INFO] bye'; false";
+    let run = "sleep 1; echo Starting; echo '  10:00:00 [ERROR] no  id'; echo '  10:00:00 [INFO] \
+        bye'; false";
     let folder = folder(&json!({ "servers": server(run), "forbid": ["exit"] }));
     assert_in_order(&explanation(&folder, &[]), &["it exited with code 1 ([ERROR] no  id)"]);
 }
@@ -168,7 +169,11 @@ fn the_failed_test_is_found_in_the_output_of_other_runners() {
         "t.rs",
         "#[test] fn fine() {} #[test] fn sum() { println!(\"hi\"); panic!(\"gone\") }",
     );
-    folder.write("t.js", "const test = require('node:test'); test('fine'); test('sum', () => { throw Error('gone') })");
+    folder.write(
+        "t.js",
+        "const test = require('node:test'); test('fine'); test('sum', () => { \
+        throw Error('gone') })",
+    );
     // Lines of `go test`, without and with `-v`. To compile its package `testing` takes too long.
     let (result, line) = ("echo '--- FAIL: TestSum (0.00s)'", "echo '    a_test.go:4: gone'");
     for (runner, failure) in [

@@ -1,4 +1,5 @@
-//! Crash tests of `idioms.c`: each wrong way to keep a file fails with the right cause, and each right one passes.
+//! Crash tests of `idioms.c`: each wrong way to keep a file fails with the right cause, and each
+//! right one passes.
 
 use std::fs;
 use std::process::Command;

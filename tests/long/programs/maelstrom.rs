@@ -1,4 +1,5 @@
-//! Programs for Maelstrom get its verdicts from its command line. The nodes are those of `tests/programs`.
+//! Programs for Maelstrom get its verdicts from its command line. The nodes are those of
+//! `tests/programs`.
 
 mod convergence;
 mod kafka;
@@ -11,7 +12,8 @@ use serde_json::Value as Json;
 
 use crate::programs::runnable;
 
-/// The exit code and the output of `elara run`. `node` is a file of `tests/programs` with its arguments.
+/// The exit code and the output of `elara run`. `node` is a file of `tests/programs` with its
+/// arguments.
 pub fn run(node: &str, options: &str) -> (i32, String) {
     let mut elara = Command::new(env!("CARGO_BIN_EXE_elara"));
     elara
@@ -39,7 +41,8 @@ pub fn assert_ok(node: &str, options: &str) {
     }
 }
 
-/// Asserts that with each of ten seeds the first violation is one of this checker, and has this text in its message.
+/// Asserts that with each of ten seeds the first violation is one of this checker, and has this
+/// text in its message.
 pub fn assert_found(node: &str, options: &str, checker: &str, text: &str) {
     for report in reports(node, options, 10) {
         let first = &report["violations"][0];

@@ -45,8 +45,9 @@ use elara_scenario::Scenario;
 
 use crate::common::needs;
 
-/// Fails if this machine cannot run the command as a node. Otherwise returns it, with the interpreter itself in place of
-/// `python3`. That name may be a script that chooses among versions, which takes far longer than a node.
+/// Fails if this machine cannot run the command as a node. Otherwise returns it, with the
+/// interpreter itself in place of `python3`. That name may be a script that chooses among versions,
+/// which takes far longer than a node.
 fn runnable(command: &str) -> String {
     static PYTHON: LazyLock<String> = LazyLock::new(|| {
         let output =

@@ -84,7 +84,8 @@ const UNKNOWN: &str = "echo '{\"unknown\": \"no route\"}'; continue";
 fn each_notice_is_in_an_ok_report_and_is_a_violation_only_if_it_is_forbidden() {
     let mut deaf = server("trap '' TERM; sleep 99");
     deaf["faults"] = json!([{ "at": "1s", "stop": "app", "grace": "500ms", "restart": "1ms" }]);
-    let thread = "python3 -c 'import threading as t, time; t.Timer(1, lambda: {}[7]).start(); time.sleep(99)'";
+    let thread = "python3 -c 'import threading as t, time; t.Timer(1, lambda: {}[7]).start(); \
+        time.sleep(99)'";
     let ends = server("mkdir once || sleep 99; sleep 1; echo no broker; exit 3");
     let all = ["uncaught-exception", "exit", "killed-client", "ignored-signal", "unknown-result"];
     let [exception, exit, killed, signal, unknown] = all;

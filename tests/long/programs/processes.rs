@@ -1,5 +1,5 @@
-//! Programs in other languages as nodes: they run as they are, a run can be repeated, and what a loss of power does to them is
-//! found.
+//! Programs in other languages as nodes: they run as they are, a run can be repeated, and what a
+//! loss of power does to them is found.
 
 use std::process::Command;
 use std::{fs, thread};
@@ -78,7 +78,8 @@ fn run_storage(method: &str, more: &[&str]) -> RunReport {
 
 #[test]
 fn every_durable_way_to_write_survives_power_failures() {
-    let methods = "rename_open_file rename_directory dsync dsync_redirect msync copy redirect vectors sync_everything unlinked";
+    let methods = "rename_open_file rename_directory dsync dsync_redirect msync copy redirect \
+        vectors sync_everything unlinked";
     for method in methods.split(' ') {
         let report = run_storage(method, &[POWER_FAILS]);
         assert_eq!(report.verdict, RunVerdict::Ok, "{method}: {report}");
@@ -147,7 +148,8 @@ fn programs_connect_to_each_other() {
     assert_eq!(violated(&report), ["unique-ids"]);
 }
 
-/// The first call that differs is named, and so is the earlier one that gave the program another time.
+/// The first call that differs is named, and so is the earlier one that gave the program another
+/// time.
 #[test]
 fn a_run_that_cannot_be_repeated_is_explained() {
     let folder = TempDir::new().expect("a folder for the test");
@@ -224,7 +226,8 @@ fn a_thread_that_sleeps_holds_nobody_up() {
     assert_eq!(report.verdict, RunVerdict::Ok, "{report}");
 }
 
-/// A program syncs while one of its connections has no room. elara looked for ever for something to send before the sync.
+/// A program syncs while one of its connections has no room. elara looked for ever for something to
+/// send before the sync.
 #[test]
 fn a_peer_that_does_not_read_holds_no_sync_up() {
     let few = ["workload.think=1s", "nemesis=[]"];
@@ -278,7 +281,8 @@ fn every_workload_finds_a_mistake() {
     }
 }
 
-/// `elara new --language` writes a node and prints commands. The first run is ok, and the one with the mistake is not.
+/// `elara new --language` writes a node and prints commands. The first run is ok, and the one with
+/// the mistake is not.
 #[test]
 fn first_nodes_do_what_is_printed() {
     needs::ptrace();

@@ -5,8 +5,8 @@ use serde_json::{Value, json};
 use crate::common::crash_test::CrashFolder;
 use crate::programs::runnable;
 
-/// The report, in one line, of a server that loses all that it has not synced after the first operation. `server` has its
-/// variables.
+/// The report, in one line, of a server that loses all that it has not synced after the first
+/// operation. `server` has its variables.
 fn report<const N: usize>(workload: &str, server: &str, script: [Value; N]) -> String {
     report_with("", workload, server, script)
 }

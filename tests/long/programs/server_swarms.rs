@@ -77,8 +77,9 @@ fn a_seed_draws_only_the_surroundings_that_are_not_stated() {
             (1..=40).map(|seed| expand(&scenario, &RunReport { seed, ..RunReport::default() }));
         let files: Vec<Value> =
             drawn.map(|it| serde_json::from_str(&it.to_json()).unwrap()).collect();
-        let keys = "/setup-synced /network/delay /network/client-delay /disk/sync /duration /workload/clients \
-                    /workload/think /workload/eager /workload/keys /workload/operations /workload/timeout";
+        let keys = "/setup-synced /network/delay /network/client-delay /disk/sync /duration \
+            /workload/clients /workload/think /workload/eager /workload/keys /workload/operations \
+            /workload/timeout";
         keys.split(' ')
             .filter(|key| files.iter().any(|it| it.pointer(key) != files[0].pointer(key)))
             .count()
@@ -116,7 +117,8 @@ fn a_job_whose_lease_elara_may_have_prolonged_is_not_called_lost() {
 /// A server that writes its identity at its first start, and never syncs it.
 fn young(file_system: &str) -> Value {
     let run = format!(
-        "[ -e d ] || {{ mkdir d; echo one > d/id; sync .; }}; grep -q one d/id && {IDLE}; echo bad identity; exit 1"
+        "[ -e d ] || {{ mkdir d; echo one > d/id; sync .; }}; grep -q one d/id && {IDLE}; echo bad \
+         identity; exit 1"
     );
     json!({
         "servers": { "db": { "run": run } }, "setup": "sleep 1", "recovery": "2s", "duration": "3s",

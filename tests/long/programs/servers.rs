@@ -1,4 +1,5 @@
-//! Real servers, their set-up and their clients. The server is the stand-in of `elara new --server blank`.
+//! Real servers, their set-up and their clients. The server is the stand-in of
+//! `elara new --server blank`.
 
 use std::fs;
 
@@ -191,13 +192,12 @@ fn a_script_cannot_smuggle_a_command_in() {
 #[test]
 fn a_killed_server_refuses_connections_and_one_without_power_is_silent() {
     let client = "import socket, sys, time\n\
-                  open_before = socket.create_connection(('db1', 7000), timeout=0.5)\n\
-                  time.sleep(0.6)\n\
-                  for attempt in (lambda: open_before.recv(1), \
-                      lambda: socket.create_connection(('db1', 7000), timeout=0.2)):\n    \
-                      try: attempt()\n    \
-                      except OSError as error: print(type(error).__name__, end=' ', file=sys.stderr)\n\
-                  sys.exit(1)\n";
+        open_before = socket.create_connection(('db1', 7000), timeout=0.5)\n\
+        time.sleep(0.6)\n\
+        for attempt in (lambda: open_before.recv(1), lambda: socket.create_connection(('db1', \
+        7000), timeout=0.2)):\n    try: attempt()\n    except OSError as error: \
+        print(type(error).__name__, end=' ', file=sys.stderr)\n\
+        sys.exit(1)\n";
     for (fault, errors) in
         [("crash", "(ConnectionRefusedError)"), ("power-failure", "TimeoutError TimeoutError")]
     {
@@ -214,7 +214,8 @@ fn a_killed_server_refuses_connections_and_one_without_power_is_silent() {
 fn each_kind_has_its_own_command_files_and_names() {
     let watcher = json!({
         "count": 2,
-        "run": "test \"$(cat etc/peers)\" = \"$OTHER\" && echo watches {first db:{name}} && exec sleep 99",
+        "run": "test \"$(cat etc/peers)\" = \"$OTHER\" && echo watches {first db:{name}} && exec \
+            sleep 99",
         "files": { "etc/peers": "{peers:{name}}" },
         "environment": { "OTHER": "{peers:watcher{number}}" },
         "ready": { "log": "watches db1" },

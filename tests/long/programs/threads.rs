@@ -1,4 +1,5 @@
-//! The seed decides how threads interleave, and no thread or process can hang a run or exhaust the machine.
+//! The seed decides how threads interleave, and no thread or process can hang a run or exhaust the
+//! machine.
 
 use std::collections::BTreeSet;
 

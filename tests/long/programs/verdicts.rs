@@ -166,7 +166,8 @@ proptest! {
         level in select(&LEVELS[..]), settings in subsequence(&SETTINGS[..], 1..=3),
     ) {
         let settings = settings.join("' --set '");
-        let line = format!("{SWEEP} --seeds 1 --set workload.consistency={level} --set '{settings}'");
+        let line = format!("{SWEEP} --seeds 1 --set workload.consistency={level} --set \
+            '{settings}'");
         let output = stale_reads().output(&line);
         prop_assert_eq!(output.status.code(), Some(1), "{:?}", output);
     }
@@ -286,8 +287,8 @@ fn final_reads_wait_for_a_server_that_has_restarted_in_the_quiet_phase() {
 
 #[test]
 fn one_fully_checked_run_lets_a_sweep_with_known_failures_pass() {
-    let server = "sleep 1; mkdir once && exec sleep 999; test $(od -An -N1 -tu1 /dev/urandom) -lt 99 \
-        && touch bad; test -e bad && exit 7; exec sleep 999";
+    let server = "sleep 1; mkdir once && exec sleep 999; test $(od -An -N1 -tu1 /dev/urandom) -lt \
+        99 && touch bad; test -e bad && exit 7; exec sleep 999";
     let folder = folder(&json!({
         "servers": { "app": { "run": server } }, "quiet": "20s",
         "faults": [{ "at": "1.5s", "crash": "app" }],

@@ -1,5 +1,6 @@
 //! The matrix of workloads, levels and hosts: a correct store passes, a broken one fails, and
-//! `elara check` agrees with the run. A new workload needs its store in `tests/programs/workloads.py`.
+//! `elara check` agrees with the run. A new workload needs its store in
+//! `tests/programs/workloads.py`.
 
 use elara_explanation::Explanation;
 use elara_run::options::RunOptions;

@@ -5,11 +5,12 @@ use std::path::Path;
 
 use crate::common;
 
-/// The digests that must not change by accident. Where a change of them is meant, run these tests with
-/// `ELARA_WRITE_DIGESTS=1` and say why in the changelog.
+/// The digests that must not change by accident. Where a change of them is meant, run these tests
+/// with `ELARA_WRITE_DIGESTS=1` and say why in the changelog.
 const PINNED: &str = "tests/digests.txt";
 
-/// Each shipped scenario ends as it says, and with its digest of before. The debug build is held to the same file.
+/// Each shipped scenario ends as it says, and with its digest of before. The debug build is held to
+/// the same file.
 #[test]
 fn every_shipped_scenario_runs_as_expected_and_as_ever() {
     let mut digests = String::new();

@@ -1,6 +1,7 @@
-//! `docs/patterns.md`, the runs in it (a small scenario that fails without each pattern), and the pictures in
-//! `docs/pictures/`. All are generated: `ELARA_WRITE_PATTERNS=1 cargo test --profile quick --test long patterns::` writes them.
-//! Only a run that does not fail any more is cut down again, so you may improve a run by hand.
+//! `docs/patterns.md`, the runs in it (a small scenario that fails without each pattern), and the
+//! pictures in `docs/pictures/`. All are generated: `ELARA_WRITE_PATTERNS=1 cargo test --profile
+//! quick --test long patterns::` writes them. Only a run that does not fail any more is cut down
+//! again, so you may improve a run by hand.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -73,7 +74,8 @@ fn the_text_without_each_pattern_agrees_with_its_run() {
     }
 }
 
-/// The playground shows both runs. A run that is *unknown* with the pattern would not show that the pattern helps.
+/// The playground shows both runs. A run that is *unknown* with the pattern would not show that the
+/// pattern helps.
 #[test]
 fn each_small_run_is_ok_with_its_pattern() {
     for (name, off) in from_disk().iter().filter(|(name, _)| name.starts_with(WITHOUT)) {
@@ -83,8 +85,8 @@ fn each_small_run_is_ok_with_its_pattern() {
     }
 }
 
-/// The runs that the README and the first guide show: the cut between the coasts with and without the pattern that it needs, and
-/// the loss of all power.
+/// The runs that the README and the first guide show: the cut between the coasts with and without
+/// the pattern that it needs, and the loss of all power.
 const SHOWN: &[(&str, &[&str])] = &[
     ("west-coast-partition", &[]),
     ("west-coast-partition", &["majority-quorum"]),
@@ -144,8 +146,9 @@ fn path(file: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join(file)
 }
 
-/// The shipped scenarios that switch this pattern off and nothing else, with that paired run only. Incidents are left out: they
-/// show one product's way to miss a pattern, and its lesson tells another explanation.
+/// The shipped scenarios that switch this pattern off and nothing else, with that paired run only.
+/// Incidents are left out: they show one product's way to miss a pattern, and its lesson tells
+/// another explanation.
 fn paired(pattern: &str) -> Vec<(String, Scenario)> {
     let named = |file: String| {
         let mut scenario = common::load(&file);
@@ -186,8 +189,8 @@ fn explained_again(record: &Scenario) -> Option<Scenario> {
     })
 }
 
-/// The clearest failing run without the pattern: the first one in which a client loses a write, or else gets a wrong answer, or
-/// else the first that fails. With its scenario.
+/// The clearest failing run without the pattern: the first one in which a client loses a write, or
+/// else gets a wrong answer, or else the first that fails. With its scenario.
 fn clearest<'a>(pattern: &str, paired: &'a [(String, Scenario)]) -> (&'a Scenario, Failure) {
     let failures = paired.iter().flat_map(|(name, scenario)| {
         let options = SweepOptions {
@@ -204,8 +207,8 @@ fn clearest<'a>(pattern: &str, paired: &'a [(String, Scenario)]) -> (&'a Scenari
     clearest.unwrap_or_else(|| panic!("nothing breaks without {pattern}"))
 }
 
-/// Cuts a failing run down, for each checker that objects because of a client or that the scenario names. The shortest explanation is
-/// kept, if possible one in which a client loses something.
+/// Cuts a failing run down, for each checker that objects because of a client or that the scenario
+/// names. The shortest explanation is kept, if possible one in which a client loses something.
 fn cut_down(pattern: &str, (scenario, found): &(&Scenario, Failure)) -> Scenario {
     let system = shipped(&scenario.system).expect("it comes with elara");
     let failing = Scenario {
@@ -223,7 +226,8 @@ fn cut_down(pattern: &str, (scenario, found): &(&Scenario, Failure)) -> Scenario
             ShrinkOptions { checker, command, runs_max: RUNS_MAX, ..ShrinkOptions::default() };
         shrink(system, &failing, &options).ok()
     });
-    // Rules that are broken inside hurt nobody, and a cluster of one node teaches little about agreement.
+    // Rules that are broken inside hurt nobody, and a cluster of one node teaches little about
+    // agreement.
     let shortest =
         shrunk.filter(|it| it.explanation.lines().len() <= SENTENCES_MAX).min_by_key(|it| {
             let severity = severity(&it.checker);
@@ -251,7 +255,8 @@ fn cut_down(pattern: &str, (scenario, found): &(&Scenario, Failure)) -> Scenario
     }
 }
 
-/// What clients lose if this checker objects. A late answer, and a rule that is broken inside, count alike.
+/// What clients lose if this checker objects. A late answer, and a rule that is broken inside,
+/// count alike.
 fn severity(checker: &str) -> Severity {
     elara_checkers::registry::entry(checker)
         .expect("it is built in")

@@ -1,7 +1,8 @@
-//! The scenario format as a whole: what is written is read back the same, and the JSON Schema knows what the parser
-//! knows.
+//! The scenario format as a whole: what is written is read back the same, and the JSON Schema knows
+//! what the parser knows.
 //!
-//! Why this file is long: the format has many parts, and one strategy for each of them is needed to write any scenario.
+//! Why this file is long: the format has many parts, and one strategy for each of them is needed to
+//! write any scenario.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -591,7 +592,8 @@ proptest! {
 
 #[test]
 fn parser_and_schema_refuse_the_same_unknown_keys() {
-    // One object for each place in the format and each set of keys: some scenarios list hundreds of messages.
+    // One object for each place in the format and each set of keys: some scenarios list hundreds of
+    // messages.
     let mut tried = BTreeSet::new();
     for (name, text) in SCENARIOS {
         let value: Value = serde_json::from_str(text).expect("it is JSON");
@@ -623,7 +625,8 @@ fn parser_and_schema_require_the_same_keys() {
             let mut less = value.clone();
             less.as_object_mut().expect("it is an object").shift_remove(key);
             let parsed = parse(&less.to_string());
-            // The West is named by other parts, so leaving the cluster out is refused by both; all else is one key.
+            // The West is named by other parts, so leaving the cluster out is refused by both; all
+            // else is one key.
             assert_eq!(
                 parsed.is_ok(),
                 complaint(schema(), &less).is_none(),

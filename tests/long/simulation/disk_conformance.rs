@@ -1,7 +1,8 @@
 //! The simulated disk behaves like a real one, as long as nothing fails.
 //!
-//! Random sequences of operations run against the simulated disk and against a real temporary directory.
-//! Every result is the same, down to the kind of error, and so are all files and directories in the end.
+//! Random sequences of operations run against the simulated disk and against a real temporary
+//! directory. Every result is the same, down to the kind of error, and so are all files and
+//! directories in the end.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions};
@@ -21,8 +22,8 @@ use temp_dir::TempDir;
 
 /// A disk of real files in a directory of its own.
 ///
-/// It never waits for the device: a sync changes nothing that can be seen while the power is on, so only its
-/// errors are compared.
+/// It never waits for the device: a sync changes nothing that can be seen while the power is on, so
+/// only its errors are compared.
 struct RealDisk {
     root: TempDir,
     open: BTreeMap<FileId, File>,
@@ -171,7 +172,8 @@ impl DiskDriver for RealDisk {
     }
 }
 
-/// One step of a sequence. Files are chosen among those that were ever opened, closed ones included.
+/// One step of a sequence. Files are chosen among those that were ever opened, closed ones
+/// included.
 #[derive(Clone, Debug)]
 enum Step {
     Open(&'static str, OpenMode),

@@ -1,4 +1,5 @@
-//! A run can be written down with nothing random left that matters: what was drawn, given as data, is the same run.
+//! A run can be written down with nothing random left that matters: what was drawn, given as data,
+//! is the same run.
 
 use std::time::Duration;
 
@@ -27,7 +28,8 @@ fn traced(scenario: &Scenario, seed: u64) -> RunReport {
     elara_run::run(scenario, &options).unwrap_or_else(|error| panic!("{error}"))
 }
 
-/// A shipped scenario whose clients ask everything there is, a while. Judges do not change a run, and one is enough.
+/// A shipped scenario whose clients ask everything there is, a while. Judges do not change a run,
+/// and one is enough.
 fn busy(file: &str) -> Scenario {
     let mut scenario = common::load(file);
     let all = ["write", "read", "cas", "delete", "increment", "append", "read-session"];
@@ -126,8 +128,8 @@ fn a_run_is_the_same_if_the_fates_of_its_messages_are_said_and_not_drawn() {
     }
 }
 
-/// A file shows what a person wants to see: the few messages that chance lost, damaged or repeated. How long all others take may
-/// stay with the seed.
+/// A file shows what a person wants to see: the few messages that chance lost, damaged or repeated.
+/// How long all others take may stay with the seed.
 #[test]
 fn the_seed_decides_about_messages_that_the_scenario_does_not_name() {
     let scenario = chancy(FILES[1]);

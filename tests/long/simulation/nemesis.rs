@@ -1,5 +1,5 @@
-//! Random faults: drawn into a schedule before the run, and the run of the schedule is the same run;
-//! what is held back; and the tail that heals a core only.
+//! Random faults: drawn into a schedule before the run, and the run of the schedule is the same
+//! run; what is held back; and the tail that heals a core only.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -1,5 +1,6 @@
-//! Ordered links behave as connections: whatever the network and the machines do, messages come in the order in which they
-//! were sent, and if some are missing, the next one comes after the notice of a new connection.
+//! Ordered links behave as connections: whatever the network and the machines do, messages come in
+//! the order in which they were sent, and if some are missing, the next one comes after the notice
+//! of a new connection.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -33,7 +34,8 @@ static STREAMS: Description = Description { promises: Some(&[]), ..DEFAULT_DESCR
 struct Numbered(u64);
 impl Message for Numbered {}
 
-/// Sends numbers to its peers, and expects theirs on a connection that was announced to it, without a gap.
+/// Sends numbers to its peers, and expects theirs on a connection that was announced to it, without
+/// a gap.
 #[derive(Default)]
 struct Streamer {
     is_strict: bool,
@@ -180,8 +182,8 @@ fn a_cut_in_one_direction_is_one_in_both() {
     }
 }
 
-/// Links flap: they are cut for 200 ms, and open for as long. So 500 ms after the first cut they are cut again, but the peer was
-/// heard a moment ago.
+/// Links flap: they are cut for 200 ms, and open for as long. So 500 ms after the first cut they
+/// are cut again, but the peer was heard a moment ago.
 #[test]
 fn a_peer_that_is_cut_off_again_and_again_is_not_reported_as_down() {
     let downs = |flapping: u64| {

@@ -1,5 +1,5 @@
-//! A pattern that is switched off must be missed, and only a fault may show it. `elara ablate` proves that for every pattern of
-//! the shipped scenarios; `.ci/run` calls it.
+//! A pattern that is switched off must be missed, and only a fault may show it. `elara ablate`
+//! proves that for every pattern of the shipped scenarios; `.ci/run` calls it.
 
 use std::time::Duration;
 
@@ -80,8 +80,9 @@ impl Node for Echo {
     }
 }
 
-/// Without the first two, messages that overtake each other are enough, and no network promises that they do not. And a node that
-/// asks for a state now and then never learns of all changes; what a client sees of that takes a fault.
+/// Without the first two, messages that overtake each other are enough, and no network promises
+/// that they do not. And a node that asks for a state now and then never learns of all changes;
+/// what a client sees of that takes a fault.
 const NEED_NO_FAULT: [&str; 3] = ["leader-and-followers", "replicated-log", "state-watch"];
 
 /// Learners first switch a pattern off with the scenario's own seed.

@@ -1,4 +1,5 @@
-//! The verdict when disks lie about syncs: unknown once a power failure has lost what they had reported as durable.
+//! The verdict when disks lie about syncs: unknown once a power failure has lost what they had
+//! reported as durable.
 
 use std::time::Duration;
 
@@ -50,7 +51,8 @@ const LYING: &str = r#"{ "elara": 1, "name": "lying", "system": { "kind": "lsm-s
   "faults": [{ "at": "2s", "disk": { "nodes": "all", "lying-sync": 1.0 }, "for": "1s" },
              { "at": "2.5s", "power-failure": "all", "restart": "1s" }] }"#;
 
-/// No promise to clients holds on disks that lie. A weaker promise must not accuse the system where a stronger one does not.
+/// No promise to clients holds on disks that lie. A weaker promise must not accuse the system where
+/// a stronger one does not.
 #[test]
 fn no_promise_to_clients_accuses_a_system_whose_disks_lied() {
     let levels =
@@ -67,7 +69,8 @@ fn no_promise_to_clients_accuses_a_system_whose_disks_lied() {
     assert!(runs_with_loss > 1, "the lost writes are reported all the same");
 }
 
-/// The other node that has a write is cut off, so a node that does not know its loss elects a leader without the write.
+/// The other node that has a write is cut off, so a node that does not know its loss elects a
+/// leader without the write.
 #[test]
 fn one_disk_that_lies_is_enough_to_lose_writes_but_proves_nothing() {
     let mut scenario = Scenario::parse("one-lying-disk", ONE_LYING_DISK.as_bytes(), &[]).unwrap();
@@ -115,8 +118,8 @@ fn disks_that_lie_harm_nobody_while_the_power_is_on() {
     }
 }
 
-/// Nobody leads after the power failure, so the final reads get no answer: a run in which nobody could look at what is
-/// there is not ok, even if the only judge has nothing against it.
+/// Nobody leads after the power failure, so the final reads get no answer: a run in which nobody
+/// could look at what is there is not ok, even if the only judge has nothing against it.
 #[test]
 fn an_audit_that_reads_nothing_leaves_a_doubt() {
     let mut scenario = common::short_power_failure();

@@ -1,5 +1,5 @@
-//! The crash of a node is known to all others within the stated time, and nobody else is suspected: also in a large cluster,
-//! and though messages are lost.
+//! The crash of a node is known to all others within the stated time, and nobody else is suspected:
+//! also in a large cluster, and though messages are lost.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

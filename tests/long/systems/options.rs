@@ -1,4 +1,5 @@
-//! No system is accused or panics because of its options: without any, or with one at ten times or a tenth of its default.
+//! No system is accused or panics because of its options: without any, or with one at ten times or
+//! a tenth of its default.
 
 use elara_base::system::{DEFAULT_DESCRIPTION, Description, OptionValue};
 use elara_run::report::{RunReport, RunVerdict};
@@ -77,9 +78,10 @@ fn no_option_at_ten_times_or_a_tenth_gets_a_system_accused() {
 
 #[test]
 fn slow_machines_and_unusual_clients_get_no_system_accused() {
-    let settings = "workload.timeout=100ms workload.timeout=10s workload.timeout=3ms workload.retry=30ms workload.retry=3s \
-        workload.backoff=2.5ms workload.backoff=250ms workload.keys=1 workload.keys=80 network.delay=140ms network.delay=400ms \
-        disk.sync=70ms disk.sync=300ms disk.sync=1200ms cpu.handler=15ms cpu.handler=100ms clock.bound=2s";
+    let settings = "workload.timeout=100ms workload.timeout=10s workload.timeout=3ms \
+        workload.retry=30ms workload.retry=3s workload.backoff=2.5ms workload.backoff=250ms \
+        workload.keys=1 workload.keys=80 network.delay=140ms network.delay=400ms disk.sync=70ms \
+        disk.sync=300ms disk.sync=1200ms cpu.handler=15ms cpu.handler=100ms clock.bound=2s";
     let mut wrong = Vec::new();
     for system in shipped() {
         for setting in settings.split(' ') {

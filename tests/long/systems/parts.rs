@@ -1,5 +1,5 @@
-//! A node made of parts: two replicated key-value stores side by side, half of the keys each, and a part that gossips who is
-//! there. It is a system of its own, written as a library user would.
+//! A node made of parts: two replicated key-value stores side by side, half of the keys each, and a
+//! part that gossips who is there. It is a system of its own, written as a library user would.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

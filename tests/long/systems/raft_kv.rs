@@ -1,5 +1,6 @@
-//! The rules of Raft at work in raft-kv, one scripted situation each. Section numbers are those of Ongaro and Ousterhout,
-//! *In Search of an Understandable Consensus Algorithm* (extended version, 2014), or of Ongaro's dissertation.
+//! The rules of Raft at work in raft-kv, one scripted situation each. Section numbers are those of
+//! Ongaro and Ousterhout, *In Search of an Understandable Consensus Algorithm* (extended version,
+//! 2014), or of Ongaro's dissertation.
 
 use std::time::Duration;
 
@@ -200,7 +201,8 @@ fn first(node: u32) -> EngineOptions {
     EngineOptions { first_leader: Some(NodeId(node)), ..Situation::default().options }
 }
 
-/// Dissertation §6.2: a leader without a majority steps down, within the greatest election timeout and a heartbeat.
+/// Dissertation §6.2: a leader without a majority steps down, within the greatest election timeout
+/// and a heartbeat.
 #[test]
 fn a_leader_that_is_cut_off_steps_down_and_refuses() {
     let outcome = Situation { nodes: 5, options: first(0), ..Situation::default() }
@@ -224,7 +226,8 @@ fn a_follower_that_missed_what_was_discarded_gets_a_snapshot() {
     assert!(reached(&outcome, "raft.snapshot-installed") >= 1);
 }
 
-/// §8, dissertation §6.3: a client whose answers are lost asks again, and nothing is executed twice.
+/// §8, dissertation §6.3: a client whose answers are lost asks again, and nothing is executed
+/// twice.
 #[test]
 fn a_retry_is_answered_and_not_executed() {
     let lossy = |off| {
@@ -274,7 +277,8 @@ fn a_jump_to_new_members_splits_the_cluster_and_joint_consensus_does_not() {
     );
 }
 
-/// The essay of `recovery`: a node that lost its disk counts again only when the others have committed that it may.
+/// The essay of `recovery`: a node that lost its disk counts again only when the others have
+/// committed that it may.
 #[test]
 fn a_node_that_lost_its_disk_is_admitted_again_and_counts_again() {
     let outcome = Situation { options: first(0), ..Situation::default() }
@@ -295,7 +299,8 @@ fn a_wiped_leader_is_admitted_again_too() {
     assert_eq!(reached(&outcome, "raft.amnesia-rejoined"), 1);
 }
 
-/// The same essay: when more than a minority forgot, nobody is admitted, and nothing is decided any more.
+/// The same essay: when more than a minority forgot, nobody is admitted, and nothing is decided any
+/// more.
 #[test]
 fn a_majority_that_forgot_decides_nothing() {
     let outcome = Situation { options: first(0), ..Situation::default() }
@@ -309,7 +314,8 @@ fn a_majority_that_forgot_decides_nothing() {
     assert_eq!(reached(&outcome, "raft.elected"), 1, "nobody is elected afterwards");
 }
 
-/// Dissertation §6.4: a new leader reads at its own first entry; without one it may read before what was acknowledged.
+/// Dissertation §6.4: a new leader reads at its own first entry; without one it may read before
+/// what was acknowledged.
 #[test]
 fn a_crash_of_the_leader_in_every_second_leaves_reads_linearizable() {
     let mut situation = Situation { nodes: 5, routing: Routing::Roaming, ..Situation::default() };
@@ -324,11 +330,12 @@ fn a_crash_of_the_leader_in_every_second_leaves_reads_linearizable() {
     assert!(reached(&outcome, "raft.leader-recovered-as-follower") > 3);
 }
 
-/// §5.2: a voter that loses power between its vote and everything else must remember it. Node 0 stands first and gets the
-/// vote of node 1; node 2, which cannot hear node 0, stands next, in the same generation.
+/// §5.2: a voter that loses power between its vote and everything else must remember it. Node 0
+/// stands first and gets the vote of node 1; node 2, which cannot hear node 0, stands next, in the
+/// same generation.
 ///
-/// With 35 ms each way and a timeout of 300 ms, node 0 asks whether it may stand at 300 ms, asks for the vote at 370, and
-/// node 1 gives it at 405.
+/// With 35 ms each way and a timeout of 300 ms, node 0 asks whether it may stand at 300 ms, asks
+/// for the vote at 370, and node 1 gives it at 405.
 #[test]
 fn a_voter_that_forgets_its_vote_makes_two_leaders_in_one_generation() {
     let voter = || Target::Node(NodeId(1));
@@ -357,7 +364,8 @@ fn a_voter_that_forgets_its_vote_makes_two_leaders_in_one_generation() {
     );
 }
 
-/// §5.1: a leader that is paused while another is elected comes back with an update that it still has to send.
+/// §5.1: a leader that is paused while another is elected comes back with an update that it still
+/// has to send.
 #[test]
 fn a_leader_that_was_paused_is_refused_by_its_generation() {
     let paused = |off| {

@@ -1,5 +1,6 @@
-//! Crash points of recovery, enumerated: all nodes lose power under load, and each loses it again right after the k-th
-//! disk operation of its recovery, for every k. Nothing that was acknowledged may be missing, whatever k is.
+//! Crash points of recovery, enumerated: all nodes lose power under load, and each loses it again
+//! right after the k-th disk operation of its recovery, for every k. Nothing that was acknowledged
+//! may be missing, whatever k is.
 
 use elara_base::primitives::random::Probability;
 use elara_run::report::RunVerdict;

@@ -1,5 +1,5 @@
-//! The two stories must always work: over many seeds, each run is ok and none is vacuous, and together the runs reach
-//! every coverage point that the stories are about.
+//! The two stories must always work: over many seeds, each run is ok and none is vacuous, and
+//! together the runs reach every coverage point that the stories are about.
 
 use std::collections::BTreeSet;
 

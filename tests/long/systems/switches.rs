@@ -1,5 +1,6 @@
-//! Every switch of every system removes something that the system needs. `elara ablate` shows that for the switches that a
-//! shipped scenario of the same system uses. This file shows it for all others, mostly with the pattern's lesson on that system.
+//! Every switch of every system removes something that the system needs. `elara ablate` shows that
+//! for the switches that a shipped scenario of the same system uses. This file shows it for all
+//! others, mostly with the pattern's lesson on that system.
 
 use elara_base::system::Ablation;
 use elara_explanation::Explanation;
@@ -21,7 +22,8 @@ const LATE_DEPOSED_LEADER: &[&str] = &[
     "duration=7s",
 ];
 
-/// The scenario in which a system misses a pattern, and the changes that make it one for this system.
+/// The scenario in which a system misses a pattern, and the changes that make it one for this
+/// system.
 fn trial(system: &str, pattern: &str) -> (String, &'static [&'static str]) {
     let lesson = |pattern: &str| {
         let is_lesson = |file: &String| {

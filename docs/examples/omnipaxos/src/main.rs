@@ -1,7 +1,8 @@
 //! The published crate omnipaxos as a node: a replicated map of keys to values.
 //!
-//! omnipaxos owns its [`storage`]. Each handler enters omnipaxos through the machine, so that the storage finds the disk.
-//! omnipaxos needs ordered links and notice of each new connection, so the scenario sets `"ordered": true`.
+//! omnipaxos owns its [`storage`]. Each handler enters omnipaxos through the machine, so that the
+//! storage finds the disk. omnipaxos needs ordered links and notice of each new connection, so the
+//! scenario sets `"ordered": true`.
 
 use elara::prelude::*;
 use omnipaxos::messages::Message as Wire;
@@ -47,8 +48,8 @@ struct Replica {
 }
 
 impl Replica {
-    /// Calls omnipaxos, sends its messages, and applies the decided entries. If the disk fails, omnipaxos panics, which ends the
-    /// process, as in production.
+    /// Calls omnipaxos, sends its messages, and applies the decided entries. If the disk fails,
+    /// omnipaxos panics, which ends the process, as in production.
     fn step(
         &mut self,
         ctx: &mut Context<'_, Self>,

@@ -1,7 +1,7 @@
 //! The storage of omnipaxos: in memory, with a journal on the simulated disk.
 //!
-//! omnipaxos passes no context to its storage. So the storage gets the disk from the machine of the running handler, which has
-//! [entered](Machine::enter) omnipaxos.
+//! omnipaxos passes no context to its storage. So the storage gets the disk from the machine of the
+//! running handler, which has [entered](Machine::enter) omnipaxos.
 
 use elara::node::{Journal, Machine};
 use omnipaxos::ballot_leader_election::Ballot;

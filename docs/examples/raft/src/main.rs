@@ -1,7 +1,7 @@
 //! The published crate raft, which `TiKV` uses, as a node: a replicated map of keys to values.
 //!
-//! raft has no storage on disk. It returns the entries that must be durable before its messages are sent, and this node writes
-//! them to a journal.
+//! raft has no storage on disk. It returns the entries that must be durable before its messages are
+//! sent, and this node writes them to a journal.
 
 use elara::prelude::*;
 use protobuf::Message as Protobuf;
@@ -87,7 +87,8 @@ impl Replica {
     ) -> Result<(), DiskError> {
         let mut raft = self.raft.take().expect("it is there between two handlers");
         act(&mut raft);
-        // raft's own generator cannot be seeded, so the node draws the election timeout, a new one for each term.
+        // raft's own generator cannot be seeded, so the node draws the election timeout, a new one
+        // for each term.
         if self.timeout.0 != raft.raft.term || self.timeout.1 == 0 {
             let longer = ctx.random().below(ELECTION_TICK as u64) as usize;
             self.timeout = (raft.raft.term, ELECTION_TICK + longer);

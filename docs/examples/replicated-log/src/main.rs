@@ -1,4 +1,5 @@
-//! A replicated log with a fixed leader, the first node. It commits with a majority; while it is down, no write is possible.
+//! A replicated log with a fixed leader, the first node. It commits with a majority; while it is
+//! down, no write is possible.
 //!
 //! The example shows the claims of a log (`docs/reference/claims.md`): with them elara checks the
 //! log itself, not only the replies.
@@ -177,13 +178,14 @@ impl Node for Replica {
 static LOGS: Description = Description {
     about: "A map behind a replicated log whose leader never changes.",
     promises: Some(&["linearizability", "durability"]),
-    // Not `log-matching`: if the leader loses an unsent entry, it writes another one at the same index, in the same generation.
-    // Raft forbids that, because a follower may become leader.
+    // Not `log-matching`: if the leader loses an unsent entry, it writes another one at the same
+    // index, in the same generation. Raft forbids that, because a follower may become leader.
     invariants: &["leader-append-only", "leader-completeness"],
     survives: &["partition", "link", "pause", "power-failure", "crash"],
     ablations: &[Ablation {
         name: "synced-log",
-        about: "Entries are acknowledged before the disk has them, and a loss of power takes them back.",
+        about: "Entries are acknowledged before the disk has them, and a loss of power takes them \
+            back.",
         violates: &["durability", "recovery-equivalence"],
     }],
     ..Description::new("logs")

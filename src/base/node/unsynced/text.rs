@@ -53,8 +53,8 @@ impl FromStr for Loss {
         parse(text).ok_or_else(|| {
             let changes = CHANGES.map(|(_, word)| word).join(", ");
             format!(
-                "a loss is a word and a path, such as `rename count.new`; the words are {changes}, writes, tail:FROM and \
-                 bytes:FROM..TO"
+                "a loss is a word and a path, such as `rename count.new`; the words are {changes}, \
+                 writes, tail:FROM and bytes:FROM..TO"
             )
         })
     }

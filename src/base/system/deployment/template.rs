@@ -1,7 +1,7 @@
 //! The placeholders in commands, variables and files, such as `{name}` and `{each:{name}:2380}`.
 //!
-//! Shells and files of settings have braces too. So a brace stays as it is unless the name of a placeholder follows, and
-//! `${name}` stays as well.
+//! Shells and files of settings have braces too. So a brace stays as it is unless the name of a
+//! placeholder follows, and `${name}` stays as well.
 
 use crate::primitives::ids::NodeId;
 use crate::system::deployment::{Deployment, ServerKind};
@@ -18,7 +18,8 @@ const DEPTH_MAX: u32 = 2;
 pub struct Placeholders<'a> {
     /// The servers.
     pub deployment: &'a Deployment,
-    /// The machine of `{name}`, `{number}` and `{address}`. The number of a server is from 1, that of a client from 0.
+    /// The machine of `{name}`, `{number}` and `{address}`. The number of a server is from 1, that
+    /// of a client from 0.
     pub machine: NodeId,
     /// The server of `{server}`.
     pub server: NodeId,
@@ -30,7 +31,8 @@ impl Placeholders<'_> {
     /// Replaces all placeholders in a text.
     ///
     /// # Errors
-    /// If a repetition names no kind of server, is not closed, or is nested too deeply. That is the same for all machines.
+    /// If a repetition names no kind of server, is not closed, or is nested too deeply. That is the
+    /// same for all machines.
     pub fn fill(self, text: &str) -> Result<String, String> {
         self.fill_within(text, 0)
     }
@@ -84,7 +86,8 @@ impl Placeholders<'_> {
         })
     }
 
-    /// The kind with this name. Without a name, the machine's own kind; for a client, the first one.
+    /// The kind with this name. Without a name, the machine's own kind; for a client, the first
+    /// one.
     fn kind(&self, name: Option<&str>) -> Result<&ServerKind, String> {
         let kinds = &self.deployment.servers;
         let Some(name) = name else {

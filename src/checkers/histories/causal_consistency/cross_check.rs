@@ -1,11 +1,12 @@
-//! Compares the bad patterns with the definitions: for each read, an order of its causes explains it (causal consistency), and
-//! one order of all writes explains all reads (causal convergence).
+//! Compares the bad patterns with the definitions: for each read, an order of its causes explains
+//! it (causal consistency), and one order of all writes explains all reads (causal convergence).
 
 use super::{CausalStrength, check};
 use crate::recorded::HistoryVerdict;
 use crate::testing::random::{Access, any_order, for_random_accesses, recorded};
 
-/// For each pair of operations whether the first causes the second, by the definition; `None` if an operation causes itself.
+/// For each pair of operations whether the first causes the second, by the definition; `None` if an
+/// operation causes itself.
 fn causes(accesses: &[Access]) -> Option<Vec<Vec<bool>>> {
     let count = accesses.len();
     let mut is_cause = vec![vec![false; count]; count];

@@ -35,7 +35,8 @@ pub(super) struct EventLog {
     sends: SortedMap<Value, Sends>,
     /// The offsets that were acknowledged and that no poll has returned.
     unpolled: SortedSet<i64>,
-    /// Some of these, each with the answer of the last poll that had to return something and did not.
+    /// Some of these, each with the answer of the last poll that had to return something and did
+    /// not.
     missed: SortedMap<i64, Event>,
     /// The offset of the last acknowledged send of each process.
     last_sent: SortedMap<u64, i64>,
@@ -107,7 +108,8 @@ impl EventLog {
         let Some(before) = before.filter(|before| *before > offset) else { return Ok(()) };
         let Some(earlier) = self.events.get(&before) else { return Ok(()) };
         let message = format!(
-            "{client} sends {} and then {value} to log {key}, and their offsets decrease: {before}, then {offset}",
+            "{client} sends {} and then {value} to log {key}, and their offsets decrease: \
+             {before}, then {offset}",
             earlier.value
         );
         Err(contradiction(&earlier.witness, answer, message))
@@ -127,7 +129,8 @@ impl EventLog {
         Some(&self.events[self.sends.get(value)?.offsets.first()?].witness)
     }
 
-    /// Records that an answer shows `value` at `offset`. Returns whether that is new, and remembered.
+    /// Records that an answer shows `value` at `offset`. Returns whether that is new, and
+    /// remembered.
     fn record(&mut self, offset: i64, value: &Value, answer: &Event) -> Result<bool, Violation> {
         if Some(offset) <= self.evicted {
             return Ok(false);
@@ -172,7 +175,8 @@ impl EventLog {
             ([offset], Some(failure)) => {
                 let client = history_of(failure).actor();
                 let message = format!(
-                    "log {key} has {value} at offset {offset}, though {client}'s send of it had failed"
+                    "log {key} has {value} at offset {offset}, though {client}'s send of it had \
+                     failed"
                 );
                 Err(contradiction(failure, witness(offset), message))
             }
@@ -187,7 +191,8 @@ impl EventLog {
         }
     }
 
-    /// Adds the events that a poll has returned, in its order. `from` is the offset that it asked for, if that is known.
+    /// Adds the events that a poll has returned, in its order. `from` is the offset that it asked
+    /// for, if that is known.
     pub fn add_polled(
         &mut self,
         from: Option<i64>,
@@ -204,7 +209,8 @@ impl EventLog {
         let Some(&(first, _)) = polled.first() else { return Ok(()) };
         if let Some(from) = from.filter(|from| first < *from) {
             let message = format!(
-                "{client} polls log {key} from offset {from} on, and gets the earlier offset {first}"
+                "{client} polls log {key} from offset {from} on, and gets the earlier offset \
+                 {first}"
             );
             return Err(wrong(answer, message));
         }
@@ -224,7 +230,8 @@ impl EventLog {
         Ok(())
     }
 
-    /// Records that a poll has found no event from one offset until another. None may appear there, even later.
+    /// Records that a poll has found no event from one offset until another. None may appear there,
+    /// even later.
     fn add_gap(&mut self, from: i64, until: i64, answer: &Event) -> Result<(), Violation> {
         if let Some((&offset, _)) = self.events.range(from..until).next() {
             return Err(self.skipped(offset, answer));
@@ -244,8 +251,9 @@ impl EventLog {
         contradiction(witness, poll, message)
     }
 
-    /// Checks that a poll whose answer begins at `first` has left out no event that was known when it was invoked. With
-    /// `has_retention`, the log may have dropped the events that were polled before.
+    /// Checks that a poll whose answer begins at `first` has left out no event that was known when
+    /// it was invoked. With `has_retention`, the log may have dropped the events that were polled
+    /// before.
     pub fn check_beginning(
         &self,
         (from, first): (i64, i64),
@@ -260,7 +268,8 @@ impl EventLog {
         skipped.map_or(Ok(()), |(&offset, _)| Err(self.skipped(offset, answer)))
     }
 
-    /// Checks an empty answer to the poll of this log alone. `is_due` takes the time since which an event is known.
+    /// Checks an empty answer to the poll of this log alone. `is_due` takes the time since which an
+    /// event is known.
     pub fn check_end(
         &self,
         from: i64,
@@ -271,12 +280,14 @@ impl EventLog {
         let Some((offset, StoredEvent { value, witness, .. })) = missing else { return Ok(()) };
         let (client, key) = (history_of(answer).actor(), &self.key);
         let message = format!(
-            "{client} polls log {key} from offset {from} on, and does not get {value} at offset {offset}"
+            "{client} polls log {key} from offset {from} on, and does not get {value} at offset \
+             {offset}"
         );
         Err(contradiction(witness, answer, message))
     }
 
-    /// Records an empty answer to a consumer, which is wrong if no other poll returns the event that was due.
+    /// Records an empty answer to a consumer, which is wrong if no other poll returns the event
+    /// that was due.
     pub fn add_miss(&mut self, from: i64, is_due: impl Fn(Instant) -> bool, answer: &Event) {
         if let Some(&offset) = self.unpolled.range(from..).next()
             && is_due(self.events[&offset].witness.at)
@@ -303,7 +314,8 @@ impl EventLog {
         self.committed = self.committed.max(Some(offset));
     }
 
-    /// Checks that a consumer that starts at the listed offset skips only events that were committed.
+    /// Checks that a consumer that starts at the listed offset skips only events that were
+    /// committed.
     pub fn check_committed(&self, listed: i64, answer: &Event) -> Result<(), Violation> {
         let uncommitted = self.committed.map_or(i64::MIN, |offset| offset.saturating_add(1));
         let first = self.events.range(uncommitted..).next();
@@ -312,7 +324,8 @@ impl EventLog {
         };
         let (client, key) = (history_of(answer).actor(), &self.key);
         let message = format!(
-            "{client} gets {listed} as the committed offset of log {key}, but nobody has committed {} at offset {offset}",
+            "{client} gets {listed} as the committed offset of log {key}, but nobody has committed \
+             {} at offset {offset}",
             event.value
         );
         Err(contradiction(&event.witness, answer, message))

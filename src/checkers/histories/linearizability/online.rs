@@ -1,5 +1,5 @@
-//! The online checker: it decides one segment of the history after another, and keeps only the possible configurations at the end
-//! of each.
+//! The online checker: it decides one segment of the history after another, and keeps only the
+//! possible configurations at the end of each.
 
 use std::collections::VecDeque;
 
@@ -22,7 +22,8 @@ const SEGMENT_MIN: usize = 64;
 const STEPS_PER_OPERATION: u64 = 256;
 /// The smaller budget for an object on which a search has run out of steps before.
 const RETRY_STEPS_PER_OPERATION: u64 = 16;
-/// A segment with at least this many new operations gets [`STEPS_MAX`] steps, so that its operations can be forgotten.
+/// A segment with at least this many new operations gets [`STEPS_MAX`] steps, so that its
+/// operations can be forgotten.
 const LONG_SEGMENT: usize = 1 << 11;
 /// The step budget for a long segment: about a second, and 100 MB.
 const STEPS_MAX: u64 = 1 << 20;
@@ -88,7 +89,8 @@ impl<'a, S: SequentialSpecification + ?Sized> Linearizability<'a, S> {
         }
     }
 
-    /// Checks an object as soon as it has this many new operations. Tests use it to cut short histories into segments.
+    /// Checks an object as soon as it has this many new operations. Tests use it to cut short
+    /// histories into segments.
     #[must_use]
     pub fn with_segment_min(self, segment_min: usize) -> Self {
         Self { segment_min, ..self }
@@ -241,8 +243,9 @@ impl<T: Clone + Ord + std::fmt::Display> ObjectHistory<T> {
         }
     }
 
-    /// Applies an operation that overlaps no other one, without a search. Returns false, and changes nothing, if its answer is
-    /// wrong in some configuration, or if an operation of unknown outcome could matter right before it.
+    /// Applies an operation that overlaps no other one, without a search. Returns false, and
+    /// changes nothing, if its answer is wrong in some configuration, or if an operation of unknown
+    /// outcome could matter right before it.
     fn try_fast_path<S: SequentialSpecification<State = T> + ?Sized>(
         &mut self,
         specification: &S,
@@ -272,7 +275,8 @@ impl<T: Clone + Ord + std::fmt::Display> ObjectHistory<T> {
         true
     }
 
-    /// Counts operations that have taken effect in every configuration, and keeps the last of them as evidence.
+    /// Counts operations that have taken effect in every configuration, and keeps the last of them
+    /// as evidence.
     fn settle(&mut self, settled: impl IntoIterator<Item = Call>) {
         for call in settled {
             self.settled += 1;
@@ -287,8 +291,9 @@ impl<T: Clone + Ord + std::fmt::Display> ObjectHistory<T> {
         HistoryVerdict::Unknown(format!("{} operations on key {key} {reason}", calls.len()))
     }
 
-    /// Chooses the line at which the segment ends: one at which as few operations as possible were pending. Returns the number of
-    /// operations invoked before that line, and the line. All these operations have completed by now (`ok` or `info`).
+    /// Chooses the line at which the segment ends: one at which as few operations as possible were
+    /// pending. Returns the number of operations invoked before that line, and the line. All these
+    /// operations have completed by now (`ok` or `info`).
     fn find_end(&self, threshold: usize) -> Option<(usize, usize)> {
         let calls = &self.recording.calls;
         let completed = self.recording.first_pending().map_or(calls.len(), |pending_line| {
@@ -304,7 +309,8 @@ impl<T: Clone + Ord + std::fmt::Display> ObjectHistory<T> {
         answers.sort_unstable();
         let first = self.carried + new.div_ceil(2);
         let mut answered = calls[..first].iter().filter(|call| call.answer.is_some()).count();
-        // (pending operations, distance from the last possible end): of equally good ends, the latest wins.
+        // (pending operations, distance from the last possible end): of equally good ends, the
+        // latest wins.
         let mut best = (usize::MAX, 0);
         for count in first..=completed {
             let end = line(count);
@@ -316,7 +322,8 @@ impl<T: Clone + Ord + std::fmt::Display> ObjectHistory<T> {
         Some((count, line(count)))
     }
 
-    /// Starts the next segment in these configurations, and forgets the operations that no longer matter.
+    /// Starts the next segment in these configurations, and forgets the operations that no longer
+    /// matter.
     fn start_next_segment(&mut self, count: usize, end: usize, mut starts: Vec<Configuration<T>>) {
         let new = self.recording.calls.split_off(count);
         let is_settled = |call: &Call| {

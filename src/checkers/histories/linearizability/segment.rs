@@ -1,5 +1,6 @@
-//! Checks a segment of a history, or a whole history: it searches for a legal order of the operations on each key. If a key has
-//! none, it explains the violation with the shortest prefix that has no legal order.
+//! Checks a segment of a history, or a whole history: it searches for a legal order of the
+//! operations on each key. If a key has none, it explains the violation with the shortest prefix
+//! that has no legal order.
 
 use elara_base::history::{HistoryEvent, Value};
 use elara_base::primitives::time::Instant;
@@ -11,22 +12,23 @@ use crate::models::SequentialSpecification;
 use crate::recorded::{Counterexample, HistoryVerdict, SearchOptions};
 use crate::{Evidence, Violation};
 
-/// The step budget for each key in the first round. Each further round allows four times as many steps, so a hard key does
-/// not delay a violation on another key.
+/// The step budget for each key in the first round. Each further round allows four times as many
+/// steps, so a hard key does not delay a violation on another key.
 const FIRST_ROUND_STEPS: u64 = 1 << 12;
 /// The step budget to find the longest legal order for an explanation.
 const EXPLAIN_STEPS: u64 = 1 << 12;
 /// The number of start configurations to try for an explanation.
 const STARTS_MAX: usize = 8;
-/// The maximum number of failed writes in the evidence. Only writes of the value that was read are shown.
+/// The maximum number of failed writes in the evidence. Only writes of the value that was read are
+/// shown.
 const FAILED_MAX: usize = 2;
 
 /// Checks that each object of a recorded history behaves like a sequential one: see
 /// [`linearizability`](crate::histories::linearizability).
 ///
-/// The history must be in the order of time. Operations of unknown outcome, and those that never end, may take effect at any time
-/// after their invocation, once or never; failed operations have no effect. The verdict is exact, or unknown if the budget is
-/// spent.
+/// The history must be in the order of time. Operations of unknown outcome, and those that never
+/// end, may take effect at any time after their invocation, once or never; failed operations have
+/// no effect. The verdict is exact, or unknown if the budget is spent.
 ///
 /// ```
 /// # use elara_checkers::histories::linearizability;
@@ -149,7 +151,8 @@ fn budget_spent(options: SearchOptions, keys: usize, calls: &[Call]) -> HistoryV
     })
 }
 
-/// Explains why the operations on one key have no legal order. `steps` is the number of steps that this verdict took.
+/// Explains why the operations on one key have no legal order. `steps` is the number of steps that
+/// this verdict took.
 pub(super) fn explain<S: SequentialSpecification + ?Sized>(
     specification: &S,
     segment: &Segment<S::State>,
@@ -218,8 +221,9 @@ pub(super) fn explain<S: SequentialSpecification + ?Sized>(
     }
 }
 
-/// `calls` have no legal order, but the `pending` updates could still explain them until they failed. Returns the time of the
-/// failure that completes the proof; `None` if the proof needs none.
+/// `calls` have no legal order, but the `pending` updates could still explain them until they
+/// failed. Returns the time of the failure that completes the proof; `None` if the proof needs
+/// none.
 fn last_needed_failure<S: SequentialSpecification + ?Sized>(
     specification: &S,
     starts: &[Configuration<S::State>],
@@ -241,8 +245,9 @@ fn ends_before(earlier: &Call, later: &Call) -> bool {
     earlier.answer.as_ref().is_some_and(|answer| answer.line < later.line)
 }
 
-/// The last line of the shortest prefix without a legal order. Prefixes of linearizable histories are linearizable, so bisection
-/// finds it. A prefix that is too hard to check counts as linearizable, so the result may be longer.
+/// The last line of the shortest prefix without a legal order. Prefixes of linearizable histories
+/// are linearizable, so bisection finds it. A prefix that is too hard to check counts as
+/// linearizable, so the result may be longer.
 fn shortest_prefix<S: SequentialSpecification + ?Sized>(
     specification: &S,
     segment: &Segment<S::State>,
@@ -282,16 +287,19 @@ mod tests {
         let found = found(&call(script, read(), 1), &KeyValue::REGISTER);
         assert_eq!(
             found.violation.message,
-            "p1's read of key 1 is answered with 7, and no legal order of the operations on key 1 explains it"
+            "p1's read of key 1 is answered with 7, and no legal order of the operations on key 1 \
+             explains it"
         );
         assert_eq!(
             found.violation.facts(),
             [
-                "the history has a legal order until 0.002000s to 0.003000s p1's read of key 1 is answered with 7",
+                "the history has a legal order until 0.002000s to 0.003000s p1's read of key 1 is \
+                 answered with 7",
                 "the longest legal order contains 1 of 2 answered operations:",
                 "0.000000s to 0.001000s p1's write of 1 to key 1 is acknowledged",
                 "after it, the state of key 1 is 1",
-                "does not fit: 0.002000s to 0.003000s p1's read of key 1 is answered with 7: its answer would be 1",
+                "does not fit: 0.002000s to 0.003000s p1's read of key 1 is answered with 7: its \
+                 answer would be 1",
             ]
         );
         let Counterexample { violation, operations, prefix, order } = found;
@@ -321,8 +329,10 @@ mod tests {
         assert_eq!(
             found.violation.facts()[3..],
             [
-                "does not fit: 0.000000s to 0.005000s p2's increment of key 1 by 1 is answered with 7: its answer would be 1",
-                "does not fit: 0.001000s to 0.002000s p1's read of key 1 is answered with 1: its answer would be nil",
+                "does not fit: 0.000000s to 0.005000s p2's increment of key 1 by 1 is answered \
+                 with 7: its answer would be 1",
+                "does not fit: 0.001000s to 0.002000s p1's read of key 1 is answered with 1: its \
+                 answer would be nil",
                 "does not fit: 0.003000s to 0.004000s p1's read of key 1 is answered with 1: \
                  it comes after p1's read of key 1, which does not fit",
             ]
@@ -352,7 +362,8 @@ mod tests {
 
     #[test]
     fn all_keys_and_rounds_share_the_budget() {
-        // Each of the sums is continued by each addition that is not in it: 1 + 12 * 4096 / 2 steps.
+        // Each of the sums is continued by each addition that is not in it: 1 + 12 * 4096 / 2
+        // steps.
         let hard = additions(Script::new(), 1, 12);
         assert_violation(&verdict_within(24_577, &hard), "answered with -1");
         let spent = "the budget of 24576 steps is spent, and 1 keys are not decided";

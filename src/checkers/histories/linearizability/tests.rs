@@ -108,7 +108,8 @@ fn a_lost_write_may_take_effect_late_or_never_but_only_once() {
 
 #[test]
 fn a_lost_operation_may_be_used_in_one_of_two_configurations() {
-    // Either the increment preceded the lost write and process 4 read its result, or it may still take effect.
+    // Either the increment preceded the lost write and process 4 read its result, or it may still
+    // take effect.
     let script = Script::new()
         .invoke(2, operation(WRITE, 5))
         .info(2)
@@ -334,7 +335,8 @@ fn a_key_with_too_much_concurrency_is_unknown_but_others_are_checked() {
     assert_violation(&verdict(&other), "c98's read of key 2 is answered with 5");
 }
 
-/// Forty clients change an object concurrently, as after a stall. Later a client reads it, with these answers.
+/// Forty clients change an object concurrently, as after a stall. Later a client reads it, with
+/// these answers.
 fn burst(function: &'static str, asks: &'static str, answers: Vec<Value>) -> Script {
     let clients = 0..40;
     let invoke = |script: Script, one| script.invoke(one, operation(function, one as i64));

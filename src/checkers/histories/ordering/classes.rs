@@ -1,5 +1,5 @@
-//! Interns operations and states. Operations with the same input and the same answer are one *class*. Each step of the
-//! specification is computed once and cached.
+//! Interns operations and states. Operations with the same input and the same answer are one
+//! *class*. Each step of the specification is computed once and cached.
 
 use elara_base::history::{Operation, Value};
 use elara_base::primitives::digest::Digest;
@@ -20,7 +20,8 @@ pub(super) enum Precondition {
     Any { after: StateId },
     /// Exactly `before`, which becomes `after`; `None` if the operation can never take effect.
     Exactly { before: StateId, after: Option<StateId> },
-    /// The answer or the new state depends on the current state, so the specification must compute each step.
+    /// The answer or the new state depends on the current state, so the specification must compute
+    /// each step.
     Depends,
 }
 

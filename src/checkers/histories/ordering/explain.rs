@@ -1,4 +1,5 @@
-//! Explains why no legal order contains all operations: shows the longest one, and the operations that do not fit into it.
+//! Explains why no legal order contains all operations: shows the longest one, and the operations
+//! that do not fit into it.
 
 use elara_base::history::Value;
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
@@ -58,8 +59,8 @@ impl<'a, S: SequentialSpecification + ?Sized> LongestOrder<'a, S> {
         self.order.iter().map(|index| self.calls[*index].line).collect()
     }
 
-    /// The evidence: the end of the order, the state there, and why the other operations do not fit. `waits_for(a, b)` returns
-    /// whether `a` may only take effect after `b`.
+    /// The evidence: the end of the order, the state there, and why the other operations do not
+    /// fit. `waits_for(a, b)` returns whether `a` may only take effect after `b`.
     pub fn evidence(&self, waits_for: impl Fn(&Call, &Call) -> bool) -> Vec<Evidence> {
         let answered = self.calls.iter().filter(|call| call.answer.is_some()).count();
         let unplaced = self.unplaced();
@@ -165,9 +166,12 @@ mod tests {
                 "0.002000s to 0.003000s p1's write of 1 to key 1 is acknowledged",
                 "after it, the state of key 1 is 1",
                 "after it, the state of key 2 is nil",
-                "does not fit: 0.000000s to 0.001000s p4's read of key 2 is answered with 7: its answer would be nil",
-                "does not fit: 0.004000s to 0.005000s p2's read of key 1 is answered with 5: its answer would be 1",
-                "does not fit: 0.006000s to 0.007000s p2's read of key 1 is answered with 6: its answer would be 1",
+                "does not fit: 0.000000s to 0.001000s p4's read of key 2 is answered with 7: its \
+                 answer would be nil",
+                "does not fit: 0.004000s to 0.005000s p2's read of key 1 is answered with 5: its \
+                 answer would be 1",
+                "does not fit: 0.006000s to 0.007000s p2's read of key 1 is answered with 6: its \
+                 answer would be 1",
                 "0.008000s to ? p3's write of 9 to key 1 has an unknown outcome",
             ]
         );

@@ -1,7 +1,8 @@
 //! The operations that may take effect next.
 //!
-//! Answered operations are *required*; they are indexed in the order of invocation. Operations of unknown outcome are
-//! *optional*: they may take effect at any time from their invocation on, or never.
+//! Answered operations are *required*; they are indexed in the order of invocation. Operations of
+//! unknown outcome are *optional*: they may take effect at any time from their invocation on, or
+//! never.
 
 use elara_base::primitives::sorted::SortedMap;
 
@@ -12,12 +13,14 @@ type Span = (usize, usize);
 
 /// A line after the end of the history.
 const NEVER: usize = usize::MAX;
-/// [`Frontier::lookahead`] returns at least this many required operations beyond those that may be next, if there are enough.
+/// [`Frontier::lookahead`] returns at least this many required operations beyond those that may be
+/// next, if there are enough.
 const LOOKAHEAD: usize = 32;
 
 /// The required operations that have taken effect, and those that may be next.
 pub(in crate::histories) trait Frontier {
-    /// Whether the search needs to try only the first of several next operations with the same key, input and answer.
+    /// Whether the search needs to try only the first of several next operations with the same key,
+    /// input and answer.
     const CLASSES_ARE_INTERCHANGEABLE: bool;
 
     /// Starts with no operation in effect. Both lists are in the order of invocation.
@@ -26,8 +29,8 @@ pub(in crate::histories) trait Frontier {
     /// The required operations that may be next, in the order in which the search should try them.
     fn next(&mut self, next: &mut Vec<u32>);
 
-    /// The number of these optional operations (sorted) that may be next or have taken effect already. Requires an earlier call
-    /// of [`Self::next`].
+    /// The number of these optional operations (sorted) that may be next or have taken effect
+    /// already. Requires an earlier call of [`Self::next`].
     fn available(&self, optional: &[u32]) -> usize;
 
     /// Adds a required operation to the order.
@@ -42,18 +45,21 @@ pub(in crate::histories) trait Frontier {
     /// The first required operation that has not taken effect; any index if all have.
     fn first_remaining(&self) -> u32;
 
-    /// The next remaining required operations with their spans, and the invocation line of the first one that is left
-    /// out. Empty if lines do not determine the order. Requires an earlier call of [`Self::next`].
+    /// The next remaining required operations with their spans, and the invocation line of the
+    /// first one that is left out. Empty if lines do not determine the order. Requires an earlier
+    /// call of [`Self::next`].
     fn lookahead(&self) -> (Vec<(u32, Span)>, usize);
 
     /// The earliest line at which an optional operation may take effect.
     fn earliest_line(&self, call: u32) -> usize;
 
-    /// Appends words that identify the set of operations in effect. Requires an earlier call of [`Self::next`].
+    /// Appends words that identify the set of operations in effect. Requires an earlier call of
+    /// [`Self::next`].
     fn key(&self, key: &mut Vec<u64>);
 }
 
-/// Real-time order: an operation takes effect between its invocation and its answer. This is linearizability.
+/// Real-time order: an operation takes effect between its invocation and its answer. This is
+/// linearizability.
 ///
 /// Times are lines of the history. Intervals are closed, and all lines differ.
 #[derive(Debug)]
@@ -153,7 +159,8 @@ impl Frontier for RealTime {
     }
 }
 
-/// Program order: each process keeps the order of its operations, whatever their times. This is sequential consistency.
+/// Program order: each process keeps the order of its operations, whatever their times. This is
+/// sequential consistency.
 #[derive(Debug)]
 pub(in crate::histories) struct ProgramOrder {
     /// The required operations of each process, in order.
@@ -167,7 +174,8 @@ pub(in crate::histories) struct ProgramOrder {
 }
 
 impl Frontier for ProgramOrder {
-    /// Equal operations of two processes are not interchangeable, since different operations follow them.
+    /// Equal operations of two processes are not interchangeable, since different operations follow
+    /// them.
     const CLASSES_ARE_INTERCHANGEABLE: bool = false;
 
     fn new(required: &[&Call], optional: &[&Call]) -> Self {

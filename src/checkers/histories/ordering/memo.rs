@@ -1,16 +1,19 @@
-//! The visited configurations. They are stored completely, so that the verdict does not depend on hashes.
+//! The visited configurations. They are stored completely, so that the verdict does not depend on
+//! hashes.
 
 use elara_base::primitives::digest::Digest;
 
 use crate::hash_index::HashIndex;
 
-/// How many optional operations of each group have taken effect: pairs of group and count, in order, without zeros.
+/// How many optional operations of each group have taken effect: pairs of group and count, in
+/// order, without zeros.
 pub(super) type UseCounts = Vec<(u32, u32)>;
 
 /// Marks the end of a list of alternatives.
 const END_OF_LIST: u32 = u32::MAX;
 
-/// The visited keys. Each has a linked list of *alternatives*: the sets of optional operations with which the search reached it.
+/// The visited keys. Each has a linked list of *alternatives*: the sets of optional operations with
+/// which the search reached it.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Memo {
     table: HashIndex,
@@ -23,7 +26,8 @@ pub(super) struct Memo {
 }
 
 impl Memo {
-    /// Records a visit. Returns false if an earlier visit with the same key used the same optional operations, or fewer.
+    /// Records a visit. Returns false if an earlier visit with the same key used the same optional
+    /// operations, or fewer.
     pub fn enter(&mut self, key: &[u64], used: &UseCounts) -> bool {
         let mut hash = Digest::default();
         for word in key {

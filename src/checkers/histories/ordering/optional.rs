@@ -1,4 +1,5 @@
-//! Operations of unknown outcome: they need not take effect, and those with the same input are interchangeable.
+//! Operations of unknown outcome: they need not take effect, and those with the same input are
+//! interchangeable.
 
 use elara_base::primitives::sorted::SortedMap;
 

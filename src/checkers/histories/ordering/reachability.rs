@@ -1,5 +1,5 @@
-//! The states that remaining answers need, and whether remaining operations can still produce them (rule 3 of
-//! [`ordering`](super)).
+//! The states that remaining answers need, and whether remaining operations can still produce them
+//! (rule 3 of [`ordering`](super)).
 
 use elara_base::primitives::sorted::SortedSet;
 
@@ -17,8 +17,9 @@ pub(super) struct Reachability {
     state_dependent: Vec<u32>,
     /// For each state, the needed states that such updates may turn it into.
     reachable_goals: Vec<Vec<StateId>>,
-    /// For each needed state, how many operations produce a state that such updates may turn into it; `None` if there are no
-    /// state-dependent operations, or too many pairs of states to compare.
+    /// For each needed state, how many operations produce a state that such updates may turn into
+    /// it; `None` if there are no state-dependent operations, or too many pairs of states to
+    /// compare.
     sources: Option<Vec<u32>>,
 }
 
@@ -108,8 +109,8 @@ impl Reachability {
         sources.is_some_and(|sources| sources[index] == 0) && !classes.may_reach(current, state)
     }
 
-    /// Whether a step can make other states unreachable than the one that it leaves. That is possible only if some updates depend
-    /// on the state.
+    /// Whether a step can make other states unreachable than the one that it leaves. That is
+    /// possible only if some updates depend on the state.
     pub const fn needs_lookahead(&self) -> bool {
         self.sources.is_some()
     }

@@ -65,15 +65,15 @@ pub(in crate::histories) struct Answer {
 #[derive(Clone, Debug, Default)]
 pub(in crate::histories) struct Failures {
     pub calls: Vec<Call>,
-    /// Those that were pending while another operation was answered, each with the time of its failure. Until then, the update
-    /// could explain that answer.
+    /// Those that were pending while another operation was answered, each with the time of its
+    /// failure. Until then, the update could explain that answer.
     pub late: Vec<(Call, Instant)>,
 }
 
 /// The relevant operations of a history that the model knows, in the order of invocation.
 ///
-/// Failed operations have no effect, and reads of unknown outcome reveal nothing: both are omitted. An operation that never ends
-/// has an unknown outcome, even if its process invokes another one.
+/// Failed operations have no effect, and reads of unknown outcome reveal nothing: both are omitted.
+/// An operation that never ends has an unknown outcome, even if its process invokes another one.
 #[derive(Clone, Debug, Default)]
 pub(in crate::histories) struct Recording {
     pub calls: Vec<Call>,
@@ -159,7 +159,8 @@ impl Recording {
         }
     }
 
-    /// Ends the operation invoked on this line without an answer. A read is dropped, since it reveals nothing.
+    /// Ends the operation invoked on this line without an answer. A read is dropped, since it
+    /// reveals nothing.
     fn set_unknown(&mut self, invoked: usize) {
         let call = self.position_of(invoked);
         if self.calls[call].effect == Effect::ReadOnly {

@@ -18,8 +18,8 @@ const LOOKAHEAD: usize = 16;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct ObjectState {
     state: StateId,
-    /// Whether an operation of unknown outcome produced the state, and no operation has depended on it yet. Then the next
-    /// operation must not ignore the state (rule 5).
+    /// Whether an operation of unknown outcome produced the state, and no operation has depended on
+    /// it yet. Then the next operation must not ignore the state (rule 5).
     is_unobserved: bool,
 }
 
@@ -35,7 +35,8 @@ enum Choice {
 /// A candidate for the next step.
 #[derive(Clone, Copy, Debug)]
 struct Move {
-    /// The group of an optional operation that sets the state right before (rule 6), and that state.
+    /// The group of an optional operation that sets the state right before (rule 6), and that
+    /// state.
     setter: Option<(u32, StateId)>,
     choice: Choice,
     class: ClassId,
@@ -70,7 +71,8 @@ pub(in crate::histories) struct Search<'a, S: SequentialSpecification + ?Sized, 
     classes: Classes<'a, S>,
     /// The class of each required operation.
     required: Vec<ClassId>,
-    /// Required operations that are answered after the end of the segment: they take effect in it, or later.
+    /// Required operations that are answered after the end of the segment: they take effect in it,
+    /// or later.
     deferred: Vec<u32>,
     /// The other required operations that need one exact state.
     needs_exact_state: Vec<u32>,
@@ -112,13 +114,15 @@ pub(in crate::histories) struct Search<'a, S: SequentialSpecification + ?Sized, 
 }
 
 impl<S: SequentialSpecification + ?Sized, F: Frontier> Search<'_, S, F> {
-    /// Searches up to `steps` steps for the longest legal order, if there is no complete one. Call it before [`run`](Self::run).
+    /// Searches up to `steps` steps for the longest legal order, if there is no complete one. Call
+    /// it before [`run`](Self::run).
     pub fn find_longest(&mut self, steps: u64) {
         self.finds_longest = true;
         self.run(steps);
     }
 
-    /// Continues for up to `steps` steps. Returns whether there is a legal order; `None` if that is undecided.
+    /// Continues for up to `steps` steps. Returns whether there is a legal order; `None` if that is
+    /// undecided.
     pub fn run(&mut self, steps: u64) -> Option<bool> {
         let end = self.steps.saturating_add(steps);
         while self.verdict.is_none() {
@@ -151,7 +155,8 @@ impl<S: SequentialSpecification + ?Sized, F: Frontier> Search<'_, S, F> {
         self.verdict
     }
 
-    /// Applies a step. Returns false if a remaining answer needs a state that the step has left, and that is unreachable now.
+    /// Applies a step. Returns false if a remaining answer needs a state that the step has left,
+    /// and that is unreachable now.
     fn apply(&mut self, Move { setter, choice, class, after }: Move) -> bool {
         let object = self.classes.class(class).object;
         let before = self.states[object];
@@ -176,8 +181,9 @@ impl<S: SequentialSpecification + ?Sized, F: Frontier> Search<'_, S, F> {
             || previous.all(|state| !self.reachability.is_unreachable(&self.classes, state, after))
     }
 
-    /// Whether one of the next operations needs an unreachable state, or the specification detects a dead end. This runs for
-    /// every configuration, so it checks only a few operations; later ones are checked when the search gets near them.
+    /// Whether one of the next operations needs an unreachable state, or the specification detects
+    /// a dead end. This runs for every configuration, so it checks only a few operations; later
+    /// ones are checked when the search gets near them.
     fn needs_unreachable_state(&self) -> bool {
         if self.finds_longest {
             return false;
@@ -279,7 +285,8 @@ impl<S: SequentialSpecification + ?Sized, F: Frontier> Search<'_, S, F> {
         }
     }
 
-    /// Enters the current configuration, unless it was visited before. Returns whether the search has succeeded.
+    /// Enters the current configuration, unless it was visited before. Returns whether the search
+    /// has succeeded.
     fn enter(&mut self, trail: usize) -> bool {
         self.apply_reads();
         if self.remaining == 0 && !self.finds_all_ends {
@@ -371,8 +378,8 @@ impl<S: SequentialSpecification + ?Sized, F: Frontier> Search<'_, S, F> {
         count(&self.used, group) < self.frontier.available(calls)
     }
 
-    /// Collects the ways in which an operation can take effect: in the current state, or after an optional operation has set the
-    /// state that it needs (rule 6).
+    /// Collects the ways in which an operation can take effect: in the current state, or after an
+    /// optional operation has set the state that it needs (rule 6).
     fn collect_moves_of(&mut self, choice: Choice, class: ClassId) {
         let &Class { precondition, object, .. } = self.classes.class(class);
         let ObjectState { state, is_unobserved } = self.states[object];

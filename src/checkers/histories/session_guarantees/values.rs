@@ -5,14 +5,17 @@
 //! p2      |- read: 2 -|   |- read: 1 -|       monotonic reads:  2 is older than 1, so both cannot hold
 //! ```
 //!
-//! Each session orders the values of a key: a value may not be newer than the value of a later operation in the session. The
-//! guarantee depends on the two operations: a read after a read (*monotonic reads*), a read after a write (*read your writes*), a
-//! write after a write (*monotonic writes*), a write after a read (*writes follow reads*). *nil* is the oldest value. A guarantee
-//! holds if one order of the values of each key agrees with all sessions, and is broken if there is a cycle of two or more
-//! values. This is decided for each guarantee alone, and for all four together.
+//! Each session orders the values of a key: a value may not be newer than the value of a later
+//! operation in the session. The guarantee depends on the two operations: a read after a read
+//! (*monotonic reads*), a read after a write (*read your writes*), a write after a write
+//! (*monotonic writes*), a write after a read (*writes follow reads*). *nil* is the oldest value. A
+//! guarantee holds if one order of the values of each key agrees with all sessions, and is broken
+//! if there is a cycle of two or more values. This is decided for each guarantee alone, and for all
+//! four together.
 //!
-//! The history must be one of registers, in which no value is written to a key twice. Each key is checked alone; [causal
-//! consistency](crate::histories::causal_consistency) covers the guarantees across keys. A session is a process.
+//! The history must be one of registers, in which no value is written to a key twice. Each key is
+//! checked alone; [causal consistency](crate::histories::causal_consistency) covers the guarantees
+//! across keys. A session is a process.
 
 #[cfg(test)]
 mod cross_check;
@@ -72,8 +75,8 @@ impl Guarantee {
     }
 }
 
-/// Checks a history of registers (functions `read` and `write`). Returns one verdict for each guarantee, in the order of
-/// [`Guarantee::ALL`], and one for all of them together.
+/// Checks a history of registers (functions `read` and `write`). Returns one verdict for each
+/// guarantee, in the order of [`Guarantee::ALL`], and one for all of them together.
 #[must_use]
 pub fn check(history: &[HistoryEvent]) -> ([(Guarantee, HistoryVerdict); 4], HistoryVerdict) {
     let calls = Recording::from_history(history, &KeyValue::REGISTER).calls;
@@ -111,9 +114,11 @@ type EdgeLabel<'a> = Option<&'a Call>;
 /// The two operations of one session that order two values.
 type Pair<'a> = (&'a Call, &'a Call);
 
-/// The order of the values of one key, as the sessions saw it: edges lead from older to newer values.
+/// The order of the values of one key, as the sessions saw it: edges lead from older to newer
+/// values.
 ///
-/// A *summary* node stands for all earlier reads, or all earlier writes, of a session. So each operation adds only a few edges.
+/// A *summary* node stands for all earlier reads, or all earlier writes, of a session. So each
+/// operation adds only a few edges.
 #[derive(Default)]
 struct VersionGraph<'a> {
     nodes: SortedMap<&'a Value, usize>,
@@ -121,7 +126,8 @@ struct VersionGraph<'a> {
     /// The latest summary of the writes (`true`) and of the reads (`false`) of each session.
     summaries: SortedMap<(u64, bool), usize>,
     written: SortedSet<&'a Value>,
-    /// The number of times that a guarantee ordered two operations. If it is 0, the check is vacuous.
+    /// The number of times that a guarantee ordered two operations. If it is 0, the check is
+    /// vacuous.
     compared: u64,
 }
 
@@ -150,7 +156,8 @@ impl<'a> VersionGraph<'a> {
         if is_write && (*value == Value::Nil || !self.written.insert(value)) {
             let key = &call.operation.key;
             return Err(format!(
-                "{value} is written to key {key}, which had this value before, so a read of it is ambiguous"
+                "{value} is written to key {key}, which had this value before, so a read of it is \
+                 ambiguous"
             ));
         }
         let node = self.node_of(value);
@@ -364,9 +371,11 @@ mod tests {
             found.violation.facts(),
             [
                 "read your writes: 0.000000s to 0.001000s p1's write of 1 to key 1 is acknowledged",
-                "read your writes: then 0.002000s to 0.003000s p1's read of key 1 is answered with 2",
+                "read your writes: then 0.002000s to 0.003000s p1's read of key 1 is answered with \
+                 2",
                 "monotonic reads: 0.002000s to 0.003000s p1's read of key 1 is answered with 2",
-                "monotonic reads: then 0.004000s to 0.005000s p1's read of key 1 is answered with 1",
+                "monotonic reads: then 0.004000s to 0.005000s p1's read of key 1 is answered with \
+                 1",
             ]
         );
         assert_eq!(found.operations, [0, 2, 4]);

@@ -32,14 +32,16 @@ impl AppliedEntry {
 pub(super) enum EntryFate {
     /// It is in the final log, or no claim contradicts that.
     Survives,
-    /// No leader serves clients at the end, and a node that does not claim its log may have the entry on its disk.
+    /// No leader serves clients at the end, and a node that does not claim its log may have the
+    /// entry on its disk.
     Unknown,
     /// It is not in the final log, for this reason.
     Lost(Text),
 }
 
-/// The indices at which different entries were applied, each with the last entry of each node there. A node is missing if it
-/// applied the same entry as the first node, before any node differed.
+/// The indices at which different entries were applied, each with the last entry of each node
+/// there. A node is missing if it applied the same entry as the first node, before any node
+/// differed.
 #[derive(Debug, Default)]
 pub(super) struct ContestedIndices(SortedMap<(GroupId, LogIndex), Vec<AppliedEntry>>);
 
@@ -77,7 +79,8 @@ pub(super) struct FinalLog<'a> {
     contested: &'a ContestedIndices,
     /// The node that has the final log; `None` if there is no leader at the end.
     leader: Option<NodeId>,
-    /// Whether a leader may still be about to apply old entries: there is none, or no operation has succeeded since its election.
+    /// Whether a leader may still be about to apply old entries: there is none, or no operation has
+    /// succeeded since its election.
     may_catch_up: bool,
 }
 

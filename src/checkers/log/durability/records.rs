@@ -7,17 +7,20 @@ use elara_base::primitives::time::Instant;
 
 use crate::log::durability::final_log::AppliedEntry;
 
-/// The maximum number of acknowledged writes to keep if nodes do not claim the requests that they apply.
+/// The maximum number of acknowledged writes to keep if nodes do not claim the requests that they
+/// apply.
 pub(super) const UNAPPLIED_MAX: usize = 4096;
 
-/// A write that is pending, or acknowledged but not *settled*: some node does not have it in a snapshot.
+/// A write that is pending, or acknowledged but not *settled*: some node does not have it in a
+/// snapshot.
 #[derive(Clone, Debug)]
 pub(super) struct WriteRecord {
     pub client: ClientId,
     pub operation: Operation,
     invoked: Instant,
     pub acknowledged: Option<Instant>,
-    /// The entries that applied it: more than one only if the nodes disagree or the write was executed twice.
+    /// The entries that applied it: more than one only if the nodes disagree or the write was
+    /// executed twice.
     pub entries: Vec<AppliedEntry>,
 }
 
@@ -97,7 +100,8 @@ impl WriteRecords {
         }
     }
 
-    /// Forgets acknowledged writes whose entries are all settled, except for the last of each group.
+    /// Forgets acknowledged writes whose entries are all settled, except for the last of each
+    /// group.
     pub fn settle(&mut self, is_settled: impl Fn(&AppliedEntry) -> bool) {
         let last_settled = &mut self.last_settled;
         self.writes.retain(|&request, record| {

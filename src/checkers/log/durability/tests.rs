@@ -143,7 +143,8 @@ fn after_a_split_brain_one_side_loses_its_writes() {
     let verdict = covered.clone().leader(0, 3).check(NAME);
     assert_violation(&verdict, "1 acknowledged write is lost; the first is write k1 6 of c8");
     assert_violation(&verdict, "node#0 has another entry at index 1 (0x000000000000000b)");
-    // Node 1 applied the same entry as node 0 before, so it was not recorded, and its fate is unknown.
+    // Node 1 applied the same entry as node 0 before, so it was not recorded, and its fate is
+    // unknown.
     assert_ok(&covered.leader(1, 3).check(NAME));
 }
 

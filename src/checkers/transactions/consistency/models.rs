@@ -1,4 +1,5 @@
-//! The names of consistency models in Elle, which Maelstrom's `--consistency-models` accepts, and the level that checks each.
+//! The names of consistency models in Elle, which Maelstrom's `--consistency-models` accepts, and
+//! the level that checks each.
 
 use crate::transactions::{CONSISTENCIES, Consistency};
 
@@ -67,7 +68,8 @@ const OF_SINGLE_OPERATIONS: &[(&str, &[&str])] = &[
 ];
 
 impl Consistency {
-    /// The level that checks the model with this name, in any case; `None` if there is no such model.
+    /// The level that checks the model with this name, in any case; `None` if there is no such
+    /// model.
     ///
     /// # Errors
     /// No level checks the model. The message names the nearest one.
@@ -78,12 +80,14 @@ impl Consistency {
         };
         if let Some(weaker) = level_in(UNCHECKED) {
             return Err(format!(
-                "elara cannot check `{name}`; use `{weaker}`, the nearest weaker model that it checks"
+                "elara cannot check `{name}`; use `{weaker}`, the nearest weaker model that it \
+                 checks"
             ));
         }
         if let Some(level) = level_in(OF_SINGLE_OPERATIONS) {
             return Err(format!(
-                "`{name}` is a model of single operations, not of transactions; use `{level}`, which implies it"
+                "`{name}` is a model of single operations, not of transactions; use `{level}`, \
+                 which implies it"
             ));
         }
         let synonym = level_in(SYNONYMS).and_then(Self::named);

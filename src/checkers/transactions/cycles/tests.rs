@@ -50,7 +50,8 @@ fn level(name: &str) -> Consistency {
     *Consistency::named(name).expect("the level is known")
 }
 
-/// The cycles that a level's search finds in a component with a step budget, as text, and the rest of the budget.
+/// The cycles that a level's search finds in a component with a step budget, as text, and the rest
+/// of the budget.
 fn found(part: &Graph, name: &str, steps_left: u64) -> (Vec<String>, u64) {
     let mut search = CycleSearch::new(part, steps_left);
     search.run(level(name));
@@ -144,11 +145,13 @@ fn without_a_budget_a_cycle_is_found_but_not_the_shortest() {
     // No cycle of the class starts at 0.
     let part = graph(2, "0 ww 1 wr 0");
     assert_eq!(found(&part, "read-committed", 0).0, ["G1c: 1 wr 0 ww 1"]);
-    // A component does not guarantee two adjacent anti-dependencies: another cycle is reported instead.
+    // A component does not guarantee two adjacent anti-dependencies: another cycle is reported
+    // instead.
     let part = graph(3, "0 ww 1 rw 2 rw 0");
     finds(&part, "serializable", &["G2-item: 1 rw 2 rw 0 ww 1"]);
     assert_eq!(found(&part, "serializable", 0).0, ["G2-item: 0 ww 1 rw 2 rw 0"]);
-    // It does not guarantee a single one either, but it does guarantee several without adjacent ones.
+    // It does not guarantee a single one either, but it does guarantee several without adjacent
+    // ones.
     let part = graph(2, "0 rw 1 ww 0");
     assert_eq!(CycleSearch::new(&part, 0).shortest(CycleClass::Single, &[0, 1], Order::Free), None);
     assert_eq!(found(&part, "snapshot-isolation", 0).0, ["G-single: 0 rw 1 ww 0"]);
@@ -160,7 +163,8 @@ fn a_closed_walk_is_shortened_to_a_forbidden_cycle() {
         // The walk visits 1 twice. The inner part would have adjacent anti-dependencies.
         (CycleClass::Nonadjacent, "0 wr 1 rw 2 wr 3 rw 1 wr 0", "0 wr 1 wr 0"),
         (CycleClass::Nonadjacent, "0 rw 1 wr 2 rw 3 ww 1 ww 0", "1 wr 2 rw 3 ww 1"),
-        // The part with adjacent anti-dependencies is kept, whether it is the inner or the outer one.
+        // The part with adjacent anti-dependencies is kept, whether it is the inner or the outer
+        // one.
         (CycleClass::Adjacent, "0 rw 1 rw 2 wr 1 rw 0", "0 rw 1 rw 0"),
         (CycleClass::Adjacent, "0 rw 1 rw 2 rw 1 wr 0", "1 rw 2 rw 1"),
         (CycleClass::Adjacent, "0 rw 1 rw 2 rw 1 rw 0", "1 rw 2 rw 1"),
@@ -223,8 +227,8 @@ fn order(name: &str) -> Order {
     }
 }
 
-/// Up to six transactions, and up to two gates of real time in a row. The edges are of all kinds, or mostly anti-dependencies. In
-/// half of the graphs, no two anti-dependencies are adjacent.
+/// Up to six transactions, and up to two gates of real time in a row. The edges are of all kinds,
+/// or mostly anti-dependencies. In half of the graphs, no two anti-dependencies are adjacent.
 fn random_graph(stream: &mut Stream) -> Graph {
     let transactions = 2 + stream.below(5);
     let mut builder = GraphBuilder::new(transactions as usize);
@@ -288,8 +292,9 @@ fn reported_cycles_agree_with_all_simple_cycles() {
     assert!(NAMES.iter().flatten().all(|name| reported.get(name) > Some(&3)), "{reported:?}");
 }
 
-/// Checks that each kind of cycle in a component is reported once, with the weakest order that it needs, and that no such cycle
-/// is shorter. G-single and G-nonadjacent are searched for in smaller components, so only cycles that share a step are compared.
+/// Checks that each kind of cycle in a component is reported once, with the weakest order that it
+/// needs, and that no such cycle is shorter. G-single and G-nonadjacent are searched for in smaller
+/// components, so only cycles that share a step are compared.
 fn agrees(reported: &[&Cycle], forbidden: &[&Vec<Step>], case: &dyn Fn() -> String) {
     assert_eq!(reported.is_empty(), forbidden.is_empty(), "{}", case());
     let mut least: SortedMap<&str, &str> = SortedMap::new();

@@ -137,7 +137,10 @@ impl ListAppend<'_> {
                     (table.writer(version) == Some(from)).then(|| {
                         let (reader, writer) = (table.name(to), table.name(from));
                         let (key, list_text) = (table.key(key), format_list(list(operation)));
-                        format!("{reader} read {key} = {list_text}, whose last element, {last}, was appended by {writer}")
+                        format!(
+                            "{reader} read {key} = {list_text}, whose last element, {last}, \
+                            was appended by {writer}"
+                        )
                     })
                 }
                 (DependencyKind::ReadWrite, MicroFunction::Read) => {
@@ -167,8 +170,8 @@ impl ListAppend<'_> {
             let (key, longest) = (table.key(key), format_list(versions.longest));
             if position == NONE {
                 return format!(
-                    "{witness} read {key} = {longest}, with the {earlier} of {first} and without the {element} of \
-                     {second}: unless that append is lost, it came later"
+                    "{witness} read {key} = {longest}, with the {earlier} of {first} and without \
+                     the {element} of {second}: unless that append is lost, it came later"
                 );
             }
             format!(
@@ -201,8 +204,8 @@ impl ListAppend<'_> {
             let (element, witness) = (table.versions.value(next), table.name(versions.witness));
             let longest = format_list(versions.longest);
             format!(
-                "{reader} read {name} = {list_text}, without the {element} that {writer} appended next: \
-                 {witness} read {longest}"
+                "{reader} read {name} = {list_text}, without the {element} that {writer} appended \
+                 next: {witness} read {longest}"
             )
         })
     }

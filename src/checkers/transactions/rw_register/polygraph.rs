@@ -1,19 +1,22 @@
-//! Decides whether any order of the versions explains the history, with a polygraph as in Cobra and `PolySI`.
+//! Decides whether any order of the versions explains the history, with a polygraph as in Cobra and
+//! `PolySI`.
 //!
-//! If two transactions write a key without reading it (*blind writes*), `version_order` cannot infer which version is older. Such
-//! a pair is a *constraint*: each of its two orders adds dependencies. If those of one order close a cycle that the level
-//! forbids, the opposite order holds, which may decide other constraints. This is *pruning*:
+//! If two transactions write a key without reading it (*blind writes*), `version_order` cannot
+//! infer which version is older. Such a pair is a *constraint*: each of its two orders adds
+//! dependencies. If those of one order close a cycle that the level forbids, the opposite order
+//! holds, which may decide other constraints. This is *pruning*:
 //!
 //! ```text
 //!     T1: w a 1; w b 1     T2: w a 2; w b 2     T3: r a 1; r b 2
 //!     if a = 1 is older than 2:  T3 -rw-> T2 -wr-> T3      if it is newer, so is b = 1:  T3 -rw-> T1 -wr-> T3
 //! ```
 //!
-//! If neither order is possible, the history violates the level. If some constraints remain, a search with a budget tries
-//! both orders of each. Before all that, `serial` tries to execute the transactions one after the other, which is fast and
-//! usually succeeds. To keep the problem small, the history is divided into the strongly connected components of the graph with
-//! all dependencies that any order could add: no cycle leaves its component, so each is checked alone. Sources: Tan and others,
-//! *Cobra*, OSDI 2020; Huang and others, *`PolySI`*, VLDB 2023.
+//! If neither order is possible, the history violates the level. If some constraints remain, a
+//! search with a budget tries both orders of each. Before all that, `serial` tries to execute the
+//! transactions one after the other, which is fast and usually succeeds. To keep the problem small,
+//! the history is divided into the strongly connected components of the graph with all dependencies
+//! that any order could add: no cycle leaves its component, so each is checked alone. Sources: Tan
+//! and others, *Cobra*, OSDI 2020; Huang and others, *`PolySI`*, VLDB 2023.
 
 mod closure;
 mod proof;
@@ -111,7 +114,8 @@ pub(in crate::transactions) fn find_version_order(
     Ok(())
 }
 
-/// The last write to each key of each transaction that took effect, sorted by key and then by writer.
+/// The last write to each key of each transaction that took effect, sorted by key and then by
+/// writer.
 fn writes(registers: &RwRegister, table: &TransactionTable<'_>) -> Vec<Write> {
     let mut took_effect: Vec<bool> = table
         .transactions
@@ -144,8 +148,9 @@ fn writes(registers: &RwRegister, table: &TransactionTable<'_>) -> Vec<Write> {
     writes
 }
 
-/// The graph with the dependencies that any order of versions could add. Only neighbouring writes of a key are connected, in both
-/// directions: the components are the same as with all pairs of writes.
+/// The graph with the dependencies that any order of versions could add. Only neighbouring writes
+/// of a key are connected, in both directions: the components are the same as with all pairs of
+/// writes.
 struct PossibleEdges<'g> {
     graph: &'g Graph,
     starts: Vec<u32>,
@@ -153,7 +158,8 @@ struct PossibleEdges<'g> {
 }
 
 impl<'g> PossibleEdges<'g> {
-    /// `comes_first` returns whether the first of two writers of a key precedes the second in real time.
+    /// `comes_first` returns whether the first of two writers of a key precedes the second in real
+    /// time.
     fn new(graph: &'g Graph, writes: &[Write], comes_first: impl Fn(u32, u32) -> bool) -> Self {
         let mut extra: Vec<(u32, u32)> = Vec::new();
         for versions in writes.chunk_by(|one, next| one.key == next.key) {
@@ -204,9 +210,9 @@ impl View for PossibleEdges<'_> {
 
 /// A part of a history whose versions are ordered independently of the other parts.
 ///
-/// Under snapshot isolation, a cycle is forbidden unless it has two adjacent anti-dependencies. So each node has two states: 1 if
-/// it was reached by an anti-dependency, so that no other may follow, and 0 otherwise. Under the other levels, each node has one
-/// state.
+/// Under snapshot isolation, a cycle is forbidden unless it has two adjacent anti-dependencies. So
+/// each node has two states: 1 if it was reached by an anti-dependency, so that no other may
+/// follow, and 0 otherwise. Under the other levels, each node has one state.
 struct Polygraph<'m> {
     /// The part's nodes in the whole history.
     members: &'m [u32],
@@ -229,7 +235,8 @@ struct Assignment {
 }
 
 impl Polygraph<'_> {
-    /// A transaction without an answer took effect, at the latest, when the first reader of one of its writes completed.
+    /// A transaction without an answer took effect, at the latest, when the first reader of one of
+    /// its writes completed.
     fn infer_completions(&mut self) {
         for write in &self.writes {
             let read = write.readers.iter().map(|&reader| self.times[reader as usize].1).min();
@@ -262,8 +269,8 @@ impl Polygraph<'_> {
         })
     }
 
-    /// The dependencies that follow from an order of two versions: from the writer and the readers of the older version to the
-    /// writer of the newer one.
+    /// The dependencies that follow from an order of two versions: from the writer and the readers
+    /// of the older version to the writer of the newer one.
     fn edges(&self, older: u32, newer: u32) -> impl Iterator<Item = (u32, u32, DependencyKind)> {
         let (older, newer) = (&self.writes[older as usize], &self.writes[newer as usize]);
         let (from, to) = (older.writer * self.states, newer.writer * self.states);
@@ -277,7 +284,8 @@ impl Polygraph<'_> {
         )
     }
 
-    /// The transitive closure of all known dependencies and the extra ones; `None` if they have a cycle.
+    /// The transitive closure of all known dependencies and the extra ones; `None` if they have a
+    /// cycle.
     fn closure(&self, extra: &mut Vec<(u32, u32)>) -> Option<TransitiveClosure> {
         extra.sort_unstable();
         extra.dedup();
@@ -295,8 +303,8 @@ impl Polygraph<'_> {
         }
         if pairs > PAIRS_MAX || TransitiveClosure::size(nodes) > WORDS_MAX {
             return Err(OrderError::Unknown(format!(
-                "the order of {pairs} pairs of writes is unknown, and there are too many to try; read each key before \
-                 writing it, or check shorter histories"
+                "the order of {pairs} pairs of writes is unknown, and there are too many to try; \
+                 read each key before writing it, or check shorter histories"
             )));
         }
         let mut assignment =
@@ -331,8 +339,8 @@ impl Polygraph<'_> {
                 )))
             }
             None => Err(OrderError::Unknown(format!(
-                "no order was found for {pairs} pairs of writes, but not all orders were tried; read each key before \
-                 writing it, or check shorter histories"
+                "no order was found for {pairs} pairs of writes, but not all orders were tried; \
+                 read each key before writing it, or check shorter histories"
             ))),
         }
     }
@@ -347,7 +355,8 @@ impl Polygraph<'_> {
         self.edges(older, newer).all(|(from, to, _)| !closure.reaches(to, from))
     }
 
-    /// Decides each pair with only one possible order, until nothing more follows. The decisions so far must not have a cycle.
+    /// Decides each pair with only one possible order, until nothing more follows. The decisions so
+    /// far must not have a cycle.
     ///
     /// Fails with a pair without a possible order.
     fn prune(&self, assignment: &mut Assignment) -> Result<(), (u32, u32)> {
@@ -393,7 +402,8 @@ impl Polygraph<'_> {
         }
     }
 
-    /// Returns the first new decision that contradicts those before it. Drops it and all later ones.
+    /// Returns the first new decision that contradicts those before it. Drops it and all later
+    /// ones.
     fn find_conflict(
         &self,
         mut closure: TransitiveClosure,

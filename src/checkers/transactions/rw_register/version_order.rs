@@ -1,7 +1,8 @@
 //! Infers which of two versions of a register is older. `rw_register.rs` states the rules.
 //!
-//! Along an order of transactions, only the newest versions matter, since the versions that they replaced are older anyway. These
-//! are Elle's frontiers; they grow with the concurrency of the key's transactions.
+//! Along an order of transactions, only the newest versions matter, since the versions that they
+//! replaced are older anyway. These are Elle's frontiers; they grow with the concurrency of the
+//! key's transactions.
 
 use elara_base::primitives::sorted::SortedMap;
 
@@ -65,8 +66,8 @@ struct Frontier {
     seen: Vec<u32>,
 }
 
-/// Infers pairs from accesses to one key that real time or a process orders: if one access completed before another was invoked,
-/// its version is older.
+/// Infers pairs from accesses to one key that real time or a process orders: if one access
+/// completed before another was invoked, its version is older.
 fn infer_in_order(
     accesses: &[KeyAccess],
     table: &TransactionTable<'_>,
@@ -155,8 +156,8 @@ impl View for VersionGraph<'_> {
     }
 }
 
-/// Reports the keys whose pairs form a cycle, and drops pairs of these keys: first those that are known only from reads, and
-/// then, if there is still a cycle, all.
+/// Reports the keys whose pairs form a cycle, and drops pairs of these keys: first those that are
+/// known only from reads, and then, if there is still a cycle, all.
 fn remove_cycles(
     mut pairs: Vec<Pair>,
     table: &TransactionTable<'_>,
@@ -199,7 +200,8 @@ mod tests {
     use crate::transactions::tests::history;
     use crate::transactions::{Consistency, DataType};
 
-    /// Checks the order that a level infers. Versions are sorted as they were written; nil is the last.
+    /// Checks the order that a level infers. Versions are sorted as they were written; nil is the
+    /// last.
     #[track_caller]
     fn infers(lines: &str, level: &str, expected: &[&str]) {
         let level = Consistency::named(level).expect("the level is known");

@@ -1,4 +1,5 @@
-//! The files in `/etc` that would give away the real machine: its name, its users, its resolver and its time zone.
+//! The files in `/etc` that would give away the real machine: its name, its users, its resolver and
+//! its time zone.
 
 use std::fmt::Write as _;
 
@@ -24,7 +25,8 @@ pub(super) const FILES: &[(&str, Source)] = &[
     (
         "/etc/nsswitch.conf",
         Text(
-            "passwd: files\ngroup: files\nhosts: files dns\nnetworks: files\nprotocols: files\nservices: files\n",
+            "passwd: files\ngroup: files\nhosts: files dns\nnetworks: files\nprotocols: files\n\
+             services: files\n",
         ),
     ),
     ("/etc/passwd", Computed(users)),

@@ -1,6 +1,8 @@
-//! The files in `/proc` and `/sys` that describe the machine: one processor, 4 GiB of memory, and no control groups.
+//! The files in `/proc` and `/sys` that describe the machine: one processor, 4 GiB of memory, and
+//! no control groups.
 //!
-//! They are those that C libraries, language runtimes, servers and the tools of procps read. See proc(5) and sysfs(5).
+//! They are those that C libraries, language runtimes, servers and the tools of procps read. See
+//! proc(5) and sysfs(5).
 
 use std::fmt::Write as _;
 use std::time::Duration;
@@ -83,20 +85,36 @@ pub(super) const FILES: &[(&str, Source)] = &[
 
 /// It has only the features that every processor of its architecture has.
 #[cfg(target_arch = "x86_64")]
-const PROCESSOR: &str = "processor\t: 0\nvendor_id\t: elara\ncpu family\t: 6\nmodel\t\t: 0\nmodel name\t: Simulated processor\n\
-    cpu MHz\t\t: 1000.000\ncache size\t: 1024 KB\nphysical id\t: 0\nsiblings\t: 1\ncore id\t\t: 0\ncpu cores\t: 1\n\
-    flags\t\t: fpu tsc cx8 cmov mmx fxsr sse sse2 syscall lm\nbogomips\t: 2000.00\n\n";
+const PROCESSOR: &str = "processor\t: 0\n\
+    vendor_id\t: elara\n\
+    cpu family\t: 6\n\
+    model\t\t: 0\n\
+    model name\t: Simulated processor\n\
+    cpu MHz\t\t: 1000.000\n\
+    cache size\t: 1024 KB\n\
+    physical id\t: 0\n\
+    siblings\t: 1\n\
+    core id\t\t: 0\n\
+    cpu cores\t: 1\n\
+    flags\t\t: fpu tsc cx8 cmov mmx fxsr sse sse2 syscall lm\n\
+    bogomips\t: 2000.00\n\n";
 #[cfg(target_arch = "aarch64")]
-const PROCESSOR: &str = "processor\t: 0\nBogoMIPS\t: 2000.00\nFeatures\t: fp asimd\nCPU implementer\t: 0x00\n\
-    CPU architecture: 8\nCPU variant\t: 0x0\nCPU part\t: 0x000\nCPU revision\t: 0\n\n";
+const PROCESSOR: &str = "processor\t: 0\n\
+    BogoMIPS\t: 2000.00\n\
+    Features\t: fp asimd\n\
+    CPU implementer\t: 0x00\n\
+    CPU architecture: 8\n\
+    CPU variant\t: 0x0\n\
+    CPU part\t: 0x000\n\
+    CPU revision\t: 0\n\n";
 
-const INTERFACES: &str = "Inter-| Receive | Transmit\n \
-    face |bytes packets errs drop fifo frame compressed multicast|bytes packets errs drop fifo colls carrier compressed\n    \
-    lo: 0 0 0 0 0 0 0 0 0 0 0 0 0 0 0 0\n  \
-    eth0: 0 0 0 0 0 0 0 0 0 0 0 0 0 0 0 0\n";
+const INTERFACES: &str = "Inter-| Receive | Transmit\n face |bytes packets errs drop fifo frame \
+    compressed multicast|bytes packets errs drop fifo colls carrier compressed\n    lo: 0 0 0 0 0 \
+    0 0 0 0 0 0 0 0 0 0 0\n  eth0: 0 0 0 0 0 0 0 0 0 0 0 0 0 0 0 0\n";
 
 /// The one route is the default one, without a gateway.
-const ROUTES: &str = "Iface\tDestination\tGateway \tFlags\tRefCnt\tUse\tMetric\tMask\t\tMTU\tWindow\tIRTT\n\
+const ROUTES: &str = "Iface\tDestination\tGateway \
+    \tFlags\tRefCnt\tUse\tMetric\tMask\t\tMTU\tWindow\tIRTT\n\
     eth0\t00000000\t00000000\t0001\t0\t0\t0\t00000000\t0\t0\t0\n";
 
 fn memory(_: &Call<'_>) -> String {
@@ -105,7 +123,8 @@ fn memory(_: &Call<'_>) -> String {
         ("MemFree", FREE_MEMORY_BYTES),
         ("MemAvailable", FREE_MEMORY_BYTES),
     ];
-    let unused = "Buffers Cached SwapCached Active Inactive SwapTotal SwapFree Dirty Shmem Slab SReclaimable Committed_AS";
+    let unused = "Buffers Cached SwapCached Active Inactive SwapTotal SwapFree Dirty Shmem Slab \
+        SReclaimable Committed_AS";
     let sizes = sizes
         .into_iter()
         .chain(unused.split(' ').map(|name| (name, 0)))
@@ -116,7 +135,8 @@ fn memory(_: &Call<'_>) -> String {
     })
 }
 
-/// The times for which the processor has been busy and idle. Only the processes that still exist count.
+/// The times for which the processor has been busy and idle. Only the processes that still exist
+/// count.
 fn processor_times(call: &Call<'_>) -> (Duration, Duration) {
     let busy = call
         .kernel
@@ -167,7 +187,8 @@ fn boot_id(call: &Call<'_>) -> String {
     uuid(Digest::of(&(boot, 0_u8)), Digest::of(&(boot, 1_u8)))
 }
 
-/// Each opening of the file gets another one. A mere lookup must not use up the program's random numbers.
+/// Each opening of the file gets another one. A mere lookup must not use up the program's random
+/// numbers.
 fn random_id(call: &Call<'_>) -> String {
     let moment = (call.kernel.entropy.clone().word(), call.kernel.files.last_open_id);
     uuid(Digest::of(&(moment, 0_u8)), Digest::of(&(moment, 1_u8)))

@@ -95,7 +95,8 @@ impl<'a> Task<'a, '_> {
         strings.iter().flat_map(|string| string.iter().copied().chain([0])).collect()
     }
 
-    /// A file of the real process; empty for a zombie, whose real id may belong to a stranger by now.
+    /// A file of the real process; empty for a zombie, whose real id may belong to a stranger by
+    /// now.
     fn real_file(self, name: &str) -> Vec<u8> {
         if self.process.end.is_some() {
             return Vec::new();
@@ -126,9 +127,9 @@ impl<'a> Task<'a, '_> {
         let started = ticks(uptime.saturating_sub(self.call.now().since(started_at)));
         let [pending, blocked, ignored, caught] = self.signals().map(|set| set & 0x7fff_ffff);
         let fields = format!(
-            ") {state} {parent} {group} {session} 0 -1 0 0 0 0 0 {time} 0 {children} 0 {priority} {nice} {threads} 0 {started} \
-             {size} {resident} {limit} 0 0 0 0 0 {pending} {blocked} {ignored} {caught} 0 0 0 {exit_signal} \
-             0 0 0 0 0 0 0 0 0 0 0 0 0 0\n",
+            ") {state} {parent} {group} {session} 0 -1 0 0 0 0 0 {time} 0 {children} 0 {priority} \
+             {nice} {threads} 0 {started} {size} {resident} {limit} 0 0 0 0 0 {pending} {blocked} \
+             {ignored} {caught} 0 0 0 {exit_signal} 0 0 0 0 0 0 0 0 0 0 0 0 0 0\n",
             state = &self.state()[..1],
             children = ticks(self.process.children_time),
             priority = 20 + nice,
@@ -144,17 +145,52 @@ impl<'a> Task<'a, '_> {
         let Process { id: process, parent, group, session, .. } = *self.process;
         let [pending, blocked, ignored, caught] = self.signals();
         let fields = format!(
-            "\nUmask:\t{umask:04o}\nState:\t{state}\nTgid:\t{process}\nNgid:\t0\nPid:\t{id}\nPPid:\t{parent}\nTracerPid:\t0\n\
-             Uid:\t{USER}\t{USER}\t{USER}\t{USER}\nGid:\t{GROUP}\t{GROUP}\t{GROUP}\t{GROUP}\nFDSize:\t{slots}\n\
-             Groups:\t{GROUP} \nNStgid:\t{process}\nNSpid:\t{id}\nNSpgid:\t{group}\nNSsid:\t{session}\n\
-             VmPeak:\t{VIRTUAL_KIB:8} kB\nVmSize:\t{VIRTUAL_KIB:8} kB\nVmLck:\t       0 kB\n\
-             VmHWM:\t{RESIDENT_KIB:8} kB\nVmRSS:\t{RESIDENT_KIB:8} kB\nRssAnon:\t{RESIDENT_KIB:8} kB\n\
-             RssFile:\t       0 kB\nRssShmem:\t       0 kB\nVmData:\t{RESIDENT_KIB:8} kB\nVmSwap:\t       0 kB\n\
-             Threads:\t{threads}\nSigQ:\t0/{PENDING_MAX}\nSigPnd:\t{pending:016x}\nShdPnd:\t{shared:016x}\n\
-             SigBlk:\t{blocked:016x}\nSigIgn:\t{ignored:016x}\nSigCgt:\t{caught:016x}\n\
-             CapInh:\t{none:016x}\nCapPrm:\t{none:016x}\nCapEff:\t{none:016x}\nCapBnd:\t{none:016x}\nCapAmb:\t{none:016x}\n\
-             NoNewPrivs:\t1\nSeccomp:\t0\nCpus_allowed:\t1\nCpus_allowed_list:\t0\nMems_allowed:\t1\nMems_allowed_list:\t0\n\
-             voluntary_ctxt_switches:\t0\nnonvoluntary_ctxt_switches:\t0\n",
+            "\n\
+             Umask:\t{umask:04o}\n\
+             State:\t{state}\n\
+             Tgid:\t{process}\n\
+             Ngid:\t0\n\
+             Pid:\t{id}\n\
+             PPid:\t{parent}\n\
+             TracerPid:\t0\n\
+             Uid:\t{USER}\t{USER}\t{USER}\t{USER}\n\
+             Gid:\t{GROUP}\t{GROUP}\t{GROUP}\t{GROUP}\n\
+             FDSize:\t{slots}\n\
+             Groups:\t{GROUP} \n\
+             NStgid:\t{process}\n\
+             NSpid:\t{id}\n\
+             NSpgid:\t{group}\n\
+             NSsid:\t{session}\n\
+             VmPeak:\t{VIRTUAL_KIB:8} kB\n\
+             VmSize:\t{VIRTUAL_KIB:8} kB\n\
+             VmLck:\t       0 kB\n\
+             VmHWM:\t{RESIDENT_KIB:8} kB\n\
+             VmRSS:\t{RESIDENT_KIB:8} kB\n\
+             RssAnon:\t{RESIDENT_KIB:8} kB\n\
+             RssFile:\t       0 kB\n\
+             RssShmem:\t       0 kB\n\
+             VmData:\t{RESIDENT_KIB:8} kB\n\
+             VmSwap:\t       0 kB\n\
+             Threads:\t{threads}\n\
+             SigQ:\t0/{PENDING_MAX}\n\
+             SigPnd:\t{pending:016x}\n\
+             ShdPnd:\t{shared:016x}\n\
+             SigBlk:\t{blocked:016x}\n\
+             SigIgn:\t{ignored:016x}\n\
+             SigCgt:\t{caught:016x}\n\
+             CapInh:\t{none:016x}\n\
+             CapPrm:\t{none:016x}\n\
+             CapEff:\t{none:016x}\n\
+             CapBnd:\t{none:016x}\n\
+             CapAmb:\t{none:016x}\n\
+             NoNewPrivs:\t1\n\
+             Seccomp:\t0\n\
+             Cpus_allowed:\t1\n\
+             Cpus_allowed_list:\t0\n\
+             Mems_allowed:\t1\n\
+             Mems_allowed_list:\t0\n\
+             voluntary_ctxt_switches:\t0\n\
+             nonvoluntary_ctxt_switches:\t0\n",
             umask = self.process.directories.umask,
             state = self.state(),
             id = self.id,
@@ -204,7 +240,8 @@ fn limits(process: &Process) -> String {
     text
 }
 
-/// Each file system with its source, its mount point, its type and its device. The root comes first.
+/// Each file system with its source, its mount point, its type and its device. The root comes
+/// first.
 const MOUNTS: [(&str, &str, &str, Volume); 8] = [
     ("/dev/sda1", "/", "ext4", Volume::Disk),
     ("proc", "/proc", "proc", Volume::System),

@@ -1,5 +1,5 @@
-//! The files in `/proc` that describe a process's memory, which only the real kernel has: `maps` and `auxv`. What they contain
-//! of the real machine is replaced. See proc(5) and getauxval(3).
+//! The files in `/proc` that describe a process's memory, which only the real kernel has: `maps`
+//! and `auxv`. What they contain of the real machine is replaced. See proc(5) and getauxval(3).
 
 use std::ffi::OsStr;
 use std::io::Write as _;
@@ -13,7 +13,8 @@ use crate::inputs::visible_path;
 /// The column at which the name of a mapping begins.
 const NAME_COLUMN: usize = 73;
 
-/// Rewrites the real `maps`. Files are numbered in the order of their first mapping. The real kernel's pages are left out.
+/// Rewrites the real `maps`. Files are numbered in the order of their first mapping. The real
+/// kernel's pages are left out.
 pub(super) fn maps(real: &[u8]) -> Vec<u8> {
     let mut files = Vec::new();
     let mut text = Vec::new();
@@ -45,7 +46,8 @@ pub(super) fn maps(real: &[u8]) -> Vec<u8> {
     text
 }
 
-/// Rewrites the real auxiliary vector: it gets the node's user, and loses the vDSO, which reads the real clocks.
+/// Rewrites the real auxiliary vector: it gets the node's user, and loses the vDSO, which reads the
+/// real clocks.
 pub(super) fn auxiliary_vector(real: &[u8]) -> Vec<u8> {
     let (words, _) = real.as_chunks::<8>();
     let entries = words.as_chunks::<2>().0.iter().map(|entry| entry.map(u64::from_ne_bytes));

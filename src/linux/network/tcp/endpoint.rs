@@ -60,9 +60,11 @@ pub(super) struct Endpoint {
     pub common: Rc<Common>,
     pub owner: Owner,
     pub local: SocketAddr,
-    /// The address that the program has asked of `bind`. A socket returns to it when it is disconnected.
+    /// The address that the program has asked of `bind`. A socket returns to it when it is
+    /// disconnected.
     pub requested: SocketAddr,
-    /// It has at most one of these two. A connection stays after its end, because the program can still read its data.
+    /// It has at most one of these two. A connection stays after its end, because the program can
+    /// still read its data.
     pub backlog: Option<Backlog>,
     pub connection: Option<Box<Connection>>,
     /// Whether `connect` has begun, and has not returned the outcome yet.
@@ -161,7 +163,8 @@ impl Endpoint {
         2 * self.room() >= self.unsent()
     }
 
-    /// Passes the changes of the connection on to the socket. An edge-triggered `epoll` reports each wake-up.
+    /// Passes the changes of the connection on to the socket. An edge-triggered `epoll` reports
+    /// each wake-up.
     pub fn notify(&mut self) {
         let (has_room, held) = (self.has_room(), OVERHEAD + self.unsent() + self.unread());
         let (common, Some(connection)) = (&self.common, &mut self.connection) else { return };
@@ -231,7 +234,8 @@ impl Endpoint {
         }
     }
 
-    /// The value of `TCP_INFO`: the state, the timeout, the sizes of packets, the backlog and the round-trip time.
+    /// The value of `TCP_INFO`: the state, the timeout, the sizes of packets, the backlog and the
+    /// round-trip time.
     pub fn information(&self) -> Vec<u8> {
         let mut information = Structure::zeroed(232);
         information.set(0, self.state() as u8);

@@ -38,7 +38,8 @@ impl Tcp {
             backlog.limit = limit;
             return Ok(());
         }
-        // Two sockets with `SO_REUSEADDR` can have the same address, but only one of them can listen.
+        // Two sockets with `SO_REUSEADDR` can have the same address, but only one of them can
+        // listen.
         let local = endpoint.local;
         self.bind(id, local)?;
         let endpoint = self.endpoint(id);
@@ -121,7 +122,8 @@ impl Tcp {
         self.attach(id, connection);
     }
 
-    /// Completes a handshake, and returns whether that was possible. If the queue is full, the handshake is repeated later.
+    /// Completes a handshake, and returns whether that was possible. If the queue is full, the
+    /// handshake is repeated later.
     pub(super) fn enqueue(&mut self, id: SocketId, listener: SocketId) -> bool {
         let listener = self.endpoints.get_mut(&listener);
         let Some((backlog, common)) =

@@ -108,7 +108,8 @@ impl UnixSocket {
         Ok(received)
     }
 
-    /// It joins messages up to one with descriptors, and only those of one process if the reader asks for credentials.
+    /// It joins messages up to one with descriptors, and only those of one process if the reader
+    /// asks for credentials.
     pub(super) fn receive_bytes(
         &self,
         buffers: &Buffers,
@@ -150,7 +151,8 @@ impl UnixSocket {
             let first = state.queue.front_mut().expect("the bytes came from the queue");
             let count = left.min(first.unread().len());
             (first.taken, left) = (first.taken + count, left - count);
-            // The envelope above keeps the descriptions open, so none is closed while the queue is borrowed.
+            // The envelope above keeps the descriptions open, so none is closed while the queue is
+            // borrowed.
             first.envelope.rights.clear();
             if first.unread().is_empty() {
                 state.queue.pop_front();

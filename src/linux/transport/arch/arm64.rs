@@ -1,6 +1,7 @@
 //! Linux on arm64.
 //!
-//! A system call has its number in `x8` and its arguments in `x0` to `x5`. Its result replaces `x0`.
+//! A system call has its number in `x8` and its arguments in `x0` to `x5`. Its result replaces
+//! `x0`.
 
 #![allow(
     clippy::large_types_passed_by_value,
@@ -21,9 +22,11 @@ pub(crate) const AUDIT_ARCH: u32 = 0xc000_00b7;
 /// The length of the instruction `svc`.
 pub(crate) const CALL_LENGTH: usize = 4;
 
-/// The sixth argument with which the filter skips a call. The kernel runs the filter again after each stop.
+/// The sixth argument with which the filter skips a call. The kernel runs the filter again after
+/// each stop.
 ///
-/// No general register can cancel a call on arm64, and the register set that can (`NT_ARM_SYSTEM_CALL`) has no safe interface.
+/// No general register can cancel a call on arm64, and the register set that can
+/// (`NT_ARM_SYSTEM_CALL`) has no safe interface.
 pub(crate) const SKIP_MARK: Option<u32> = Some(SKIP);
 const SKIP: u32 = 0x736b_6971;
 
@@ -112,7 +115,8 @@ pub(crate) const fn in_place_of_call(
     None
 }
 
-/// Cancels the call at whose entry a thread has stopped. Returns the registers with which it must first run to `trap`, if any.
+/// Cancels the call at whose entry a thread has stopped. Returns the registers with which it must
+/// first run to `trap`, if any.
 pub(crate) const fn skip_call(registers: &mut Registers, trap: Pointer) -> Option<Registers> {
     let mut marked = with_program_counter(*registers, trap);
     marked.regs[5] = SKIP as u64;
@@ -157,7 +161,8 @@ pub(crate) const fn in_child(parent: Registers, real: &Registers) -> Registers {
     super::with_result(Registers { sp: real.sp, ..parent }, 0)
 }
 
-/// Turns the entry of one signal's handler into that of another. Returns the addresses of the `siginfo_t` and the `ucontext_t`.
+/// Turns the entry of one signal's handler into that of another. Returns the addresses of the
+/// `siginfo_t` and the `ucontext_t`.
 pub(crate) const fn call_handler(
     registers: &mut Registers,
     handler: Pointer,
@@ -208,8 +213,8 @@ pub(crate) fn emulate_patched(_: &mut Registers, _: Memory, _: impl FnOnce() -> 
     None
 }
 
-/// Executes a read of the virtual counter or its frequency; `None` if the thread is at another instruction. These reads trap
-/// since Linux 6.12.
+/// Executes a read of the virtual counter or its frequency; `None` if the thread is at another
+/// instruction. These reads trap since Linux 6.12.
 pub(crate) fn emulate_counter(
     registers: &mut Registers,
     memory: Memory,

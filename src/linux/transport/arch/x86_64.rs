@@ -1,6 +1,7 @@
 //! Linux on x86-64.
 //!
-//! A system call has its number and its result in `rax`, and its arguments in `rdi`, `rsi`, `rdx`, `r10`, `r8` and `r9`.
+//! A system call has its number and its result in `rax`, and its arguments in `rdi`, `rsi`, `rdx`,
+//! `r10`, `r8` and `r9`.
 
 use nix::libc::{self, user_regs_struct as Registers};
 
@@ -93,7 +94,8 @@ pub(crate) const fn with_request(
     with_program_counter(Registers { rax, rdi, rsi, rdx, r10, r8, r9, ..registers }, gadget)
 }
 
-/// The registers that turn the call at whose entry a thread has stopped into this one, which then returns to `trap`.
+/// The registers that turn the call at whose entry a thread has stopped into this one, which then
+/// returns to `trap`.
 pub(crate) const fn in_place_of_call(
     registers: Registers,
     trap: Pointer,
@@ -102,7 +104,8 @@ pub(crate) const fn in_place_of_call(
     Some(Registers { orig_rax: request.number as u64, ..with_request(registers, trap, request) })
 }
 
-/// Cancels the call at whose entry a thread has stopped. Returns the registers with which it must first run to `trap`, if any.
+/// Cancels the call at whose entry a thread has stopped. Returns the registers with which it must
+/// first run to `trap`, if any.
 pub(crate) const fn skip_call(registers: &mut Registers, _trap: Pointer) -> Option<Registers> {
     registers.orig_rax = u64::MAX;
     None
@@ -141,12 +144,14 @@ pub(crate) const fn stack_pointer(registers: &Registers) -> Pointer {
     Pointer(registers.rsp)
 }
 
-/// The registers with which a new thread returns from `clone`. Its `real` ones have its stack and its thread pointer.
+/// The registers with which a new thread returns from `clone`. Its `real` ones have its stack and
+/// its thread pointer.
 pub(crate) const fn in_child(parent: Registers, real: &Registers) -> Registers {
     Registers { rax: 0, rsp: real.rsp, fs_base: real.fs_base, ..parent }
 }
 
-/// Turns the entry of one signal's handler into that of another. Returns the addresses of the `siginfo_t` and the `ucontext_t`.
+/// Turns the entry of one signal's handler into that of another. Returns the addresses of the
+/// `siginfo_t` and the `ucontext_t`.
 pub(crate) const fn call_handler(
     registers: &mut Registers,
     handler: Pointer,
@@ -249,7 +254,8 @@ impl SingleStep {
     }
 }
 
-/// Executes a patched `rdrand`, `rdseed` or `rdpid`; `None` if the thread is at another instruction.
+/// Executes a patched `rdrand`, `rdseed` or `rdpid`; `None` if the thread is at another
+/// instruction.
 pub(crate) fn emulate_patched(
     registers: &mut Registers,
     memory: Memory,

@@ -1,7 +1,8 @@
 //! The lines with which runtimes, libraries and well-known servers report a bug of their own.
 //!
-//! A false alarm is as bad as a missed bug. So each pattern is a fixed text that only a panic, a failed assertion or a crash
-//! prints. Words such as `ERROR` and `FATAL` are not here: correct servers log them under faults.
+//! A false alarm is as bad as a missed bug. So each pattern is a fixed text that only a panic, a
+//! failed assertion or a crash prints. Words such as `ERROR` and `FATAL` are not here: correct
+//! servers log them under faults.
 
 use std::sync::LazyLock;
 
@@ -58,7 +59,8 @@ static PATTERNS: LazyLock<Vec<Regex>> = LazyLock::new(|| {
     SIGNS.iter().map(|(_, it)| Regex::new(it).expect("the tests compile each pattern")).collect()
 });
 
-/// If the line shows a bug: its text from the pattern's group on, or else from the match on. `next` is the following line.
+/// If the line shows a bug: its text from the pattern's group on, or else from the match on. `next`
+/// is the following line.
 pub(super) fn find(line: &str, next: Option<&str>) -> Option<String> {
     let mut candidates = SIGNS.iter().enumerate().filter(|(_, (text, _))| line.contains(text));
     let found = candidates.find_map(|(index, _)| PATTERNS[index].captures(line))?;
@@ -71,7 +73,8 @@ pub(super) fn find(line: &str, next: Option<&str>) -> Option<String> {
     })
 }
 
-/// The start of a panic in Rust, up to its place. That tells bugs apart better than the message, which has the values of one run.
+/// The start of a panic in Rust, up to its place. That tells bugs apart better than the message,
+/// which has the values of one run.
 pub(super) fn place(text: &str) -> Option<&str> {
     let place = text.split(": ").next()?.trim_end_matches(':');
     text.starts_with(RUST_PANIC).then_some(place)

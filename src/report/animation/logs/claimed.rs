@@ -50,7 +50,8 @@ impl Log {
         matches!(fact, Fact::Stopped(_))
     }
 
-    /// Follows a claim. Returns `None` if it is about something else, and otherwise the digests of the entries that it drops.
+    /// Follows a claim. Returns `None` if it is about something else, and otherwise the digests of
+    /// the entries that it drops.
     pub fn follow(&mut self, claim: &Claim) -> Option<Vec<u64>> {
         let mut dropped = Vec::new();
         if self.before.is_none() && matches!(claim, Claim::Append { .. } | Claim::Apply { .. }) {

@@ -26,13 +26,15 @@ struct Candidate {
 }
 
 impl SimulatedDisk {
-    /// Replaces the disk by a new one. Open files are closed, and running syncs never end. Active faults continue.
+    /// Replaces the disk by a new one. Open files are closed, and running syncs never end. Active
+    /// faults continue.
     pub fn wipe(&mut self) {
         let tree = self.first.as_ref().map(|first| FileTree::clone(&first.0));
         self.restore(DiskCopy(tree.unwrap_or_default()));
     }
 
-    /// Turns a clone of a disk into a snapshot of its device, which has what a power failure would leave.
+    /// Turns a clone of a disk into a snapshot of its device, which has what a power failure would
+    /// leave.
     pub(crate) fn into_copy(mut self, interruption: Interruption) -> DiskCopy {
         self.power_failure(interruption);
         DiskCopy(self.tree)
@@ -69,7 +71,8 @@ impl SimulatedDisk {
         !self.candidates(damage).is_empty()
     }
 
-    /// Damages one file, if one matches. Call it after a power failure, when the cache is the same as the platter.
+    /// Damages one file, if one matches. Call it after a power failure, when the cache is the same
+    /// as the platter.
     pub(crate) fn damage(
         &mut self,
         damage: &FileDamage,

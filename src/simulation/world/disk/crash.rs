@@ -11,7 +11,8 @@ use crate::world::disk::tree::{DirectoryChange, InodeId};
 use crate::world::disk::undo_log::{Interruption, Undo};
 
 impl SimulatedDisk {
-    /// Delays all operations that start after the interruption, because the node was paused. Running ones continue.
+    /// Delays all operations that start after the interruption, because the node was paused.
+    /// Running ones continue.
     pub fn postpone(&mut self, interruption: impl Into<Interruption>, delay: Duration) {
         let interruption = interruption.into();
         let is_later_call = |background: &BackgroundSync| {
@@ -42,9 +43,9 @@ impl SimulatedDisk {
         }
     }
 
-    /// The process crashes. Operations that had not begun never happen. A running write leaves a random prefix, a running sync
-    /// has no effect, and a running change of a name or length is finished. The cache survives, background syncs continue, and
-    /// all files are closed.
+    /// The process crashes. Operations that had not begun never happen. A running write leaves a
+    /// random prefix, a running sync has no effect, and a running change of a name or length is
+    /// finished. The cache survives, background syncs continue, and all files are closed.
     pub fn crash(&mut self, interruption: impl Into<Interruption>) {
         let interruption = interruption.into();
         self.rewind(interruption);
@@ -55,8 +56,9 @@ impl SimulatedDisk {
         self.commit();
     }
 
-    /// Whether something is unsynced at this point of the handler. It changes nothing, and is much cheaper than
-    /// [`unsynced`](Self::unsynced); in return it also counts a few edits that no power failure could show.
+    /// Whether something is unsynced at this point of the handler. It changes nothing, and is much
+    /// cheaper than [`unsynced`](Self::unsynced); in return it also counts a few edits that no
+    /// power failure could show.
     #[must_use]
     pub fn may_lose(&self, interruption: Interruption) -> bool {
         let undone = self.undo_log.records.iter().skip_while(|it| it.is_complete(interruption));
@@ -93,7 +95,8 @@ impl SimulatedDisk {
             })
     }
 
-    /// Undoes the operations that had not happened at the interruption. Returns the file whose sync was running, if any.
+    /// Undoes the operations that had not happened at the interruption. Returns the file whose sync
+    /// was running, if any.
     pub(super) fn rewind(&mut self, interruption: Interruption) -> Option<InodeId> {
         let records = &self.undo_log.records;
         let complete_count = records.iter().position(|record| !record.is_complete(interruption));
@@ -133,7 +136,8 @@ impl SimulatedDisk {
                 }
             }
         }
-        // Records are undone in reverse order, so background syncs that ended in time may have been undone too. Redo them.
+        // Records are undone in reverse order, so background syncs that ended in time may have been
+        // undone too. Redo them.
         self.complete_syncs_until(interruption.at);
         self.undo_log.calls = self.undo_log.calls.min(interruption.completed_calls);
         self.effect.call = 0;

@@ -9,8 +9,8 @@ use crate::world::disk::sectors::{Sector, SectorList};
 /// The differences between the platter and the cache.
 #[derive(Clone, Debug, Default)]
 pub struct Differences {
-    /// The differing sectors, each with its *image*: its content on the platter. A short image continues with zeros, up to
-    /// `platter_len`.
+    /// The differing sectors, each with its *image*: its content on the platter. A short image
+    /// continues with zeros, up to `platter_len`.
     pub sectors: SectorList,
     /// The length of the file on the platter.
     pub platter_len: usize,
@@ -66,7 +66,8 @@ impl Differences {
     }
 }
 
-/// The offset from which these edits have cut off the file's earlier content; `usize::MAX` if they have no resize.
+/// The offset from which these edits have cut off the file's earlier content; `usize::MAX` if they
+/// have no resize.
 pub fn cut_by(edits: &[PastEdit]) -> usize {
     let resizes = edits.iter().filter(|edit| edit.is_resize());
     resizes.map(|edit| edit.bytes.end).min().unwrap_or(usize::MAX)
@@ -86,12 +87,14 @@ pub struct Capture {
 }
 
 impl Capture {
-    /// Whether a platter sector with this content is unchanged when the captured sectors are written.
+    /// Whether a platter sector with this content is unchanged when the captured sectors are
+    /// written.
     pub fn leaves_unchanged(&self, sector: Sector, content: &[u8]) -> bool {
         self.sectors.find(sector).is_none_or(|entry| self.sectors.bytes_of(entry) == content)
     }
 
-    /// Whether the sync takes care of all of this earlier edit. Even the sync of a range includes the resizes.
+    /// Whether the sync takes care of all of this earlier edit. Even the sync of a range includes
+    /// the resizes.
     pub const fn covers(&self, edit: &PastEdit) -> bool {
         edit.is_resize()
             || (self.range.start <= edit.bytes.start && edit.bytes.end <= self.range.end)

@@ -194,7 +194,8 @@ impl DiskDriver for SimulatedDisk {
 }
 
 impl SimulatedDisk {
-    /// Begins a call. An added sync is made only now, so that it cannot come between a new name and its attributes.
+    /// Begins a call. An added sync is made only now, so that it cannot come between a new name and
+    /// its attributes.
     #[inline]
     pub(super) fn count_call(&mut self, now: Instant) {
         if self.added_sync.is_some() {
@@ -381,7 +382,8 @@ impl SimulatedDisk {
         self.statistics.bytes += bytes.len() as u64;
     }
 
-    /// Picks another sector of the same file for a write. The file still grows as for the intended write.
+    /// Picks another sector of the same file for a write. The file still grows as for the intended
+    /// write.
     fn misdirect(&mut self, call: &DiskCall, file: InodeId, offset: usize, len: usize) -> usize {
         let stamp = self.stamp(call);
         let content = self.tree.file_mut(file);

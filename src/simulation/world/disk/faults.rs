@@ -1,7 +1,8 @@
 //! The active faults of a disk.
 //!
-//! Faults may overlap and end separately. The strongest of each kind applies: multiplied slowdowns could make one sync last for
-//! minutes. Each operation has its own draws, so removing a fault from a scenario does not change other operations.
+//! Faults may overlap and end separately. The strongest of each kind applies: multiplied slowdowns
+//! could make one sync last for minutes. Each operation has its own draws, so removing a fault from
+//! a scenario does not change other operations.
 
 use std::mem;
 use std::time::Duration;

@@ -6,11 +6,13 @@
 //!   platter   [ sector 0 ][ image 1  ][ sector 2 ]|               platter_len
 //! ```
 //!
-//! The platter's content is not stored as a whole. It equals the cache, except for the sectors listed as unsynced, whose platter
-//! content (their *image*) is kept. A sector beyond the platter's end has an empty image. So the cost of a sync depends on the
-//! unsynced data, not on the file's size, and an append copies less than a sector.
+//! The platter's content is not stored as a whole. It equals the cache, except for the sectors
+//! listed as unsynced, whose platter content (their *image*) is kept. A sector beyond the platter's
+//! end has an empty image. So the cost of a sync depends on the unsynced data, not on the file's
+//! size, and an append copies less than a sector.
 //!
-//! After a truncation, the removed sectors stay listed, beyond the end of the cache, until the truncation is synced.
+//! After a truncation, the removed sectors stay listed, beyond the end of the cache, until the
+//! truncation is synced.
 
 mod edit;
 mod loss;
@@ -58,7 +60,8 @@ impl FileContent {
         !self.unreadable.iter().any(|sector| sector.start() < end && start < sector.end())
     }
 
-    /// Makes the dirty sectors and the resizes durable. Returns the previous differences. `spare` is an old buffer to reuse.
+    /// Makes the dirty sectors and the resizes durable. Returns the previous differences. `spare`
+    /// is an old buffer to reuse.
     pub fn sync(&mut self, spare: Differences) -> Differences {
         let len = self.synced_len(self.dirty().next_back());
         let old = self.begin_anew(spare, len);
@@ -84,7 +87,8 @@ impl FileContent {
         mem::replace(&mut self.unsynced, spare)
     }
 
-    /// Keeps the flag of an earlier lying sync if abandoned sectors remain: no sync will write those.
+    /// Keeps the flag of an earlier lying sync if abandoned sectors remain: no sync will write
+    /// those.
     fn carry_over_reported_durable(&mut self, old: &Differences) {
         let mut remaining = self.unsynced.sectors.entries().iter();
         let is_abandoned = remaining.any(|entry| entry.state == SectorState::Abandoned);
@@ -104,15 +108,16 @@ impl FileContent {
         old
     }
 
-    /// Abandons the dirty sectors after a failed sync, as Linux does: the cache keeps them, but no later sync writes them.
-    /// Returns the previous differences.
+    /// Abandons the dirty sectors after a failed sync, as Linux does: the cache keeps them, but no
+    /// later sync writes them. Returns the previous differences.
     pub fn fail_sync(&mut self, spare: Differences) -> Differences {
         let old = self.abandon_sectors(spare, |_, _| true);
         self.unsynced.history.extend(old.history.iter().filter(|edit| edit.is_resize()).cloned());
         old
     }
 
-    /// Like [`fail_sync`](Self::fail_sync), but sectors that were written again since the capture stay dirty.
+    /// Like [`fail_sync`](Self::fail_sync), but sectors that were written again since the capture
+    /// stay dirty.
     pub fn fail_background_sync(&mut self, capture: &Capture, spare: Differences) -> Differences {
         let old = self.abandon_sectors(spare, |sector, cached| {
             capture
@@ -156,13 +161,14 @@ impl FileContent {
         Capture { sectors: spare.sectors, platter_len, call, range }
     }
 
-    /// Whether no edit before this capture is left for its sync: there was none, or another sync has come first.
+    /// Whether no edit before this capture is left for its sync: there was none, or another sync
+    /// has come first.
     pub fn is_obsolete(&self, capture: &Capture) -> bool {
         self.unsynced.history.first().is_none_or(|first| first.stamp.call > capture.call)
     }
 
-    /// Writes a capture to the platter. `later` are the captures of this file that are still to be written. Returns the previous
-    /// differences.
+    /// Writes a capture to the platter. `later` are the captures of this file that are still to be
+    /// written. Returns the previous differences.
     pub fn finish_background_sync<'a>(
         &mut self,
         capture: &Capture,
@@ -196,8 +202,9 @@ impl FileContent {
         old
     }
 
-    /// Writes `content` to a platter sector. The sector stays dirty if the cache has changed since. It also stays dirty if a
-    /// truncation or a running sync will still change the platter: the next sync must then write the newer content of the cache.
+    /// Writes `content` to a platter sector. The sector stays dirty if the cache has changed since.
+    /// It also stays dirty if a truncation or a running sync will still change the platter: the
+    /// next sync must then write the newer content of the cache.
     fn write_to_platter<'a>(
         &mut self,
         sector: Sector,
@@ -213,7 +220,8 @@ impl FileContent {
         }
     }
 
-    /// Keeps an uncaptured sector listed, unless the captured truncation removed it from the platter and the cache lacks it too.
+    /// Keeps an uncaptured sector listed, unless the captured truncation removed it from the
+    /// platter and the cache lacks it too.
     fn keep_on_platter(&mut self, sector: Sector, state: SectorState, image: &[u8]) {
         let len = self.unsynced.platter_len.saturating_sub(sector.start()).min(image.len());
         if len > 0 || sector.start() < self.bytes.len() {
@@ -235,8 +243,8 @@ impl FileContent {
         written.max(self.unsynced.resized_len(&self.unsynced.history))
     }
 
-    /// The last call that changes the inode if these bytes are synced: a resize, a write to them that lengthens the file, or the
-    /// first write to one of their blocks that is a hole.
+    /// The last call that changes the inode if these bytes are synced: a resize, a write to them
+    /// that lengthens the file, or the first write to one of their blocks that is a hole.
     pub fn last_change_of_inode(&self, range: &Range<usize>) -> Option<u64> {
         const BLOCK_BYTES: usize = BLOCK as usize;
         let list = &self.unsynced.sectors;

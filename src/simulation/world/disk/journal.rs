@@ -1,10 +1,13 @@
-//! The rules of ext4: a journal for the changes of names, lengths and attributes, and the write-back of old data.
+//! The rules of ext4: a journal for the changes of names, lengths and attributes, and the
+//! write-back of old data.
 //!
-//! The journal is not stored. Its entries are the pending changes of the tree and the resizes in the files' histories, in the
-//! order of their calls, and a commit only moves a mark. Time is lazy too: a change is durable if it is old when somebody asks,
-//! and old data are written back before the next operation on their file.
+//! The journal is not stored. Its entries are the pending changes of the tree and the resizes in
+//! the files' histories, in the order of their calls, and a commit only moves a mark. Time is lazy
+//! too: a change is durable if it is old when somebody asks, and old data are written back before
+//! the next operation on their file.
 //!
-//! On `posix` only this is left: each inode has marks of its own, for the changes of its attributes.
+//! On `posix` only this is left: each inode has marks of its own, for the changes of its
+//! attributes.
 
 use std::time::Duration;
 
@@ -22,7 +25,8 @@ use crate::world::disk::undo_log::Undo;
 /// ext4 commits its journal this often: the default of its mount option `commit`.
 const COMMIT_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Linux writes a file back when it has been dirty for this long: the default of `vm.dirty_expire_centisecs`.
+/// Linux writes a file back when it has been dirty for this long: the default of
+/// `vm.dirty_expire_centisecs`.
 const WRITE_BACK_AFTER: Duration = Duration::from_secs(30);
 
 /// The times of files come from a coarse clock. This is its longest tick, with `CONFIG_HZ=100`.
@@ -131,8 +135,9 @@ impl SimulatedDisk {
         }
     }
 
-    /// The call up to which a sync of a file commits the journal, if it does: the last change of the file's inode. Later changes
-    /// may stay pending, because the timer may have committed the journal right after that one.
+    /// The call up to which a sync of a file commits the journal, if it does: the last change of
+    /// the file's inode. Later changes may stay pending, because the timer may have committed the
+    /// journal right after that one.
     ///
     /// For a sync of data, such as `fdatasync`, renames, links and attributes do not count.
     pub(super) fn sync_commits(

@@ -14,8 +14,8 @@ use crate::world::disk::undo_log::Interruption;
 use crate::world::disk::{PowerLoss, SimulatedDisk};
 
 impl SimulatedDisk {
-    /// All that a power failure could lose now. No operation may lie in the future. Sectors that a failed sync has abandoned are
-    /// left out: they are always lost.
+    /// All that a power failure could lose now. No operation may lie in the future. Sectors that a
+    /// failed sync has abandoned are left out: they are always lost.
     pub fn unsynced(&mut self, now: Instant) -> Unsynced {
         self.complete_syncs_until(now);
         let edited =
@@ -38,7 +38,8 @@ impl SimulatedDisk {
         unsynced
     }
 
-    /// Power fails. Operations that had not begun never happen. Then the losses are drawn, and the cache is dropped.
+    /// Power fails. Operations that had not begun never happen. Then the losses are drawn, and the
+    /// cache is dropped.
     pub fn power_failure(&mut self, interruption: impl Into<Interruption>) -> PowerLoss {
         let interruption = interruption.into();
         let syncing = self.rewind(interruption);
@@ -48,7 +49,8 @@ impl SimulatedDisk {
         self.lose_cache(interruption.at, unsynced, &losses)
     }
 
-    /// Like [`power_failure`](Self::power_failure), but exactly the [effective](Unsynced::effective) losses of this list happen.
+    /// Like [`power_failure`](Self::power_failure), but exactly the
+    /// [effective](Unsynced::effective) losses of this list happen.
     pub fn power_failure_with(
         &mut self,
         interruption: impl Into<Interruption>,
@@ -152,7 +154,8 @@ impl SimulatedDisk {
         files.into_iter().map(|(.., file)| file).collect()
     }
 
-    /// Decides whether a sector is torn, and which: if possible one that the running sync is writing.
+    /// Decides whether a sector is torn, and which: if possible one that the running sync is
+    /// writing.
     fn pick_tear(
         &mut self,
         unsynced: &Unsynced,
@@ -210,7 +213,8 @@ impl SimulatedDisk {
             let survived_sectors = if pending.is_some() { loss.survived_sectors } else { 0 };
             total.add(&PowerLoss { survived_sectors, ..loss });
         }
-        // A crash gives the number of the call that it has interrupted to the next one too, so the number alone is ambiguous.
+        // A crash gives the number of the call that it has interrupted to the next one too, so the
+        // number alone is ambiguous.
         let lost: BTreeSet<_> =
             lost_changes.iter().map(|it| (it.call, it.kind, it.inode)).collect();
         let is_lost = |it: &DirectoryChange| {

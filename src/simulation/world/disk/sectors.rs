@@ -1,10 +1,12 @@
 //! Sectors, the unit in which a disk keeps or loses data, and sorted lists of them.
 //!
-//! A list keeps the bytes of all its sectors in one buffer. Buffers are reused, so repeated writes and syncs allocate nothing.
+//! A list keeps the bytes of all its sectors in one buffer. Buffers are reused, so repeated writes
+//! and syncs allocate nothing.
 
 use std::ops::Range;
 
-/// The size of a sector, in bytes. A power failure keeps or loses a sector as a whole, except for one that it may tear.
+/// The size of a sector, in bytes. A power failure keeps or loses a sector as a whole, except for
+/// one that it may tear.
 pub const SECTOR_BYTES: usize = 512;
 
 /// The number of a sector within its file, from 0.
@@ -58,7 +60,8 @@ pub struct SectorEntry {
 
 /// Sectors in increasing order, without duplicates, each with some bytes.
 ///
-/// Invariant: the buffer only grows until the list is cleared or an edit is undone, so a copied entry can be put back.
+/// Invariant: the buffer only grows until the list is cleared or an edit is undone, so a copied
+/// entry can be put back.
 #[derive(Clone, Debug, Default)]
 pub struct SectorList {
     entries: Vec<SectorEntry>,
@@ -115,8 +118,9 @@ impl SectorList {
         start..start + count
     }
 
-    /// Lists `sectors` as dirty. They increase, lie in `first..=last`, and include `listed_entries`: the entries that are in this
-    /// range already. Those keep their bytes; `image` gives the bytes of the others.
+    /// Lists `sectors` as dirty. They increase, lie in `first..=last`, and include
+    /// `listed_entries`: the entries that are in this range already. Those keep their bytes;
+    /// `image` gives the bytes of the others.
     pub fn make_dirty<'a>(
         &mut self,
         (first, last): (Sector, Sector),
@@ -146,7 +150,8 @@ impl SectorList {
         assert!(listed_entries.next().is_none(), "a listed sector stays listed");
     }
 
-    /// Undoes [`make_dirty`](Self::make_dirty), given the same arguments and the buffer's length before it.
+    /// Undoes [`make_dirty`](Self::make_dirty), given the same arguments and the buffer's length
+    /// before it.
     pub fn restore(
         &mut self,
         (first, last): (Sector, Sector),

@@ -8,8 +8,9 @@
 //!   all        ########|===============
 //! ```
 //!
-//! Two coins decide for each file, and for a journal. If both lose, nothing survives, and if both keep, all does. Otherwise it is
-//! something between. So a survival of 0 or 1 is certain, and with even odds each shape is frequent, whatever the amount of data.
+//! Two coins decide for each file, and for a journal. If both lose, nothing survives, and if both
+//! keep, all does. Otherwise it is something between. So a survival of 0 or 1 is certain, and with
+//! even odds each shape is frequent, whatever the amount of data.
 
 use std::ops::Range;
 
@@ -18,7 +19,8 @@ use elara_base::node::unsynced::{
 };
 use elara_base::primitives::random::{Probability, Stream};
 
-/// A file with holes is cut at no more than this many places, so that the list of losses stays short.
+/// A file with holes is cut at no more than this many places, so that the list of losses stays
+/// short.
 const CUTS_MAX: usize = 15;
 
 /// A sector of which only the first bytes reach the platter.
@@ -97,8 +99,9 @@ impl Coins<'_> {
         }
     }
 
-    /// A place within the unsynced data at which a write has ended, or a boundary: each as often as the other. Now and then it is
-    /// the durable length: the overwritten bytes have survived, but not the growth.
+    /// A place within the unsynced data at which a write has ended, or a boundary: each as often as
+    /// the other. Now and then it is the durable length: the overwritten bytes have survived, but
+    /// not the growth.
     fn prefix(&mut self, file: &PendingFile, cuts: &[u64]) -> Option<u64> {
         let Range { start, end } = span(file);
         if (start + 1..end).contains(&file.durable_len) && self.stream.below(8) == 0 {
@@ -127,7 +130,8 @@ impl Coins<'_> {
         lost.into_iter().map(LostPart::Bytes).collect()
     }
 
-    /// One sector loses these last bytes, and a coin decides for the others. The file ends with the last one that has new data.
+    /// One sector loses these last bytes, and a coin decides for the others. The file ends with the
+    /// last one that has new data.
     fn torn(&mut self, unsynced: &Unsynced, file: &PendingFile, rest: Range<u64>) -> Vec<LostPart> {
         let start = rest.start / SECTOR * SECTOR;
         let pieces = self.pieces(file, boundaries(unsynced, file), &[start, rest.end]);
@@ -161,7 +165,8 @@ pub fn span(file: &PendingFile) -> Range<u64> {
     file.dirty[0].start..file.dirty[file.dirty.len() - 1].end
 }
 
-/// The offsets at which surviving and lost data of a file can meet, in order. There are unsynced data on both sides of each.
+/// The offsets at which surviving and lost data of a file can meet, in order. There are unsynced
+/// data on both sides of each.
 #[must_use]
 pub fn boundaries(unsynced: &Unsynced, file: &PendingFile) -> Vec<u64> {
     let sectors = file.dirty.iter().flat_map(|run| run.clone().step_by(SECTOR as usize));

@@ -162,7 +162,8 @@ impl SparseBytes {
         }
     }
 
-    /// Writes at `offset`, and adds the overwritten bytes to `saved`. Whole sectors of a gap become a hole.
+    /// Writes at `offset`, and adds the overwritten bytes to `saved`. Whole sectors of a gap become
+    /// a hole.
     pub fn write(&mut self, offset: usize, data: &[u8], saved: &mut Vec<u8>) -> BytesEdit {
         let (len, end, saved_at) = (self.len, offset + data.len(), saved.len());
         if offset < len {

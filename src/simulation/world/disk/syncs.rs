@@ -1,4 +1,5 @@
-//! Syncs of files and directories: those that block, those in the background, and those that an explanation adds.
+//! Syncs of files and directories: those that block, those in the background, and those that an
+//! explanation adds.
 
 use std::ops::Range;
 
@@ -21,8 +22,8 @@ pub fn offsets(bytes: &Range<u64>) -> Range<usize> {
 }
 
 impl SimulatedDisk {
-    /// Does what a successful sync of the target does, but in no time. It is not a call, and draws nothing. It has no effect if
-    /// the target does not exist.
+    /// Does what a successful sync of the target does, but in no time. It is not a call, and draws
+    /// nothing. It has no effect if the target does not exist.
     pub fn sync_at_once(&mut self, target: &SyncTarget) {
         let is_call = |undo: &Undo| !matches!(undo, Undo::Completed);
         let last = self.undo_log.records.iter().rfind(|record| is_call(&record.undo));
@@ -49,7 +50,8 @@ impl SimulatedDisk {
         self.tree.file(file).needs_sync() || self.last_attribute_change(file).is_some()
     }
 
-    /// Makes the disk add this sync right after its call, as by [`sync_at_once`](Self::sync_at_once).
+    /// Makes the disk add this sync right after its call, as by
+    /// [`sync_at_once`](Self::sync_at_once).
     pub fn add_sync(&mut self, sync: AddedSync) {
         self.added_sync = Some(sync);
     }

@@ -1,15 +1,18 @@
 //! Directories: the names in the cache, the names on the platter, and the pending changes.
 //!
-//! A create, link, rename, exchange or remove is one [`DirectoryChange`]: one or two names change together. It applies to the
-//! cache at once, and is pending until its directory is synced: for a rename, that of the new name. The changes that survive a
-//! power failure are applied in order.
+//! A create, link, rename, exchange or remove is one [`DirectoryChange`]: one or two names change
+//! together. It applies to the cache at once, and is pending until its directory is synced: for a
+//! rename, that of the new name. The changes that survive a power failure are applied in order.
 //!
 //! Three rules keep the platter consistent:
 //!
-//! - A sync of a directory also makes the earlier changes durable on which its own changes depend, even in other directories.
-//! - An inode has only one name: a surviving rename removes its other name, wherever it is. So a hard link is an inode of its
-//!   own, which points to the file, and renames never add to a file's names or take from them.
-//! - Renames of directories become durable in order. Otherwise two directories could contain each other.
+//! - A sync of a directory also makes the earlier changes durable on which its own changes depend,
+//!   even in other directories.
+//! - An inode has only one name: a surviving rename removes its other name, wherever it is. So a
+//!   hard link is an inode of its own, which points to the file, and renames never add to a file's
+//!   names or take from them.
+//! - Renames of directories become durable in order. Otherwise two directories could contain each
+//!   other.
 
 mod attributes;
 mod change;
@@ -72,7 +75,8 @@ pub struct FileTree {
     attribute_changes: Vec<AttributeChange>,
     free: Vec<InodeId>,
     pending: Vec<DirectoryChange>,
-    /// The number of inodes that lost a name since the last [`collect_garbage`](Self::collect_garbage).
+    /// The number of inodes that lost a name since the last
+    /// [`collect_garbage`](Self::collect_garbage).
     unlinked: usize,
 }
 
@@ -171,8 +175,8 @@ impl FileTree {
     /// The directory and the last name of a path.
     ///
     /// # Errors
-    /// `NotFound` if the directory does not exist or the name is empty; `WrongKind` if a part of the path is
-    /// a file, and for the root.
+    /// `NotFound` if the directory does not exist or the name is empty; `WrongKind` if a part of
+    /// the path is a file, and for the root.
     pub fn locate<'p>(&self, path: &'p str) -> Result<EntryLocation<'p>, DiskError> {
         if path.is_empty() {
             return Err(DiskError::WrongKind);
@@ -263,7 +267,8 @@ impl FileTree {
         self.pending.push(change);
     }
 
-    /// Notes the call that has made the last change. Returns its kind, and the file or directory that it concerns.
+    /// Notes the call that has made the last change. Returns its kind, and the file or directory
+    /// that it concerns.
     pub fn stamp_last(&mut self, stamp: CallStamp) -> (ChangeKind, InodeId) {
         let change = self.pending.last_mut().expect("a change was just made");
         change.stamp = stamp;
@@ -287,7 +292,8 @@ impl FileTree {
         self.unlinked += 1;
     }
 
-    /// Whether enough inodes lost their names to make [`collect_garbage`](Self::collect_garbage) worthwhile.
+    /// Whether enough inodes lost their names to make [`collect_garbage`](Self::collect_garbage)
+    /// worthwhile.
     pub const fn needs_garbage_collection(&self) -> bool {
         self.unlinked > self.inodes.len() / 4
     }

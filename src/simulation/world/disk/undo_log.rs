@@ -1,7 +1,8 @@
-//! The undo log of the current handler's disk operations, so that a crash can undo those that have not happened yet.
+//! The undo log of the current handler's disk operations, so that a crash can undo those that have
+//! not happened yet.
 //!
-//! A handler runs in one call, but its operations have times in the future of the event loop. The log keeps them until the
-//! next handler begins: by then all of them have happened.
+//! A handler runs in one call, but its operations have times in the future of the event loop. The
+//! log keeps them until the next handler begins: by then all of them have happened.
 
 use elara_base::primitives::time::Instant;
 
@@ -18,7 +19,8 @@ pub struct UndoLog {
     pub calls: u64,
     pub records: Vec<UndoRecord>,
     pub saved: Overwritten,
-    /// The background syncs that ended during the handler, each with its file's previous `Differences` and the previous journal.
+    /// The background syncs that ended during the handler, each with its file's previous
+    /// `Differences` and the previous journal.
     pub completed: Vec<(BackgroundSync, Differences, JournalMarks)>,
 }
 
@@ -61,8 +63,8 @@ pub enum Undo {
 impl UndoRecord {
     /// Whether the operation is complete if a crash interrupts the handler at this point.
     ///
-    /// A change of a name or a length is atomic: the operating system finishes it once it has begun. A write may stop
-    /// half-way, and a sync has no effect before its end.
+    /// A change of a name or a length is atomic: the operating system finishes it once it has
+    /// begun. A write may stop half-way, and a sync has no effect before its end.
     pub const fn is_complete(&self, interruption: Interruption) -> bool {
         match &self.undo {
             Undo::Edit(_, edit) if edit.written == 0 => self.has_begun(interruption),
@@ -87,13 +89,15 @@ impl UndoRecord {
 
 /// The point at which a crash, a power failure or a pause interrupts a handler.
 ///
-/// Time alone is ambiguous: an operation begins in the same nanosecond in which the previous one ends, and without latency all
-/// operations happen at one instant. So an interruption also has the number of calls whose effects the event loop had performed.
+/// Time alone is ambiguous: an operation begins in the same nanosecond in which the previous one
+/// ends, and without latency all operations happen at one instant. So an interruption also has the
+/// number of calls whose effects the event loop had performed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Interruption {
     /// The time.
     pub at: Instant,
-    /// The number of calls to this disk that had ended. A later call that starts exactly at `at` has not begun.
+    /// The number of calls to this disk that had ended. A later call that starts exactly at `at`
+    /// has not begun.
     pub completed_calls: u64,
 }
 

@@ -11,12 +11,14 @@ use crate::world::path_pattern::{compile, known_path};
 /// The usual time that a process gets to shut down. It is that of `docker stop`.
 pub const DEFAULT_GRACE: Duration = Duration::from_secs(10);
 
-/// A rolling upgrade or rollback. It takes the nodes in the order of the cluster, and ends early if it is healed.
+/// A rolling upgrade or rollback. It takes the nodes in the order of the cluster, and ends early if
+/// it is healed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Upgrade {
     /// The nodes. Real servers whose kind does not have the version are left out.
     pub target: Target,
-    /// The new version. `None`: for each node the one after its own, and after the last one the initial one.
+    /// The new version. `None`: for each node the one after its own, and after the last one the
+    /// initial one.
     pub version: Option<&'static str>,
     /// The time after which a process that has not shut down is killed.
     pub grace: Duration,
@@ -27,7 +29,8 @@ pub struct Upgrade {
 }
 
 impl Upgrade {
-    /// The only version besides the initial one, unless the nodes are real servers, whose kinds list their own.
+    /// The only version besides the initial one, unless the nodes are real servers, whose kinds
+    /// list their own.
     pub const NEXT_VERSION: &'static str = "next";
 
     /// An upgrade of `target` to the next version, with the default times.
@@ -40,18 +43,20 @@ impl Upgrade {
 
 /// Damage to one file on each of some nodes.
 ///
-/// The *data* of a file end with its last byte that is not zero. Logs are often allocated in advance, and damage to their unused
-/// part would test nothing.
+/// The *data* of a file end with its last byte that is not zero. Logs are often allocated in
+/// advance, and damage to their unused part would test nothing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FileDamage {
     /// The nodes. Those without such a file are left out.
     pub target: Target,
-    /// A pattern of paths; one of the matching files is drawn. `*` is any part of a name, `**` any part of a path, and `?` one
-    /// character. A pattern without `/` matches a name in any directory.
+    /// A pattern of paths; one of the matching files is drawn. `*` is any part of a name, `**` any
+    /// part of a path, and `?` one character. A pattern without `/` matches a name in any
+    /// directory.
     pub file: &'static str,
     /// The kind of damage.
     pub kind: DamageKind,
-    /// The first damaged byte. `None`: it is drawn within the data, unless `bytes` says how much of them is cut off.
+    /// The first damaged byte. `None`: it is drawn within the data, unless `bytes` says how much of
+    /// them is cut off.
     pub offset: Option<u64>,
     /// The number of damaged bytes, at least 1. `None`: 1 for flipped bits, and 512 for zeros.
     pub bytes: Option<u64>,

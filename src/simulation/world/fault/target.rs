@@ -13,7 +13,8 @@ use crate::world::fault::{
 pub enum Target {
     /// One node.
     Node(NodeId),
-    /// All nodes of a region, by its index in the cluster. Network faults also affect the clients near the region.
+    /// All nodes of a region, by its index in the cluster. Network faults also affect the clients
+    /// near the region.
     Region(usize),
     /// All of several targets.
     List(Vec<Target>),

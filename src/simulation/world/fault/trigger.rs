@@ -6,7 +6,8 @@ use elara_base::trace::Fact;
 
 use crate::world::cluster::NodeName;
 
-/// The trigger of an armed fault. The fault begins immediately after it, before the node does anything else.
+/// The trigger of an armed fault. The fault begins immediately after it, before the node does
+/// anything else.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Trigger {
     /// A node claims that entries are committed.
@@ -17,11 +18,11 @@ pub enum Trigger {
     Leadership,
     /// A node claims to start its recovery.
     Recovery,
-    /// The k-th disk operation since the fault was armed, from 1, on the nodes that its target may include. So a node can fail
-    /// between any two disk operations.
+    /// The k-th disk operation since the fault was armed, from 1, on the nodes that its target may
+    /// include. So a node can fail between any two disk operations.
     DiskOperation(u64),
-    /// An action of one node: a disk operation, a message or a reply. So a node can also fail right after it has promised
-    /// something.
+    /// An action of one node: a disk operation, a message or a reply. So a node can also fail right
+    /// after it has promised something.
     Action {
         /// The node.
         node: NodeId,
@@ -48,8 +49,8 @@ pub enum TriggerSign {
     Log(&'static str),
     /// It sends a message of this type; `reply` is that of an answer to a client.
     Message(&'static str),
-    /// It completes an operation on a file or a directory whose path matches this [pattern](super::FileDamage::file). `None`:
-    /// any kind of operation.
+    /// It completes an operation on a file or a directory whose path matches this
+    /// [pattern](super::FileDamage::file). `None`: any kind of operation.
     File(&'static str, Option<DiskAction>),
 }
 
@@ -57,7 +58,8 @@ pub enum TriggerSign {
 pub(crate) const HELLO: &str = "hello";
 
 impl Trigger {
-    /// Whether [`Trigger::Action`] counts this fact of a node. The message that opens a connection is not the node's own.
+    /// Whether [`Trigger::Action`] counts this fact of a node. The message that opens a connection
+    /// is not the node's own.
     #[must_use]
     pub fn is_action(fact: &Fact) -> bool {
         match fact {

@@ -1,8 +1,9 @@
-//! Swizzle: a random half of the nodes fail one after the other, and return one after the other in another order.
+//! Swizzle: a random half of the nodes fail one after the other, and return one after the other in
+//! another order.
 //!
-//! A system that survives single failures may not survive every combination of them. Staggered failures produce many
-//! combinations. Before the run, a swizzle is expanded into one fault for each node. Source: `FoundationDB`'s documentation,
-//! "Simulation and Testing" (swizzle-clogging).
+//! A system that survives single failures may not survive every combination of them. Staggered
+//! failures produce many combinations. Before the run, a swizzle is expanded into one fault for
+//! each node. Source: `FoundationDB`'s documentation, "Simulation and Testing" (swizzle-clogging).
 
 use std::time::Duration;
 
@@ -16,8 +17,8 @@ use crate::world::fault::{
     Fault, MachineFault, Partition, PartitionMode, PartitionShape, ScheduledFault, Swizzle, Target,
 };
 
-/// Replaces each swizzle in a schedule by its faults. A swizzle without a duration lasts until `end`. A schedule without
-/// swizzles does not change.
+/// Replaces each swizzle in a schedule by its faults. A swizzle without a duration lasts until
+/// `end`. A schedule without swizzles does not change.
 pub fn expand(schedule: &mut Vec<ScheduledFault>, seed: u64, cluster: &Cluster, end: Instant) {
     let is_swizzle = |scheduled: &ScheduledFault| matches!(scheduled.fault, Fault::Swizzle { .. });
     if !schedule.iter().any(is_swizzle) {
@@ -40,8 +41,8 @@ pub fn expand(schedule: &mut Vec<ScheduledFault>, seed: u64, cluster: &Cluster, 
     }
 }
 
-/// The faults of one swizzle, one for each of these nodes. They begin in this order in the first half of the time, and end in
-/// random order in the second.
+/// The faults of one swizzle, one for each of these nodes. They begin in this order in the first
+/// half of the time, and end in random order in the second.
 fn node_faults(
     swizzle: &ScheduledFault,
     mode: Swizzle,

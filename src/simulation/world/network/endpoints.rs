@@ -8,8 +8,8 @@ use crate::world::fault::Target;
 /// A client, as the network sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ClientLocation {
-    /// The index of the nearby region. The client's links have the region's properties, and network faults on the
-    /// region affect the client too. `None`: its links have the default properties.
+    /// The index of the nearby region. The client's links have the region's properties, and network
+    /// faults on the region affect the client too. `None`: its links have the default properties.
     pub region: Option<usize>,
     /// Selects the random streams of its links.
     pub stream_name: u64,

@@ -1,9 +1,9 @@
 //! Explicit fates for single messages, instead of random ones.
 //!
-//! A message is identified by its link and its sequence number on that link. An explicit fate replaces the random draws of the
-//! link's stream. Everything else still applies: a cut loses the message, a stalled link holds it, and a stopped node does not
-//! get it.
-//! [`fates_from_trace`] reads the random fates from a trace, so that the run can be repeated without randomness.
+//! A message is identified by its link and its sequence number on that link. An explicit fate
+//! replaces the random draws of the link's stream. Everything else still applies: a cut loses the
+//! message, a stalled link holds it, and a stopped node does not get it. [`fates_from_trace`] reads
+//! the random fates from a trace, so that the run can be repeated without randomness.
 
 use std::time::Duration;
 
@@ -91,12 +91,15 @@ pub(super) fn by_link(
     links
 }
 
-/// The random fates of the messages in a run of `nodes` nodes, in the order in which they were sent. `events` is the whole trace.
+/// The random fates of the messages in a run of `nodes` nodes, in the order in which they were
+/// sent. `events` is the whole trace.
 ///
-/// With these fates, [`NetworkOptions::without_randomness`](crate::world::options::NetworkOptions::without_randomness) gives the
-/// same run. Messages that were lost for a reason other than chance (a cut, a full queue, a `drop-message` fault) have no fate
-/// here, nor do messages that a stalled link held from the start and delivered later. If a message arrived twice, `delay` is
-/// that of the first arrival and `duplicate` that of the second, no matter which copy was sent first.
+/// With these fates,
+/// [`NetworkOptions::without_randomness`](crate::world::options::NetworkOptions::without_randomness)
+/// gives the same run. Messages that were lost for a reason other than chance (a cut, a full queue,
+/// a `drop-message` fault) have no fate here, nor do messages that a stalled link held from the
+/// start and delivered later. If a message arrived twice, `delay` is that of the first arrival and
+/// `duplicate` that of the second, no matter which copy was sent first.
 #[must_use]
 pub fn fates_from_trace(events: &[Event], nodes: usize) -> Vec<MessageFate> {
     let mut sent: SortedMap<u64, TracedMessage> = SortedMap::new();

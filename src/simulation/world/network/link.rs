@@ -1,7 +1,8 @@
 //! One direction of a link: decides the fate of each message on it.
 //!
-//! Message `k` uses the `k`-th [`Draws`] of the link's stream, whether it needs them or not. So its random fate depends only on
-//! the link and on `k`, not on other links, earlier faults or earlier messages. The words are used like this:
+//! Message `k` uses the `k`-th [`Draws`] of the link's stream, whether it needs them or not. So its
+//! random fate depends only on the link and on `k`, not on other links, earlier faults or earlier
+//! messages. The words are used like this:
 //!
 //! ```text
 //!     word 0, low half    loss                 word 1, low half    corruption
@@ -11,14 +12,16 @@
 //!
 //! For a message with an explicit fate, the stream only decides an unspecified delay.
 //!
-//! A slowdown draws from the delay's word, mixed with the slowdown's index on the link. The steps of a message:
+//! A slowdown draws from the delay's word, mixed with the slowdown's index on the link. The steps
+//! of a message:
 //!
 //! ```text
 //!     send -> cut? -> queue full? -> bandwidth -> lost? -> damaged? -> stalled? -> delay -> arrives?
 //! ```
 //!
-//! The link's epoch increases when all messages in flight are lost: when a cut begins (unless it keeps them), and on a connection
-//! when the receiver restarts. A message of an earlier epoch does not arrive, however short the cut was.
+//! The link's epoch increases when all messages in flight are lost: when a cut begins (unless it
+//! keeps them), and on a connection when the receiver restarts. A message of an earlier epoch does
+//! not arrive, however short the cut was.
 
 use std::time::Duration;
 
@@ -34,11 +37,12 @@ use crate::world::network::fates::{DeliveryPlan, ExplicitFate, LinkFates};
 use crate::world::network::{ArrivalFate, Fate, Frame, SendResult};
 use crate::world::options::LinkOptions;
 
-/// The maximum number of messages that a stalled link holds. Further ones are lost, as with a full socket buffer. An ordered link
-/// has no limit, because the sender buffers unacknowledged data.
+/// The maximum number of messages that a stalled link holds. Further ones are lost, as with a full
+/// socket buffer. An ordered link has no limit, because the sender buffers unacknowledged data.
 pub const HELD_MAX: u32 = 1_024;
 
-/// The additional delay of a retransmission on an ordered link: the minimum retransmission timeout of TCP on Linux.
+/// The additional delay of a retransmission on an ordered link: the minimum retransmission timeout
+/// of TCP on Linux.
 pub const RETRANSMISSION: Duration = Duration::from_millis(200);
 
 /// The queue of a link that a fault has narrowed, unless the scenario states one. Queued messages
@@ -157,7 +161,8 @@ impl LinkCondition {
         }
     }
 
-    /// The arrival of a message that is sent at `now` and departs at `departs`. Slowdowns add to a drawn delay.
+    /// The arrival of a message that is sent at `now` and departs at `departs`. Slowdowns add to a
+    /// drawn delay.
     #[inline]
     fn arrival(&self, now: Instant, departs: Instant, delay: &Delay) -> Instant {
         let word = match *delay {
@@ -279,8 +284,8 @@ impl Link {
         Ok(())
     }
 
-    /// Adds a message to the bandwidth queue, and returns when it leaves; `None` if the queue is full. An idle link accepts a
-    /// message of any size.
+    /// Adds a message to the bandwidth queue, and returns when it leaves; `None` if the queue is
+    /// full. An idle link accepts a message of any size.
     #[inline]
     fn enqueue(&mut self, now: Instant, size: u64) -> Option<Instant> {
         let LinkOptions { bandwidth, queue_bytes, .. } = self.condition.options;
@@ -309,7 +314,8 @@ impl Link {
         self.epoch += 1;
     }
 
-    /// Changes the link's properties. Queued messages keep their times; with a new bandwidth the queue starts empty.
+    /// Changes the link's properties. Queued messages keep their times; with a new bandwidth the
+    /// queue starts empty.
     pub(super) fn set_condition(&mut self, condition: LinkCondition) {
         if condition.options.bandwidth != self.condition.options.bandwidth {
             self.busy_until = Instant::ZERO;

@@ -1,7 +1,7 @@
 //! A set of directed links: one bit for each pair of endpoints.
 //!
-//! A partition of a large cluster disturbs half of all links, and each link checks every active fault. Bits make both
-//! cheap, and give the set a fixed order: by sender, then by receiver.
+//! A partition of a large cluster disturbs half of all links, and each link checks every active
+//! fault. Bits make both cheap, and give the set a fixed order: by sender, then by receiver.
 
 use elara_base::trace::Endpoint;
 

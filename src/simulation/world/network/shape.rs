@@ -1,7 +1,8 @@
 //! Computes the links that a partition affects.
 //!
-//! A partition of named regions also affects the clients near them. Partitions that are drawn node by node (random sides, bridge,
-//! ring) do not affect clients: a client that reaches both sides makes a split brain visible.
+//! A partition of named regions also affects the clients near them. Partitions that are drawn node
+//! by node (random sides, bridge, ring) do not affect clients: a client that reaches both sides
+//! makes a split brain visible.
 
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::random::Stream;
@@ -126,11 +127,11 @@ pub fn drop_links(endpoints: &Endpoints, fault: &DropMessage) -> LinkSet {
     links
 }
 
-/// The pairs to cut so that each node reaches only its nearest neighbours on the ring: just enough for a majority that includes
-/// the node. No two nodes reach the same set.
+/// The pairs to cut so that each node reaches only its nearest neighbours on the ring: just enough
+/// for a majority that includes the node. No two nodes reach the same set.
 ///
-/// In a ring of three, all nodes are neighbours. So one pair is cut: two nodes reach different pairs, and one reaches all.
-/// Smaller clusters have no such partition, and nothing is cut.
+/// In a ring of three, all nodes are neighbours. So one pair is cut: two nodes reach different
+/// pairs, and one reaches all. Smaller clusters have no such partition, and nothing is cut.
 fn ring_majority(ring: &[NodeId]) -> Vec<(NodeId, NodeId)> {
     let size = ring.len();
     if size == 3 {
@@ -160,7 +161,8 @@ mod tests {
     use crate::world::fault::{LinkChange, Target};
     use crate::world::network::endpoints::ClientLocation;
 
-    /// Nodes 0 to 2 are in the east, 3 and 4 in the west; client 5 is in the east, 6 in the west, 7 in no region.
+    /// Nodes 0 to 2 are in the east, 3 and 4 in the west; client 5 is in the east, 6 in the west, 7
+    /// in no region.
     fn coasts() -> Endpoints {
         let ids = |range: std::ops::Range<u32>| range.map(NodeId).collect();
         let cluster = Cluster {

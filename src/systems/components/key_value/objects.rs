@@ -1,7 +1,7 @@
 //! Stores the objects of a key-value store, either in memory or in an LSM tree on disk.
 //!
-//! The tree saves memory; it is not needed for durability. After a restart, the engine restores the objects from its log and its
-//! snapshots, so each start begins with an empty tree.
+//! The tree saves memory; it is not needed for durability. After a restart, the engine restores the
+//! objects from its log and its snapshots, so each start begins with an empty tree.
 
 use elara_base::history::Value;
 use elara_base::node::context::Machine;
@@ -74,7 +74,8 @@ impl ObjectTree {
         Ok(found.value.map_or(Value::Nil, |bytes| decode_value(&bytes)))
     }
 
-    /// Sets an object, or deletes it if the value is nil. Then does one compaction step, or more while writes must stall.
+    /// Sets an object, or deletes it if the value is nil. Then does one compaction step, or more
+    /// while writes must stall.
     pub(super) fn put(
         &mut self,
         sequence: LogIndex,

@@ -1,6 +1,6 @@
-//! Crash tests: power fails at each disk operation of a workload with flushes and merges, and again at each operation of the
-//! recovery. After that, the store must equal a map after a prefix of the changes, and this prefix must contain all acknowledged
-//! ones.
+//! Crash tests: power fails at each disk operation of a workload with flushes and merges, and again
+//! at each operation of the recovery. After that, the store must equal a map after a prefix of the
+//! changes, and this prefix must contain all acknowledged ones.
 //!
 //! The same tests run common bugs, and check which invariant each of them breaks.
 
@@ -49,7 +49,8 @@ enum StoreCall {
     Snapshot,
 }
 
-/// Writes, deletions and atomic changes of two keys. Old keys are deleted too, so that merges apply tombstones in lower levels.
+/// Writes, deletions and atomic changes of two keys. Old keys are deleted too, so that merges apply
+/// tombstones in lower levels.
 fn workload(length: u64) -> Vec<StoreCall> {
     let mut stream = Stream::new(5, Purpose::User, 0, 0);
     let mut calls = Vec::new();
@@ -223,7 +224,8 @@ fn equals(
     Ok(())
 }
 
-/// Runs the workload, with a power failure at each disk operation. Returns the number of operations.
+/// Runs the workload, with a power failure at each disk operation. Returns the number of
+/// operations.
 fn crash_everywhere(parts: TestedParts, length: u64) -> Result<usize, Violation> {
     let mut pair = StoreAndModel::new(parts);
     let mut stream = Stream::new(6, Purpose::User, 0, 0);
@@ -296,7 +298,8 @@ fn a_power_failure_at_any_operation_of_the_recovery_is_harmless() {
     assert!(interrupted > 1_000, "{interrupted} recoveries were interrupted");
 }
 
-/// Each change fills the memtable, and each merge needs more steps than there are between two changes.
+/// Each change fills the memtable, and each merge needs more steps than there are between two
+/// changes.
 #[test]
 fn level_0_stays_small_under_a_steady_load() {
     let mut pair = StoreAndModel::new(TestedParts::with(LsmRules::default()));

@@ -1,4 +1,5 @@
-//! The manifest on disk: a log of version edits in a [`Storage`]. After [`EDITS_MAX`] edits, a snapshot replaces them.
+//! The manifest on disk: a log of version edits in a [`Storage`]. After [`EDITS_MAX`] edits, a
+//! snapshot replaces them.
 
 use std::rc::Rc;
 

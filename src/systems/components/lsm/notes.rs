@@ -55,7 +55,8 @@ pub(super) fn wrote_run(level: u8, records: impl Iterator<Item = String>) -> Not
     Note::from(text.quote(records.join(", "))).showing(ShownState::WroteSorted { level, records })
 }
 
-/// A note about a key. `contradicted_by` is shown only if there are `files` that contradict the decision.
+/// A note about a key. `contradicted_by` is shown only if there are `files` that contradict the
+/// decision.
 fn key_note(text: String, key: Value, files: Vec<u64>, contradicted_by: String) -> Note {
     let contradicted_by = if files.is_empty() { String::new() } else { contradicted_by };
     Note::from(text).contradicted_by(contradicted_by).about(key).files(files)
@@ -101,7 +102,8 @@ fn may_have(run: &Run, key: &[u8]) -> bool {
     run.covers(key) && run.filter().may_contain(KeyHash::of(key))
 }
 
-/// The runs that were read for a key. A correct search finds the newest value, and skips the runs that a filter rules out.
+/// The runs that were read for a key. A correct search finds the newest value, and skips the runs
+/// that a filter rules out.
 pub(super) fn lookup(wanted: &[u8], all: &[Rc<Run>], read: &[&Rc<Run>], is_found: bool) -> Note {
     let name = decode(wanted);
     let needlessly_read = file_numbers(read.iter().copied().filter(|run| !may_have(run, wanted)));

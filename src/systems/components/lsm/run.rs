@@ -6,7 +6,8 @@
 //! index: level, newest sequence, first key, bloom filter, and the end and last version of each block
 //! ```
 //!
-//! The index stays in memory, so a lookup reads a single block. A block with a wrong checksum is a read error.
+//! The index stays in memory, so a lookup reads a single block. A block with a wrong checksum is a
+//! read error.
 
 use std::cmp::Reverse;
 use std::rc::Rc;

@@ -7,10 +7,12 @@
 //! level 2   [a.c][d.f] ...       each level is `growth` times as large as the one above
 //! ```
 //!
-//! Why this file is long: reads, flushes and merges share the list of runs, and each relies on the invariants of the others.
+//! Why this file is long: reads, flushes and merges share the list of runs, and each relies on the
+//! invariants of the others.
 //!
-//! Each [`step`](LsmTree::step) flushes the memtable or does a part of a merge. The node calls it between requests. Each step
-//! keeps the order of disk operations that [`manifest`](elara_patterns::manifest) requires.
+//! Each [`step`](LsmTree::step) flushes the memtable or does a part of a merge. The node calls it
+//! between requests. Each step keeps the order of disk operations that
+//! [`manifest`](elara_patterns::manifest) requires.
 
 use std::cmp::Reverse;
 use std::rc::Rc;
@@ -30,7 +32,8 @@ use crate::components::storage::StorageStart;
 
 /// The number of runs in level 0 that starts a merge.
 const LEVEL_0_RUNS: usize = 4;
-/// The number of runs in level 0 at which flushes wait for a merge, because a read may have to search all of them.
+/// The number of runs in level 0 at which flushes wait for a merge, because a read may have to
+/// search all of them.
 pub(super) const LEVEL_0_RUNS_MAX: usize = 3 * LEVEL_0_RUNS;
 const LEVEL_MAX: u8 = 6;
 
@@ -83,7 +86,8 @@ pub struct LsmTree {
 }
 
 impl LsmTree {
-    /// Opens the tree. The changes after [`flushed`](Self::flushed) are missing: replay them from the log.
+    /// Opens the tree. The changes after [`flushed`](Self::flushed) are missing: replay them from
+    /// the log.
     ///
     /// # Errors
     /// `Read` may be transient, and the call can be retried.
@@ -221,7 +225,8 @@ impl LsmTree {
         Ok(Lookup { value, runs_read: read.len() })
     }
 
-    /// The pairs with `from <= key < to` that `snapshot` sees, in order. Without `to`, the range has no end.
+    /// The pairs with `from <= key < to` that `snapshot` sees, in order. Without `to`, the range
+    /// has no end.
     ///
     /// # Errors
     /// `Read` if a run is unreadable or damaged.
@@ -255,7 +260,8 @@ impl LsmTree {
         Ok(pairs)
     }
 
-    /// Opens a snapshot of the current state. Its versions are kept until it is [released](Self::release).
+    /// Opens a snapshot of the current state. Its versions are kept until it is
+    /// [released](Self::release).
     pub fn snapshot(&mut self) -> LogIndex {
         let sequence = self.memtable.newest().max(self.flushed());
         self.snapshots.push(sequence);
@@ -281,13 +287,15 @@ impl LsmTree {
         self.memtable.bytes() >= self.options.memtable_bytes
     }
 
-    /// Whether writes must wait for a flush, because the memtable has reached four times its full size.
+    /// Whether writes must wait for a flush, because the memtable has reached four times its full
+    /// size.
     #[must_use]
     pub const fn must_stall_writes(&self) -> bool {
         self.memtable.bytes() >= 4 * self.options.memtable_bytes
     }
 
-    /// Whether the last merge was aborted by a read error. If this persists, a run is probably damaged.
+    /// Whether the last merge was aborted by a read error. If this persists, a run is probably
+    /// damaged.
     #[must_use]
     pub const fn is_blocked(&self) -> bool {
         self.is_blocked
@@ -309,8 +317,8 @@ impl LsmTree {
 
     fn flush_or_merge(&mut self, disk: &mut Disk<'_>) -> Result<Option<CompactionStep>, DiskError> {
         let wants_merge = self.compaction.is_some() || self.pick_compaction().is_some();
-        // A merge takes one step for each run that it writes. If each of these steps allowed a flush, level 0 would grow without
-        // limit.
+        // A merge takes one step for each run that it writes. If each of these steps allowed a
+        // flush, level 0 would grow without limit.
         let has_room = self.is_blocked || self.level_0_runs() < LEVEL_0_RUNS_MAX;
         let merge_goes_first = wants_merge && (self.last_step_flushed || !has_room);
         self.last_step_flushed = self.is_full() && !merge_goes_first;
@@ -341,8 +349,8 @@ impl LsmTree {
         Ok(CompactionStep::Flushed(self.flushed()))
     }
 
-    /// Writes merged versions to the next run, until it is full; `None` if no version is needed. All versions of a key go into
-    /// the same run.
+    /// Writes merged versions to the next run, until it is full; `None` if no version is needed.
+    /// All versions of a key go into the same run.
     fn write_run(
         &mut self,
         disk: &mut Disk<'_>,
@@ -436,8 +444,9 @@ impl LsmTree {
         Ok(Some(Compaction { inputs, merge, level, outputs: Vec::new() }))
     }
 
-    /// Chooses the runs to merge, and the level of the result. The level that is fullest relative to its maximum size comes
-    /// first. The inputs are its oldest run (in level 0, all runs), and all overlapping runs of the next level.
+    /// Chooses the runs to merge, and the level of the result. The level that is fullest relative
+    /// to its maximum size comes first. The inputs are its oldest run (in level 0, all runs), and
+    /// all overlapping runs of the next level.
     fn pick_compaction(&self) -> Option<(Vec<Rc<Run>>, u8)> {
         let runs_in = |level: u8| self.runs.iter().filter(move |run| run.level() == level);
         // The fill ratio in thousandths, and the level.

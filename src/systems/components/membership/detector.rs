@@ -1,7 +1,8 @@
 //! The failure detectors that a member can use.
 //!
-//! With a fixed timeout or phi-accrual, each member changes its record in each round, as a heartbeat. A member whose record does
-//! not change for too long counts as failed. SWIM sends pings, and a suspected member can refute the suspicion.
+//! With a fixed timeout or phi-accrual, each member changes its record in each round, as a
+//! heartbeat. A member whose record does not change for too long counts as failed. SWIM sends
+//! pings, and a suspected member can refute the suspicion.
 
 use std::time::Duration;
 

@@ -59,8 +59,8 @@ pub enum MembershipMessage {
     Ping {
         /// The node that expects the ack.
         requester: NodeId,
-        /// The incarnation of the receiver that the sender suspects, if any. The ping repeats the suspicion, because the node
-        /// that suspected the receiver first may have failed since.
+        /// The incarnation of the receiver that the sender suspects, if any. The ping repeats the
+        /// suspicion, because the node that suspected the receiver first may have failed since.
         suspected: Option<u64>,
     },
     /// A request to ping another node.

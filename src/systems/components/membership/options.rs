@@ -17,8 +17,8 @@ pub struct Settings {
     pub fan_out: usize,
     /// The failure detector.
     pub detector: DetectorOptions,
-    /// The minimum time for which the same nodes must be missing before the minority goes down. The majority waits twice as long
-    /// before it removes them.
+    /// The minimum time for which the same nodes must be missing before the minority goes down. The
+    /// majority waits twice as long before it removes them.
     pub stable_after: Duration,
     /// The rules that an ablation may replace.
     pub rules: Rules,
@@ -31,14 +31,15 @@ impl Settings {
         rounds(nodes) * self.period * 11 / 10
     }
 
-    /// The time for which the same nodes must be missing before the minority goes down. By then, all nodes on the same side of
-    /// the partition agree on which nodes are missing.
+    /// The time for which the same nodes must be missing before the minority goes down. By then,
+    /// all nodes on the same side of the partition agree on which nodes are missing.
     #[must_use]
     pub fn split_time(&self, nodes: usize) -> Duration {
         self.stable_after.max(self.spreading_time(nodes))
     }
 
-    /// The time to refute a suspicion: the suspicion must reach the suspected node, and its refutation all others.
+    /// The time to refute a suspicion: the suspicion must reach the suspected node, and its
+    /// refutation all others.
     #[must_use]
     pub fn refutation_time(&self, nodes: usize) -> Duration {
         2 * self.spreading_time(nodes)

@@ -1,8 +1,10 @@
-//! The number of nodes that a member pings in each period: one, or more if the member may be isolated.
+//! The number of nodes that a member pings in each period: one, or more if the member may be
+//! isolated.
 //!
-//! A member that receives few acks may be isolated, alone or with a few others. It then doubles the number of pings in each
-//! period, so it finds all unreachable nodes within a few periods, not after half a pass through all nodes. Late acks mean slow
-//! links, and more pings would make them slower: the next period has only one. This rule is not part of SWIM.
+//! A member that receives few acks may be isolated, alone or with a few others. It then doubles the
+//! number of pings in each period, so it finds all unreachable nodes within a few periods, not
+//! after half a pass through all nodes. Late acks mean slow links, and more pings would make them
+//! slower: the next period has only one. This rule is not part of SWIM.
 
 #[derive(Clone, Copy, Debug, Default)]
 pub struct PingRate {
@@ -13,8 +15,8 @@ pub struct PingRate {
 }
 
 impl PingRate {
-    /// Starts a period, and returns how many of the `others` to ping. `unanswered` is the number of nodes that sent no ack in the
-    /// last period.
+    /// Starts a period, and returns how many of the `others` to ping. `unanswered` is the number of
+    /// nodes that sent no ack in the last period.
     pub fn start_period(&mut self, unanswered: usize, others: usize) -> usize {
         let few_acks = 2 * unanswered > self.pinged && !self.saw_late_ack;
         let has_pinged_all = self.pinged == others;
@@ -24,7 +26,8 @@ impl PingRate {
         self.pings_per_period
     }
 
-    /// At the end of a pass through all nodes, `count` can be smaller than the result of `start_period`.
+    /// At the end of a pass through all nodes, `count` can be smaller than the result of
+    /// `start_period`.
     pub const fn set_pinged(&mut self, count: usize) {
         self.pinged = count;
     }

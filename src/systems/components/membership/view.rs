@@ -1,5 +1,5 @@
-//! The view of the cluster: its members and its leader. Members adopt newer views, and the oldest reachable member publishes
-//! changes.
+//! The view of the cluster: its members and its leader. Members adopt newer views, and the oldest
+//! reachable member publishes changes.
 
 use std::rc::Rc;
 
@@ -71,8 +71,9 @@ impl Membership {
         self.update_announcement(|state| state.view = None, ctx);
     }
 
-    /// Whether `node` has the same view as this node, or an older one that it will replace by this node's view. If not, it may
-    /// belong to another cluster that formed at the same time, although this node's view lists it.
+    /// Whether `node` has the same view as this node, or an older one that it will replace by this
+    /// node's view. If not, it may belong to another cluster that formed at the same time, although
+    /// this node's view lists it.
     pub(super) fn shares_view(&self, node: NodeId) -> bool {
         let view = |node| self.records.get(node).and_then(|record| record.state.view.as_ref());
         let (Some(remote), Some(local)) = (view(node), view(self.me().node)) else { return false };
@@ -84,8 +85,8 @@ impl Membership {
         peers.filter(|(peer, _)| !peer.is_reachable()).map(|(_, node)| node).collect()
     }
 
-    /// Leaves the cluster if this node is in the minority. Otherwise, publishes a new view if the members have changed and this
-    /// node is the oldest reachable one.
+    /// Leaves the cluster if this node is in the minority. Otherwise, publishes a new view if the
+    /// members have changed and this node is the oldest reachable one.
     pub(super) fn update_view(&mut self, ctx: &mut Ctx<'_>) {
         let decision = self.split.decide(self.unreachable_nodes(ctx), ctx.now());
         let view = self.announcement().view.clone();
@@ -155,11 +156,12 @@ impl Membership {
         nodes.map(|node| Member { node, generation: self.peers[node.index()].generation }).collect()
     }
 
-    /// Publishes a view. Each publisher has its own view numbers: of three nodes, n1 uses 3, 6, 9 ..., and n2 uses 4, 7, 10 ...
+    /// Publishes a view. Each publisher has its own view numbers: of three nodes, n1 uses 3, 6, 9
+    /// ..., and n2 uses 4, 7, 10 ...
     fn publish(&mut self, members: Vec<Member>, ctx: &mut Ctx<'_>) {
         let highest = self.peers.iter().map(|peer| peer.view).max().unwrap_or_default();
-        // A node that forms a new cluster may not know the views of an earlier one. So it starts from its generation, which comes
-        // from the clock and is higher than their numbers.
+        // A node that forms a new cluster may not know the views of an earlier one. So it starts
+        // from its generation, which comes from the clock and is higher than their numbers.
         let highest = if highest == 0 { self.me().generation } else { highest };
         let nodes = self.peers.len() as u64;
         let number = (highest / nodes + 1) * nodes + u64::from(ctx.id().0);

@@ -1,8 +1,9 @@
 //! The acceptors of one node, one for each slot, on its disk.
 //!
-//! A promise holds for all slots at once, and is stored as the generation in the hard state. Each log record stores one accepted
-//! proposal: its generation is the ballot number, and its payload the slot and the value. (Slots may be accepted in any order and
-//! more than once, so the index of a record says nothing about its slot.) A snapshot replaces the records before it. It contains
+//! A promise holds for all slots at once, and is stored as the generation in the hard state. Each
+//! log record stores one accepted proposal: its generation is the ballot number, and its payload
+//! the slot and the value. (Slots may be accepted in any order and more than once, so the index of
+//! a record says nothing about its slot.) A snapshot replaces the records before it. It contains
 //! the host's state after some slot, and the proposals accepted after that slot.
 
 use std::rc::Rc;
@@ -22,9 +23,11 @@ use crate::components::storage::{HardState, LogRecord, OpenedStorage, Snapshot, 
 
 /// The kind of a record with an accepted proposal.
 const ACCEPTED: u8 = 1;
-/// The kind of an empty record. Each snapshot ends with one, so that it covers a higher log index than the previous snapshot.
+/// The kind of an empty record. Each snapshot ends with one, so that it covers a higher log index
+/// than the previous snapshot.
 const EMPTY: u8 = 2;
-/// The kind of a record with a promise. Only `Concurrency::TaskPerRequest` writes promises to the log.
+/// The kind of a record with a promise. Only `Concurrency::TaskPerRequest` writes promises to the
+/// log.
 const PROMISED: u8 = 3;
 
 /// The encoded state of the host after `slot`.
@@ -69,7 +72,8 @@ impl BallotEncoding {
 }
 
 impl<C: Command> Acceptors<C> {
-    /// Restores the acceptors and the newest host state from a sound disk; `None` if the content is invalid.
+    /// Restores the acceptors and the newest host state from a sound disk; `None` if the content is
+    /// invalid.
     pub(super) fn recover(
         opened: OpenedStorage,
         nodes: usize,
@@ -127,7 +131,8 @@ impl<C: Command> Acceptors<C> {
         self.encoding.generation(ballot)
     }
 
-    /// Whether this node still has all accepted proposals from `first` on. Only then may it promise anything for these slots.
+    /// Whether this node still has all accepted proposals from `first` on. Only then may it promise
+    /// anything for these slots.
     pub(super) fn has_all_from(&self, first: LogIndex) -> bool {
         self.discarded < first
     }
@@ -147,7 +152,8 @@ impl<C: Command> Acceptors<C> {
         self.storage.save_hard_state(&mut machine.disk(), hard_state)
     }
 
-    /// Promises a ballot for all slots, in memory. The caller must write it to disk before it responds.
+    /// Promises a ballot for all slots, in memory. The caller must write it to disk before it
+    /// responds.
     pub(super) fn promise_in_memory(&mut self, ballot: BallotNumber) {
         for acceptor in self.by_slot.values_mut().chain([&mut self.empty_slot]) {
             // A higher promise stays in force.
@@ -180,7 +186,8 @@ impl<C: Command> Acceptors<C> {
         slots.take_while(accepted).last().unwrap_or(chosen)
     }
 
-    /// Accepts values for consecutive slots. The caller has checked the ballot. They are not durable yet.
+    /// Accepts values for consecutive slots. The caller has checked the ballot. They are not
+    /// durable yet.
     pub(super) fn accept(
         &mut self,
         ballot: BallotNumber,
@@ -216,7 +223,8 @@ impl<C: Command> Acceptors<C> {
         self.storage.sync(&mut machine.disk())
     }
 
-    /// Starts a background sync of all proposals through `last`. Returns whether they are durable already.
+    /// Starts a background sync of all proposals through `last`. Returns whether they are durable
+    /// already.
     pub(super) fn start_sync(
         &mut self,
         last: Position,
@@ -244,8 +252,9 @@ impl<C: Command> Acceptors<C> {
         Ok(self.syncing.take_if(|(pending, _)| *pending == ticket).map(|(_, last)| last))
     }
 
-    /// Starts to write a promise, and does not wait for the disk. After the write, the caller makes the promise with
-    /// [`promise_in_memory`](Self::promise_in_memory). Only for `Concurrency::TaskPerRequest`.
+    /// Starts to write a promise, and does not wait for the disk. After the write, the caller makes
+    /// the promise with [`promise_in_memory`](Self::promise_in_memory). Only for
+    /// `Concurrency::TaskPerRequest`.
     pub(super) fn start_promise(
         &mut self,
         ballot: BallotNumber,
@@ -258,7 +267,8 @@ impl<C: Command> Acceptors<C> {
         self.storage.start_sync(&mut machine.disk())
     }
 
-    /// Saves the host's state in a snapshot that replaces the log, and deletes the proposals through `discard`.
+    /// Saves the host's state in a snapshot that replaces the log, and deletes the proposals
+    /// through `discard`.
     pub(super) fn save_snapshot(
         &mut self,
         state: &HostSnapshot,

@@ -1,4 +1,5 @@
-//! Elections: a candidate needs promises from a majority, for all slots at once (§3), to become the leader.
+//! Elections: a candidate needs promises from a majority, for all slots at once (§3), to become the
+//! leader.
 //!
 //! ```text
 //!   election timeout      pre-vote won            promises of a majority
@@ -8,9 +9,10 @@
 //!                +--- no majority responds: retry with longer timeouts
 //! ```
 //!
-//! Paxos is safe with any number of proposers, but makes progress only with one. So a node starts with a pre-vote: any node that
-//! has heard from a leader within the minimum election timeout refuses. An isolated node that comes back does not disturb the
-//! leader. (The pre-vote is from Ongaro's dissertation, 2014, §9.6; Paxos does not say how to choose the leader.)
+//! Paxos is safe with any number of proposers, but makes progress only with one. So a node starts
+//! with a pre-vote: any node that has heard from a leader within the minimum election timeout
+//! refuses. An isolated node that comes back does not disturb the leader. (The pre-vote is from
+//! Ongaro's dissertation, 2014, §9.6; Paxos does not say how to choose the leader.)
 
 use std::rc::Rc;
 
@@ -26,13 +28,15 @@ use crate::components::paxos::messages::{AcceptedProposals, PaxosMessage};
 use crate::components::paxos::options::{Concurrency, PhaseOne};
 use crate::components::paxos::{Ctx, Paxos};
 
-/// A promise that is being written while the acceptor handles other requests, with [`Concurrency::TaskPerRequest`].
+/// A promise that is being written while the acceptor handles other requests, with
+/// [`Concurrency::TaskPerRequest`].
 #[derive(Debug)]
 pub(super) struct PendingPromise<C> {
     ticket: DiskTicket,
     to: NodeId,
     ballot: BallotNumber,
-    /// The first requested slot, and the accepted proposals from there on at the time of the request.
+    /// The first requested slot, and the accepted proposals from there on at the time of the
+    /// request.
     first: LogIndex,
     accepted: Rc<AcceptedProposals<C>>,
 }
@@ -83,8 +87,8 @@ impl<C: Command> Paxos<C> {
         if may_win && self.me.awaits_leader() { self.start_phase_one(ctx) } else { Ok(()) }
     }
 
-    /// Phase 1a, for all slots that are not known to be chosen. The candidate writes its own promise to disk first, so it never
-    /// reuses the ballot number (§2.5).
+    /// Phase 1a, for all slots that are not known to be chosen. The candidate writes its own
+    /// promise to disk first, so it never reuses the ballot number (§2.5).
     fn start_phase_one(&mut self, ctx: &mut Ctx<'_, C>) -> DiskResult {
         let ballot = self.highest_ballot.max(self.acceptors.promised()).next_for(self.me.id);
         self.highest_ballot = ballot;
@@ -153,7 +157,8 @@ impl<C: Command> Paxos<C> {
         ctx.claim(Claim::Vote { generation: self.acceptors.generation(ballot), candidate });
     }
 
-    /// A [`PendingPromise`] is on disk: sends it, with the accepted proposals from the time of the request.
+    /// A [`PendingPromise`] is on disk: sends it, with the accepted proposals from the time of the
+    /// request.
     pub(super) fn finish_promise(
         &mut self,
         ticket: DiskTicket,
@@ -201,7 +206,8 @@ impl<C: Command> Paxos<C> {
         ctx.send(from, PaxosMessage::Outbid { promised: self.acceptors.promised() });
     }
 
-    /// An acceptor has promised a higher ballot: steps down. The next election uses a ballot above it.
+    /// An acceptor has promised a higher ballot: steps down. The next election uses a ballot above
+    /// it.
     pub(super) fn on_outbid(&mut self, promised: BallotNumber, ctx: &mut Ctx<'_, C>) {
         self.highest_ballot = self.highest_ballot.max(promised);
         let is_proposer = matches!(self.me.role(), Role::Candidate | Role::Leader);

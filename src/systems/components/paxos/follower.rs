@@ -19,8 +19,8 @@ use crate::components::paxos::options::PhaseOne;
 use crate::components::paxos::{Ctx, Paxos};
 
 impl<C: Command> Paxos<C> {
-    /// Phase 2b: accepts the values, unless a higher ballot was promised, and syncs them before it responds. Then learns what is
-    /// chosen.
+    /// Phase 2b: accepts the values, unless a higher ballot was promised, and syncs them before it
+    /// responds. Then learns what is chosen.
     pub(super) fn on_accept_request(
         &mut self,
         from: NodeId,
@@ -43,8 +43,8 @@ impl<C: Command> Paxos<C> {
         let response =
             AcceptResponse { ballot: request.ballot, round: request.round, through, sent };
         ctx.send(from, PaxosMessage::Accepted(response));
-        // For a chosen slot, a leader can only propose the chosen value. So a value that this node accepted from the leader, in a
-        // slot through `request.chosen`, is the chosen one.
+        // For a chosen slot, a leader can only propose the chosen value. So a value that this node
+        // accepted from the leader, in a slot through `request.chosen`, is the chosen one.
         self.learn_through((self.rules.follower_chosen)(request.chosen, through), ctx);
         if let Some(since) = request.fresh_since
             && since.incarnation == self.me.incarnation
@@ -55,8 +55,8 @@ impl<C: Command> Paxos<C> {
         Ok(())
     }
 
-    /// Follows a leader, and returns the ballot for its proposals; `None` if a higher one was promised and the leader was
-    /// rejected.
+    /// Follows a leader, and returns the ballot for its proposals; `None` if a higher one was
+    /// promised and the leader was rejected.
     fn follow(
         &mut self,
         leader: NodeId,
@@ -92,7 +92,8 @@ impl<C: Command> Paxos<C> {
         }
     }
 
-    /// Saves the host's state after the chosen slots, and discards the values of these slots, except for the last `log_kept`.
+    /// Saves the host's state after the chosen slots, and discards the values of these slots,
+    /// except for the last `log_kept`.
     pub(super) fn take_snapshot(&mut self, bytes: Rc<[u8]>, ctx: &mut Ctx<'_, C>) -> DiskResult {
         let slot = self.chosen.get();
         let discard = LogIndex(slot.0.saturating_sub(self.me.options.log_kept));
@@ -116,7 +117,8 @@ impl<C: Command> Paxos<C> {
         Claim::Snapshot { index, generation, state: Digest::of(&state.bytes[..]) }
     }
 
-    /// Installs the leader's snapshot, because the leader has discarded the values that this node lacks.
+    /// Installs the leader's snapshot, because the leader has discarded the values that this node
+    /// lacks.
     pub(super) fn on_snapshot_request(
         &mut self,
         from: NodeId,

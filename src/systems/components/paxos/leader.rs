@@ -39,10 +39,11 @@ pub(super) struct LeaderState<C> {
 struct Progress {
     /// The next slot to send.
     next: LogIndex,
-    /// Limits the messages in flight. Without a limit, a slow follower would still receive messages long after this leader has
-    /// failed.
+    /// Limits the messages in flight. Without a limit, a slow follower would still receive messages
+    /// long after this leader has failed.
     pipeline: RequestPipeline,
-    /// Once the follower acknowledges this round or a later one, it should have accepted everything through this slot.
+    /// Once the follower acknowledges this round or a later one, it should have accepted everything
+    /// through this slot.
     expected: Option<(Round, LogIndex)>,
     /// The last slot that was sent before the current heartbeat interval.
     previously_sent: LogIndex,
@@ -64,7 +65,8 @@ impl Progress {
         self.pipeline.on_sent(last);
     }
 
-    /// The follower has accepted everything through `through`. If that is less than expected, retransmits the rest.
+    /// The follower has accepted everything through `through`. If that is less than expected,
+    /// retransmits the rest.
     fn on_response(&mut self, round: Round, through: LogIndex) {
         self.next = self.next.max(through.next());
         self.pipeline.on_acknowledged(through);
@@ -76,7 +78,8 @@ impl Progress {
         }
     }
 
-    /// Called at each heartbeat interval. Sets `expected`, unless an earlier expectation is still open.
+    /// Called at each heartbeat interval. Sets `expected`, unless an earlier expectation is still
+    /// open.
     fn expect_ack(&mut self, round: Round) {
         self.expected.get_or_insert((round, self.previously_sent));
         self.previously_sent = self.next.previous();
@@ -84,8 +87,8 @@ impl Progress {
 }
 
 impl<C: Command> Paxos<C> {
-    /// A majority has promised. Their accepted values may be chosen, so the leader proposes them again. Where they accepted
-    /// nothing, nothing is chosen, and a no-op fills the gap (§3).
+    /// A majority has promised. Their accepted values may be chosen, so the leader proposes them
+    /// again. Where they accepted nothing, nothing is chosen, and a no-op fills the gap (§3).
     pub(super) fn become_leader(&mut self, ctx: &mut Ctx<'_, C>) -> DiskResult {
         let promises = std::mem::take(&mut self.promises);
         self.change_role(RoleEvent::ElectionWon, ctx);
@@ -137,8 +140,8 @@ impl<C: Command> Paxos<C> {
         Ok(Some(position))
     }
 
-    /// Phase 2a, for the next slots. Each slot has a proposer, and a fallback value for the case that no promise reported an
-    /// accepted value.
+    /// Phase 2a, for the next slots. Each slot has a proposer, and a fallback value for the case
+    /// that no promise reported an accepted value.
     fn propose(
         &mut self,
         proposals: Vec<(Proposer<Payload<C>>, Payload<C>)>,
@@ -255,7 +258,8 @@ impl<C: Command> Paxos<C> {
         self.advance_reads(ctx)
     }
 
-    /// A node has accepted everything through `through`. Values that a majority has accepted are chosen.
+    /// A node has accepted everything through `through`. Values that a majority has accepted are
+    /// chosen.
     pub(super) fn on_accepted(&mut self, node: NodeId, through: LogIndex, ctx: &mut Ctx<'_, C>) {
         let Some(leader) = &mut self.leader else { return };
         for (_, proposer) in leader.proposers.iter_mut().take_while(|(index, _)| **index <= through)
@@ -270,7 +274,8 @@ impl<C: Command> Paxos<C> {
         self.learn_through(chosen, ctx);
     }
 
-    /// Sends a follower the next values, as far as its window allows, or a snapshot if they are discarded.
+    /// Sends a follower the next values, as far as its window allows, or a snapshot if they are
+    /// discarded.
     fn send_missing(&mut self, to: NodeId, ctx: &mut Ctx<'_, C>) {
         while let Some(leader) = &mut self.leader {
             let follower = leader.followers.get_mut(&to).expect("every peer is a follower");
@@ -296,9 +301,9 @@ impl<C: Command> Paxos<C> {
         }
     }
 
-    /// Handles a read, which needs no slot. The leader uses the last chosen slot, or the last inherited one if that is higher,
-    /// because an earlier leader may have acknowledged it. A round of heartbeats that starts now proves that no majority has
-    /// promised a higher ballot.
+    /// Handles a read, which needs no slot. The leader uses the last chosen slot, or the last
+    /// inherited one if that is higher, because an earlier leader may have acknowledged it. A round
+    /// of heartbeats that starts now proves that no majority has promised a higher ballot.
     pub(super) fn handle_read(&mut self, read: PendingRead, ctx: &mut Ctx<'_, C>) -> DiskResult {
         let Some(leader) = &mut self.leader else {
             self.me.forward_read(read, ctx);
@@ -309,7 +314,8 @@ impl<C: Command> Paxos<C> {
         if leader.proof.add_read(index, read) { self.send_heartbeats(ctx) } else { Ok(()) }
     }
 
-    /// Answers the reads whose round a majority has acknowledged, and starts the next round if other reads need it.
+    /// Answers the reads whose round a majority has acknowledged, and starts the next round if
+    /// other reads need it.
     fn advance_reads(&mut self, ctx: &mut Ctx<'_, C>) -> DiskResult {
         let quorum = self.quorum(ctx);
         let Some(LeaderState { proof, last_inherited, .. }) = &mut self.leader else {

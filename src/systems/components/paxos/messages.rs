@@ -25,7 +25,8 @@ pub enum PaxosMessage<C> {
     },
     /// The response to a pre-vote.
     PreVoteResponse {
-        /// Whether the sender has no leader either, and still has all accepted proposals from `first` on.
+        /// Whether the sender has no leader either, and still has all accepted proposals from
+        /// `first` on.
         granted: bool,
         /// The highest ballot that the sender has promised.
         promised: BallotNumber,
@@ -64,7 +65,8 @@ pub enum PaxosMessage<C> {
     ReadIndexResponse {
         /// The follower's id for the read.
         read: u64,
-        /// The slot, proven to be current after the request arrived; `None` from a node that does not lead.
+        /// The slot, proven to be current after the request arrived; `None` from a node that does
+        /// not lead.
         index: Option<LogIndex>,
     },
 }
@@ -82,8 +84,8 @@ pub struct AcceptRequest<C> {
     pub values: Rc<[Payload<C>]>,
     /// All slots through this one are chosen.
     pub chosen: LogIndex,
-    /// A time on the receiver's clock. At some moment after it, the leader still led, and the state at `chosen` was up to date.
-    /// `None` if no such time is known.
+    /// A time on the receiver's clock. At some moment after it, the leader still led, and the state
+    /// at `chosen` was up to date. `None` if no such time is known.
     pub fresh_since: Option<NodeTime>,
 }
 
@@ -107,7 +109,8 @@ pub struct AcceptResponse {
     pub ballot: BallotNumber,
     /// The round of the request.
     pub round: Round,
-    /// All slots through this one were accepted in this ballot and synced to disk, or are known to be chosen.
+    /// All slots through this one were accepted in this ballot and synced to disk, or are known to
+    /// be chosen.
     pub through: LogIndex,
     /// When the response was sent, on the follower's clock.
     pub sent: NodeTime,

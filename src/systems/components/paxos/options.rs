@@ -1,5 +1,5 @@
-//! The rules of Paxos that an ablation (a run with a pattern switched off) may replace. [`Rules::default`] is Paxos with all
-//! patterns.
+//! The rules of Paxos that an ablation (a run with a pattern switched off) may replace.
+//! [`Rules::default`] is Paxos with all patterns.
 
 use elara_base::primitives::ids::LogIndex;
 
@@ -28,7 +28,8 @@ pub enum OnAcceptedValue {
 pub enum Concurrency {
     /// It finishes each request before the next.
     Sequential,
-    /// It handles each prepare request in its own task, which reads the state first and responds after its write.
+    /// It handles each prepare request in its own task, which reads the state first and responds
+    /// after its write.
     TaskPerRequest,
 }
 
@@ -45,9 +46,11 @@ pub struct Rules {
     pub concurrency: Concurrency,
     /// The number of acceptors of which a quorum is the majority, given the number of nodes.
     pub acceptors: fn(usize) -> usize,
-    /// The slot in which a follower accepts the first value of a request, given the slot in the request and its first free one.
+    /// The slot in which a follower accepts the first value of a request, given the slot in the
+    /// request and its first free one.
     pub first_slot: fn(LogIndex, LogIndex) -> LogIndex,
-    /// The last slot that a follower applies, given the leader's last chosen slot and the last one that it has accepted.
+    /// The last slot that a follower applies, given the leader's last chosen slot and the last one
+    /// that it has accepted.
     pub follower_chosen: fn(LogIndex, LogIndex) -> LogIndex,
     /// The read index of a leader, given the last slot that may be chosen and its last proposal.
     pub read_index: fn(LogIndex, LogIndex) -> LogIndex,

@@ -1,6 +1,7 @@
 //! Recovery: a node restores its promises and accepted proposals from disk.
 //!
-//! It does not know which values were chosen after its last snapshot: it learns that from a leader, or as a candidate.
+//! It does not know which values were chosen after its last snapshot: it learns that from a leader,
+//! or as a candidate.
 
 use elara_base::claim::Claim;
 use elara_base::node::disk::DiskError;
@@ -22,7 +23,8 @@ use crate::components::storage::{
 /// A node that has lost its promises must not respond to any request, so it stops for good.
 ///
 /// # Errors
-/// Disk errors. After a read error nothing has changed, so the host may retry if `retries` is `Left`.
+/// Disk errors. After a read error nothing has changed, so the host may retry if `retries` is
+/// `Left`.
 pub(super) fn start<C: Command>(
     settings: &PaxosSettings,
     retries: ReadRetries,

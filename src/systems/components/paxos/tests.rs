@@ -1,5 +1,5 @@
-//! Tests of the Paxos handlers: given this state and this message, they return exactly these effects. Each test names the section
-//! of *Paxos Made Simple* that it checks.
+//! Tests of the Paxos handlers: given this state and this message, they return exactly these
+//! effects. Each test names the section of *Paxos Made Simple* that it checks.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -243,7 +243,8 @@ fn s2_3_responses_to_another_ballot_are_ignored() {
     assert_eq!(bench.receive(1, accepted(ballot(0, 1), 1, 1)), []);
 }
 
-/// The follower accepted a value in slot 1 in an older ballot. Only the leader knows whether it was chosen.
+/// The follower accepted a value in slot 1 in an older ballot. Only the leader knows whether it was
+/// chosen.
 #[test]
 fn s2_3_a_follower_learns_only_values_of_this_leader() {
     let mut bench = acceptor();
@@ -254,8 +255,9 @@ fn s2_3_a_follower_learns_only_values_of_this_leader() {
     assert_eq!(applied(&effects), [(1, EntryContent::Command(9))]);
 }
 
-/// "If an acceptor ignores a prepare or accept request because it has already received a prepare request with a higher number,
-/// then it should probably inform the proposer, who should then abandon its proposal."
+/// "If an acceptor ignores a prepare or accept request because it has already received a prepare
+/// request with a higher number, then it should probably inform the proposer, who should then
+/// abandon its proposal."
 #[test]
 fn s2_2_an_outbid_leader_steps_down_and_uses_a_higher_ballot() {
     let mut bench = leader();
@@ -278,7 +280,8 @@ fn a_leader_resends_lost_values() {
     assert_eq!(proposed(&effects), [(2, EntryContent::Command(8))]);
 }
 
-/// Otherwise, the follower would still process the queued messages of a failed leader, as if that leader were alive.
+/// Otherwise, the follower would still process the queued messages of a failed leader, as if that
+/// leader were alive.
 #[test]
 fn the_window_limits_the_messages_to_a_slow_follower() {
     let mut bench = leader();

@@ -8,13 +8,14 @@
 //!                +--- no majority responds: retry with longer timeouts
 //! ```
 //!
-//! A pre-vote changes no state. A node refuses it if it has heard from a leader within the minimum election timeout, so an
-//! isolated node that comes back cannot depose a healthy leader. It refuses a real vote for the same reason. But then a node with
-//! a higher generation rejects the leader, while the others reject that node. To resolve this, a leader steps down when a
-//! response contains a higher generation (raft-rs had this deadlock between pre-vote and check-quorum).
+//! A pre-vote changes no state. A node refuses it if it has heard from a leader within the minimum
+//! election timeout, so an isolated node that comes back cannot depose a healthy leader. It refuses
+//! a real vote for the same reason. But then a node with a higher generation rejects the leader,
+//! while the others reject that node. To resolve this, a leader steps down when a response contains
+//! a higher generation (raft-rs had this deadlock between pre-vote and check-quorum).
 //!
-//! A node that reaches no majority waits longer each time, up to four times its election timeout, so a minority sends few
-//! messages.
+//! A node that reaches no majority waits longer each time, up to four times its election timeout,
+//! so a minority sends few messages.
 
 use elara_base::claim::{Claim, Role, RoleEvent};
 use elara_base::node::disk::DiskResult;
@@ -67,7 +68,8 @@ impl<C: Command> Raft<C> {
         self.count_pre_votes(ctx)
     }
 
-    /// Starts an election in a new generation (§5.2). Its own vote is on disk before it requests others.
+    /// Starts an election in a new generation (§5.2). Its own vote is on disk before it requests
+    /// others.
     fn start_election(&mut self, ctx: &mut Ctx<'_, C>) -> DiskResult {
         self.change_role(RoleEvent::ElectionStarted, ctx);
         assert_eq!(
@@ -147,8 +149,8 @@ impl<C: Command> Raft<C> {
         Ok(())
     }
 
-    /// `RequestVote`, receiver (§5.2, §5.4): grants one vote per generation, and only to a candidate whose log is at least as up
-    /// to date. The vote is on disk before it is sent.
+    /// `RequestVote`, receiver (§5.2, §5.4): grants one vote per generation, and only to a
+    /// candidate whose log is at least as up to date. The vote is on disk before it is sent.
     pub(super) fn on_vote_request(
         &mut self,
         from: NodeId,
@@ -207,7 +209,8 @@ impl<C: Command> Raft<C> {
         Ok(())
     }
 
-    /// Adopts a higher generation from a message, becomes a follower (§5.1), and writes the generation to disk.
+    /// Adopts a higher generation from a message, becomes a follower (§5.1), and writes the
+    /// generation to disk.
     pub(super) fn adopt_generation(
         &mut self,
         generation: Generation,
@@ -219,8 +222,8 @@ impl<C: Command> Raft<C> {
         Ok(())
     }
 
-    /// Like [`adopt_generation`](Self::adopt_generation), but only in memory. The caller must write it to disk before it sends a
-    /// message.
+    /// Like [`adopt_generation`](Self::adopt_generation), but only in memory. The caller must write
+    /// it to disk before it sends a message.
     pub(super) fn enter_generation(&mut self, generation: Generation, ctx: &mut Ctx<'_, C>) {
         assert!(generation > self.generation.current(), "a generation is entered once");
         self.generation.observe(generation);

@@ -1,7 +1,7 @@
 //! The follower's side of replication (§5.3).
 //!
-//! A follower syncs before it responds. It acknowledges the index that the message *verified*, not its own last index: later
-//! entries may be from an older leader, and conflict.
+//! A follower syncs before it responds. It acknowledges the index that the message *verified*, not
+//! its own last index: later entries may be from an older leader, and conflict.
 
 use elara_base::claim::{Claim, RoleEvent};
 use elara_base::node::disk::DiskResult;
@@ -16,8 +16,9 @@ use crate::components::raft::messages::{AppendRequest, AppendResponse, AppendRes
 use crate::components::raft::{Ctx, Raft};
 
 impl<C: Command> Raft<C> {
-    /// `AppendEntries`, receiver: rejects a stale leader (1), and entries after a previous entry that this log does not have (2);
-    /// truncates conflicting entries (3), appends new ones (4) and syncs them; advances the commit index (5).
+    /// `AppendEntries`, receiver: rejects a stale leader (1), and entries after a previous entry
+    /// that this log does not have (2); truncates conflicting entries (3), appends new ones (4) and
+    /// syncs them; advances the commit index (5).
     pub(super) fn on_append_request(
         &mut self,
         from: NodeId,

@@ -21,7 +21,8 @@ pub(super) struct LeaderState {
     pub progress: SortedMap<NodeId, Progress>,
     /// The heartbeat rounds, and the reads that wait for them.
     pub proof: LeadershipProof,
-    /// The index of the no-op that this leader appended when it was elected; 0 if an ablation omits it.
+    /// The index of the no-op that this leader appended when it was elected; 0 if an ablation omits
+    /// it.
     pub no_op_index: LogIndex,
     /// The change of members in progress.
     pub change: Option<PendingChange>,
@@ -30,7 +31,8 @@ pub(super) struct LeaderState {
 }
 
 impl<C: Command> Raft<C> {
-    /// Becomes the leader (§5.2), and appends a no-op to commit the entries of earlier leaders (§5.4.2, §8).
+    /// Becomes the leader (§5.2), and appends a no-op to commit the entries of earlier leaders
+    /// (§5.4.2, §8).
     pub(super) fn become_leader(&mut self, ctx: &mut Ctx<'_, C>) -> DiskResult {
         self.note_voters(ctx);
         self.change_role(RoleEvent::ElectionWon, ctx);
@@ -71,8 +73,8 @@ impl<C: Command> Raft<C> {
         Ok(Some(Position { generation, index }))
     }
 
-    /// Appends entries to the leader's log, starts a sync, and sends them to the followers. The leader's own copy counts only
-    /// after the sync.
+    /// Appends entries to the leader's log, starts a sync, and sends them to the followers. The
+    /// leader's own copy counts only after the sync.
     pub(super) fn append(
         &mut self,
         contents: impl IntoIterator<Item = EntryContent<C>>,
@@ -110,7 +112,8 @@ impl<C: Command> Raft<C> {
         self.send_heartbeats(ctx)
     }
 
-    /// Check quorum (dissertation §6.2): whether a majority responded within the maximum election timeout.
+    /// Check quorum (dissertation §6.2): whether a majority responded within the maximum election
+    /// timeout.
     fn is_quorum_active(&self, ctx: &Ctx<'_, C>) -> bool {
         let reachable = self.reachable(ctx);
         let Some(leader) = &self.leader else { return false };

@@ -1,8 +1,9 @@
 //! The log in memory and on disk, and the claims about it for the checkers.
 //!
-//! Claims that promise something (`Durable`, `Snapshot`) follow the disk operation that makes them true. Claims that announce a
-//! change (`Append`, `Truncate`) precede the disk operation. So at whichever operation power fails, the disk has everything that
-//! was promised, and nothing that was never announced.
+//! Claims that promise something (`Durable`, `Snapshot`) follow the disk operation that makes them
+//! true. Claims that announce a change (`Append`, `Truncate`) precede the disk operation. So at
+//! whichever operation power fails, the disk has everything that was promised, and nothing that was
+//! never announced.
 
 use std::ops::Deref;
 use std::rc::Rc;
@@ -20,13 +21,15 @@ const ENTRY: u8 = 1;
 
 /// The log of one node. Reads use the copy in memory; changes are also written to disk.
 ///
-/// Invariant: `durable <= last_index()`. Under `WritePolicy::WriteBack`, entries through `durable` may exist only in the cache.
+/// Invariant: `durable <= last_index()`. Under `WritePolicy::WriteBack`, entries through `durable`
+/// may exist only in the cache.
 #[derive(Debug)]
 pub(crate) struct LogStore<C> {
     log: ReplicatedLog<Payload<C>>,
     storage: Storage,
     durable: LogIndex,
-    /// The background sync in progress, and the last index that it makes durable; `None` if the log was truncated meanwhile.
+    /// The background sync in progress, and the last index that it makes durable; `None` if the log
+    /// was truncated meanwhile.
     syncing: Option<(DiskTicket, Option<LogIndex>)>,
 }
 
@@ -64,7 +67,8 @@ impl<C: Command> LogStore<C> {
         self.extend(payloads.into_iter().map(entry), machine)
     }
 
-    /// Appends entries that are known to follow the last one, so there is no consistency check. They are not durable yet.
+    /// Appends entries that are known to follow the last one, so there is no consistency check.
+    /// They are not durable yet.
     pub(crate) fn extend(
         &mut self,
         entries: impl IntoIterator<Item = LogEntry<Payload<C>>>,
@@ -96,7 +100,8 @@ impl<C: Command> LogStore<C> {
         self.storage.truncate_from(&mut machine.disk(), from)
     }
 
-    /// Appends a leader's entries after a position that this log has. They are not durable yet, but a truncation is.
+    /// Appends a leader's entries after a position that this log has. They are not durable yet, but
+    /// a truncation is.
     pub(crate) fn accept(
         &mut self,
         previous: Position,
@@ -187,7 +192,8 @@ impl<C: Command> LogStore<C> {
         self.storage.save_hard_state(&mut machine.disk(), hard_state)
     }
 
-    /// Saves a snapshot of the node's own state, and discards the log before it, except for `retained` entries.
+    /// Saves a snapshot of the node's own state, and discards the log before it, except for
+    /// `retained` entries.
     pub(crate) fn save_snapshot(
         &mut self,
         snapshot: &Snapshot,
@@ -204,8 +210,8 @@ impl<C: Command> LogStore<C> {
         Ok(())
     }
 
-    /// Installs another node's snapshot. If the log contains the last entry of the snapshot, it stays; otherwise, an empty log
-    /// starts after the snapshot.
+    /// Installs another node's snapshot. If the log contains the last entry of the snapshot, it
+    /// stays; otherwise, an empty log starts after the snapshot.
     pub(crate) fn install_snapshot(
         &mut self,
         snapshot: &Snapshot,

@@ -1,13 +1,15 @@
 //! Membership changes by joint consensus (§6).
 //!
-//! An administrator requests a new set of members. First, new nodes copy the log without a vote, so that the cluster does not
-//! have to wait for them later (dissertation §4.2.1). Then the leader appends a *joint* configuration: from this entry on, each
-//! decision needs a majority of the old members *and* a majority of the new ones. When it is committed, the old members can no
-//! longer decide alone, and the leader appends the new configuration.
+//! An administrator requests a new set of members. First, new nodes copy the log without a vote, so
+//! that the cluster does not have to wait for them later (dissertation §4.2.1). Then the leader
+//! appends a *joint* configuration: from this entry on, each decision needs a majority of the old
+//! members *and* a majority of the new ones. When it is committed, the old members can no longer
+//! decide alone, and the leader appends the new configuration.
 //!
-//! A node uses a configuration as soon as it is in its log, committed or not. If the entry is truncated, the node returns to the
-//! previous configuration. A leader that is not in the new configuration leads until it is committed, and then steps down (§6).
-//! Until then, removed nodes may start elections: they may be the only ones that can win (dissertation §4.2.2).
+//! A node uses a configuration as soon as it is in its log, committed or not. If the entry is
+//! truncated, the node returns to the previous configuration. A leader that is not in the new
+//! configuration leads until it is committed, and then steps down (§6). Until then, removed nodes
+//! may start elections: they may be the only ones that can win (dissertation §4.2.2).
 
 use std::rc::Rc;
 
@@ -137,9 +139,10 @@ impl<C: Command> Raft<C> {
         self.advance_change(ctx)
     }
 
-    /// Appends the joint configuration as soon as the new members have caught up: they have copied the entries that were
-    /// committed at the start of a round, and the round took less than an election timeout. So they will soon have the later
-    /// entries too. (Waiting for all entries that are committed *now* might never end if the new members are far away.) Source:
+    /// Appends the joint configuration as soon as the new members have caught up: they have copied
+    /// the entries that were committed at the start of a round, and the round took less than an
+    /// election timeout. So they will soon have the later entries too. (Waiting for all entries
+    /// that are committed *now* might never end if the new members are far away.) Source:
     /// dissertation §4.2.1.
     pub(super) fn advance_change(&mut self, ctx: &mut Ctx<'_, C>) -> DiskResult {
         let committed = self.commit.get();
@@ -191,7 +194,8 @@ impl<C: Command> Raft<C> {
         }
     }
 
-    /// Continues after a configuration is committed: appends the next one, or removes old members. A removed leader steps down.
+    /// Continues after a configuration is committed: appends the next one, or removes old members.
+    /// A removed leader steps down.
     pub(super) fn finish_change(&mut self, ctx: &mut Ctx<'_, C>) -> DiskResult {
         if self.leader.is_none() || self.members.current_index() > self.commit.get() {
             return Ok(());

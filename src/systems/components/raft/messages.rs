@@ -15,7 +15,8 @@ use crate::components::participant::ReadIndexMessage;
 /// A message between two engines.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum RaftMessage<C> {
-    /// A pre-vote: asks whether the receiver would vote for the sender. Changes nothing (dissertation §9.6).
+    /// A pre-vote: asks whether the receiver would vote for the sender. Changes nothing
+    /// (dissertation §9.6).
     PreVote(VoteRequest),
     /// The response to a pre-vote.
     PreVoteResponse(VoteResponse),
@@ -38,7 +39,8 @@ pub enum RaftMessage<C> {
     ReadIndexResponse {
         /// The follower's id for the read.
         read: u64,
-        /// The index, proven to be current after the request arrived; `None` from a node that does not lead.
+        /// The index, proven to be current after the request arrived; `None` from a node that does
+        /// not lead.
         index: Option<LogIndex>,
     },
 }
@@ -92,15 +94,16 @@ pub struct AppendRequest<C> {
     pub entries: Rc<[LogEntry<Payload<C>>]>,
     /// The leader's commit index.
     pub commit: LogIndex,
-    /// A time on the receiver's clock. At some moment after it, the leader still led, and the state at `commit` was up to date.
-    /// `None` if no such time is known.
+    /// A time on the receiver's clock. At some moment after it, the leader still led, and the state
+    /// at `commit` was up to date. `None` if no such time is known.
     pub fresh_since: Option<NodeTime>,
 }
 
 /// The leader's snapshot.
 ///
-/// It is sent in one message. Raft splits it into chunks to limit the message size and to interleave it with other traffic. Here
-/// a large message only takes longer on the link, and chunks would add states without adding interesting failures.
+/// It is sent in one message. Raft splits it into chunks to limit the message size and to
+/// interleave it with other traffic. Here a large message only takes longer on the link, and chunks
+/// would add states without adding interesting failures.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct SnapshotRequest {
     /// The leader's generation.

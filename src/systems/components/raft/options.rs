@@ -1,5 +1,6 @@
-//! The rules of Raft that an ablation (a run with a pattern switched off) may replace, as plain functions and values. So the
-//! protocol's code never checks which pattern is off. [`Rules::default`] is Raft with all patterns.
+//! The rules of Raft that an ablation (a run with a pattern switched off) may replace, as plain
+//! functions and values. So the protocol's code never checks which pattern is off.
+//! [`Rules::default`] is Raft with all patterns.
 
 use std::borrow::Cow;
 
@@ -17,7 +18,8 @@ use crate::components::storage::{LogRules, WritePolicy};
 /// How an election begins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ElectionStart {
-    /// With a pre-vote: it does not increment the generation, and nodes that hear from a leader refuse it.
+    /// With a pre-vote: it does not increment the generation, and nodes that hear from a leader
+    /// refuse it.
     PreVote,
     /// With a vote in a new generation, as in the paper (without §9.6 of the dissertation).
     Vote,
@@ -71,9 +73,11 @@ impl Reachable<'_> {
 /// The rules of the protocol.
 #[derive(Clone, Copy)]
 pub struct Rules {
-    /// Checks a leader's message (§5.1), given the receiver's role, the receiver's generation and the message's generation.
+    /// Checks a leader's message (§5.1), given the receiver's role, the receiver's generation and
+    /// the message's generation.
     pub leader_generation: fn(Role, Generation, Generation) -> GenerationCheck,
-    /// Checks a follower's response (§5.1), given the leader's generation and the response's generation.
+    /// Checks a follower's response (§5.1), given the leader's generation and the response's
+    /// generation.
     pub response_generation: fn(Generation, Generation) -> GenerationCheck,
     /// The members whose majority decides (§5.2, §6).
     pub quorum: for<'a> fn(&'a JointQuorum, &Reachable<'_>) -> Cow<'a, JointQuorum>,
@@ -83,15 +87,17 @@ pub struct Rules {
     pub on_leader_timeout: fn(Position) -> OnLeaderTimeout,
     /// The reaction of a leader that no longer hears from a majority (dissertation §6.2).
     pub on_quorum_loss: OnQuorumLoss,
-    /// Whether the candidate's log (the first position) is at least as up-to-date as the voter's (§5.4.1).
+    /// Whether the candidate's log (the first position) is at least as up-to-date as the voter's
+    /// (§5.4.1).
     pub up_to_date: fn(Position, Position) -> bool,
-    /// Whether a leader may commit an entry by counting replicas (§5.4.2, figure 8), given the entry's generation and its own.
+    /// Whether a leader may commit an entry by counting replicas (§5.4.2, figure 8), given the
+    /// entry's generation and its own.
     pub commits: fn(Generation, Generation) -> bool,
-    /// The position after which a follower appends new entries (§5.3), given the result of the consistency check, the previous
-    /// entry in the message, and the last entry of the log.
+    /// The position after which a follower appends new entries (§5.3), given the result of the
+    /// consistency check, the previous entry in the message, and the last entry of the log.
     pub append_position: fn(Result<(), Mismatch>, Position, Position) -> Result<Position, Mismatch>,
-    /// The commit index that a follower adopts (§5.3), given the leader's commit index and the verified index. The caller limits
-    /// the result to the verified index.
+    /// The commit index that a follower adopts (§5.3), given the leader's commit index and the
+    /// verified index. The caller limits the result to the verified index.
     pub follower_commit: fn(LogIndex, LogIndex) -> LogIndex,
     /// The first entry of a new leader (§8).
     pub on_election: OnElection,

@@ -11,7 +11,8 @@ use crate::components::raft::messages::{AppendResponse, AppendResult, Voting};
 /// Invariant: `matched < next`.
 #[derive(Debug)]
 pub(super) struct Progress {
-    /// The last index up to which the follower's log is known to match the leader's, on disk (`matchIndex`).
+    /// The last index up to which the follower's log is known to match the leader's, on disk
+    /// (`matchIndex`).
     pub matched: LogIndex,
     /// The next entry to send (`nextIndex`).
     pub next: LogIndex,

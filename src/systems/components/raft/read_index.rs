@@ -1,8 +1,9 @@
 //! Linearizable reads without a log entry (§8; dissertation §6.4).
 //!
-//! The leader uses its commit index, or the index of its no-op if that is higher: earlier leaders may have
-//! acknowledged entries that it does not know to be committed. A round of heartbeats that starts now proves that it still leads.
-//! A follower requests this index from the leader. The host serves the read when it has applied the index.
+//! The leader uses its commit index, or the index of its no-op if that is higher: earlier leaders
+//! may have acknowledged entries that it does not know to be committed. A round of heartbeats that
+//! starts now proves that it still leads. A follower requests this index from the leader. The host
+//! serves the read when it has applied the index.
 
 use elara_base::node::disk::DiskResult;
 use elara_patterns::follower_reads::Round;
@@ -24,7 +25,8 @@ impl<C: Command> Raft<C> {
         if wants_round { self.send_heartbeats(ctx) } else { Ok(()) }
     }
 
-    /// Answers the reads whose round a majority has acknowledged, and starts the next round if other reads need it.
+    /// Answers the reads whose round a majority has acknowledged, and starts the next round if
+    /// other reads need it.
     pub(super) fn advance_reads(&mut self, ctx: &mut Ctx<'_, C>) -> DiskResult {
         let Some(proven) = self.proven_round(ctx) else { return Ok(()) };
         let Some(leader) = &mut self.leader else { return Ok(()) };
@@ -33,8 +35,8 @@ impl<C: Command> Raft<C> {
         if wants_round { self.send_heartbeats(ctx) } else { Ok(()) }
     }
 
-    /// The last round that a majority has acknowledged. A response proves that its sender had not voted for a newer leader when
-    /// it was sent.
+    /// The last round that a majority has acknowledged. A response proves that its sender had not
+    /// voted for a newer leader when it was sent.
     fn proven_round(&self, ctx: &Ctx<'_, C>) -> Option<Round> {
         let leader = self.leader.as_ref()?;
         self.quorum(ctx).quorum_position(|node| {

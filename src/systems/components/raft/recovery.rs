@@ -1,39 +1,49 @@
 //! Recovery: a node restores its state from disk, or is readmitted if it has lost it.
 //!
-//! A node reads its generation and vote, its snapshot and its log. It starts as a follower, with the state of the snapshot. It
-//! applies the later entries only when it learns that they are committed.
+//! A node reads its generation and vote, its snapshot and its log. It starts as a follower, with
+//! the state of the snapshot. It applies the later entries only when it learns that they are
+//! committed.
 //!
 //! # A node that lost its state
 //!
-//! A disk that was replaced, or that lost a part of its log or its hard state, has lost *promises*: a vote that elected a leader,
-//! or an acknowledgement that committed an entry. Majorities that included this node are now one node short. If the node simply
-//! continued, it could vote for a candidate that lacks a committed entry, or vote twice in one generation.
+//! A disk that was replaced, or that lost a part of its log or its hard state, has lost *promises*:
+//! a vote that elected a leader, or an acknowledgement that committed an entry. Majorities that
+//! included this node are now one node short. If the node simply continued, it could vote for a
+//! candidate that lacks a committed entry, or vote twice in one generation.
 //!
-//! In Viewstamped Replication Revisited (Liskov and Cowling 2012, §4.3), such a node asks the others for their latest view, and
-//! waits for a majority of responses. That is not enough. A vote from before the loss may still be in flight to a candidate that
-//! none of the responders knows. It may be counted later, together with votes that are given after the responses (Michael et al.,
-//! *Recovering Shared Objects Without Stable Storage*, DISC 2017). So here the others record the loss in the log:
+//! In Viewstamped Replication Revisited (Liskov and Cowling 2012, §4.3), such a node asks the
+//! others for their latest view, and waits for a majority of responses. That is not enough. A vote
+//! from before the loss may still be in flight to a candidate that none of the responders knows. It
+//! may be counted later, together with votes that are given after the responses (Michael et al.,
+//! *Recovering Shared Objects Without Stable Storage*, DISC 2017). So here the others record the
+//! loss in the log:
 //!
-//! 1. The node draws a random number for its new *incarnation*. It grants no votes and no pre-votes, and each of its
-//!    responses to a leader says that it is a learner. The leader does not count it for commits, nor as proof of leadership.
-//! 2. A leader that learns of a new incarnation appends `Readmit(node, incarnation)`. This entry is committed by a majority
-//!    *without counting the node*: with n = 2f + 1 members, by f + 1 of the 2f others. (If other nodes have lost their
-//!    state too, there may be no such majority. Then no node is readmitted, which is safe.)
-//! 3. When the node has the log through that entry on disk, and knows that the entry is committed, it becomes a voter again. With
-//!    one disk write it saves the generation of the current leader, a vote for that leader, and its voting right. If it crashes
-//!    before that write, it starts a new incarnation, which needs a new entry.
+//! 1. The node draws a random number for its new *incarnation*. It grants no votes and no
+//!    pre-votes, and each of its responses to a leader says that it is a learner. The leader does
+//!    not count it for commits, nor as proof of leadership.
+//! 2. A leader that learns of a new incarnation appends `Readmit(node, incarnation)`. This entry is
+//!    committed by a majority *without counting the node*: with n = 2f + 1 members, by f + 1 of the
+//!    2f others. (If other nodes have lost their state too, there may be no such majority. Then no
+//!    node is readmitted, which is safe.)
+//! 3. When the node has the log through that entry on disk, and knows that the entry is committed,
+//!    it becomes a voter again. With one disk write it saves the generation of the current leader,
+//!    a vote for that leader, and its voting right. If it crashes before that write, it starts a
+//!    new incarnation, which needs a new entry.
 //!
-//! *Votes.* Assume that the node had voted in generation g for a candidate c whose election is still open. The vote was requested
-//! before the entry existed, so the log of c lacks the entry, or c is no longer a candidate. At least f + 1 of the 2f others have
-//! the entry, in a generation in which it was committed. Their logs are more up to date than that of c, so they refuse their
-//! votes (§5.4.1). The other f - 1 nodes and the lost vote are less than a majority. If c had won earlier, f others would be
-//! in generation g and reject the entry, so it could not have been committed. So the lost vote can elect no second leader in g.
+//! *Votes.* Assume that the node had voted in generation g for a candidate c whose election is
+//! still open. The vote was requested before the entry existed, so the log of c lacks the entry, or
+//! c is no longer a candidate. At least f + 1 of the 2f others have the entry, in a generation in
+//! which it was committed. Their logs are more up to date than that of c, so they refuse their
+//! votes (§5.4.1). The other f - 1 nodes and the lost vote are less than a majority. If c had won
+//! earlier, f others would be in generation g and reject the entry, so it could not have been
+//! committed. So the lost vote can elect no second leader in g.
 //!
-//! *Acknowledgements.* An entry that was committed with the lost acknowledgement is on f of the others. If the readmitting
-//! leader committed the entry itself, it had the entry before `Readmit`. If it is a later leader, it was elected before the loss,
-//! or by a majority without the node. In both cases, a node with the entry voted for it, so it has the entry too. If it is an
-//! earlier leader, f others reject its `Readmit`, which is never committed. So the entry always precedes a committed `Readmit` in
-//! the log, and the node has the entry before it counts again.
+//! *Acknowledgements.* An entry that was committed with the lost acknowledgement is on f of the
+//! others. If the readmitting leader committed the entry itself, it had the entry before `Readmit`.
+//! If it is a later leader, it was elected before the loss, or by a majority without the node. In
+//! both cases, a node with the entry voted for it, so it has the entry too. If it is an earlier
+//! leader, f others reject its `Readmit`, which is never committed. So the entry always precedes a
+//! committed `Readmit` in the log, and the node has the entry before it counts again.
 //!
 //! *Reads.* For the same reason, the response of a learner does not prove leadership.
 
@@ -71,7 +81,8 @@ struct RecoveredState<C> {
 /// Starts Raft from its disk.
 ///
 /// # Errors
-/// Disk errors. After a read error nothing has changed, so the host may retry if `retries` is `Left`.
+/// Disk errors. After a read error nothing has changed, so the host may retry if `retries` is
+/// `Left`.
 pub(super) fn start<C: Command>(
     settings: &RaftSettings,
     retries: ReadRetries,

@@ -1,9 +1,9 @@
 //! The leader's side of replication: which entries to send, and which are committed (§5.3, §5.4.2).
 //!
-//! If a follower's log is known to match, the leader sends a window of messages without waiting for responses (dissertation
-//! §10.2.2). If one of them is lost, the follower rejects the next one. The leader then probes with one message at a time until
-//! the logs match again. Each message also contains the commit index and the current heartbeat round, so these need no extra
-//! messages.
+//! If a follower's log is known to match, the leader sends a window of messages without waiting for
+//! responses (dissertation §10.2.2). If one of them is lost, the follower rejects the next one. The
+//! leader then probes with one message at a time until the logs match again. Each message also
+//! contains the commit index and the current heartbeat round, so these need no extra messages.
 
 use std::rc::Rc;
 
@@ -42,8 +42,8 @@ impl<C: Command> Raft<C> {
         }
     }
 
-    /// Sends entries to one follower until it has all of them or its window is full; or a snapshot, if the entries were
-    /// discarded. Returns the number of messages.
+    /// Sends entries to one follower until it has all of them or its window is full; or a snapshot,
+    /// if the entries were discarded. Returns the number of messages.
     fn send_entries(
         &mut self,
         to: NodeId,
@@ -138,7 +138,8 @@ impl<C: Command> Raft<C> {
         ctx.send(to, RaftMessage::Append(request));
     }
 
-    /// Starts a heartbeat round: sends a message to each follower, with entries if there are new ones.
+    /// Starts a heartbeat round: sends a message to each follower, with entries if there are new
+    /// ones.
     pub(super) fn send_heartbeats(&mut self, ctx: &mut Ctx<'_, C>) -> DiskResult {
         let Some(leader) = &mut self.leader else { return Ok(()) };
         leader.proof.start_round(ctx.now());
@@ -152,7 +153,8 @@ impl<C: Command> Raft<C> {
         self.advance_reads(ctx)
     }
 
-    /// Allows a retry of probes and snapshots without a response. Called at each heartbeat interval.
+    /// Allows a retry of probes and snapshots without a response. Called at each heartbeat
+    /// interval.
     pub(super) fn retry_unanswered(&mut self, ctx: &Ctx<'_, C>) {
         let snapshot_timeout = self.me.options.election_timeout.1 * 2;
         let Some(leader) = &mut self.leader else { return };
@@ -166,7 +168,8 @@ impl<C: Command> Raft<C> {
         }
     }
 
-    /// Handles a response: updates the follower's next and match index, and the commit index (§5.3).
+    /// Handles a response: updates the follower's next and match index, and the commit index
+    /// (§5.3).
     pub(super) fn on_append_response(
         &mut self,
         from: NodeId,
@@ -197,8 +200,9 @@ impl<C: Command> Raft<C> {
         self.advance_change(ctx)
     }
 
-    /// Commits the entries that a majority has on disk (§5.3), if the last of them is of this generation (§5.4.2). An entry of an
-    /// older generation may be on a majority and still be overwritten (figure 8); a later entry of this generation commits it.
+    /// Commits the entries that a majority has on disk (§5.3), if the last of them is of this
+    /// generation (§5.4.2). An entry of an older generation may be on a majority and still be
+    /// overwritten (figure 8); a later entry of this generation commits it.
     pub(super) fn advance_commit(&mut self, ctx: &mut Ctx<'_, C>) -> DiskResult {
         let Some(leader) = &self.leader else { return Ok(()) };
         if self.commit.get() == self.log.last_index() {
@@ -224,7 +228,8 @@ impl<C: Command> Raft<C> {
         Ok(())
     }
 
-    /// Gives committed entries to the host in order, and applies the entries that change the cluster.
+    /// Gives committed entries to the host in order, and applies the entries that change the
+    /// cluster.
     pub(super) fn deliver_committed(&mut self, ctx: &mut Ctx<'_, C>) -> DiskResult {
         while self.delivered < self.commit.get().min(self.log.last_index()) {
             let index = self.delivered.next();

@@ -1,5 +1,5 @@
-//! Tests of the Raft handlers: given this state and this message, they return exactly these effects. Each test names the section
-//! of the paper or the dissertation that it checks.
+//! Tests of the Raft handlers: given this state and this message, they return exactly these
+//! effects. Each test names the section of the paper or the dissertation that it checks.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -282,7 +282,8 @@ fn s5_4_2_only_entries_of_the_current_generation_commit_by_counting() {
     assert_eq!(committed(&bench.receive(2, matched(2, 1, 2))), [LogIndex(1), LogIndex(2)]);
 }
 
-/// A follower that lost its disk counts only after its readmission. A delayed response from before must not make it count.
+/// A follower that lost its disk counts only after its readmission. A delayed response from before
+/// must not make it count.
 #[test]
 fn a_delayed_response_does_not_readmit_a_node() {
     let mut bench = leader();
@@ -363,8 +364,8 @@ fn s6_4_of_the_dissertation_a_read_waits_for_a_round_that_starts_after_it() {
     assert!(is_served(&bench.receive(1, matched(1, round.0, 1))));
 }
 
-/// A restarted leader no longer leads. Its pre-vote request must not count as a message from the leader, or the followers would
-/// refuse it and the next candidate.
+/// A restarted leader no longer leads. Its pre-vote request must not count as a message from the
+/// leader, or the followers would refuse it and the next candidate.
 #[test]
 fn s9_6_of_the_dissertation_only_messages_of_a_leader_prevent_elections() {
     let mut bench = follower();

@@ -1,6 +1,8 @@
-//! The clock of a replicated log: leaders write the time into their commands, so that all replicas use the same time.
+//! The clock of a replicated log: leaders write the time into their commands, so that all replicas
+//! use the same time.
 //!
-//! The clock stops while no node leads. So log time never runs faster than real time, apart from clock drift.
+//! The clock stops while no node leads. So log time never runs faster than real time, apart from
+//! clock drift.
 
 use elara_base::primitives::time::{LocalTime, nanos};
 use elara_patterns::idempotent_receiver::LogTime;
@@ -10,7 +12,8 @@ use elara_patterns::idempotent_receiver::LogTime;
 pub struct LogClock {
     /// The time of the last command that was applied.
     pub time: LogTime,
-    /// The log time and the local time at which this node became the leader. Not part of the replicated state.
+    /// The log time and the local time at which this node became the leader. Not part of the
+    /// replicated state.
     elected_at: (LogTime, LocalTime),
 }
 

@@ -1,8 +1,9 @@
 //! Reads with three guarantees; see [`follower_reads`](elara_patterns::follower_reads).
 //!
-//! - `read` is linearizable on any node: it is served at an index that the leader has proven to be current after the read
-//!   arrived.
-//! - `read-bounded` is served if the state was up to date at some moment within the staleness bound.
+//! - `read` is linearizable on any node: it is served at an index that the leader has proven to be
+//!   current after the read arrived.
+//! - `read-bounded` is served if the state was up to date at some moment within the staleness
+//!   bound.
 //! - `read-session` is served if the node has applied everything that the session has seen.
 
 use elara_base::history::Value;
@@ -18,7 +19,8 @@ use crate::components::engine::Engine;
 use crate::components::replicated::state_machine::StateMachine;
 use crate::components::replicated::{Ctx, ReadPath, ReadServers, Replica};
 
-/// A session read may wait for the request timeout divided by this number. After that, the client should try another node.
+/// A session read may wait for the request timeout divided by this number. After that, the client
+/// should try another node.
 const SESSION_TIMEOUT_DIVISOR: u32 = 4;
 
 #[derive(Clone, Debug)]
@@ -120,8 +122,9 @@ where
         Ok(())
     }
 
-    /// Handles a session read, whose argument is the last index that the session has seen. The read waits until this node has
-    /// applied that index. Without a leader, the node gets no new entries, so it refuses the read instead of waiting.
+    /// Handles a session read, whose argument is the last index that the session has seen. The read
+    /// waits until this node has applied that index. Without a leader, the node gets no new
+    /// entries, so it refuses the read instead of waiting.
     pub(super) fn read_session(&mut self, request: Request, ctx: &mut Ctx<'_, E, S>) -> DiskResult {
         let seen = request.operation.value.as_int().unwrap_or(0);
         let seen = LogIndex(u64::try_from(seen).unwrap_or(0));
@@ -151,7 +154,8 @@ where
         Ok(())
     }
 
-    /// Refuses the reads without an index after a change of leader: the old leader will not respond.
+    /// Refuses the reads without an index after a change of leader: the old leader will not
+    /// respond.
     pub(super) fn refuse_pending_reads(&mut self, ctx: &mut Ctx<'_, E, S>) {
         for read in self.reads.awaiting_index.fail_all() {
             if self.leader.is_none() {

@@ -1,8 +1,9 @@
 //! Sessions: wraps a state machine so that it executes each request only once
 //! ([`idempotent_receiver`](elara_patterns::idempotent_receiver)).
 //!
-//! Leaders write the time into their commands, so all replicas expire a session at the same index. The saved results are part of
-//! the snapshot; otherwise a retry after a restart would execute twice.
+//! Leaders write the time into their commands, so all replicas expire a session at the same index.
+//! The saved results are part of the snapshot; otherwise a retry after a restart would execute
+//! twice.
 
 use std::fmt;
 use std::time::Duration;
@@ -76,7 +77,8 @@ fn to_reply(outcome: Outcome) -> Reply {
     }
 }
 
-/// Decides whether to execute a request, given the result of the duplicate check. Only an ablation changes the result.
+/// Decides whether to execute a request, given the result of the duplicate check. Only an ablation
+/// changes the result.
 pub type DuplicateRule = fn(RequestStatus<()>) -> RequestStatus<()>;
 
 /// A state machine with sessions.

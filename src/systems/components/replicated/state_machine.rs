@@ -28,8 +28,9 @@ impl From<Reply> for ApplyResult {
 
 /// A replicated state machine.
 ///
-/// It must be deterministic: the same commands in the same order give the same state and the same replies on every node. So
-/// [`apply`](Self::apply) may use the disk of its `machine`, but not the clock or random numbers.
+/// It must be deterministic: the same commands in the same order give the same state and the same
+/// replies on every node. So [`apply`](Self::apply) may use the disk of its `machine`, but not the
+/// clock or random numbers.
 pub trait StateMachine: Clone + 'static {
     /// The commands that change it.
     type Command: Command;
@@ -37,8 +38,8 @@ pub trait StateMachine: Clone + 'static {
     /// All errors that a command can return in [`Reply::Fail`].
     const FAILURES: &'static [&'static str];
 
-    /// Called when the node starts. Ignore the files of an earlier start: the engine restores the state from its snapshot and
-    /// log.
+    /// Called when the node starts. Ignore the files of an earlier start: the engine restores the
+    /// state from its snapshot and log.
     ///
     /// # Errors
     /// Disk errors: the node stops.
@@ -73,7 +74,8 @@ pub trait StateMachine: Clone + 'static {
     /// Disk errors: the node stops.
     fn query(&self, key: &Value, machine: &mut Machine<'_>) -> Result<Value, DiskError>;
 
-    /// Called when this node becomes the leader. It may change only local state, which [`encode`](Self::encode) leaves out.
+    /// Called when this node becomes the leader. It may change only local state, which
+    /// [`encode`](Self::encode) leaves out.
     fn on_elected(&mut self, now: LocalTime) {
         let _ = now;
     }

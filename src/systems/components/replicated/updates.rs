@@ -133,8 +133,9 @@ where
         self.process_outputs(ctx)
     }
 
-    /// Answers all clients when leadership is lost. The next leader may still commit proposed updates, so their outcome is
-    /// unknown. Updates that are still in the batch were not proposed, so they have no effect.
+    /// Answers all clients when leadership is lost. The next leader may still commit proposed
+    /// updates, so their outcome is unknown. Updates that are still in the batch were not proposed,
+    /// so they have no effect.
     pub(super) fn fail_updates(&mut self, ctx: &mut Ctx<'_, E, S>) {
         let waiting = self.updates.waiting.fail_all();
         for client in waiting.into_iter().chain(self.updates.reconfiguring.take()) {

@@ -1,6 +1,7 @@
 //! Saves and installs snapshots, deletes old segments, and starts new logs.
 //!
-//! Every replacement of the whole log goes through `begin_log`, with a single write of the superblock.
+//! Every replacement of the whole log goes through `begin_log`, with a single write of the
+//! superblock.
 
 use elara_base::node::context::Disk;
 use elara_base::node::disk::DiskError;
@@ -15,11 +16,12 @@ use crate::components::storage::{
 };
 
 impl Storage {
-    /// Durably saves a snapshot of this node's state machine, and deletes the previous one. The log does not change: see
-    /// [`discard_through`](Self::discard_through).
+    /// Durably saves a snapshot of this node's state machine, and deletes the previous one. The log
+    /// does not change: see [`discard_through`](Self::discard_through).
     ///
     /// # Errors
-    /// `Full`, `Write`: the previous snapshot is unchanged, and the caller may continue. Other errors: stop the node.
+    /// `Full`, `Write`: the previous snapshot is unchanged, and the caller may continue. Other
+    /// errors: stop the node.
     ///
     /// # Panics
     /// If the snapshot is after the end of the log.
@@ -38,8 +40,9 @@ impl Storage {
         self.poison_on_error(published)
     }
 
-    /// Installs a snapshot from the leader. If the log contains the last entry of the snapshot, the later entries stay (Ongaro
-    /// and Ousterhout, extended version, section 7). Otherwise a new log starts after the snapshot.
+    /// Installs a snapshot from the leader. If the log contains the last entry of the snapshot, the
+    /// later entries stay (Ongaro and Ousterhout, extended version, section 7). Otherwise a new log
+    /// starts after the snapshot.
     ///
     /// An older snapshot than the current one is ignored.
     ///
@@ -75,8 +78,9 @@ impl Storage {
         Ok(())
     }
 
-    /// Adds a note that the log does not fit on the disk. If a snapshot covers a part of a log without segments or without
-    /// a low-water mark, the note mentions it, because the missing pattern would have let the node delete that part.
+    /// Adds a note that the log does not fit on the disk. If a snapshot covers a part of a log
+    /// without segments or without a low-water mark, the note mentions it, because the missing
+    /// pattern would have let the node delete that part.
     pub(super) fn note_disk_full(&self, disk: &mut Disk<'_>) {
         let (covered, first_index) = (self.snapshot.index, self.first_index());
         let can_discard =
@@ -116,8 +120,8 @@ impl Storage {
         Ok(())
     }
 
-    /// Publishes the written snapshot, and replaces the log if it does not match. If power fails between the two steps, `open`
-    /// completes the change.
+    /// Publishes the written snapshot, and replaces the log if it does not match. If power fails
+    /// between the two steps, `open` completes the change.
     fn publish_and_replace_log(
         &mut self,
         disk: &mut Disk<'_>,
@@ -153,8 +157,9 @@ impl Storage {
         Ok(count as u64)
     }
 
-    /// Durably discards the log and the snapshot, and starts an empty log. The hard state stays, but the voting rights become
-    /// [`Rejoining`](VotingRights::Rejoining), so the node is not trusted even if it crashes now.
+    /// Durably discards the log and the snapshot, and starts an empty log. The hard state stays,
+    /// but the voting rights become [`Rejoining`](VotingRights::Rejoining), so the node is not
+    /// trusted even if it crashes now.
     ///
     /// # Errors
     /// Disk errors: stop the node.
@@ -173,8 +178,8 @@ impl Storage {
         self.begin_log(disk, Boundary::default())
     }
 
-    /// Replaces the log by a new one that follows `origin`. The write of the superblock commits the change; if power fails later,
-    /// `open` repeats the rest.
+    /// Replaces the log by a new one that follows `origin`. The write of the superblock commits the
+    /// change; if power fails later, `open` repeats the rest.
     pub(super) fn begin_log(
         &mut self,
         disk: &mut Disk<'_>,
@@ -186,7 +191,8 @@ impl Storage {
         self.create_pending_log(disk)
     }
 
-    /// Creates the log that the superblock names: deletes all other files, and creates the first segment.
+    /// Creates the log that the superblock names: deletes all other files, and creates the first
+    /// segment.
     pub(super) fn create_pending_log(&mut self, disk: &mut Disk<'_>) -> Result<(), DiskError> {
         if let Some(log) = self.log.take() {
             log.close(disk);

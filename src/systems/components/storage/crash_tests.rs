@@ -1,5 +1,6 @@
-//! Crash tests: power fails after each disk operation of a script that uses the whole store, and after each operation of the
-//! recovery that follows. The store must then be in the state before or after the interrupted call.
+//! Crash tests: power fails after each disk operation of a script that uses the whole store, and
+//! after each operation of the recovery that follows. The store must then be in the state before or
+//! after the interrupted call.
 
 use std::rc::Rc;
 
@@ -155,7 +156,8 @@ struct AllowedStates {
     is_unformatted: bool,
 }
 
-/// Runs the script until power fails, and returns the allowed states; `None` if the script completes.
+/// Runs the script until power fails, and returns the allowed states; `None` if the script
+/// completes.
 fn run(machine: &mut TestMachine) -> Option<AllowedStates> {
     let mut model = StoreModel::default();
     let Ok(opened) = open(machine, FIRST) else {
@@ -330,8 +332,8 @@ fn an_interrupted_reset_does_not_make_a_damaged_store_sound() {
     }
 }
 
-/// The same script on a disk with latency, in one handler whose effects take time. Power fails at the end of each operation, and
-/// during it.
+/// The same script on a disk with latency, in one handler whose effects take time. Power fails at
+/// the end of each operation, and during it.
 #[cfg(test)]
 mod simulated {
     use std::time::Duration;
@@ -355,8 +357,8 @@ mod simulated {
         SimulatedDisk::new(options, stream(Purpose::Disk), stream(Purpose::Power))
     }
 
-    /// Runs the script in one handler. Returns the end time of each call with its allowed states, and the times of all disk
-    /// operations.
+    /// Runs the script in one handler. Returns the end time of each call with its allowed states,
+    /// and the times of all disk operations.
     fn run(disk: &mut SimulatedDisk) -> (Vec<(Instant, AllowedStates)>, Vec<Instant>) {
         let mut effects = Effects::default();
         disk.begin_handler();
@@ -396,7 +398,8 @@ mod simulated {
             for at in [time, time + Duration::from_micros(1)] {
                 let mut disk = disk(number as u64);
                 let steps = run(&mut disk).0;
-                // A call that ended exactly at the power failure is durable, and the next one had started.
+                // A call that ended exactly at the power failure is durable, and the next one had
+                // started.
                 let interrupted = steps.into_iter().find(|(ended, _)| *ended > at);
                 let Some((_, allowed)) = interrupted else { return };
                 disk.power_failure(at);

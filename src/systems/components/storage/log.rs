@@ -1,7 +1,8 @@
-//! The files of the segmented write-ahead log. The order of the disk operations keeps the segments linked.
+//! The files of the segmented write-ahead log. The order of the disk operations keeps the segments
+//! linked.
 //!
-//! Every record is written at a known offset, not "at the end of the file": after a failed write, the file may be longer than the
-//! log.
+//! Every record is written at a known offset, not "at the end of the file": after a failed write,
+//! the file may be longer than the log.
 
 use elara_base::node::context::Disk;
 use elara_base::node::disk::{DiskError, DiskTicket, FileId, OpenMode};
@@ -61,7 +62,8 @@ impl SegmentFiles {
         id: LogId,
         origin: Boundary,
     ) -> Result<Self, DiskError> {
-        // The log's id replaces the checksum of a previous record, so no record of another log can be the first one here.
+        // The log's id replaces the checksum of a previous record, so no record of another log can
+        // be the first one here.
         let checksum = crc32c::crc32c(&id.0.to_le_bytes());
         let previous = LogTail { index: origin.index, generation: origin.generation, checksum };
         let header = SegmentHeader { log: id, number: 1, previous };
@@ -147,7 +149,8 @@ impl SegmentFiles {
         Ok(())
     }
 
-    /// Starts a new segment. The old one is synced first, so the existence of the new one proves that the old one is durable.
+    /// Starts a new segment. The old one is synced first, so the existence of the new one proves
+    /// that the old one is durable.
     fn roll(&mut self, disk: &mut Disk<'_>) -> Result<(), DiskError> {
         assert!(self.batch.bytes.is_empty(), "a record never spans segments");
         self.sync(disk)?;
@@ -169,8 +172,8 @@ impl SegmentFiles {
         Ok(())
     }
 
-    /// Syncs the active file, after all background syncs. If one of them fails, its records are lost, although another sync would
-    /// succeed.
+    /// Syncs the active file, after all background syncs. If one of them fails, its records are
+    /// lost, although another sync would succeed.
     fn sync_active(&self, disk: &mut Disk<'_>) -> Result<(), DiskError> {
         for &(ticket, _) in &self.syncing {
             disk.finish_sync(ticket)?;
@@ -199,8 +202,9 @@ impl SegmentFiles {
 
     /// Truncates the log: durably removes the records from `from` on.
     ///
-    /// Whole segments are deleted first, newest first, with a sync after each. So a power failure always leaves a prefix of the
-    /// log. If the remaining segment were truncated first, recovery could find a gap between it and a later one.
+    /// Whole segments are deleted first, newest first, with a sync after each. So a power failure
+    /// always leaves a prefix of the log. If the remaining segment were truncated first, recovery
+    /// could find a gap between it and a later one.
     pub(super) fn truncate_from(
         &mut self,
         disk: &mut Disk<'_>,
@@ -229,7 +233,8 @@ impl SegmentFiles {
 
     /// Deletes the `count` oldest segments, oldest first, but never the active one.
     ///
-    /// Any of them may come back after a power failure. This is harmless, because a snapshot covers them.
+    /// Any of them may come back after a power failure. This is harmless, because a snapshot covers
+    /// them.
     pub(super) fn discard(&mut self, disk: &mut Disk<'_>, count: usize) -> Result<(), DiskError> {
         if count == 0 {
             return Ok(());

@@ -2,18 +2,22 @@
 //!
 //! 1. The superblock. If no copy is valid and the disk is not new, the node has amnesia.
 //! 2. The latest intact snapshot.
-//! 3. The segments. They must form one chain, without a gap between the snapshot and the first record. A broken chain is damage,
-//!    unless the snapshot covers everything before the break: then a deletion of old segments was interrupted.
-//! 4. All recovered data is made durable. A torn append is truncated, with a sync, before any new append.
+//! 3. The segments. They must form one chain, without a gap between the snapshot and the first
+//!    record. A broken chain is damage, unless the snapshot covers everything before the break:
+//!    then a deletion of old segments was interrupted.
+//! 4. All recovered data is made durable. A torn append is truncated, with a sync, before any new
+//!    append.
 //!
-//! Readable data is not always durable. If the previous process stopped after a failed sync, the cache still shows its writes as
-//! clean, and no later sync writes them. The next power failure loses them (Rebello et al., *Can Applications Recover from fsync
-//! Failures?*, USENIX ATC 2020). So the superblock, and all records that are not proven to be durable, are written again before
+//! Readable data is not always durable. If the previous process stopped after a failed sync, the
+//! cache still shows its writes as clean, and no later sync writes them. The next power failure
+//! loses them (Rebello et al., *Can Applications Recover from fsync Failures?*, USENIX ATC 2020).
+//! So the superblock, and all records that are not proven to be durable, are written again before
 //! they are used.
 //!
-//! A damaged or unreadable disk is not changed. A read error may be transient, so the caller retries until its
-//! [`ReadRetries`](crate::components::storage::ReadRetries) are exhausted. A node that treats a read error as damage discards an
-//! intact log. The other replicas can repair a minority of such disks, but read errors often hit many disks at once.
+//! A damaged or unreadable disk is not changed. A read error may be transient, so the caller
+//! retries until its [`ReadRetries`](crate::components::storage::ReadRetries) are exhausted. A node
+//! that treats a read error as damage discards an intact log. The other replicas can repair a
+//! minority of such disks, but read errors often hit many disks at once.
 
 use std::rc::Rc;
 
@@ -85,7 +89,8 @@ fn open_existing(disk: &mut Disk<'_>, mut storage: Storage) -> Result<OpenedStor
         generation: snapshot.generation,
     });
     if superblock.stage == LogStage::Pending {
-        // The creation of an empty log was interrupted. That log follows this snapshot, or starts at index 1.
+        // The creation of an empty log was interrupted. That log follows this snapshot, or starts
+        // at index 1.
         if superblock.origin != Boundary::default() && superblock.origin != covered {
             return Ok(report_damage(disk, storage, "the snapshot that replaced the log is lost"));
         }
@@ -144,8 +149,8 @@ fn without_log(
     OpenedStorage { storage, hard_state, snapshot: None, boundary, records: Vec::new(), condition }
 }
 
-/// Durably creates the directory, and an empty superblock. The name of the superblock becomes durable with the first segment; no
-/// promise is made before.
+/// Durably creates the directory, and an empty superblock. The name of the superblock becomes
+/// durable with the first segment; no promise is made before.
 pub(super) fn format(disk: &mut Disk<'_>, directory: &str) -> Result<SuperblockFile, DiskError> {
     match disk.create_directory(directory) {
         Ok(()) | Err(DiskError::Exists) => disk.sync_directory("")?,
@@ -154,8 +159,8 @@ pub(super) fn format(disk: &mut Disk<'_>, directory: &str) -> Result<SuperblockF
     SuperblockFile::create(disk, &superblock_path(directory))
 }
 
-/// Deletes all segments, and all snapshots except the one at `keep`. The caller must sync the directory. After a power failure,
-/// this is repeated.
+/// Deletes all segments, and all snapshots except the one at `keep`. The caller must sync the
+/// directory. After a power failure, this is repeated.
 pub(super) fn delete_log_files(
     disk: &mut Disk<'_>,
     directory: &str,
@@ -229,8 +234,8 @@ fn read_segments(
     Ok(Some(files))
 }
 
-/// Links the files, oldest first, to the log of the `superblock`. `covered` is the last index of the snapshot. An error means
-/// damage.
+/// Links the files, oldest first, to the log of the `superblock`. `covered` is the last index of
+/// the snapshot. An error means damage.
 fn link_segments(
     mut files: Vec<SegmentFile>,
     superblock: &Superblock,
@@ -318,13 +323,14 @@ impl SegmentChain {
     }
 }
 
-/// The offset after the record `known_durable`. Returns 0 if that record is in an earlier segment, because then the header may
-/// not be durable either.
+/// The offset after the record `known_durable`. Returns 0 if that record is in an earlier segment,
+/// because then the header may not be durable either.
 fn offset_after(segment: &Segment, known_durable: LogIndex) -> u64 {
     if known_durable < segment.first() { 0 } else { segment.offset_of(known_durable.next()) }
 }
 
-/// Uses the chain as the log of the store: deletes unneeded files, truncates a torn append, and makes everything durable.
+/// Uses the chain as the log of the store: deletes unneeded files, truncates a torn append, and
+/// makes everything durable.
 fn install_chain(
     disk: &mut Disk<'_>,
     storage: &mut Storage,
@@ -373,8 +379,8 @@ fn install_chain(
     let log_matches_snapshot = log.generation_at(snapshot.index) == Some(snapshot.generation);
     storage.log = Some(log);
     if !log_matches_snapshot && snapshot.index > LogIndex(0) {
-        // Power failed between the installation of a snapshot and the replacement of the log; or the log ended before the
-        // snapshot.
+        // Power failed between the installation of a snapshot and the replacement of the log; or
+        // the log ended before the snapshot.
         storage.begin_log(disk, snapshot)?;
         return Ok(Vec::new());
     }

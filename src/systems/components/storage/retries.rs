@@ -9,11 +9,12 @@ pub const READ_RETRY_INTERVAL: Duration = Duration::from_millis(200);
 /// After this many failed attempts (10 s), unreadable data counts as lost.
 const READ_ATTEMPTS_MAX: u32 = 50;
 
-/// How `open` treats read errors. A transient error looks like a lost sector, but discarding durable data cannot be undone. So
-/// the node retries first.
+/// How `open` treats read errors. A transient error looks like a lost sector, but discarding
+/// durable data cannot be undone. So the node retries first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReadRetries {
-    /// The error may be transient: [`open`](super::Storage::open) changes nothing and returns it. Retry later.
+    /// The error may be transient: [`open`](super::Storage::open) changes nothing and returns it.
+    /// Retry later.
     Left,
     /// No retries are left: unreadable data counts as lost.
     Exhausted,
@@ -41,7 +42,8 @@ impl ReadAttempts {
         if self.failed < READ_ATTEMPTS_MAX { ReadRetries::Left } else { ReadRetries::Exhausted }
     }
 
-    /// Records an attempt. Returns its result, or `None` if the node should retry after [`READ_RETRY_INTERVAL`].
+    /// Records an attempt. Returns its result, or `None` if the node should retry after
+    /// [`READ_RETRY_INTERVAL`].
     ///
     /// # Errors
     /// Disk errors, except for read errors while retries are left.

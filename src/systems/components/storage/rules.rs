@@ -1,4 +1,5 @@
-//! The rules of a log on disk that an ablation may replace. Every owner of a [`Storage`](super::Storage) has the same ones.
+//! The rules of a log on disk that an ablation may replace. Every owner of a
+//! [`Storage`](super::Storage) has the same ones.
 
 use crate::components::storage::{StorageOptions, WritePolicy};
 
@@ -8,9 +9,11 @@ pub enum DiscardRule {
     /// The segments that a durable snapshot covers.
     #[default]
     LowWaterMark,
-    /// All but the latest few, even without a snapshot. Only an ablation of `low-water-mark` uses this mistake.
+    /// All but the latest few, even without a snapshot. Only an ablation of `low-water-mark` uses
+    /// this mistake.
     Rotation,
-    /// None, because nothing says which ones are still needed. Only an ablation of `low-water-mark` uses this.
+    /// None, because nothing says which ones are still needed. Only an ablation of `low-water-mark`
+    /// uses this.
     Never,
 }
 

@@ -1,8 +1,8 @@
 //! Snapshots as files: written under a temporary name, synced, then renamed.
 //!
-//! A snapshot is valid if its name is durable and its checksums are correct. The previous one is deleted only after that, so
-//! there is always a valid one. The order matters: the state is lost if the rename is durable before the content, or if the log
-//! is deleted before the rename is durable.
+//! A snapshot is valid if its name is durable and its checksums are correct. The previous one is
+//! deleted only after that, so there is always a valid one. The order matters: the state is lost if
+//! the rename is durable before the content, or if the log is deleted before the rename is durable.
 
 use std::rc::Rc;
 
@@ -51,7 +51,8 @@ pub(super) fn publish(
     // The snapshot is durable now. If the deletion of older ones fails, `open` repeats it.
     for other in disk.list(directory).unwrap_or_default() {
         if parse_index(&other).is_some() && other != name {
-            // This is not synced. If the file comes back, `open` uses the latest one and deletes the others again.
+            // This is not synced. If the file comes back, `open` uses the latest one and deletes
+            // the others again.
             disk.remove(&format!("{directory}/{other}"))?;
         }
     }

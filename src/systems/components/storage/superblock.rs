@@ -1,11 +1,12 @@
 //! The superblock: the hard state of a replica, and the id of its log.
 //!
-//! A new version never overwrites the latest one. Versions alternate between two slots, so an interrupted write leaves the
-//! previous version. Each slot has two copies in two sectors: with a single copy, one damaged sector would bring back the
-//! previous version, and the node would forget a vote. The latest valid copy is used.
+//! A new version never overwrites the latest one. Versions alternate between two slots, so an
+//! interrupted write leaves the previous version. Each slot has two copies in two sectors: with a
+//! single copy, one damaged sector would bring back the previous version, and the node would forget
+//! a vote. The latest valid copy is used.
 //!
-//! The superblock also holds a lower bound of the log's last durable index, updated at each write. A log that ends earlier is
-//! damaged, even if its end looks like a torn append.
+//! The superblock also holds a lower bound of the log's last durable index, updated at each write.
+//! A log that ends earlier is damaged, even if its end looks like a torn append.
 
 use elara_base::node::context::Disk;
 use elara_base::node::disk::{DiskError, FileId, OpenMode};
@@ -39,7 +40,8 @@ pub(super) struct Superblock {
     pub hard_state: HardState,
     pub log: LogId,
     pub stage: LogStage,
-    /// The entry before the log's first record: the last one of the snapshot that replaced the previous log.
+    /// The entry before the log's first record: the last one of the snapshot that replaced the
+    /// previous log.
     pub origin: Boundary,
     /// The log is durable at least through this index, unless a snapshot covers it.
     pub durable: LogIndex,
@@ -138,11 +140,13 @@ impl SuperblockFile {
 
     /// Reads the latest valid copy.
     ///
-    /// If a slot has no valid copy and one of its copies is unreadable, it may contain the latest version.
+    /// If a slot has no valid copy and one of its copies is unreadable, it may contain the latest
+    /// version.
     ///
     /// # Errors
-    /// `Read` in that case, while retries are left: the error may be transient, and the version in the other slot may lack a
-    /// vote. When no retries are left, the superblock counts as invalid instead.
+    /// `Read` in that case, while retries are left: the error may be transient, and the version in
+    /// the other slot may lack a vote. When no retries are left, the superblock counts as invalid
+    /// instead.
     pub(super) fn read(
         disk: &mut Disk<'_>,
         path: &str,
@@ -195,8 +199,9 @@ impl SuperblockFile {
         self.write_to_slot(disk)
     }
 
-    /// Writes the recovered version again and syncs it, because it may exist only in the cache. A power failure during the write
-    /// does no harm: no promise depends on a version that was only cached, and a durable one is overwritten by the same bytes.
+    /// Writes the recovered version again and syncs it, because it may exist only in the cache. A
+    /// power failure during the write does no harm: no promise depends on a version that was only
+    /// cached, and a durable one is overwritten by the same bytes.
     pub(super) fn rewrite(&mut self, disk: &mut Disk<'_>) -> Result<(), DiskError> {
         self.write_to_slot(disk)?;
         self.sync(disk)

@@ -1,5 +1,6 @@
-//! The simulated disk without latency, with controls for the tests of stores: they stop it at any operation, make one operation
-//! fail, or leave out syncs. What survives a crash or a power failure is decided by the simulated disk.
+//! The simulated disk without latency, with controls for the tests of stores: they stop it at any
+//! operation, make one operation fail, or leave out syncs. What survives a crash or a power failure
+//! is decided by the simulated disk.
 
 use std::time::Duration;
 
@@ -45,7 +46,8 @@ impl TestMachine {
 pub(crate) enum UnsyncedFate<'a> {
     /// The process crashed: the cache survives.
     StaysCached,
-    /// The process crashed after a failed sync: the cache still shows the data, but later syncs do not write it.
+    /// The process crashed after a failed sync: the cache still shows the data, but later syncs do
+    /// not write it.
     StaysUnwritten,
     /// All unsynced data is lost.
     Lost,
@@ -60,7 +62,8 @@ pub(crate) struct TestDisk {
     disk: SimulatedDisk,
     /// The number of changes so far.
     pub operations: u64,
-    /// Power fails after this number of changes. Later ones fail, but half of a write may reach the file.
+    /// Power fails after this number of changes. Later ones fail, but half of a write may reach the
+    /// file.
     pub operations_max: Option<u64>,
     /// The number of changes before the next error, and the error.
     pub next_error: Option<(u64, DiskError)>,

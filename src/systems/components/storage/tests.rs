@@ -14,7 +14,8 @@ use crate::components::storage::{
     StorageCondition, StorageOptions, StorageStart, VotingRights, WritePolicy,
 };
 
-/// The offset of the first record in a segment. Each record has 48 bytes, and 10 fit into a segment.
+/// The offset of the first record in a segment. Each record has 48 bytes, and 10 fit into a
+/// segment.
 const FIRST_RECORD: usize = 512;
 const RECORD_BYTES: usize = 48;
 const SEGMENT_1: &str = "data/00000000000000000001.log";
@@ -218,7 +219,8 @@ fn a_snapshot_is_saved_despite_an_unreadable_directory() {
     assert_eq!(snapshots.count(), 1, "the old one is deleted");
 }
 
-/// The process may crash before the name of the new snapshot is durable, and power may fail during the recovery.
+/// The process may crash before the name of the new snapshot is durable, and power may fail during
+/// the recovery.
 #[test]
 fn a_recovery_keeps_the_previous_snapshot_until_the_new_one_is_durable() {
     let mut stream = Stream::new(4, Purpose::User, 0, 0);
@@ -265,7 +267,8 @@ fn a_background_sync_does_not_cover_replaced_records() {
 
 #[test]
 fn a_later_sync_does_not_hide_a_failed_background_sync() {
-    // A full segment, a truncation and an explicit sync each sync the file again, before the node learns of the failure.
+    // A full segment, a truncation and an explicit sync each sync the file again, before the node
+    // learns of the failure.
     type SyncAgain = fn(&mut Harness) -> Result<(), DiskError>;
     let calls: [SyncAgain; 3] = [
         |replica| replica.append(4..=25),

@@ -1,4 +1,5 @@
-//! The state of a group as pictures show it: its partitions or ranges, and its first keys with their versions.
+//! The state of a group as pictures show it: its partitions or ranges, and its first keys with
+//! their versions.
 
 use elara_base::history::Value;
 use elara_base::node::note::Note;
@@ -14,7 +15,8 @@ use crate::txn_kv::store::Store;
 const VERSIONS_MAX: usize = 3;
 
 impl Store {
-    /// The note that shows the keys: first their committed versions, then the values that transactions have prepared.
+    /// The note that shows the keys: first their committed versions, then the values that
+    /// transactions have prepared.
     pub(super) fn contents_note(&self) -> Note {
         let committed = self
             .values
@@ -92,7 +94,8 @@ impl Store {
     }
 }
 
-/// The bounds of a range, as the numbers that lie at its points ([`point_in_order`](crate::txn_kv::ownership::point_in_order)).
+/// The bounds of a range, as the numbers that lie at its points
+/// ([`point_in_order`](crate::txn_kv::ownership::point_in_order)).
 fn bounds(range: &KeyInterval) -> String {
     let key = |point: u64| (point ^ (1 << 63)).cast_signed();
     match (range.first, range.last) {

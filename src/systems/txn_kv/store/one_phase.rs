@@ -1,4 +1,5 @@
-//! A group without the pattern *two-phase commit*: it executes its part of a transaction at once, and nobody votes.
+//! A group without the pattern *two-phase commit*: it executes its part of a transaction at once,
+//! and nobody votes.
 
 use elara_base::node::context::Machine;
 

@@ -261,7 +261,8 @@ impl Game<'_> {
         Operation::new(function, self.stream.below(self.states.len() as u64) as i64, value)
     }
 
-    /// Executes a call. A bug uses an old state, forgets the effect, does both, or executes it twice.
+    /// Executes a call. A bug uses an old state, forgets the effect, does both, or executes it
+    /// twice.
     fn serve(&mut self, call: usize) -> Option<Value> {
         let bug = self.one_in(self.odds.bug).then(|| self.stream.below(4));
         let call = &self.calls[call];

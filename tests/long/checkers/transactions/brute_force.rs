@@ -113,8 +113,8 @@ fn writes(placed: &Placed) -> impl Iterator<Item = &Value> {
     placed.operations.iter().filter(|o| o.function != MicroFunction::Read).map(|o| &o.key)
 }
 
-/// Whether there is an execution under snapshot isolation: each transaction begins, with the state of that moment, and
-/// commits, unless another has committed a write to one of its keys meanwhile.
+/// Whether there is an execution under snapshot isolation: each transaction begins, with the state
+/// of that moment, and commits, unless another has committed a write to one of its keys meanwhile.
 fn snapshot_isolated(
     waiting: &[Placed],
     begun: &[(Placed, Vec<Value>)],
@@ -166,7 +166,8 @@ const BUGS: [Bug; 11] = [
     Bug::LongFork,
 ];
 
-/// Small histories: of stores with and without bugs, sometimes with one result replaced by another one.
+/// Small histories: of stores with and without bugs, sometimes with one result replaced by another
+/// one.
 pub(super) fn histories(
     workload: DataType,
     transactions: u64,
@@ -249,8 +250,8 @@ const SERIALIZABLE: [(&str, Keeps); 3] = [
     ("strict-serializable", Keeps::RealTime),
 ];
 
-/// Runs the checker on many small histories. How often it accepted and refused what is right, and accepted and refused
-/// what is wrong.
+/// Runs the checker on many small histories. How often it accepted and refused what is right, and
+/// accepted and refused what is wrong.
 fn compare(
     workload: DataType,
     (cases, transactions): (u32, u64),
@@ -287,8 +288,8 @@ fn list_append_agrees_with_brute_force_on_serializability() {
     }
 }
 
-/// Whether two transactions may have appended to a key what nobody read: then nobody knows their order, and whether
-/// they were concurrent.
+/// Whether two transactions may have appended to a key what nobody read: then nobody knows their
+/// order, and whether they were concurrent.
 pub(super) fn has_unread_writes(history: &[TransactionEvent]) -> bool {
     let read = |key: &Value, value: &Value| {
         history.iter().filter(|event| event.phase == Phase::Ok).any(|event| {

@@ -1,5 +1,5 @@
-//! All consistency levels against brute force: every order in which the writes of each key may have come, and the cycles
-//! that Adya's definitions forbid.
+//! All consistency levels against brute force: every order in which the writes of each key may have
+//! come, and the cycles that Adya's definitions forbid.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -25,7 +25,8 @@ struct Seen {
     reads: Vec<(Value, Value)>,
 }
 
-/// The writes and reads of a transaction, unless it disagrees with itself: the levels differ about that in other ways.
+/// The writes and reads of a transaction, unless it disagrees with itself: the levels differ about
+/// that in other ways.
 fn seen(transaction: &Placed) -> Option<Seen> {
     let mut seen = Seen { writes: BTreeMap::new(), reads: Vec::new() };
     for (position, mut it) in transaction.operations.iter().cloned().enumerate() {
@@ -81,7 +82,8 @@ fn has_cycle(mut edges: Edges) -> bool {
     (0..edges.len()).any(|one| edges[one][one])
 }
 
-/// The transactions that count, with what they saw. One whose outcome is unknown counts if somebody read from it.
+/// The transactions that count, with what they saw. One whose outcome is unknown counts if somebody
+/// read from it.
 fn counted(history: &[TransactionEvent]) -> Option<Vec<(Placed, Seen)>> {
     let all = placed(history);
     let reads = |value: &Value| {
@@ -182,7 +184,8 @@ fn satisfies(history: &[TransactionEvent], level: &str) -> Option<bool> {
         for (_, order) in orders {
             order.windows(2).for_each(|two| before[two[0]][two[1]] = true);
         }
-        // Even where reads do not matter, a write is newer than the committed version that its transaction read.
+        // Even where reads do not matter, a write is newer than the committed version that its
+        // transaction read.
         for ((key, value), updater) in &updates {
             if let Some(from) = writer(key, value).filter(|from| all[*from].0.committed) {
                 before[from][*updater] = true;

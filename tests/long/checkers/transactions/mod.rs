@@ -27,7 +27,8 @@ fn names(verdict: &TransactionsVerdict) -> BTreeSet<&'static str> {
     }
 }
 
-/// A bug, the name by which it is known, a level that forbids it, one that allows it, and where it can be seen.
+/// A bug, the name by which it is known, a level that forbids it, one that allows it, and where it
+/// can be seen.
 const PLANTED: [(Bug, &str, &str, &str, &[DataType]); 14] = {
     use DataType::{ListAppend, RwRegister};
     [
@@ -114,7 +115,8 @@ const PLANTED: [(Bug, &str, &str, &str, &[DataType]); 14] = {
     ]
 };
 
-/// Each planted bug shows in some hundred transactions of each seed, by its name; and the level that allows it is kept.
+/// Each planted bug shows in some hundred transactions of each seed, by its name; and the level
+/// that allows it is kept.
 #[test]
 fn each_planted_bug_is_caught_by_its_name() {
     for (bug, name, forbidden_by, allowed_by, workloads) in PLANTED {
@@ -187,7 +189,8 @@ fn correct_histories_of_all_sizes_are_clean() {
     }
 }
 
-/// Maelstrom's longest tests have this size. Most writes are blind, and the stores have anomalies that their levels allow.
+/// Maelstrom's longest tests have this size. Most writes are blind, and the stores have anomalies
+/// that their levels allow.
 #[test]
 fn twenty_thousand_transactions_on_registers_are_decided_at_each_level() {
     for (bug, level) in [

@@ -22,7 +22,8 @@ fn the_explanation_shows_the_broadcast_of_the_missing_value() {
     );
 }
 
-/// The file that elara writes runs without a question, and shrinking keeps the names of the nodes without a gap.
+/// The file that elara writes runs without a question, and shrinking keeps the names of the nodes
+/// without a gap.
 #[test]
 fn a_lost_message_shrinks_to_one_broadcast_on_two_nodes() {
     let folder = temp_dir::TempDir::new().expect("a folder for the test");

@@ -1,4 +1,5 @@
-//! The workload `kafka`: a planted bug for each property, and correct programs that use the freedom of the protocol.
+//! The workload `kafka`: a planted bug for each property, and correct programs that use the freedom
+//! of the protocol.
 
 use super::{assert_found, assert_ok};
 

@@ -1,4 +1,5 @@
-//! The start of a run, the form of messages, availability, and what a report says about a broken program.
+//! The start of a run, the form of messages, availability, and what a report says about a broken
+//! program.
 
 use super::{assert_found, assert_ok, run};
 
@@ -148,8 +149,9 @@ fn a_wrong_echo_and_a_stale_read_are_found() {
 
 #[test]
 fn the_replay_command_repeats_a_run_with_all_options() {
-    let options = "-w broadcast --node-count 3 --concurrency 2n --time-limit 2.5 --rate 7.5 --latency 20 --latency-dist uniform \
-        --topology line --nemesis partition,clock,pause,crash,power-failure --nemesis-interval 1 --availability 0.1";
+    let options = "-w broadcast --node-count 3 --concurrency 2n --time-limit 2.5 --rate 7.5 \
+        --latency 20 --latency-dist uniform --topology line --nemesis \
+        partition,clock,pause,crash,power-failure --nemesis-interval 1 --availability 0.1";
     let first = &super::reports("flood.py", options, 1)[0];
     assert_eq!(first["faults"].as_object().map(serde_json::Map::len), Some(5), "{first:#}");
     let replay = first["replay"].as_str().and_then(|replay| replay.split_once(" -w "));
@@ -158,13 +160,15 @@ fn the_replay_command_repeats_a_run_with_all_options() {
     assert!(again.contains(first["digest"].as_str().expect("it is text")), "{again}");
 }
 
-/// Each command of the page runs as it is written, only shorter and on one node, with an executable file.
+/// Each command of the page runs as it is written, only shorter and on one node, with an executable
+/// file.
 #[test]
 fn the_commands_of_the_challenges_work() {
     let folder = temp_dir::TempDir::new().expect("a folder for the test");
     let node = crate::programs::runnable(concat!("python3 ", env!("CARGO_MANIFEST_DIR")));
     let script = format!("#!/bin/sh\nexec {node}/tests/programs/workloads.py \"$@\"\n");
-    // Another thread may fork while this one writes, and a file that is open for writing cannot be executed.
+    // Another thread may fork while this one writes, and a file that is open for writing cannot be
+    // executed.
     let mut shell = std::process::Command::new("sh");
     shell
         .args(["-c", r#"printf %s "$0" > node && chmod +x node"#, &script])

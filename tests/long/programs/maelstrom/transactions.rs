@@ -1,4 +1,5 @@
-//! The workloads of transactions: each anomaly is found at the weakest level that forbids it, and allowed at the level below.
+//! The workloads of transactions: each anomaly is found at the weakest level that forbids it, and
+//! allowed at the level below.
 
 use super::{assert_found, assert_ok, run};
 use crate::common::proof::name_without_step;
@@ -6,7 +7,8 @@ use crate::common::proof::name_without_step;
 const LISTS: &str = "txn-list-append";
 const REGISTERS: &str = "txn-rw-register";
 
-/// Transactions on few keys, eight at a time: about 150, or 500 for a bug that needs two particular ones.
+/// Transactions on few keys, eight at a time: about 150, or 500 for a bug that needs two particular
+/// ones.
 fn options(bug: &str, workload: &str, level: &str) -> String {
     let more = match bug {
         "crossed-updates" => "--time-limit 0.4 --max-txn-length 12",
@@ -14,7 +16,8 @@ fn options(bug: &str, workload: &str, level: &str) -> String {
         _ => "--time-limit 0.12",
     };
     format!(
-        "-w {workload} --consistency-models {level} --node-count 1 --concurrency 8 --rate 10000 --key-count 3 {more}"
+        "-w {workload} --consistency-models {level} --node-count 1 --concurrency 8 --rate 10000 \
+         --key-count 3 {more}"
     )
 }
 
@@ -46,7 +49,8 @@ fn read_committed_forbids_dirty_reads() {
     assert_anomaly("no-rollback", &[LISTS, REGISTERS], "(G1a)", levels);
     assert_anomaly("intermediate", &[LISTS, REGISTERS], "(G1b)", levels);
     assert_anomaly("late-reads", &[LISTS, REGISTERS], "(G1c)", levels);
-    let apart = "-w txn-list-append --consistency-models read-committed --node-count 2 --rate 500 --time-limit 0.1";
+    let apart = "-w txn-list-append --consistency-models read-committed --node-count 2 --rate 500 \
+        --time-limit 0.1";
     assert_found("transactions.py everywhere", apart, "read-committed", "(incompatible-order)");
 }
 
@@ -75,8 +79,8 @@ fn a_single_executor_is_strict_serializable_even_if_missing_registers_are_zero()
 
 #[test]
 fn totally_available_transactions_are_read_committed_but_not_serializable() {
-    let options = "-w txn-rw-register --node-count 2 --concurrency 2n --time-limit 0.3 --rate 1000 --availability total \
-                   --nemesis partition --nemesis-interval 0.1";
+    let options = "-w txn-rw-register --node-count 2 --concurrency 2n --time-limit 0.3 --rate 1000 \
+        --availability total --nemesis partition --nemesis-interval 0.1";
     let at = |models: &str| format!("{options} --consistency-models {models}");
     assert_ok("local_transactions.py", &at("read-uncommitted,PL-2"));
     assert_ok(
@@ -114,8 +118,8 @@ fn a_model_that_cannot_be_checked_is_an_error_with_a_fix() {
 
 #[test]
 fn the_options_for_keys_shape_the_requests() {
-    let options = "-w txn-rw-register --node-count 1 --rate 100 --time-limit 1 --key-count 1 --max-txn-length 1 \
-                   --max-writes-per-key 2 --log-stderr --seed 1";
+    let options = "-w txn-rw-register --node-count 1 --rate 100 --time-limit 1 --key-count 1 \
+        --max-txn-length 1 --max-writes-per-key 2 --log-stderr --seed 1";
     let (_, text) = run("transactions.py prints", options);
     let writes: Vec<&str> =
         text.lines().filter_map(|line| line.split_once("[['w', ")).map(|it| it.1).collect();

@@ -1,4 +1,5 @@
-//! The start of a search, in one or many configurations, and the configurations in which a segment of a history can end.
+//! The start of a search, in one or many configurations, and the configurations in which a segment
+//! of a history can end.
 
 use elara_base::primitives::sorted::SortedSet;
 
@@ -15,12 +16,13 @@ use crate::models::SequentialSpecification;
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::histories) struct Configuration<T> {
     pub state: T,
-    /// The invocation lines, in ascending order, of the operations that have already taken effect, although their answer comes
-    /// later or never.
+    /// The invocation lines, in ascending order, of the operations that have already taken effect,
+    /// although their answer comes later or never.
     pub linearized: Vec<usize>,
 }
 
-/// A start of the search: the state of each object, and the operations that have taken effect already.
+/// A start of the search: the state of each object, and the operations that have taken effect
+/// already.
 #[derive(Clone, Debug)]
 pub(super) struct Start {
     states: Vec<StateId>,
@@ -30,8 +32,9 @@ pub(super) struct Start {
 impl<'a, S: SequentialSpecification + ?Sized> Search<'a, S, RealTime> {
     /// A search by real time, for one object that may start in any of these configurations.
     ///
-    /// If `end` is given, the history continues on that line, and the search finds every configuration that is possible there.
-    /// `calls` then contains all operations that were invoked before `end`, some with answers after it.
+    /// If `end` is given, the history continues on that line, and the search finds every
+    /// configuration that is possible there. `calls` then contains all operations that were invoked
+    /// before `end`, some with answers after it.
     pub fn starting_at(
         specification: &'a S,
         starts: &[Configuration<S::State>],
@@ -124,8 +127,9 @@ impl<'a, S: SequentialSpecification + ?Sized, F: Frontier> Search<'a, S, F> {
                 let starts = states.into_iter().zip(linearized);
                 let mut starts: Vec<Start> =
                     starts.map(|(states, linearized)| Start { states, linearized }).collect();
-                // The search pops starts from the end. It should begin with the first, which often used fewer operations of
-                // unknown outcome than later ones with the same state, and then subsumes them (rule 4 in `ordering.rs`).
+                // The search pops starts from the end. It should begin with the first, which often
+                // used fewer operations of unknown outcome than later ones with the same state, and
+                // then subsumes them (rule 4 in `ordering.rs`).
                 starts.reverse();
                 starts
             }

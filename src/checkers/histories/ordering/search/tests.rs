@@ -82,7 +82,8 @@ fn a_lost_write_can_be_used_only_once() {
 
 #[test]
 fn a_needed_state_after_a_lost_write_is_not_left_either() {
-    // Only the lost write explains the compare-and-set, which produces the state that the read needs.
+    // Only the lost write explains the compare-and-set, which produces the state that the read
+    // needs.
     let script = Script::new().invoke(2, write(1));
     let cas = Operation::new("cas", 1, Value::list([1.into(), 2.into()]));
     let script = overlapping(call(script, cas, Value::Nil), &writes(3..10));

@@ -1,4 +1,5 @@
-//! Compares the search for cycles with the definition: some order of the values agrees with every session.
+//! Compares the search for cycles with the definition: some order of the values agrees with every
+//! session.
 
 use super::{Effect, Guarantee, check};
 use crate::recorded::HistoryVerdict;

@@ -1,5 +1,5 @@
-//! The transitive closure of a graph to which edges can be added: one bit per pair of nodes shows at once whether a new edge
-//! would close a cycle.
+//! The transitive closure of a graph to which edges can be added: one bit per pair of nodes shows
+//! at once whether a new edge would close a cycle.
 
 /// Which nodes of an acyclic graph reach which others.
 #[derive(Clone, Debug)]

@@ -1,5 +1,6 @@
-//! Explains why two versions have no possible order: each order closes a cycle. If a cycle relies on an earlier decision about
-//! two other versions, the cycle that the opposite decision closes is shown too.
+//! Explains why two versions have no possible order: each order closes a cycle. If a cycle relies
+//! on an earlier decision about two other versions, the cycle that the opposite decision closes is
+//! shown too.
 
 use std::collections::VecDeque;
 
@@ -16,7 +17,8 @@ use crate::transactions::table::TransactionTable;
 struct ClosedCycle {
     older: u32,
     newer: u32,
-    /// Whether the cycle proves an earlier decision: this order is impossible, so the opposite one holds.
+    /// Whether the cycle proves an earlier decision: this order is impossible, so the opposite one
+    /// holds.
     proves_decision: bool,
     steps: Vec<Step>,
     /// The decisions that the cycle relies on.
@@ -114,12 +116,15 @@ impl Proof {
                 });
                 let assumed = [(*older, *newer)];
                 let orders = relies_on.iter().chain(&assumed).chain(&registers.version_order);
-                let registers = RwRegister { write_order: registers.write_order,
+                let registers = RwRegister {
+                    write_order: registers.write_order,
                     version_order: orders.copied().collect(),
                     reads: registers.reads.clone(),
                 };
                 evidence.extend(steps.iter().map(|step| {
-                    explain_step(step, table, |from, to, kind| registers.explain(table, from, to, kind))
+                    explain_step(step, table, |from, to, kind| {
+                        registers.explain(table, from, to, kind)
+                    })
                 }));
             }
             let first = key(one);
@@ -128,7 +133,8 @@ impl Proof {
                 format!("neither {first} = {one} nor {first} = {other} can be the older version")
             } else {
                 format!(
-                    "no order of the versions is possible: {} attempts failed, the first one at {first} = {one} and {other}",
+                    "no order of the versions is possible: {} attempts failed, the first one at \
+                     {first} = {one} and {other}",
                     self.failed_attempts
                 )
             };
@@ -141,7 +147,8 @@ impl Proof {
 type Path = (Vec<(u32, DependencyKind)>, Vec<usize>);
 
 impl Polygraph<'_> {
-    /// A shortest cycle that an order of two versions closes, and the indices of the decisions in it.
+    /// A shortest cycle that an order of two versions closes, and the indices of the decisions in
+    /// it.
     fn cycle(&self, decided: &[Decision], older: u32, newer: u32) -> (Vec<Step>, Vec<usize>) {
         let mut extra: Vec<(u32, u32, DependencyKind, usize)> = Vec::new();
         for (index, decision) in decided.iter().enumerate() {

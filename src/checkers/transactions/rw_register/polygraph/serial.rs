@@ -1,8 +1,9 @@
 //! Searches for a serial execution in which each read returns the same value as in the history.
 //!
-//! The search is greedy: of all transactions that may come next, it takes the one that completed first. If that leads to a dead
-//! end, it restarts with the one that was invoked first, and then with the middle of both times. So it may fail although an
-//! order exists. But if it finds an order, the history satisfies the level.
+//! The search is greedy: of all transactions that may come next, it takes the one that completed
+//! first. If that leads to a dead end, it restarts with the one that was invoked first, and then
+//! with the middle of both times. So it may fail although an order exists. But if it finds an
+//! order, the history satisfies the level.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -18,14 +19,16 @@ struct Execution<'p> {
     priorities: &'p [u64],
     /// The nodes that may come next, by priority.
     ready: BinaryHeap<Reverse<(u64, u32)>>,
-    /// For each write, how many transactions must still read it. Until this is 0, no other transaction may write the key.
+    /// For each write, how many transactions must still read it. Until this is 0, no other
+    /// transaction may write the key.
     reads_left: Vec<u32>,
     /// For each write, the transactions that wait for these reads.
     blocked: Vec<Vec<u32>>,
 }
 
 impl Polygraph<'_> {
-    /// Whether the transactions can be executed in an order that also agrees with these dependencies.
+    /// Whether the transactions can be executed in an order that also agrees with these
+    /// dependencies.
     pub(super) fn is_serial(&self, edges: &[(u32, u32)]) -> bool {
         let node = |at: u32| at / self.states;
         let mut extra: Vec<(u32, u32)> =
@@ -41,7 +44,8 @@ impl Polygraph<'_> {
         };
         let mut reads: Vec<(u32, u32)> = (0..).zip(&self.writes).flat_map(readers).collect();
         reads.sort_unstable();
-        // It is unknown when a transaction took effect: try its completion, its invocation, and the middle.
+        // It is unknown when a transaction took effect: try its completion, its invocation, and the
+        // middle.
         [2, 0, 1].iter().any(|weight| {
             let priority = |&(invoked, completed): &(u32, u32)| {
                 u64::from(invoked) * (2 - weight) + u64::from(completed) * weight

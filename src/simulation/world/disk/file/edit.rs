@@ -1,6 +1,7 @@
 //! Writes and changes of a file's length: the sectors that they make dirty, and how to undo them.
 //!
-//! A hole is the same on the platter as in the cache, so an edit does not list the holes that it makes or removes.
+//! A hole is the same on the platter as in the cache, so an edit does not list the holes that it
+//! makes or removes.
 
 use std::ops::Range;
 
@@ -83,7 +84,8 @@ impl FileContent {
         FileEdit { offset: len.min(len_before), written: 0, bytes, marks }
     }
 
-    /// Marks the sectors of the bytes that are about to change as dirty. Unlisted holes are left out, except those in `forced`.
+    /// Marks the sectors of the bytes that are about to change as dirty. Unlisted holes are left
+    /// out, except those in `forced`.
     fn mark(
         &mut self,
         changed: Range<usize>,
@@ -138,7 +140,8 @@ impl FileContent {
     }
 }
 
-/// The dirty sectors of an edit that reaches from the sector `first` to the end of the file or beyond, in order.
+/// The dirty sectors of an edit that reaches from the sector `first` to the end of the file or
+/// beyond, in order.
 fn dirty_at_the_end(
     bytes: &SparseBytes,
     first: Sector,

@@ -1,7 +1,7 @@
 //! A file in a power failure: the data that it can lose, and its content after given losses.
 //!
-//! Only two versions of a sector exist: its image on the platter, and the cache. So of two unsynced writes to the same bytes, the
-//! first cannot survive without the second.
+//! Only two versions of a sector exist: its image on the platter, and the cache. So of two unsynced
+//! writes to the same bytes, the first cannot survive without the second.
 
 use std::mem;
 use std::ops::Range;
@@ -40,7 +40,8 @@ impl FileContent {
         })
     }
 
-    /// The runs of bytes that unsynced writes have set, without those that were cut off or abandoned since.
+    /// The runs of bytes that unsynced writes have set, without those that were cut off or
+    /// abandoned since.
     fn written(&self) -> Vec<Range<usize>> {
         let (mut runs, mut cut) = (Vec::new(), self.bytes.len());
         for edit in self.unsynced.history.iter().rev() {
@@ -65,7 +66,8 @@ impl FileContent {
         Sector::containing(bytes.start).start()..end
     }
 
-    /// Drops the cache in a power failure. The resizes from the call `lost_from` on are lost, and so are these parts of the data.
+    /// Drops the cache in a power failure. The resizes from the call `lost_from` on are lost, and
+    /// so are these parts of the data.
     pub fn lose_cache(&mut self, lost_from: Option<u64>, parts: &[&LostPart]) -> PowerLoss {
         let written = self.written();
         let old = mem::take(&mut self.unsynced);

@@ -85,7 +85,8 @@ fn a_background_sync_survives_a_crash_if_it_had_begun() {
 
 #[test]
 fn undoing_a_handler_keeps_earlier_completions() {
-    // The sync ends at 11 ms. The handler overwrites the sector at 12 ms, ahead of the event loop, and crashes at 11.5 ms.
+    // The sync ends at 11 ms. The handler overwrites the sector at 12 ms, ahead of the event loop,
+    // and crashes at 11.5 ms.
     let mut bench = DiskBench::new(lossy());
     let file = bench.durable("log", b"");
     bench.append(file, b"synced").unwrap();
@@ -129,8 +130,8 @@ fn restored_content_is_dirty_until_the_platter_has_it() {
 
 #[test]
 fn restored_content_is_dirty_while_a_sync_writes_other_content() {
-    // The content is A, then B, then A again, with a background sync of each. The third starts when the first has
-    // ended. The platter has A then, but the second sync will still write B.
+    // The content is A, then B, then A again, with a background sync of each. The third starts when
+    // the first has ended. The platter has A then, but the second sync will still write B.
     let mut bench = DiskBench::new(lossy());
     let file = bench.durable("data", b"");
     bench.append(file, b"A").unwrap();
@@ -146,7 +147,8 @@ fn restored_content_is_dirty_while_a_sync_writes_other_content() {
 
 #[test]
 fn restored_content_is_dirty_until_the_truncation_is_durable() {
-    // The first sync writes the cache's content; the truncation would then remove it from the platter.
+    // The first sync writes the cache's content; the truncation would then remove it from the
+    // platter.
     for truncation_is_captured in [false, true] {
         let mut bench = DiskBench::new(lossy());
         let file = bench.durable("data", b"");

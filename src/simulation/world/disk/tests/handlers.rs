@@ -8,7 +8,8 @@ use super::{DiskBench, lossless, lossy, millis};
 use crate::world::disk::Interruption;
 use crate::world::options::DiskOptions;
 
-/// A handler that appends (0 to 1 ms), syncs (1 to 11 ms), renames (11 to 12 ms) and syncs the directory (12 to 22 ms).
+/// A handler that appends (0 to 1 ms), syncs (1 to 11 ms), renames (11 to 12 ms) and syncs the
+/// directory (12 to 22 ms).
 fn handler(bench: &mut DiskBench) {
     let file = bench.durable("log", b"old");
     bench.append(file, b"new").unwrap();
@@ -95,7 +96,8 @@ fn a_crash_does_not_undo_earlier_handlers() {
 
 #[test]
 fn a_pause_postpones_operations_that_had_not_begun() {
-    // Appends from 0 to 1, 1 to 2 and 2 to 3 ms. A pause at 1 ms for 10 ms moves the third to 12 ms.
+    // Appends from 0 to 1, 1 to 2 and 2 to 3 ms. A pause at 1 ms for 10 ms moves the third to 12
+    // ms.
     let paused = || {
         let mut bench = DiskBench::new(lossless());
         let file = bench.durable("log", b"");

@@ -1,7 +1,8 @@
-//! Compares the disk with a model that stores a copy of the file after each call, and one for each sync.
+//! Compares the disk with a model that stores a copy of the file after each call, and one for each
+//! sync.
 //!
-//! If no unsynced sector survives a power failure, the file is as at the last completed sync. If all survive, it is as the node
-//! last saw it.
+//! If no unsynced sector survives a power failure, the file is as at the last completed sync. If
+//! all survive, it is as the node last saw it.
 
 use std::time::Duration;
 

@@ -63,8 +63,8 @@ fn a_rename_without_a_directory_sync_is_lost() {
 
 #[test]
 fn any_set_of_unsynced_sectors_may_survive() {
-    // One write of four sectors: over the seeds, each of the 16 subsets survives. Lost sectors are zeros, or
-    // beyond the end.
+    // One write of four sectors: over the seeds, each of the 16 subsets survives. Lost sectors are
+    // zeros, or beyond the end.
     let no_tearing = DiskOptions { tearing: Probability::NEVER, ..options() };
     let mut seen = [false; 16];
     for seed in 0..400 {

@@ -1,4 +1,5 @@
-//! Undo is exact: after a crash, the disk equals one on which only the operations that had begun were called.
+//! Undo is exact: after a crash, the disk equals one on which only the operations that had begun
+//! were called.
 
 use std::time::Duration;
 

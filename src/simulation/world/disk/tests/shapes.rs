@@ -1,4 +1,5 @@
-//! The losses that the seed draws: every shape is frequent, and every length is one that a call has set.
+//! The losses that the seed draws: every shape is frequent, and every length is one that a call has
+//! set.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -43,15 +43,16 @@ impl DirectoryChange {
         self.names[0].before.or(self.names[0].after).expect("a name that changes has an inode")
     }
 
-    /// Whether POSIX makes it durable with a sync of this directory. For a rename, only that of the new name counts.
+    /// Whether POSIX makes it durable with a sync of this directory. For a rename, only that of the
+    /// new name counts.
     fn belongs_to(&self, directory: InodeId) -> bool {
         let mut names = self.names.iter().skip(usize::from(self.kind == ChangeKind::Rename));
         names.any(|entry| entry.directory == directory)
     }
 }
 
-/// Whether a sync of `directory` makes each pending change durable: those in it, and the earlier changes of names that these also
-/// change.
+/// Whether a sync of `directory` makes each pending change durable: those in it, and the earlier
+/// changes of names that these also change.
 pub fn changes_made_durable(pending: &[DirectoryChange], directory: InodeId) -> Vec<bool> {
     let mut is_durable = vec![false; pending.len()];
     let mut needed: Vec<&NameChange> = Vec::new();
@@ -65,7 +66,8 @@ pub fn changes_made_durable(pending: &[DirectoryChange], directory: InodeId) -> 
         if is_needed || (change.moves_directory && needs_moves) {
             needs_moves |= change.moves_directory;
             is_durable[index] = true;
-            // Names in the directory itself mostly need no entry: all of their changes are durable anyway.
+            // Names in the directory itself mostly need no entry: all of their changes are durable
+            // anyway.
             needed.extend(
                 change.names.iter().filter(|it| has_moves_out || it.directory != directory),
             );

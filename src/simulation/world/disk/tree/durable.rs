@@ -1,4 +1,5 @@
-//! The ways in which pending changes of names reach the platter: a sync, a commit of the journal, or luck in a power failure.
+//! The ways in which pending changes of names reach the platter: a sync, a commit of the journal,
+//! or luck in a power failure.
 
 use std::mem;
 
@@ -54,7 +55,8 @@ impl FileTree {
         self.pending = sync.pending;
     }
 
-    /// Moves the oldest pending changes to the platter, as long as they are durable. This cannot be undone.
+    /// Moves the oldest pending changes to the platter, as long as they are durable. This cannot be
+    /// undone.
     pub fn settle(&mut self, is_durable: impl Fn(&DirectoryChange) -> bool) {
         let mut pending = mem::take(&mut self.pending);
         let count = pending.iter().take_while(|change| is_durable(change)).count();
@@ -66,8 +68,8 @@ impl FileTree {
         self.pending = pending;
     }
 
-    /// Drops the cache in a power failure: applies the surviving pending changes to the platter, and reloads the cache from it.
-    /// `survives` is called for each, in order.
+    /// Drops the cache in a power failure: applies the surviving pending changes to the platter,
+    /// and reloads the cache from it. `survives` is called for each, in order.
     pub fn lose_cache(&mut self, mut survives: impl FnMut(&DirectoryChange) -> bool) {
         let mut lost_directory_move = false;
         for change in mem::take(&mut self.pending) {

@@ -1,10 +1,12 @@
-//! Inodes that come into being without a pending change: those that were always there, and those without a name.
+//! Inodes that come into being without a pending change: those that were always there, and those
+//! without a name.
 
 use crate::world::disk::file::FileContent;
 use crate::world::disk::tree::{Directory, EntryLocation, FileTree, Inode, InodeId, set_name};
 
 impl FileTree {
-    /// Adds a durable file with this content, or else a durable directory, under a name that has never been used.
+    /// Adds a durable file with this content, or else a durable directory, under a name that has
+    /// never been used.
     pub fn install(&mut self, location: EntryLocation<'_>, content: Option<&[u8]>) -> InodeId {
         let file = content.map(|bytes| Inode::File(FileContent::durable(bytes)));
         let id = self.allocate(file.unwrap_or_else(|| Inode::Directory(Directory::default())));

@@ -1,4 +1,5 @@
-//! Walks of the whole tree: the paths of all inodes that a power failure could leave, and a digest of the cache.
+//! Walks of the whole tree: the paths of all inodes that a power failure could leave, and a digest
+//! of the cache.
 
 use std::hash::{Hash, Hasher};
 

@@ -10,8 +10,8 @@ impl FileTree {
     /// The change for a rename; `None` if both names lead to the same inode.
     ///
     /// # Errors
-    /// `NotFound`; `WrongKind` if a file and a directory would replace each other, if the replaced directory is not empty, or if
-    /// a directory would move into itself.
+    /// `NotFound`; `WrongKind` if a file and a directory would replace each other, if the replaced
+    /// directory is not empty, or if a directory would move into itself.
     pub fn plan_rename(&self, from: &str, to: &str) -> Result<Option<DirectoryChange>, DiskError> {
         let is_into_itself = is_below(to, from);
         let (from, to) = (self.locate(from)?, self.locate(to)?);

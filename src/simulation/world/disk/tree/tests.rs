@@ -82,8 +82,8 @@ fn a_directory_sync_includes_only_the_changes_that_it_depends_on() {
     create(&mut tree, "other");
     rename(&mut tree, "moved", "d/moved");
     tree.sync(directory);
-    // The creations of `d` and `other` are pending. That of `moved` is durable: otherwise the file could reappear under its old
-    // name.
+    // The creations of `d` and `other` are pending. That of `moved` is durable: otherwise the file
+    // could reappear under its old name.
     assert_eq!(survivors(&mut tree, &[true, false]), ["d"]);
     assert_eq!(tree.list(directory), ["moved"]);
 }

@@ -45,7 +45,8 @@ fn random_fates_have_the_configured_rates() {
             Fate::Held { .. } => panic!("nothing is stalled"),
         }
     }
-    // Of 100,000 messages 10 % are lost, with a standard deviation of 95; of the other 90,000, 5 % (65) and 2 % (42).
+    // Of 100,000 messages 10 % are lost, with a standard deviation of 95; of the other 90,000, 5 %
+    // (65) and 2 % (42).
     assert!(lost.abs_diff(10_000) < 5 * 95, "{lost}");
     assert!(twice.abs_diff(4_500) < 5 * 65, "{twice}");
     assert!(damaged.abs_diff(1_800) < 5 * 42, "{damaged}");
@@ -135,8 +136,8 @@ fn a_message_to_its_own_sender_bypasses_the_network() {
     assert_eq!(send(&mut network, at(7), B, A).fate, Fate::Lost(LossReason::Loss));
 }
 
-/// n1 is in the east, n2 and n3 in the west. Messages take 30 ms from east to west, and 40 ms back. Client 3 is near
-/// the east, 4 in no region.
+/// n1 is in the east, n2 and n3 in the west. Messages take 30 ms from east to west, and 40 ms back.
+/// Client 3 is near the east, 4 in no region.
 fn coasts() -> Network {
     let region = |name: &str, nodes: &[u32]| Region {
         name: name.into(),

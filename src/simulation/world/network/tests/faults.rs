@@ -169,8 +169,8 @@ fn a_slowdown_draws_a_separate_delay() {
     let mut sums: Vec<Instant> =
         (0..10_001).map(|_| arrival(send(&mut network, at(0), A, B))).collect();
     sums.sort_unstable();
-    // The sum of two independent uniform draws is below a quarter of its range with probability 1/8. If both were the
-    // same draw, it would be 1/4.
+    // The sum of two independent uniform draws is below a quarter of its range with probability
+    // 1/8. If both were the same draw, it would be 1/4.
     let quarter = sums.partition_point(|&sum| sum < at(5));
     assert!(quarter.abs_diff(1_250) < 150, "{quarter}");
 }
