@@ -109,9 +109,19 @@ fn is_in(path: &Path, module: &str) -> bool {
     path.starts_with(&module) || path.with_extension("") == module
 }
 
-/// The code of a file without its tests: test code may reach further.
+/// The code of a file without its inline tests, which come last and may reach further. A test
+/// module that is only declared, as in `mod tests;`, may stand anywhere.
 fn code(text: &str) -> &str {
-    text.find("#[cfg(test)]\nmod ").map_or(text, |end| &text[..end])
+    let is_inline =
+        |start: &usize| text[*start..].lines().nth(1).is_some_and(|line| line.ends_with('{'));
+    let mut modules = text.match_indices("#[cfg(test)]\nmod ").map(|(start, _)| start);
+    &text[..modules.find(is_inline).unwrap_or(text.len())]
+}
+
+#[test]
+fn code_after_a_declared_test_module_is_checked() {
+    let product = "#[cfg(test)]\nmod bench;\nfn product() {}\n";
+    assert_eq!(code(&format!("{product}#[cfg(test)]\nmod tests {{\n}}\n")), product);
 }
 
 /// The lines of code, numbered from 1, without comments.
