@@ -148,7 +148,7 @@ async function act(page, target) {
   const before = page.url();
   await target.click();
   await settled(page);
-  assert.equal(await page.locator("#notice").innerText(), "");
+  assert.deepEqual(await page.locator("#notice.wrong").allInnerTexts(), []);
   assert.notEqual(page.url(), before);
 }
 

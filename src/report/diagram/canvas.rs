@@ -74,16 +74,13 @@ impl Canvas {
 
     /// Like [`clipped`](Self::clipped), but a longer text gets two lines of tiny letters first.
     pub fn two_lines(&mut self, (x, y): (i32, i32), class: &str, text: &str, width_max: i32) {
-        let mut spaces = text.match_indices(' ').map(|(index, _)| index);
-        let middle = spaces.find(|index| *index >= text.len() / 2);
-        match middle.filter(|_| width(text, SMALL - 1) > width_max) {
-            Some(middle) => {
-                let class = class.replace("small", "tiny");
-                for (y, line) in [(y - 7, &text[..middle]), (y + 2, &text[middle + 1..])] {
-                    self.label((x, y), &class, &truncate_to(line, SMALL - 2, width_max));
-                }
-            }
-            None => self.label((x, y), class, &truncate_to(text, SMALL - 1, width_max)),
+        if width(text, SMALL - 1) <= width_max {
+            return self.label((x, y), class, text);
+        }
+        let lines = wrapped(text, SMALL - 2, width_max, 2);
+        let top = if lines.len() == 1 { y } else { y - 7 };
+        for (row, line) in (0..).zip(&lines) {
+            self.label((x, top + 9 * row), &format!("{class} tiny"), line);
         }
     }
 

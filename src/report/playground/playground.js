@@ -168,6 +168,8 @@ async function onAction(action, seen) {
   const { text, error } = await engine.ask({ want: { branch }, ...sourceOf(current), set }, signal);
   if (error) return refuse(error);
   await go({ ...current, text }, { from: branch.ns });
+  const [doubt] = selected()?.run["unknown-because"] ?? [];
+  if (doubt) tell(`In the end, not everything could be checked: ${doubt}.`);
 }
 
 function startOver() {

@@ -200,9 +200,11 @@ fn every_action_works_in_every_lesson() {
     });
 }
 
-fn visit_at_random(mut visit: Visit, seed: u64) {
+fn visit_at_random(lesson: &Visit, seed: u64) {
+    let mut latest = None;
     let mut random = Stream::new(seed, Purpose::Nemesis, 0, 0);
     for _ in 0..=random.below(ACTIONS_MAX) {
+        let visit = latest.as_ref().unwrap_or(lesson);
         // Most visitors go on from their last action. Some rewind.
         let last = visit.scenario.branches.last().filter(|_| random.below(5) > 0);
         let times = (0..visit.animation.frames.len()).map(|frame| visit.time(frame));
@@ -210,21 +212,25 @@ fn visit_at_random(mut visit: Visit, seed: u64) {
         let at = *random.pick(&times).expect("the animation goes on");
         let kinds: Vec<_> = visit.offers(at).into_iter().filter(|kind| !kind.is_empty()).collect();
         let kind = random.pick(&kinds).expect("a read is always possible");
-        visit = visit.act(at, random.pick(kind).expect("it is not empty"));
+        latest = Some(visit.act(at, random.pick(kind).expect("it is not empty")));
     }
 }
 
 #[test]
 fn random_sequences_of_actions_keep_the_past_and_break_nothing() {
-    check_all((0..SEQUENCES).zip(lessons().iter().cycle()), |(seed, file)| {
-        visit_at_random(Visit::with_pattern(file), seed);
+    let lessons = lessons();
+    check_all((0..).zip(&lessons), |(first_seed, file)| {
+        let lesson = Visit::with_pattern(file);
+        for seed in (first_seed..SEQUENCES).step_by(lessons.len()) {
+            visit_at_random(&lesson, seed);
+        }
     });
 }
 
 #[test]
 fn actions_keep_the_past_without_the_pattern_too() {
     check_all((0..).zip(lessons()), |(seed, file)| {
-        visit_at_random(Visit::of(common::load(&file), file + " (off)"), seed);
+        visit_at_random(&Visit::of(common::load(&file), file + " (off)"), seed);
     });
 }
 
