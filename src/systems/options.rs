@@ -10,6 +10,9 @@ use crate::components::lsm::LsmOptions;
 use crate::components::replicated::sessions::{DuplicateRule, Sessions};
 use crate::components::replicated::{ServiceOptions, ServiceRules, ServiceSettings};
 
+/// How long a session is kept without a request. It must exceed the longest delay of a message.
+const SESSION_EXPIRY: Duration = Duration::from_secs(600);
+
 /// The rules of a key-value service that an ablation may replace, whatever its engine is.
 #[derive(Clone, Copy)]
 pub struct ServiceParts {
@@ -43,12 +46,11 @@ pub(crate) fn key_value_service<T>(
     let configured = engine(config);
     let (batch_max, window) =
         ((parts.batch_max)(configured.batch_max), (parts.window)(configured.window));
-    let expiry = config.duration("session-expiry");
     ServiceSettings {
         engine: engine_settings(EngineOptions { batch_max, window, ..configured }),
         options: ServiceOptions { batch_max, ..service(config) },
         rules: parts.rules,
-        state: Sessions::new(initial_state(config), expiry, parts.on_duplicate),
+        state: Sessions::new(initial_state(config), SESSION_EXPIRY, parts.on_duplicate),
     }
 }
 
@@ -115,8 +117,8 @@ const fn millis(count: u64) -> Duration {
     Duration::from_millis(count)
 }
 
-/// The options that [`engine`], [`service`] and [`initial_state`] read, and the expiry of sessions.
-pub const COMMON: [OptionSchema; 13] = [
+/// The options that [`engine`], [`service`] and [`initial_state`] read.
+pub const COMMON: [OptionSchema; 12] = [
     ELECTION_TIMEOUT,
     HEARTBEAT,
     BATCH_LINGER,
@@ -127,7 +129,6 @@ pub const COMMON: [OptionSchema; 13] = [
     LOG_KEPT,
     REQUEST_DEADLINE,
     STALENESS_BOUND,
-    SESSION_EXPIRY,
     FIRST_LEADER,
     STATE,
 ];
@@ -202,13 +203,6 @@ const STALENESS_BOUND: OptionSchema = OptionSchema {
         "heartbeat",
         "followers refuse bounded reads while the leader sends only heartbeats",
     )],
-};
-const SESSION_EXPIRY: OptionSchema = OptionSchema {
-    name: "session-expiry",
-    kind: OptionKind::Duration(Duration::from_secs(600)),
-    about: "how long a session is kept without a request; must be longer than any message can be \
-        delayed",
-    exceeds: &[LowerBound::RoundTrips(1, "a session ends before its first answer arrives")],
 };
 pub(crate) const FIRST_LEADER: OptionSchema = OptionSchema {
     name: "first-leader",

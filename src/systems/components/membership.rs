@@ -226,11 +226,10 @@ impl Membership {
         if self.detector.needs_heartbeats() {
             self.records.update(Rc::clone(&self.records.own().state));
         }
-        if self.settings.rules.spreading == Spreading::Rounds {
-            for _ in 0..self.settings.fan_out {
-                let Some(peer) = random_peer(ctx) else { break };
-                ctx.send(peer, MembershipMessage::Digest(self.records.digest()));
-            }
+        if self.settings.rules.spreading == Spreading::Rounds
+            && let Some(peer) = random_peer(ctx)
+        {
+            ctx.send(peer, MembershipMessage::Digest(self.records.digest()));
         }
         self.ping_next(ctx);
         let now = ctx.now();

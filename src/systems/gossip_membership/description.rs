@@ -72,7 +72,13 @@ pub static DESCRIPTION: Description = Description {
     ..Description::new("gossip-membership")
 };
 
-const OPTIONS: [OptionSchema; 7] = [
+/// The number of nodes that SWIM asks to ping a silent node.
+const INDIRECT_PINGS: usize = 3;
+
+/// The suspicion level above which the phi accrual detector declares a node failed.
+const PHI_THRESHOLD: u64 = 8;
+
+const OPTIONS: [OptionSchema; 3] = [
     OptionSchema {
         name: "detector",
         kind: OptionKind::OneOf(&["swim", "phi-accrual", "fixed-timeout"]),
@@ -87,34 +93,9 @@ const OPTIONS: [OptionSchema; 7] = [
         exceeds: &[LowerBound::Handlers(2, "nodes answer pings too late, and are suspected")],
     },
     OptionSchema {
-        name: "fan-out",
-        kind: OptionKind::Count(1),
-        about: "how many other nodes a node gossips with in each round",
-        exceeds: &[],
-    },
-    OptionSchema {
-        name: "helpers",
-        kind: OptionKind::Count(3),
-        about: "how many other nodes swim asks to ping a silent node",
-        exceeds: &[],
-    },
-    OptionSchema {
-        name: "phi",
-        kind: OptionKind::Count(8),
-        about: "the suspicion level (phi) above which phi-accrual declares a node failed",
-        exceeds: &[],
-    },
-    OptionSchema {
         name: "timeout",
         kind: OptionKind::Duration(Duration::from_secs(1)),
         about: "how long a node is silent before fixed-timeout declares it failed",
-        exceeds: &[],
-    },
-    OptionSchema {
-        name: "stable-after",
-        kind: OptionKind::Duration(Duration::from_secs(1)),
-        about: "the minimum time for which the same nodes are missing before the smaller side of a \
-            split leaves the cluster",
         exceeds: &[],
     },
 ];
@@ -132,15 +113,13 @@ pub fn settings(config: &SystemConfig) -> Settings {
     let timeout = DetectorOptions::FixedTimeout(config.duration("timeout"));
     Settings {
         period: config.duration("period"),
-        fan_out: config.number("fan-out") as usize,
         detector: match config.word("detector") {
-            "swim" => DetectorOptions::Swim(config.number("helpers") as usize),
+            "swim" => DetectorOptions::Swim(INDIRECT_PINGS),
             "phi-accrual" if rules.timeout == TimeoutRule::Adaptive => {
-                DetectorOptions::PhiAccrual(config.number("phi"))
+                DetectorOptions::PhiAccrual(PHI_THRESHOLD)
             }
             _ => timeout,
         },
-        stable_after: config.duration("stable-after"),
         rules,
     }
 }

@@ -43,7 +43,7 @@ pub static DESCRIPTION: Description = Description {
         "request-batch",
         "request-pipeline",
     ],
-    options: &options::concat::<14>(&options::COMMON, &[MEMBERS]),
+    options: &options::concat::<13>(&options::COMMON, &[MEMBERS]),
     sessions: SessionSupport::Opened,
     served_by: ServedBy::Leader,
     promises: Some(&["linearizability", "durability", "state-machine-safety", "progress"]),

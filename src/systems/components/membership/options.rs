@@ -8,18 +8,17 @@ use elara_patterns::gossip_dissemination::rounds;
 
 use crate::components::membership::detector::DetectorOptions;
 
+/// The minimum time for which the same nodes must be missing before the minority goes down. The
+/// majority waits twice as long before it removes them.
+const SPLIT_TIME_MIN: Duration = Duration::from_secs(1);
+
 /// The options of a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Settings {
     /// The interval between rounds, with a jitter of 10 %.
     pub period: Duration,
-    /// The number of nodes that receive a digest in each round.
-    pub fan_out: usize,
     /// The failure detector.
     pub detector: DetectorOptions,
-    /// The minimum time for which the same nodes must be missing before the minority goes down. The
-    /// majority waits twice as long before it removes them.
-    pub stable_after: Duration,
     /// The rules that an ablation may replace.
     pub rules: Rules,
 }
@@ -35,7 +34,7 @@ impl Settings {
     /// all nodes on the same side of the partition agree on which nodes are missing.
     #[must_use]
     pub fn split_time(&self, nodes: usize) -> Duration {
-        self.stable_after.max(self.spreading_time(nodes))
+        SPLIT_TIME_MIN.max(self.spreading_time(nodes))
     }
 
     /// The time to refute a suspicion: the suspicion must reach the suspected node, and its
