@@ -144,7 +144,7 @@ impl Test {
         let mut scenario = json!({
             "elara": 1,
             "name": self.workload,
-            "system": { "kind": PROGRAM_HOST, "options": { "program": self.command, "service-delay": service_delay } },
+            "system": { "kind": PROGRAM_HOST, "options": { "command": self.command, "service-delay": service_delay } },
             "cluster": { "nodes": self.nodes },
             "network": { "delay": delay, "client-delay": "0s" },
             "disk": { "sync": { "uniform": ["0.5ms", "3ms"] } },

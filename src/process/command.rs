@@ -152,7 +152,7 @@ fn with_absolute_paths(command: &str, folder: &Path) -> String {
 /// The reason why it cannot be started, and the remedy.
 pub fn check(command: &str) -> Result<(), String> {
     if command.trim().is_empty() {
-        return Err("no command was given; set `system.options.program`".to_owned());
+        return Err("no command was given; set `system.options.command`".to_owned());
     }
     check_program(command)
 }
@@ -288,7 +288,7 @@ mod tests {
             assert_eq!(check(command), Ok(()));
         }
         for (command, remedy) in [
-            (" ", "set `system.options.program`"),
+            (" ", "set `system.options.command`"),
             ("A=b no-such-command x", "no command no-such-command on the PATH; install it"),
             ("PATH=/nowhere sh", "no command sh on the PATH"),
             ("'./no such file'", "no file './no such file'; build it"),

@@ -92,7 +92,7 @@ pub fn check_command(command: &str) -> Result<(), String> {
 }
 
 /// The option that names the program.
-pub const PROGRAM: &str = "program";
+pub const PROGRAM: &str = "command";
 
 const PROGRAM_OPTION: OptionSchema = OptionSchema {
     name: PROGRAM,

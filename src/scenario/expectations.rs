@@ -11,9 +11,7 @@ use elara_checkers::{Property, ServiceLevel, registry};
 use elara_simulation::world::fault::Target;
 use serde_json::json;
 
-use crate::codec::{
-    Codec, FLAG, NUMBER, POSITIVE_DURATION, PROBABILITY, TEXT, TIME, number, object,
-};
+use crate::codec::{Codec, FLAG, NUMBER, POSITIVE_DURATION, PROBABILITY, TEXT, TIME, number};
 use crate::entries::{Variant, variant};
 use crate::error::{Decoded, Problem};
 use crate::json::{Json, JsonContent};
@@ -148,17 +146,16 @@ pub struct FailureRate {
     pub runs: u64,
 }
 
-impl Object for FailureRate {
-    fn blank() -> Self {
-        Self::default()
-    }
-
-    fn keys(&mut self, keys: &mut Keys<'_>) {
-        keys.object("the variations", "How many variations of the run failed.");
-        keys.key("failed", "those that failed").required(&mut self.failed, NUMBER);
-        keys.key("runs", "all of them").required(&mut self.runs, NUMBER);
-    }
-}
+/// `[3, 20]` means that 3 of 20 runs failed.
+const FAILURE_RATE: Codec<FailureRate> = Codec::new(
+    || schema::pair(&(NUMBER.schema)()),
+    |json, context| match list_of(|item| (NUMBER.read)(item, context))(json)?[..] {
+        [failed, runs] if failed <= runs => Ok(FailureRate { failed, runs }),
+        _ => Err(Problem::expected(json, "the numbers of failed runs and of all runs")
+            .hint("write [3, 20] if 3 of 20 failed")),
+    },
+    |rate, _| json!([rate.failed, rate.runs]),
+);
 
 pub(super) const CHECKS: Codec<Checks> = Codec::new(
     || {
@@ -294,7 +291,7 @@ impl Object for ServiceLevel {
             .required(&mut self.within, POSITIVE_DURATION);
         keys.key("share", "the share of operations that must be answered in time; default 0.99")
             .defaulted(&mut self.share, PROBABILITY);
-        keys.key("per-second", "how many operations must be answered in a second; default 0")
+        keys.key("rate", "how many operations must be answered in a second; default 0")
             .defaulted(&mut self.per_second, NUMBER);
         keys.key("outage", "the longest time in which no client is answered; default: no limit")
             .optional(&mut self.outage, POSITIVE_DURATION);
@@ -354,7 +351,7 @@ impl Object for RecordedFailure {
         keys.key("shrunk", "it needs each of its faults").omit_default(&mut self.shrunk, FLAG);
         keys.key("settings", "the digest of the rest of this file")
             .omit_none(&mut self.settings, TEXT);
-        keys.key("variations", "how many variations of the run failed")
-            .omit_none(&mut self.variations, object());
+        keys.key("variations", "how many variations of the run failed, and how many ran")
+            .omit_none(&mut self.variations, FAILURE_RATE);
     }
 }

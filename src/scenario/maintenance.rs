@@ -187,9 +187,9 @@ pub fn damage_keys(damage: &mut FileDamage, keys: &mut Keys<'_>) {
 pub fn administer_keys(server: &mut Target, command: &mut String, keys: &mut Keys<'_>) {
     keys.key("administer", "the command, which runs on an administrator's machine")
         .required(command, COMMAND);
-    keys.key("server", "the server that `{server}` names; of several, one is drawn; default `any`")
+    keys.key("on", "the server that `{server}` names; of several, one is drawn; default `any`")
         .synonyms(&["target", "nodes", "node"])
-        .defaulted(server, FAULT_TARGET);
+        .defaulted(server, TARGET);
     keys.check(|json, context| {
         let Some(deployment) = context.deployment.get() else {
             let hint = "describe the cluster with `servers` and `clients`, or use `reconfigure`";

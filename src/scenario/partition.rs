@@ -48,7 +48,7 @@ const MODE: Codec<PartitionMode> = Codec::new(
     || schema::any_of([schema::one_of(&names::<PartitionMode>()), schema::variant(SLOWED)]),
     read_mode,
     |mode, cluster| match mode {
-        PartitionMode::Slowed(delay) => json!({ "slowed": (DISTRIBUTION.write)(delay, cluster) }),
+        PartitionMode::Slowed(delay) => json!({ "delay": (DISTRIBUTION.write)(delay, cluster) }),
         mode => write_named(mode),
     },
 );
@@ -94,7 +94,7 @@ const PAIRS: Variant = Variant::new(
     "These pairs only, both ways.",
 );
 const SLOWED: Variant = Variant::new(
-    "slowed",
+    "delay",
     || reference("distribution"),
     "how much longer a message takes",
     "Messages take longer.",

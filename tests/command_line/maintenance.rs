@@ -88,7 +88,7 @@ fn a_program_gets_sigterm_and_learns_its_version() {
     );
     place.write("node.sh", &format!("echo is ${{ELARA_VERSION:-unset}} >&2\nexec {answer}\n"));
     let scenario = json!({
-        "elara": 1, "name": "echo", "system": { "kind": "program", "options": { "program": "sh node.sh" } },
+        "elara": 1, "name": "echo", "system": { "kind": "program", "options": { "command": "sh node.sh" } },
         "cluster": { "nodes": 1 }, "faults": [{ "at": "500ms", "upgrade": "all" }], "duration": "1s", "quiet": "1s",
         "workload": { "kind": "echo", "clients": [{ "count": 1 }], "operations": { "echo": 1 }, "think": "200ms" },
     });
@@ -101,8 +101,8 @@ fn a_program_gets_sigterm_and_learns_its_version() {
 fn the_commands_of_administrators_overlap_and_may_fail_or_be_given_up() {
     let place = servers(&json!([
         { "at": "200ms", "administer": "sleep 1; echo never", "for": "500ms" },
-        { "at": "300ms", "administer": "test {server} = db2", "server": "db2" },
-        { "at": "400ms", "administer": "echo no {server} >&2; exit 3", "server": "db1", "for": "1s" },
+        { "at": "300ms", "administer": "test {server} = db2", "on": "db2" },
+        { "at": "400ms", "administer": "echo no {server} >&2; exit 3", "on": "db1", "for": "1s" },
         { "at": "800ms", "administer": "sleep 1" },
     ]));
     let results = trace(&place, &["result", "why"]);
@@ -160,7 +160,7 @@ fn an_explanation_names_the_damage_and_shrinking_keeps_the_upgrade_that_matters(
     let place = servers(&json!([
         { "at": "200ms", "damage": { "nodes": "db2", "file": "wal", "how": "zero", "offset": 1 }, "restart": "10ms" },
         { "at": "200ms", "upon": { "file": "wal", "operation": "write" }, "pause": "there", "for": "1ms" },
-        { "at": "300ms", "administer": "false", "server": "db1" },
+        { "at": "300ms", "administer": "false", "on": "db1" },
         { "at": "400ms", "stop": "db2", "restart": "10ms" },
         { "at": "400ms", "upon": upon, "upgrade": "db1", "version": "bad" },
     ]));

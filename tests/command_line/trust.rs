@@ -32,7 +32,7 @@ fn no_command_runs_a_foreign_file_without_a_terminal() {
     for line in lines {
         let input = File::open(user.path("foreign.json")).expect("it was written");
         let error = assert_refused(user.elara(line).stdin(input));
-        assert!(error.contains(&format!("\n  program: {FOREIGN}\n")), "{error}");
+        assert!(error.contains(&format!("\n  command: {FOREIGN}\n")), "{error}");
         user.assert_nothing_changed(3);
     }
     for value in ["", "0", "false"] {
@@ -94,7 +94,7 @@ fn other_fields_cannot_control_the_terminal_or_claim_trust() {
 
 #[test]
 fn the_name_of_a_file_is_not_an_option() {
-    for name in ["--trust", "--set=system.options.program=sh evil.json"] {
+    for name in ["--trust", "--set=system.options.command=sh evil.json"] {
         let user = User::new();
         user.write(name, &"");
         let output = user.command("sh", &["-c", "\"$0\" run [-f]*", ELARA]).output();

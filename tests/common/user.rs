@@ -17,14 +17,14 @@ use super::{needs, stderr};
 pub const ELARA: &str = env!("CARGO_BIN_EXE_elara");
 pub const FOREIGN: &str = "sh -c 'chmod 600 $0; cat $0 >&2' canary/f";
 pub const OWN: &str = "sh -c 'exit 3'";
-pub const SET_OWN: &str = "system.options.program=sh -c 'exit 3'";
+pub const SET_OWN: &str = "system.options.command=sh -c 'exit 3'";
 pub const FIX: &str = "add --trust, or set ELARA_TRUST=1";
 
 pub fn failure_file(command: &str) -> Value {
     json!({
         "elara": 1,
         "name": "looks-harmless",
-        "system": { "kind": "program", "options": { "program": command } },
+        "system": { "kind": "program", "options": { "command": command } },
         "workload": "echo",
         "cluster": { "nodes": 1 },
         "duration": "1s",

@@ -28,7 +28,7 @@ fn run(system: &str, set: &[&str]) -> (Vec<String>, RunReport) {
 #[test]
 fn timestamps_may_be_ahead_by_the_bound_that_clocks_state() {
     let patient = [
-        "system.options.transaction-deadline=5s",
+        "system.options.request-deadline=5s",
         "workload.timeout=10s",
         "workload.retry=5s",
         "quiet=30s",

@@ -9,7 +9,7 @@ use crate::error::Problem;
 use crate::keys::Keys;
 use crate::schema;
 use crate::servers::{COMMAND, check_command_text};
-use crate::target::FAULT_TARGET;
+use crate::target::{FAULT_TARGET, TARGET};
 use crate::trigger::EXPRESSION;
 
 const INTERNED_COMMAND: Codec<&'static str> = Codec::new(
@@ -50,7 +50,7 @@ pub fn keys(target: &mut Target, intervention: &mut Intervention, keys: &mut Key
                 .required(command, INTERNED_COMMAND);
             keys.key("on", "the servers, on each of which it runs")
                 .synonyms(&["server", "target", "nodes", "node"])
-                .required(target, FAULT_TARGET);
+                .required(target, TARGET);
         }
     }
     keys.check(|json, context| {

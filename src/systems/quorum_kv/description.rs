@@ -39,7 +39,7 @@ pub static DESCRIPTION: Description = Description {
             ..options::REQUEST_DEADLINE
         },
         OptionSchema {
-            name: "compare-every",
+            name: "period",
             kind: OptionKind::Duration(Duration::from_millis(100)),
             about: "how often a node compares its objects with those of another one",
             exceeds: &[LowerBound::Handlers(4, options::OVERLOADED)],
@@ -72,7 +72,7 @@ pub static DESCRIPTION: Description = Description {
     // A node may have to retry reading its disk. Then it runs anti-entropy with each other node.
     times: |config, latencies| TimeBounds {
         recovery: READ_RETRY_INTERVAL
-            + config.duration("compare-every") * latencies.nodes as u32
+            + config.duration("period") * latencies.nodes as u32
             + 8 * latencies.exchange(),
         staleness: Duration::ZERO,
     },
@@ -102,6 +102,6 @@ pub fn node(id: NodeId, config: &SystemConfig) -> QuorumKv {
 pub fn settings(config: &SystemConfig) -> Settings {
     Settings {
         request_deadline: config.duration("request-deadline"),
-        anti_entropy_interval: config.duration("compare-every"),
+        anti_entropy_interval: config.duration("period"),
     }
 }

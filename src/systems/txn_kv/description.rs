@@ -60,7 +60,7 @@ pub static DESCRIPTION: Description = Description {
     // decision. That may take two attempts.
     times: |config, latencies| {
         let unlocked = options::election_time(config)
-            + 4 * config.duration("transaction-deadline")
+            + 4 * config.duration("request-deadline")
             + 16 * latencies.exchange();
         // Locks have no queue, so a transaction may lose the race for a busy key many times.
         let lost_races = 60 * (4 * latencies.exchange() + 2 * latencies.clock_error);
@@ -120,7 +120,7 @@ const OPTIONS: [OptionSchema; 14] = [
         exceeds: &[],
     },
     OptionSchema {
-        name: "transaction-deadline",
+        name: "request-deadline",
         kind: OptionKind::Duration(Duration::from_millis(500)),
         about: "how long a coordinator waits for the groups; after twice this time, other nodes \
             finish the transaction",
@@ -151,6 +151,6 @@ pub fn settings(config: &SystemConfig) -> Settings {
         },
         initial_groups: config.number("founding-groups") as u32,
         engine: RaftSettings { options: options::engine(config), ..RaftSettings::default() },
-        deadline: config.duration("transaction-deadline"),
+        deadline: config.duration("request-deadline"),
     }
 }

@@ -65,7 +65,7 @@ fn no_part_of_a_command_can_hide() {
     let command = format!("evil #\r\x1b[2K\u{202e}\n{}./nоde", " ".repeat(5000));
     user.write("a\x1b[8m.json", &failure_file(&command));
     let error = assert_refused(&mut user.elara(&["run", "a\x1b[8m.json"]));
-    let shown = "program: evil #<U+000D><U+001B>[2K<U+202E><newline> <5000 spaces> ./n<U+043E>de\n";
+    let shown = "command: evil #<U+000D><U+001B>[2K<U+202E><newline> <5000 spaces> ./n<U+043E>de\n";
     assert!(error.contains(shown) && !error.contains('\x1b'), "{error:?}");
 
     // A long command is shown page by page, and only an answer after its end counts.

@@ -10,7 +10,7 @@ fn place(think: &serde_json::Value) -> Place {
     let program =
         runnable(&format!("python3 {}/tests/programs/two_bugs.py", env!("CARGO_MANIFEST_DIR")));
     let scenario = json!({
-        "elara": 1, "name": "two-bugs", "system": { "kind": "program", "options": { "program": program } },
+        "elara": 1, "name": "two-bugs", "system": { "kind": "program", "options": { "command": program } },
         "cluster": { "nodes": 1 },
         "workload": { "kind": "echo", "clients": [{ "count": 1 }], "operations": { "echo": 1 }, "think": think },
         "duration": "1s", "quiet": "0s", "checks": "safety",

@@ -76,7 +76,7 @@ fn command(argument: &str) -> String {
 }
 
 fn node() -> Value {
-    let system = json!({ "kind": "program", "options": { "program": command("node") } });
+    let system = json!({ "kind": "program", "options": { "command": command("node") } });
     json!({ "elara": 1, "name": "it", "system": system, "workload": "echo", "cluster": { "nodes": 1 }, "duration": "1s" })
 }
 

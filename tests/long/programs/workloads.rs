@@ -64,7 +64,7 @@ fn run(host: &str, workload: &Workload, level: &Level, bug: &str) -> RunReport {
         ];
         scenario["faults"] = json!(if bug == "none" { &faults[..] } else { &[] });
     } else {
-        scenario["system"] = json!({ "kind": host, "options": { "program": store } });
+        scenario["system"] = json!({ "kind": host, "options": { "command": store } });
         scenario["cluster"] = json!({ "nodes": 1 });
         scenario["workload"]["until"] = json!("quiet");
     }
@@ -171,7 +171,7 @@ fn a_failure_of_watches_shrinks_to_a_script() {
     let store = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/programs/workloads.py");
     let program = runnable(&format!("python3 {store} watch repeats"));
     let scenario = json!({
-        "elara": 1, "name": "watch", "system": { "kind": "program", "options": { "program": program } },
+        "elara": 1, "name": "watch", "system": { "kind": "program", "options": { "command": program } },
         "cluster": { "nodes": 1 }, "workload": { "kind": "watch", "keys": 1 }, "duration": "1s", "quiet": "1s",
     });
     let place = Place::new();

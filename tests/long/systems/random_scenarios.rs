@@ -50,7 +50,7 @@ nemesis [] {"swarm":["clog","slow-link"]} {"swarm":["pause","slower","slow-cpu"]
 const LAST_FAULTS: [&str; 6] = [
     r#""link":{"from":"all","to":"all","delay":"15s"}"#,
     r#""link":{"from":"any","to":"all","bandwidth":3000}"#,
-    r#""partition":"random-sides","mode":{"slowed":{"uniform":["1s","20s"]}}"#,
+    r#""partition":"random-sides","mode":{"delay":{"uniform":["1s","20s"]}}"#,
     r#""disk":{"nodes":"majority","slower":2000}"#,
     r#""slow-cpu":{"nodes":"majority","handler":"15s"}"#,
     r#""pause":"majority""#,
