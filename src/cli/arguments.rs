@@ -70,7 +70,7 @@ Examples:
   elara replay regressions/
   elara replay my.json --seed 7
   elara replay failure.json -v --trace trace.jsonl
-  elara replay failure.json --on ./elara-1.2
+  elara replay failure.json --against ./elara-1.2
 ";
 
 const EXPLAIN_EXAMPLES: &str = "\
@@ -238,10 +238,10 @@ pub struct ReplayArguments {
     /// Also run it with another program, such as an older version (a path), and show where the runs
     /// differ
     #[arg(long, value_name = "PROGRAM")]
-    pub on: Option<PathBuf>,
+    pub against: Option<PathBuf>,
     /// Stop at a virtual time, and leave the processes of a node or a client to a debugger, as in
     /// n1@2.5s
-    #[arg(long, value_name = "NODE@TIME", value_parser = parse_breakpoint, conflicts_with_all = ["on", "strace"])]
+    #[arg(long, value_name = "NODE@TIME", value_parser = parse_breakpoint, conflicts_with_all = ["against", "strace"])]
     pub debug: Option<(String, Instant)>,
     #[command(flatten)]
     pub output: OutputArguments,

@@ -111,7 +111,7 @@ fn test_commands(
         check_export(folder, arguments)?;
     }
     let native = export.as_deref().and_then(|folder| native_command(commands, folder));
-    if let Some(case) = arguments.case.case() {
+    if let Some(case) = arguments.case.case().map_err(Failure::Other)? {
         let report = engine::replay_case(commands, options, &case, export.as_deref());
         return Ok((report.map_err(Failure::Other)?, native));
     }
@@ -133,7 +133,7 @@ fn test_commands(
 }
 
 fn check_export(folder: &Path, arguments: &CrashTestArguments) -> Result<(), Failure> {
-    if arguments.check.is_none() && arguments.case.case().is_none() {
+    if arguments.check.is_none() && arguments.case.at.is_none() {
         let message =
             "--export needs a state: add --check to find one that fails, or choose one with --at";
         return Err(Failure::Other(message.into()));
@@ -195,7 +195,7 @@ fn next_command(
         let folder = folder.take(100).find(is_free).filter(|_| arguments.export.is_none())?;
         return Some(format!("{} --export {}", first.replay, folder.display()));
     }
-    let is_whole = arguments.check.is_some() && arguments.case.case().is_none();
+    let is_whole = arguments.check.is_some() && arguments.case.at.is_none();
     if report.verdict() != RunVerdict::Ok || !is_whole || arguments.shard.is_some() {
         return None;
     }

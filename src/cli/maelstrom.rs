@@ -25,18 +25,6 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 /// The time between the last operation and the final reads.
 const RECOVERY: Duration = Duration::from_secs(10);
 
-/// The distribution of the delay between nodes.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
-pub enum LatencyDistribution {
-    /// Always the mean, so messages stay in order.
-    #[default]
-    Constant,
-    /// From nothing to twice the mean.
-    Uniform,
-    /// Mostly short, and sometimes long.
-    Exponential,
-}
-
 /// A kind of random faults. Maelstrom has only partitions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, clap::ValueEnum)]
 pub enum FaultKind {
@@ -84,10 +72,8 @@ pub struct Test {
     pub time_limit: Duration,
     /// The number of operations per second of all clients together, if they are answered at once.
     pub rate: f64,
-    /// The mean delay between nodes, and between nodes and services.
+    /// The delay between nodes, and between nodes and services.
     pub latency: Duration,
-    /// The distribution of this delay.
-    pub latency_distribution: LatencyDistribution,
     /// The neighbours that `broadcast` suggests; `None`: a grid.
     pub topology: Option<String>,
     /// The kinds of faults.
@@ -98,12 +84,6 @@ pub struct Test {
     pub availability: Option<f64>,
     /// The consistency models of transactions, by their names in Elle; none: `strict-serializable`.
     pub consistency_models: Vec<String>,
-    /// The number of active keys of transactions and logs; `None`: the workload's default.
-    pub keys: Option<u32>,
-    /// The number of writes after which such a key retires; `None`: the workload's default.
-    pub writes_per_key: Option<u32>,
-    /// The maximum number of reads and writes in a transaction; `None`: 4.
-    pub transaction_length: Option<u32>,
 }
 
 impl Test {
@@ -118,15 +98,11 @@ impl Test {
             time_limit: Duration::from_secs(60),
             rate: 5.0,
             latency: Duration::ZERO,
-            latency_distribution: LatencyDistribution::default(),
             topology: None,
             faults: Vec::new(),
             fault_interval: Duration::from_secs(10),
             availability: None,
             consistency_models: Vec::new(),
-            keys: None,
-            writes_per_key: None,
-            transaction_length: None,
         }
     }
 
@@ -140,11 +116,12 @@ impl Test {
         let workload = known.iter().find(|it| it.name == name);
         let workload = workload
             .ok_or_else(|| format!("there is no workload `{name}`; {}", name_hint(name, names)))?;
-        let (delay, service_delay) = self.delays();
+        let delay = duration_text(self.latency.max(DELAY_MIN));
+        let options = json!({ "command": self.command, "service-delay": [delay, delay] });
         let mut scenario = json!({
             "elara": 1,
             "name": self.workload,
-            "system": { "kind": PROGRAM_HOST, "options": { "command": self.command, "service-delay": service_delay } },
+            "system": { "kind": PROGRAM_HOST, "options": options },
             "cluster": { "nodes": self.nodes },
             "network": { "delay": delay, "client-delay": "0s" },
             "disk": { "sync": { "uniform": ["0.5ms", "3ms"] } },
@@ -223,19 +200,6 @@ impl Test {
         ] {
             section[key] = value;
         }
-        let has_retiring_keys = workload.writes_per_key.is_some();
-        for (key, value) in [
-            ("keys", self.keys.filter(|_| has_retiring_keys)),
-            ("writes-per-key", self.writes_per_key.filter(|_| has_retiring_keys)),
-            (
-                "transaction-length",
-                self.transaction_length.filter(|_| data_type(workload).is_some()),
-            ),
-        ] {
-            if let Some(value) = value {
-                section[key] = json!(value);
-            }
-        }
         Ok(section)
     }
 
@@ -246,21 +210,6 @@ impl Test {
     fn pace(&self) -> u64 {
         let nodes = u64::from(self.nodes);
         5_000 * nodes + (self.rate.ceil() as u64).max(10) * (100 + 4 * nodes * nodes)
-    }
-
-    /// The distribution of the delay between nodes, and the range of the delay of services.
-    fn delays(&self) -> (Value, Value) {
-        let mean = self.latency.max(DELAY_MIN);
-        let (low, high) = match self.latency_distribution {
-            LatencyDistribution::Constant => (mean, mean),
-            _ => (DELAY_MIN, (2 * self.latency).max(DELAY_MIN)),
-        };
-        let delay = match self.latency_distribution {
-            _ if low == high => json!(duration_text(mean)),
-            LatencyDistribution::Exponential => json!({ "exponential": duration_text(mean) }),
-            _ => uniform(low, high),
-        };
-        (delay, json!([duration_text(low), duration_text(high)]))
     }
 
     /// The generators of a kind of faults. The first fault of each comes at once, so that every run

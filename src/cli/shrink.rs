@@ -37,11 +37,11 @@ pub fn shrink(arguments: &ShrinkArguments, program: &Program<'_>) -> Result<Exit
     let (mut scenario, system) = program.load_scenario(name, &arguments.set)?;
     scenario.seed = arguments.seed.unwrap_or(scenario.seed);
     scenario.without = scenario.without_also(&arguments.without);
-    for file in [&arguments.output, &arguments.report].into_iter().flatten() {
+    for file in [&arguments.out, &arguments.report].into_iter().flatten() {
         files::check_writable(file)?;
     }
     let (shrunk, elapsed) = timed_shrink(arguments, system, &scenario, program)?;
-    let file = arguments.output.clone().unwrap_or_else(|| PathBuf::from(&shrunk.file_name));
+    let file = arguments.out.clone().unwrap_or_else(|| PathBuf::from(&shrunk.file_name));
     program.write_scenario(&file, &shrunk.scenario)?;
     let path_text = file.display().to_string();
     let replay = program.replay_command(&path_text);
@@ -93,7 +93,7 @@ fn timed_shrink(
         stop: &|| interrupt::is_interrupted() || is_out_of_time(),
         watch: &|step| {
             bar.show(step);
-            let file = arguments.output.as_deref().unwrap_or(Path::new(step.file_name));
+            let file = arguments.out.as_deref().unwrap_or(Path::new(step.file_name));
             saved.lock().expect("nothing panics with the lock").update(file, step.best, program);
         },
     };

@@ -56,7 +56,7 @@ fn every_replay_command_shows_its_mistake_again() {
                 .into(),
         ),
         (
-            "--recovery-at",
+            "--second-at check:",
             format!(
                 "--setup ': > a' --run 'echo 1 > c' --check '{recovery}' \
             --crash-recovery"
@@ -207,7 +207,9 @@ fn bad_input_is_refused_and_changes_nothing() {
         ("--run 'sh save.sh' --check true --at 99", "16 steps"),
         ("--run 'sh save.sh' --check true --at 3 --fail 2:EPERM", "`3:EIO`"),
         ("--run 'sh save.sh' --check true --at 5 --fail 5:EIO", "step 5"),
-        ("--run 'sh save.sh' --check true --at 5 --recovery-at 9", "step"),
+        ("--run 'sh save.sh' --check true --at 5 --second-at check:9", "step"),
+        ("--run 'sh save.sh' --check true --at 5 --killed --second-at check:1", "second run"),
+        ("--run 'sh save.sh' --at 5 --second-at check:1", "there is none"),
     ] {
         refused(&folder.output(&format!("elara crash-test {options}")), reason);
     }

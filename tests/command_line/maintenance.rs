@@ -185,7 +185,7 @@ fn an_explanation_names_the_damage_and_shrinking_keeps_the_upgrade_that_matters(
         let words = explanation.split_whitespace().collect::<Vec<_>>().join(" ");
         assert!(words.contains(sentence), "{sentence}\n{explanation}");
     }
-    place.elara("shrink s.json --trust --jobs 1 --runs 8 --output small.json");
+    place.elara("shrink s.json --trust --jobs 1 --runs 8 --out small.json");
     assert!(place.read("small.json").contains(r#""version": "bad""#));
     assert!(stdout(&place.elara("replay small.json --trust")).contains("SIGSEGV"));
 }

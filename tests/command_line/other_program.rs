@@ -46,14 +46,14 @@ fn only_what_another_program_runs_without_the_violation_is_kept() {
     assert_eq!(kept.status.code(), Some(0), "{}", stderr(&kept));
 
     let replay = |other: &str| {
-        let output = elara(folder, &["replay", "it.json", "-q", "--on", other]);
+        let output = elara(folder, &["replay", "it.json", "-q", "--against", other]);
         assert_eq!(output.status.code(), Some(1), "{}", stderr(&output));
         stderr(&output)
     };
     assert!(replay(ELARA).contains("runs it in the same way"));
     let differs = replay("./mended");
     assert!(differs.contains("with ./mended: ok; the first event that differs"), "{differs}");
-    let refused = elara(folder, &["replay", "it.json", "--on", "./nothing"]);
+    let refused = elara(folder, &["replay", "it.json", "--against", "./nothing"]);
     assert_eq!(refused.status.code(), Some(2));
     assert!(stderr(&refused).contains("cannot start ./nothing"), "{}", stderr(&refused));
 }

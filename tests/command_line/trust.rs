@@ -16,7 +16,7 @@ fn no_command_runs_a_foreign_file_without_a_terminal() {
     user.write("own.json", &failure_file(""));
     let lines: &[&[&str]] = &[
         &["replay", "foreign.json"],
-        &["replay", "foreign.json", "--on", ELARA],
+        &["replay", "foreign.json", "--against", ELARA],
         &["run", "foreign.json", "--drawn", "copy.json", "--report", "run.html"],
         &["run", "own.json", "foreign.json"],
         &["run", "-"],

@@ -84,7 +84,7 @@ pub struct CrashTestArguments {
     #[arg(long, value_name = "PATTERN", requires = "judge")]
     pub known: Vec<KnownMistake>,
     /// Only list the steps of --run, with their numbers
-    #[arg(long, conflicts_with_all = ["at", "lose", "recovery_at", "second_at", "export", "format", "out", "report"])]
+    #[arg(long, conflicts_with_all = ["at", "lose", "second_at", "export", "format", "out", "report"])]
     pub steps: bool,
     /// Try further states for this time, such as 10m, and then stop
     #[arg(long = "for", value_name = "TIME", value_parser = parse_time)]
@@ -147,20 +147,15 @@ pub struct CrashScenarioArguments {
 pub struct CaseArguments {
     /// Test only one state: power fails after this step
     #[arg(long, value_name = "STEP", conflicts_with_all = ["crash_recovery", "errors", "second_life", "shard"])]
-    at: Option<usize>,
+    pub at: Option<usize>,
     /// A loss of that power failure (repeatable), such as 'rename count.new' or 'writes log'; all
     /// else survives
     #[arg(long, value_name = "LOSS", requires = "at")]
     lose: Vec<Loss>,
-    /// Power fails again after this step of the check
-    #[arg(long, value_name = "STEP", requires_all = ["at", "check"])]
-    recovery_at: Option<usize>,
-    /// A loss of the second power failure (repeatable)
-    #[arg(long, value_name = "LOSS", requires = "recovery_at")]
-    recovery_lose: Vec<Loss>,
-    /// The program runs again, and power fails after this step of its second life
-    #[arg(long, value_name = "STEP", requires = "at", conflicts_with = "recovery_at")]
-    second_at: Option<usize>,
+    /// Power fails again: after this step of the program's second run, or after a step of the
+    /// check, as in check:3
+    #[arg(long, value_name = "[check:]STEP", value_parser = parse_second_step, requires = "at")]
+    second_at: Option<(SecondStart, usize)>,
     /// A loss of that power failure (repeatable)
     #[arg(long, value_name = "LOSS", requires = "second_at")]
     second_lose: Vec<Loss>,
@@ -210,33 +205,44 @@ impl CrashTestArguments {
 
 impl CaseArguments {
     /// The state that they choose, if any.
-    pub fn case(&self) -> Option<CrashCase> {
+    pub fn case(&self) -> Result<Option<CrashCase>, String> {
         let crash = |at, loses: &[Loss]| ChosenCrash { at, loses: loses.to_vec() };
-        let start = if self.killed { SecondStart::RunAfterKill } else { SecondStart::Run };
-        let recovery =
-            self.recovery_at.map(|at| (SecondStart::Check, crash(at, &self.recovery_lose)));
-        Some(CrashCase {
+        let second = match self.second_at {
+            Some((SecondStart::Check, _)) if self.killed => {
+                return Err("--killed needs a step of the second run, not of the check".into());
+            }
+            Some((_, at)) if self.killed => Some((SecondStart::RunAfterKill, at)),
+            second => second,
+        };
+        Ok(self.at.map(|at| CrashCase {
             error: self.fail,
-            crash: crash(self.at?, &self.lose),
-            second_crash: recovery
-                .or(self.second_at.map(|at| (start, crash(at, &self.second_lose)))),
-        })
+            crash: crash(at, &self.lose),
+            second_crash: second.map(|(start, at)| (start, crash(at, &self.second_lose))),
+        }))
     }
 
     /// The arguments that choose this state, quoted for a shell, each after a space.
     pub fn text_of(case: &CrashCase) -> String {
-        let crash = |prefix: &str, ChosenCrash { at, loses }: &ChosenCrash| {
+        let crash = |prefix: &str, command: &str, ChosenCrash { at, loses }: &ChosenCrash| {
             let lose = |loss: &Loss| format!(" --{prefix}lose {}", quoted(&loss.to_string()));
-            format!(" --{prefix}at {at}{}", loses.iter().map(lose).collect::<String>())
+            format!(" --{prefix}at {command}{at}{}", loses.iter().map(lose).collect::<String>())
         };
         let error = case.error.map(|error| format!(" --fail {error}"));
         let second = case.second_crash.as_ref().map(|(start, second)| match start {
-            SecondStart::Check => crash("recovery-", second),
-            SecondStart::Run => crash("second-", second),
-            SecondStart::RunAfterKill => format!(" --killed{}", crash("second-", second)),
+            SecondStart::Check => crash("second-", "check:", second),
+            SecondStart::Run => crash("second-", "", second),
+            SecondStart::RunAfterKill => format!(" --killed{}", crash("second-", "", second)),
         });
-        [error, Some(crash("", &case.crash)), second].into_iter().flatten().collect()
+        [error, Some(crash("", "", &case.crash)), second].into_iter().flatten().collect()
     }
+}
+
+fn parse_second_step(text: &str) -> Result<(SecondStart, usize), String> {
+    let (start, step) = match text.strip_prefix("check:") {
+        Some(step) => (SecondStart::Check, step),
+        None => (SecondStart::Run, text),
+    };
+    Ok((start, step.parse().map_err(|_| "expected a step, as in `3` or `check:3`")?))
 }
 
 fn file_system_parser() -> impl TypedValueParser<Value = FileSystem> {

@@ -9,7 +9,7 @@ use elara_base::command_line::quoted;
 use elara_run::report::{Event, Fact, RunReport};
 use elara_scenario::{duration_text, parse_duration};
 
-use crate::maelstrom::{FaultKind, LatencyDistribution, Test};
+use crate::maelstrom::{FaultKind, Test};
 
 #[derive(Args, Debug)]
 #[command(next_help_heading = "A program as a node, with the options of `maelstrom test`")]
@@ -37,12 +37,9 @@ pub struct ProgramArguments {
     /// How many requests they send in a second, all together [default: 5]
     #[arg(long, value_name = "N", requires = "program", value_parser = parse_rate)]
     rate: Option<f64>,
-    /// The mean delay between nodes [default: 0]
+    /// The delay between nodes [default: 0]
     #[arg(long, value_name = "MILLISECONDS", requires = "program", value_parser = parse_milliseconds)]
     latency: Option<Duration>,
-    /// The distribution of this delay [default: constant]
-    #[arg(long, value_name = "KIND", value_enum, requires = "program")]
-    latency_dist: Option<LatencyDistribution>,
     /// The neighbours for `broadcast`: grid, line, total, tree, tree2, tree3 or tree4 [default:
     /// grid]
     #[arg(long, value_name = "NAME", requires = "program")]
@@ -65,15 +62,6 @@ pub struct ProgramArguments {
         overrides_with = "consistency_models"
     )]
     consistency_models: Option<String>,
-    /// How many keys transactions and `kafka` use at a time [default: 10]
-    #[arg(long, value_name = "N", requires = "program", value_parser = parse_count)]
-    key_count: Option<u32>,
-    /// After how many writes a new key replaces one of them [default: 16]
-    #[arg(long, value_name = "N", requires = "program", value_parser = clap::value_parser!(u32).range(1..))]
-    max_writes_per_key: Option<u32>,
-    /// How many reads and writes a transaction has at most [default: 4]
-    #[arg(long, value_name = "N", requires = "program", value_parser = parse_count)]
-    max_txn_length: Option<u32>,
     /// How many runs to make, each with the next seed
     #[arg(long, value_name = "N", default_value_t = 1, requires = "program")]
     #[arg(value_parser = clap::value_parser!(u64).range(1..=10_000))]
@@ -87,17 +75,14 @@ pub struct LogArguments {
     /// Print what the nodes write to standard error
     #[arg(long = "log-stderr", requires = "program")]
     errors: bool,
-    /// Print each message when it is sent
-    #[arg(long = "log-net-send", requires = "program")]
-    sent: bool,
-    /// Print each message when it arrives
-    #[arg(long = "log-net-recv", requires = "program")]
-    delivered: bool,
+    /// Print each message when it is sent, and when it arrives
+    #[arg(long = "log-net", requires = "program")]
+    messages: bool,
 }
 
 impl LogArguments {
     pub const fn is_any(self) -> bool {
-        self.errors || self.sent || self.delivered
+        self.errors || self.messages
     }
 
     /// The events of a run that were asked for, as lines. The run must have its trace.
@@ -105,8 +90,7 @@ impl LogArguments {
         let words = self.is_any().then(|| run.words());
         let is_wanted = move |event: &&Event| match event.fact {
             Fact::Note(_) => self.errors,
-            Fact::Sent { .. } => self.sent,
-            Fact::Delivered { .. } => self.delivered,
+            Fact::Sent { .. } | Fact::Delivered { .. } => self.messages,
             _ => false,
         };
         let events = run.recording.trace.iter().filter(is_wanted);
@@ -166,15 +150,11 @@ impl ProgramArguments {
             time_limit: self.time_limit.unwrap_or(defaults.time_limit),
             rate: self.rate.unwrap_or(defaults.rate),
             latency: self.latency.unwrap_or(defaults.latency),
-            latency_distribution: self.latency_dist.unwrap_or(defaults.latency_distribution),
             topology: self.topology.clone(),
             faults: self.nemesis.clone(),
             fault_interval: self.nemesis_interval.unwrap_or(defaults.fault_interval),
             availability: self.availability,
             consistency_models: models.map(|model| model.trim().to_owned()).collect(),
-            keys: self.key_count,
-            writes_per_key: self.max_writes_per_key,
-            transaction_length: self.max_txn_length,
             ..defaults
         })
     }
@@ -188,15 +168,11 @@ impl ProgramArguments {
             ("time-limit", self.time_limit.map(duration_text)),
             ("rate", self.rate.map(|rate| rate.to_string())),
             ("latency", self.latency.map(duration_text)),
-            ("latency-dist", self.latency_dist.as_ref().map(name_of)),
             ("topology", self.topology.clone()),
             ("nemesis", (!faults.is_empty()).then(|| faults.join(","))),
             ("nemesis-interval", self.nemesis_interval.map(duration_text)),
             ("availability", self.availability.map(|share| share.to_string())),
             ("consistency-models", self.consistency_models.clone()),
-            ("key-count", self.key_count.map(|count| count.to_string())),
-            ("max-writes-per-key", self.max_writes_per_key.map(|count| count.to_string())),
-            ("max-txn-length", self.max_txn_length.map(|count| count.to_string())),
         ];
         let given = options
             .into_iter()

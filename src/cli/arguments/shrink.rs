@@ -46,7 +46,7 @@ pub struct ShrinkArguments {
     /// Where to write the counterexample; default: a file in this folder, named after scenario,
     /// seed, patterns and checker
     #[arg(short, long, value_name = "FILE", help_heading = OUTPUT)]
-    pub output: Option<PathBuf>,
+    pub out: Option<PathBuf>,
     /// Write a page that shows the counterexample, as one self-contained HTML file, or only its
     /// data if the name ends in .json
     #[arg(long, value_name = "FILE", help_heading = OUTPUT)]

@@ -55,7 +55,7 @@ pub fn replay(arguments: &ReplayArguments, program: &Program<'_>) -> Result<Exit
         }
         let mut first = first_run(job, output, program)?;
         let least_exit = compare_with_record(job, &mut first.0, program)?;
-        let other = arguments.on.as_ref().filter(|_| !first.0.is_partial());
+        let other = arguments.against.as_ref().filter(|_| !first.0.is_partial());
         let difference = other.map(|binary| difference_on(binary, job, &mut first.0)).transpose();
         let (explained, exit) = match vanished_failure(&job.scenario, &first.0) {
             Some(failure) => report_variations(job, failure, first, output, program)?,

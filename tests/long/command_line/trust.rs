@@ -88,7 +88,7 @@ fn a_missing_or_unusable_store_only_costs_a_question() {
     }
     assert_refused(&mut user.elara(&["run", "own.json"]));
     // The other program does not need the store.
-    let mut on = user.elara(&["replay", "foreign.json", "--trust", "--on", ELARA]);
+    let mut on = user.elara(&["replay", "foreign.json", "--trust", "--against", ELARA]);
     assert!(stderr(&assert_runs(on.env_remove("HOME"))).contains("runs it in the same way"));
 
     assert_runs(&mut user.elara(&drawn));

@@ -38,7 +38,7 @@ fn messages_that_nobody_expects_are_ignored() {
 
 #[test]
 fn no_text_of_a_program_controls_the_terminal() {
-    let options = format!("{OPTIONS} -v --log-stderr --log-net-send --color never");
+    let options = format!("{OPTIONS} -v --log-stderr --log-net --color never");
     for (offence, starts) in [
         ("escapes", &["mark", "kind", "error", "log"][..]),
         ("escapes-and-exits", &["last"]),
@@ -75,7 +75,7 @@ fn a_command_that_cannot_be_started_is_bad_input() {
         ("run failure.json", "install it, or give its path"),
         ("replay failure.json", "install it, or give its path"),
         ("sweep failure.json --seeds 2 --no-remember", "install it, or give its path"),
-        ("shrink failure.json --output small.json", "install it, or give its path"),
+        ("shrink failure.json --out small.json", "install it, or give its path"),
     ] {
         let mut elara = Command::new(ELARA);
         elara.args(arguments.split(' ')).current_dir(folder.path());

@@ -42,7 +42,7 @@ fn a_large_transfer_arrives_whole() {
     assert_ok("everyday.py send_a_megabyte", OPTIONS);
     assert_ok(
         "everyday.py send_a_megabyte",
-        &format!("{OPTIONS} --latency 5 --latency-dist exponential"),
+        &format!(r#"{OPTIONS} --set network.delay={{"exponential":"5ms"}}"#),
     );
 }
 

@@ -45,7 +45,7 @@ fn the_kill_of_a_process_is_reported_shrunk_and_replayed() {
     );
     let parts = ["the command on app1 succeeds", "`sleep 88` paused", "is frozen"];
     expect(&folder, 0, "ELARA_TRUST=1 elara run s.json --logs logs; cat logs/merged.txt", &parts);
-    folder.expect(0, "ELARA_TRUST=1 elara shrink s.json --output small.json; test -f small.json");
+    folder.expect(0, "ELARA_TRUST=1 elara shrink s.json --out small.json; test -f small.json");
     let small: Value = serde_json::from_str(&folder.read("small.json")).unwrap();
     assert_eq!(small["faults"].as_array().unwrap().len(), 1, "{small}");
     expect(&folder, 1, "ELARA_TRUST=1 elara run small.json", &["`sleep 77` killed"]);

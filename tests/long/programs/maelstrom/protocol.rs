@@ -49,8 +49,7 @@ fn the_name_of_the_folder_is_never_executed() {
 
 #[test]
 fn the_logs_have_the_messages_and_standard_error() {
-    let options =
-        "-w echo --node-count 1 --time-limit 5 --seed 1 --log-stderr --log-net-send --log-net-recv";
+    let options = "-w echo --node-count 1 --time-limit 5 --seed 1 --log-stderr --log-net";
     let (_, text) = run("rude.py exits", options);
     let has = |start: &str, end: &str| {
         text.lines().any(|line| line.contains(start) && line.contains(end))
@@ -150,7 +149,7 @@ fn a_wrong_echo_and_a_stale_read_are_found() {
 #[test]
 fn the_replay_command_repeats_a_run_with_all_options() {
     let options = "-w broadcast --node-count 3 --concurrency 2n --time-limit 2.5 --rate 7.5 \
-        --latency 20 --latency-dist uniform --topology line --nemesis \
+        --latency 20 --topology line --nemesis \
         partition,clock,pause,crash,power-failure --nemesis-interval 1 --availability 0.1";
     let first = &super::reports("flood.py", options, 1)[0];
     assert_eq!(first["faults"].as_object().map(serde_json::Map::len), Some(5), "{first:#}");

@@ -11,13 +11,13 @@ const REGISTERS: &str = "txn-rw-register";
 /// ones.
 fn options(bug: &str, workload: &str, level: &str) -> String {
     let more = match bug {
-        "crossed-updates" => "--time-limit 0.4 --max-txn-length 12",
+        "crossed-updates" => "--time-limit 0.4 --set workload.transaction-length=12",
         "snapshots" | "read-skew" => "--time-limit 0.4",
         _ => "--time-limit 0.12",
     };
     format!(
         "-w {workload} --consistency-models {level} --node-count 1 --concurrency 8 --rate 10000 \
-         --key-count 3 {more}"
+         --set workload.keys=3 {more}"
     )
 }
 
@@ -88,7 +88,8 @@ fn totally_available_transactions_are_read_committed_but_not_serializable() {
         &format!(r#"{options} --set checks={{"only":["read-uncommitted"]}}"#),
     );
     assert_found("local_transactions.py", options, "strict-serializable", "");
-    let delayed = format!("{} --latency 5 --latency-dist uniform", at("read-committed"));
+    let delay = r#"network.delay={"uniform":["250us","10ms"]}"#;
+    let delayed = format!("{} --set {delay}", at("read-committed"));
     assert_found("local_transactions.py each-write", &delayed, "read-committed", "(G1b)");
     // A node that forwards to another cannot answer in a partition.
     assert_found("transactions.py", &at("read-committed"), "availability", "all must");
@@ -118,8 +119,9 @@ fn a_model_that_cannot_be_checked_is_an_error_with_a_fix() {
 
 #[test]
 fn the_options_for_keys_shape_the_requests() {
-    let options = "-w txn-rw-register --node-count 1 --rate 100 --time-limit 1 --key-count 1 \
-        --max-txn-length 1 --max-writes-per-key 2 --log-stderr --seed 1";
+    let options = "-w txn-rw-register --node-count 1 --rate 100 --time-limit 1 \
+        --set workload.keys=1 --set workload.transaction-length=1 \
+        --set workload.writes-per-key=2 --log-stderr --seed 1";
     let (_, text) = run("transactions.py prints", options);
     let writes: Vec<&str> =
         text.lines().filter_map(|line| line.split_once("[['w', ")).map(|it| it.1).collect();
