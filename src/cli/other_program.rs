@@ -103,7 +103,7 @@ fn spawn_and_wait(
     let mut command = Command::new(program);
     command.args(["run", "-", "--format", "json"]).args(extra);
     if !scenario.commands().is_empty() {
-        // This process has admitted the scenario. An older version would reject `--trust`.
+        // This process has admitted the scenario.
         command.env(TRUST_VARIABLE, "1");
     }
     command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());

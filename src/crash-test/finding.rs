@@ -72,7 +72,6 @@ pub struct CrashFinding {
     /// Equal for failures with the same mistake at the same kind of step.
     pub signature: String,
     /// Its likeness to failures in other files.
-    #[serde(default)]
     pub likeness: Likeness,
     /// The steps that matter, and what the power failure has left: one sentence each.
     pub explanation: Vec<String>,
@@ -85,7 +84,6 @@ pub struct CrashFinding {
     /// The file systems on which the failure was seen. The others were tried.
     pub file_systems: Vec<FileSystem>,
     /// Whether the rules of ext4 forbid the state. A try that has passed there does not show that.
-    #[serde(default)]
     pub is_forbidden_on_ext4: bool,
     /// The steps of the explanation, the lost ones, and the last few before the power failure, in
     /// order.

@@ -97,7 +97,6 @@ pub struct SweepReport {
     /// assumptions.
     pub held_back: SortedMap<String, u64>,
     /// All that the system has been through.
-    #[serde(default)]
     #[doc(hidden)]
     pub exposure: Exposure,
     /// The number of runs with each kind of notice.
