@@ -1,6 +1,6 @@
-//! The page about patterns, for `docs/patterns.md` and `elara explain`.
+//! The page of each pattern, for `docs/patterns/` and `elara explain`, and the index of the pages.
 //!
-//! It is generated, so that it is always up to date: from the header of each pattern's file, the
+//! A page is generated, so that it is always up to date: from the header of the pattern's file, the
 //! descriptions of the systems, the paired runs of the shipped scenarios, and a small run that
 //! fails without the pattern.
 
@@ -27,62 +27,62 @@ const PATTERN_SCENARIOS: &str = "patterns/";
 const INTRODUCTION: &str = "\
 # Patterns
 
-These are the patterns of Unmesh Joshi, *Patterns of Distributed Systems* (2023), with the numbers of their chapters, and a few
-more. Each is needed: elara switches it off and finds what breaks. Most are small files that are read in five minutes.
-To learn one:
+elara is an unofficial, runnable companion to Unmesh Joshi's *Patterns of Distributed Systems*
+(2023). Each pattern has a page that explains its rule and shows a run that fails without it. You
+can also explore a pattern in the terminal:
 
 ```sh
-elara explain majority-quorum                              # what this page says
-elara replay without/majority-quorum                       # a small run that fails without it
-elara run west-coast-partition                             # a scenario that needs it
-elara run west-coast-partition --without majority-quorum   # ... and does not have it
-elara ablate majority-quorum                               # every scenario that shows it, with it and without it
+elara explain majority-quorum                             # print the pattern's page
+elara replay without/majority-quorum                      # replay a small failing run
+elara run west-coast-partition --without majority-quorum  # turn the pattern off in a scenario
+elara ablate majority-quorum                              # run its scenarios with it on and off
 ```
 
-This page is generated, with its runs: `ELARA_WRITE_PATTERNS=1 cargo test --profile quick --test long patterns::` writes it.
+These pages are [generated](CONTRIBUTING.md#generated-files) from the source code and from runs.
+
+## Patterns from the book
+
+| chapter | pattern | what it does |
+|---|---|---|
 ";
 
 const OTHER_PUBLICATIONS: &str = "
-# Patterns from other publications
+## Patterns from other publications
 
-They are not in the book. Some are rules of a protocol, and have no file of their own.
+| pattern | what it does |
+|---|---|
 ";
 
-/// `docs/patterns.md`, and the pictures in it.
-#[derive(Debug)]
-pub struct Page {
-    /// The page, as Markdown.
-    pub text: String,
-    /// The names of the pictures in `docs/pictures/`, and the pictures, as SVG.
-    pub pictures: SortedMap<String, String>,
-}
-
-/// All patterns. `scenarios` are the shipped ones, with their names.
+/// The index and each pattern's page and picture, by their paths in `docs/`. `scenarios` are the
+/// shipped ones, with their names.
 #[must_use]
-pub fn page(scenarios: &[(String, Scenario)]) -> Page {
+pub fn documentation(scenarios: &[(String, Scenario)]) -> SortedMap<String, String> {
     let systems = systems::all();
-    let mut page = Page { text: INTRODUCTION.to_owned(), pictures: SortedMap::new() };
-    let is_other = |pattern: &&Pattern| matches!(pattern.origin, PatternOrigin::Publication(_));
-    let first_other = PATTERNS.iter().find(is_other).map(|pattern| pattern.name);
+    let mut files = SortedMap::new();
+    let (mut book, mut others) = (INTRODUCTION.to_owned(), OTHER_PUBLICATIONS.to_owned());
     for pattern in PATTERNS {
-        if first_other == Some(pattern.name) {
-            page.text += OTHER_PUBLICATIONS;
+        let path = format!("patterns/{}.md", pattern.name);
+        let row = format!("| [{}]({path}) | {} |\n", title(pattern), pattern.about);
+        match pattern.origin {
+            PatternOrigin::Chapter(chapter) => book += &format!("| {chapter} {row}"),
+            PatternOrigin::Publication(_) => others += &row,
         }
-        let (section, picture) = section(pattern, &systems, scenarios);
-        page.text += &format!("\n{section}");
-        page.pictures.extend(picture.map(|picture| (format!("{}.svg", pattern.name), picture)));
+        let (text, picture) = page(pattern, &systems, scenarios);
+        files.insert(path, text + "\n[All patterns](../patterns.md)\n");
+        files.extend(picture.map(|picture| (format!("pictures/{}.svg", pattern.name), picture)));
     }
-    page
+    files.insert("patterns.md".to_owned(), book + &others);
+    files
 }
 
-/// The section about a pattern, for a terminal.
+/// The page of a pattern, for a terminal.
 pub(super) fn terminal_text(pattern: &Pattern, program: &Program<'_>) -> String {
-    let (text, _) = section(pattern, program.systems, &program.shipped.scenarios());
+    let (text, _) = page(pattern, program.systems, &program.shipped.scenarios());
     plain(&with_program_name(program.name, &text))
 }
 
-/// The section about a pattern as Markdown, and its picture.
-fn section(
+/// The page of a pattern as Markdown, and its picture.
+fn page(
     pattern: &Pattern,
     systems: &[&dyn System],
     scenarios: &[(String, Scenario)],
@@ -91,10 +91,6 @@ fn section(
     let source = match pattern.origin {
         PatternOrigin::Chapter(chapter) => format!("**Source**: Joshi (2023), ch. {chapter}."),
         PatternOrigin::Publication(name) => format!("**Source**: {name}."),
-    };
-    let title = match pattern.origin {
-        PatternOrigin::Chapter(chapter) => format!("{chapter}. {}", title(pattern)),
-        PatternOrigin::Publication(_) => title(pattern),
     };
     let (mut paragraphs, mut sources): (Vec<&str>, Vec<&str>) =
         header.split("\n\n").skip(1).partition(|paragraph| !paragraph.starts_with("**Source**"));
@@ -108,7 +104,7 @@ fn section(
     paragraphs.extend(ablations.iter().map(String::as_str));
     paragraphs.extend(sources);
     paragraphs.retain(|paragraph| !paragraph.is_empty());
-    (format!("## {title}\n\n{}\n", paragraphs.join("\n\n")), picture)
+    (format!("# {}\n\n{}\n", title(pattern), paragraphs.join("\n\n")), picture)
 }
 
 /// The name of a pattern as a title: `singular-update-queue` is Singular Update Queue. A rule of a
@@ -163,7 +159,7 @@ fn header(pattern: &Pattern) -> String {
 fn facts(pattern: &Pattern, systems: &[&dyn System], scenarios: &[(String, Scenario)]) -> String {
     let mut facts = Vec::new();
     if let Some(file) = file(pattern) {
-        facts.push(format!("- File: [`{file}`](../{file})"));
+        facts.push(format!("- File: [`{file}`](../../{file})"));
     }
     let systems = descriptions(systems).into_iter().filter(|system| {
         let off = system.ablations.iter().map(|ablation| &ablation.name);
@@ -179,7 +175,7 @@ fn facts(pattern: &Pattern, systems: &[&dyn System], scenarios: &[(String, Scena
     let scenarios: Vec<String> = scenarios
         .iter()
         .filter(|(_, scenario)| is_off(scenario))
-        .map(|(name, _)| format!("[`{name}`](../scenarios/{name}.json)"))
+        .map(|(name, _)| format!("[`{name}`](../../scenarios/{name}.json)"))
         .collect();
     if !scenarios.is_empty() {
         facts.push(format!("- Scenarios: {}", scenarios.join(", ")));
@@ -212,7 +208,7 @@ fn ablation_paragraphs(
         let (explanation, origin) =
             (explanation_text(&run.explanation.lines(), 78), &failure.command);
         let name = pattern.name;
-        paragraphs.push(format!("![The end of a run without {name}](pictures/{name}.svg)"));
+        paragraphs.push(format!("![The end of a run without {name}](../pictures/{name}.svg)"));
         paragraphs.push(format!("```text\n{explanation}```"));
         paragraphs.push(format!("**With it**: {}", pattern.effect));
         paragraphs.push(format!("- This run: `{replay}`\n- In the full scenario: `{origin}`"));

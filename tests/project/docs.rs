@@ -111,11 +111,11 @@ const HABITS: &[(&str, &str)] = &[
     ("one's own", "your own"),
 ];
 
-/// Code and quoted output keep their names, and so does the past in the changelog.
+/// Code and quoted output keep their names.
 #[test]
 fn pages_use_the_words_of_the_field() {
     let mut wrong = Vec::new();
-    for (path, text) in pages().iter().filter(|(path, _)| !path.ends_with("changelog.md")) {
+    for (path, text) in &pages() {
         let text: String = prose(text).to_lowercase().split('`').step_by(2).collect();
         let words = text.split(|c: char| !c.is_alphanumeric() && !"/_'".contains(c));
         let text = words.filter(|it| !it.is_empty()).collect::<Vec<_>>().join(" ") + " ";
@@ -126,10 +126,11 @@ fn pages_use_the_words_of_the_field() {
     assert!(wrong.is_empty(), "{wrong:#?}");
 }
 
-/// The index is the site's table of contents.
+/// The index is the site's table of contents. The patterns have their own index.
 #[test]
 fn the_index_names_every_page() {
-    let index = fs::read_to_string("docs/README.md").expect("there is an index");
+    let index = fs::read_to_string("docs/README.md").expect("there is an index")
+        + &fs::read_to_string("docs/patterns.md").expect("there is an index of patterns");
     for (path, _) in pages() {
         let Ok(page) = path.strip_prefix("docs") else { continue };
         let is_named = index.contains(&format!("]({})", page.display()).replace('\\', "/"));

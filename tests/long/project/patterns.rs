@@ -1,7 +1,7 @@
-//! `docs/patterns.md`, the runs in it (a small scenario that fails without each pattern), and the
-//! pictures in `docs/pictures/`. All are generated: `ELARA_WRITE_PATTERNS=1 cargo test --profile
-//! quick --test long patterns::` writes them. Only a run that does not fail any more is cut down
-//! again, so you may improve a run by hand.
+//! `docs/patterns.md`, the pages in `docs/patterns/`, their runs (a small scenario that fails
+//! without each pattern), and the pictures in `docs/pictures/`. All are generated:
+//! `ELARA_WRITE_PATTERNS=1 cargo test --profile quick --test long patterns::` writes them. Only a
+//! run that does not fail any more is cut down again, so you may improve a run by hand.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -10,7 +10,7 @@ use std::process::Command;
 
 use elara::book::SCENARIOS;
 use elara_checkers::Severity;
-use elara_cli::patterns::{WITHOUT, page};
+use elara_cli::patterns::{WITHOUT, documentation};
 use elara_explanation::Explanation;
 use elara_explore::failure::Failure;
 use elara_explore::seeds::Seeds;
@@ -67,10 +67,15 @@ fn the_text_without_each_pattern_agrees_with_its_run() {
         }
     }
     assert!(writes || problems.is_empty(), "the runs without {problems:?} are stale: {CURE}");
-    let page = page(&from_disk());
-    keep_fresh("docs/patterns.md", &page.text);
-    for (name, picture) in &page.pictures {
-        keep_fresh(&format!("docs/pictures/{name}"), picture);
+    for (file, text) in &documentation(&from_disk()) {
+        keep_fresh(&format!("docs/{file}"), text);
+    }
+    for entry in fs::read_dir(path("docs/patterns")).expect("the pages exist") {
+        let page = entry.expect("a file").path();
+        if !PATTERNS.iter().any(|pattern| page.ends_with(format!("{}.md", pattern.name))) {
+            assert!(writes, "{} belongs to no pattern: {CURE}", page.display());
+            fs::remove_file(page).expect("the folder is writable");
+        }
     }
 }
 
