@@ -199,8 +199,8 @@ impl Simulation {
         }
         let interval =
             if self.options.runs_programs { PROGRAM_CHECK_INTERVAL } else { CHECK_INTERVAL };
-        let coverage_points = [budget.events_max / 2, budget.events_max, events + interval];
-        let next = coverage_points.into_iter().filter(|point| *point > events).min();
+        let thresholds = [budget.events_max / 2, budget.events_max, events + interval];
+        let next = thresholds.into_iter().filter(|threshold| *threshold > events).min();
         budget.next_check = next.expect("the interval ends later");
         ControlFlow::Continue(())
     }

@@ -43,7 +43,7 @@ pub fn record_files(path: &Path) -> io::Result<Vec<PathBuf>> {
 /// run too.
 ///
 /// # Panics
-/// If a run has a violation, with its explain_run; a failing variation is saved in `target/elara`.
+/// If a run has a violation, with its explanation; a failing variation is saved in `target/elara`.
 /// Also if too few variations can be checked, if the nodes are not deterministic, if a file is no
 /// recorded failure of this system, or if the folder has none.
 #[track_caller]
