@@ -11,7 +11,9 @@ use elara_checkers::{Property, ServiceLevel, registry};
 use elara_simulation::world::fault::Target;
 use serde_json::json;
 
-use crate::codec::{Codec, FLAG, NUMBER, POSITIVE_DURATION, PROBABILITY, TEXT, TIME, number};
+use crate::codec::{
+    Codec, FLAG, NUMBER, POSITIVE_DURATION, PROBABILITY, TEXT, TIME, number, object,
+};
 use crate::entries::{Variant, variant};
 use crate::error::{Decoded, Problem};
 use crate::json::{Json, JsonContent};
@@ -146,16 +148,17 @@ pub struct FailureRate {
     pub runs: u64,
 }
 
-/// `[3, 20]` means that 3 of 20 runs failed.
-const FAILURE_RATE: Codec<FailureRate> = Codec::new(
-    || schema::pair(&(NUMBER.schema)()),
-    |json, context| match list_of(|item| (NUMBER.read)(item, context))(json)?[..] {
-        [failed, runs] if failed <= runs => Ok(FailureRate { failed, runs }),
-        _ => Err(Problem::expected(json, "the numbers of failed runs and of all runs")
-            .hint("write [3, 20] if 3 of 20 failed")),
-    },
-    |rate, _| json!([rate.failed, rate.runs]),
-);
+impl Object for FailureRate {
+    fn blank() -> Self {
+        Self::default()
+    }
+
+    fn keys(&mut self, keys: &mut Keys<'_>) {
+        keys.object("the variations", "How many variations of the run failed.");
+        keys.key("failed", "those that failed").required(&mut self.failed, NUMBER);
+        keys.key("runs", "all of them").required(&mut self.runs, NUMBER);
+    }
+}
 
 pub(super) const CHECKS: Codec<Checks> = Codec::new(
     || {
@@ -351,7 +354,7 @@ impl Object for RecordedFailure {
         keys.key("shrunk", "it needs each of its faults").omit_default(&mut self.shrunk, FLAG);
         keys.key("settings", "the digest of the rest of this file")
             .omit_none(&mut self.settings, TEXT);
-        keys.key("variations", "how many variations of the run failed, and how many ran")
-            .omit_none(&mut self.variations, FAILURE_RATE);
+        keys.key("variations", "how many variations of the run failed")
+            .omit_none(&mut self.variations, object());
     }
 }
