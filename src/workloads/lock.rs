@@ -153,8 +153,8 @@ fn levels() -> Vec<Level> {
         again after the faults.";
     let fenced =
         "Exclusive, and each acquisition has a greater fencing token than those before it.";
-    let lease = "Nobody gets the lock until its holder releases it, or has asked for it DURATION \
-        ago. Updates may be lost.";
+    let lease = "Nobody gets the lock until its holder releases it, or DURATION has passed since \
+        the holder requested it. Updates may be lost.";
     vec![
         Level::new("exclusive", exclusive, |it| Sections::boxed(EXCLUSIVE, it)),
         Level::new("fenced", fenced, |it| Sections::boxed(FENCED, it)),

@@ -84,7 +84,11 @@ static POLL: Function = Function {
         let has_offsets = logs::is_consumer_poll(it) && !it.value.elements().is_empty();
         Some(if has_offsets { Value::Nil } else { it.value.clone() })
     },
-    ..Function::new(functions::POLL, "Returns events of logs, each from an offset on.")
+    ..Function::new(
+        functions::POLL,
+        "Returns the events of each log, starting at the given \
+        offset.",
+    )
 };
 
 static COMMIT: Function = Function {
@@ -93,7 +97,7 @@ static COMMIT: Function = Function {
     words: |it| words::invocation(it).unwrap_or_else(|| Phrases::of_call(it)),
     ..Function::follow_up(
         functions::COMMIT_OFFSETS,
-        "Reports the last offsets that a poll has returned.",
+        "Commits the last offsets that a poll returned.",
     )
 };
 

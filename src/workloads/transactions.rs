@@ -44,7 +44,7 @@ pub(crate) static RW_REGISTER: Workload = Workload {
 pub(crate) static MULTI_REGISTER: Workload = Workload {
     name: "multi-register",
     alias: None,
-    about: "Transactions on a few registers, judged by a search; a value may be written twice.",
+    about: "Transactions on a few registers. Unlike in rw-register, values need not be unique.",
     functions: &[(&Function { result: ValueShape::List, ..ON_REGISTERS }, 1)],
     keys: 3,
     writes_per_key: None,

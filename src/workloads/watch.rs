@@ -39,7 +39,7 @@ pub(crate) static WATCHES: Workload = Workload {
     reads_every_node: true,
     levels: || {
         let about = "The revisions in answers respect real time, \
-                     and a watch has each change from its start on, once and in order.";
+                     and a watch delivers each change since its start revision, once and in order.";
         vec![Level::new("gapless", about, |_| Box::<Gapless>::default())]
     },
     has_many_objects: false,
@@ -100,10 +100,10 @@ static WATCH: Function = Function {
     words: |call| Phrases::new(call, "watch from revision $0", "watches from revision $0"),
     ..Function::read(
         "watch",
-        "Returns the next events from a revision on, which may be a future one. Keep a stream open \
-         for as long as calls go on where it is. `progress` promises that nothing up to its \
-         revision is missing, and must not lead back before the watch's position. `compacted` says \
-         that all before its revision is gone.",
+        "Returns the next events from a revision on, which may be a future one. Reuse the open \
+         stream if a call continues from its position. `progress` promises that nothing up to its \
+         revision is missing, and must not be lower than the watch's position. `compacted` says \
+         that the history before its revision was deleted.",
     )
 };
 

@@ -241,8 +241,8 @@ fn every_piece_of_a_scenario_can_be_read() {
 fn claims() -> String {
     let mut page = String::from(
         "# Claims and checkers\n\n\
-         Checkers cannot look into a node. So nodes claim what they do, with `ctx.claim(..)`, and \
-         clients write a history. The\n\
+         Unlike your invariants, the built-in checkers cannot read a node's fields. So nodes claim \
+         what they do, with `ctx.claim(..)`, and clients write a history. The\n\
          checkers read both. A node that claims nothing is checked by its answers only. Each claim \
          is described where it is\n\
          declared, in and below [`src/base/claim.rs`](../../src/base/claim.rs).\n\
