@@ -1,4 +1,5 @@
-# The gate. All of it is in .ci/run, so that it runs in the same way on your machine.
+# The gate on Linux, and `cargo test` on macOS and Windows. The whole gate is in .ci/run, so that it
+# runs in the same way on your machine.
 name: ci
 
 on:
@@ -14,18 +15,68 @@ concurrency:
   group: ci-${{ github.ref }}
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
+defaults:
+  run:
+    # The default is sh in a container, and PowerShell on Windows.
+    shell: bash
+
 jobs:
   gate:
     runs-on: ubuntu-24.04
-    # The scripts install packages of Debian 12. The tests trace programs, and turn off their address randomisation.
     container:
-      image: rust:1-bookworm
+      # The scripts install Debian 12 packages. Rust is pinned, here and in nightly.yml, because a
+      # new release brings new lints.
+      image: rust:1.95-bookworm
+      # The tests trace programs, and turn off their address randomisation.
       options: --init --cap-add SYS_PTRACE --security-opt seccomp=unconfined
-    timeout-minutes: 90
+    timeout-minutes: 120
     steps:
       - uses: actions/checkout@v6
         with:
           persist-credentials: false
+      - name: Let root use the checkout, which belongs to the runner's user
+        run: git config --system --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: Swatinem/rust-cache@v2
       - run: .ci/run
+        # A step that times out fails, so its logs are still uploaded.
+        timeout-minutes: 90
       - run: tests/package/run
         if: github.ref_type == 'tag'
+      - uses: actions/upload-artifact@v7
+        if: failure()
+        with:
+          name: failures-linux
+          path: |
+            target/*.log
+            **/target/elara
+            **/proptest-regressions
+            **/*.proptest-regressions
+      - name: Keep the tests' output folders out of the cache
+        run: find target -mindepth 1 -maxdepth 1 ! -name debug ! -name quick -exec rm -rf {} +
+
+  # No lints run here, so the runner's own stable Rust will do.
+  test:
+    strategy:
+      fail-fast: false
+      matrix:
+        runner: [macos-15, windows-2025]
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 60
+    env:
+      # The same cases as in .ci/run.
+      PROPTEST_RNG_SEED: 1
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+      - uses: Swatinem/rust-cache@v2
+      - run: cargo test --locked --no-fail-fast
+        timeout-minutes: 50
+      - uses: actions/upload-artifact@v7
+        if: failure()
+        with:
+          name: failures-${{ matrix.runner }}
+          path: |
+            **/target/elara
+            **/proptest-regressions
+            **/*.proptest-regressions

@@ -9,19 +9,78 @@ on:
 permissions:
   contents: read
 
+defaults:
+  run:
+    # The default is sh in a container, and PowerShell on Windows.
+    shell: bash
+
 jobs:
   nightly:
     runs-on: ubuntu-24.04
-    # The scripts install packages of Debian 12. The tests trace programs, and mount ext4 from a loop device.
     container:
-      image: rust:1-bookworm
+      # The same image as in ci.yml. The instruction counts depend on the Rust version too.
+      image: rust:1.95-bookworm
+      # The tests trace programs, and mount ext4 from loop devices.
       options: --init --privileged
-    timeout-minutes: 240
+      volumes:
+        - /usr/local/lib/android:/unused/android
+        - /usr/share/dotnet:/unused/dotnet
+    timeout-minutes: 360
+    steps:
+      # GitHub promises only 14 GB, which the builds and the servers must share.
+      - name: Free the disk space of the runner's Android and .NET SDKs
+        if: runner.environment == 'github-hosted'
+        run: find /unused -mindepth 2 -delete
+      # The kernel adds loop devices on demand, but they do not appear in a container's /dev.
+      - name: Create loop device files
+        run: |
+          for number in {0..31}; do
+            [ -e "/dev/loop$number" ] || mknod "/dev/loop$number" b 7 "$number"
+          done
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+      - name: Let root use the checkout, which belongs to the runner's user
+        run: git config --system --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      - uses: Swatinem/rust-cache@v2
+        with:
+          # The action prunes target before it saves it, which would break the servers in there.
+          cache-targets: false
+      - run: .ci/nightly
+        # This leaves time to upload the logs.
+        timeout-minutes: 340
+      - uses: actions/upload-artifact@v7
+        if: always()
+        with:
+          name: logs
+          path: target/nightly/*.log
+      - uses: actions/upload-artifact@v7
+        if: failure()
+        with:
+          name: failures
+          path: |
+            target/elara
+            docs/**/target/elara
+            docs/**/*proptest-regressions
+            tests/**/target/elara
+            tests/**/*proptest-regressions
+
+  # Shows what must be fixed before the pinned version is raised. It never fails the workflow.
+  latest-rust:
+    runs-on: ubuntu-24.04
+    continue-on-error: true
+    timeout-minutes: 60
+    env:
+      RUSTUP_TOOLCHAIN: stable
     steps:
       - uses: actions/checkout@v6
         with:
           persist-credentials: false
-      - uses: mamba-org/setup-micromamba@v2
-        with:
-          init-shell: none
-      - run: .ci/nightly
+      - run: rustup toolchain install stable --component clippy,rustfmt --no-self-update
+      - run: cargo test --locked --no-fail-fast
+      - run: cargo clippy --workspace --all-targets --locked -- -D warnings
+      - run: cargo clippy --workspace --test linux --test long --locked -- -D warnings
+      - run: cargo fmt --check

@@ -23,12 +23,16 @@ jobs:
       - name: Compare the tag with the version of each published crate
         run: |
           versions=$(cargo metadata --no-deps --locked --format-version 1 |
-            jq --raw-output '[.packages[] | select(.publish != []) | "v" + .version] | unique | join(" ")')
-          [ "$versions" = "$GITHUB_REF_NAME" ] || { echo "the tag is $GITHUB_REF_NAME, but the crates have $versions"; exit 1; }
+            jq --raw-output '[.packages[] | select(.publish != []) | "v" + .version] |
+              unique | join(" ")')
+          [ "$versions" = "$GITHUB_REF_NAME" ] ||
+            { echo "the tag is $GITHUB_REF_NAME, but the crates have $versions"; exit 1; }
       - name: Take the text of the release from the changelog
         run: |
-          awk -v version="${GITHUB_REF_NAME#v}" '/^## / { inside = ($2 == version); next } inside' docs/changelog.md > notes.md
-          [ -s notes.md ] || { echo "docs/changelog.md has no section ${GITHUB_REF_NAME#v}"; exit 1; }
+          awk -v version="${GITHUB_REF_NAME#v}" \
+            '/^## / { inside = ($2 == version); next } inside' docs/changelog.md > notes.md
+          [ -s notes.md ] ||
+            { echo "docs/changelog.md has no section ${GITHUB_REF_NAME#v}"; exit 1; }
       - uses: actions/upload-artifact@v7
         with:
           name: release-notes
@@ -58,8 +62,10 @@ jobs:
       - name: Check that this machine makes the same runs as all others
         run: |
           for file in scenarios/west-coast-partition.json scenarios/total-power-failure.json; do
-            digest=$("target/$TARGET/release/elara" run "$file" --format json | jq --raw-output .digest)
-            grep "^$digest .* $file$" tests/digests.txt || { echo "$file has the digest $digest here"; exit 1; }
+            digest=$("target/$TARGET/release/elara" run "$file" --format json |
+              jq --raw-output .digest)
+            grep "^$digest .* $file$" tests/digests.txt ||
+              { echo "$file has the digest $digest here"; exit 1; }
           done
       - name: Pack the program with its licences and those of the crates in it
         run: |
@@ -67,11 +73,13 @@ jobs:
           mkdir "$name"
           cp "target/$TARGET/release/elara" README.md LICENSE-APACHE LICENSE-MIT "$name"
           # Our own crates have a path as their third word.
-          cargo tree --locked --package elara --target "$TARGET" --edges normal,no-proc-macro --prefix none |
+          cargo tree --locked --package elara --target "$TARGET" \
+            --edges normal,no-proc-macro --prefix none |
             awk 'NF == 2 { print $1 "-" substr($2, 2) }' | sort -u | while read -r crate; do
               mkdir -p "$name/licenses/$crate"
               find "${CARGO_HOME:-$HOME/.cargo}"/registry/src/*/"$crate" -maxdepth 1 -type f \
-                \( -iname 'licen[cs]e*' -o -iname 'copy*' -o -iname 'notice*' \) -exec cp {} "$name/licenses/$crate" ';'
+                \( -iname 'licen[cs]e*' -o -iname 'copy*' -o -iname 'notice*' \) \
+                -exec cp {} "$name/licenses/$crate" ';'
             done
           tar -czf "$name.tar.gz" "$name"
       - uses: actions/upload-artifact@v7
@@ -108,7 +116,8 @@ jobs:
         env:
           CARGO_REGISTRY_TOKEN: ${{ secrets.CARGO_REGISTRY_TOKEN }}
         run: |
-          crates=$(cargo metadata --no-deps --locked --format-version 1 | jq --raw-output '.packages[] | select(.publish != []) | .name')
+          crates=$(cargo metadata --no-deps --locked --format-version 1 |
+            jq --raw-output '.packages[] | select(.publish != []) | .name')
           published=()
           is_complete=true
           for crate in $crates; do
@@ -131,7 +140,9 @@ jobs:
           pattern: release-*
           merge-multiple: true
       - run: sha256sum elara-*.tar.gz > SHA256SUMS
-      - run: gh release create "$GITHUB_REF_NAME" --verify-tag --title "elara ${GITHUB_REF_NAME#v}" --notes-file notes.md elara-*.tar.gz SHA256SUMS
+      - run: >-
+          gh release create "$GITHUB_REF_NAME" --verify-tag --title "elara ${GITHUB_REF_NAME#v}"
+          --notes-file notes.md elara-*.tar.gz SHA256SUMS
         env:
           GH_REPO: ${{ github.repository }}
           GH_TOKEN: ${{ github.token }}

@@ -19,7 +19,7 @@ jobs:
           {command} sweep {scenario}
           --seeds "${GITHUB_RUN_NUMBER}000..${GITHUB_RUN_NUMBER}999" --for 5m --max-failures 3
           --no-remember --keep target/elara --report target/sweep.html
-      - uses: actions/upload-artifact@v6
+      - uses: actions/upload-artifact@v7
         if: failure()
         with:
           name: failures
