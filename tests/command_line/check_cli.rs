@@ -48,8 +48,11 @@ fn timed(history: &str) -> String {
 fn each_broken_history_is_refused_with_its_line_and_the_fix() {
     let blocks: Vec<&str> = CASES.trim_end().split("\n\n").collect();
     assert!(blocks.len() > 40, "all cases are read");
+    // Windows has its own words for this error.
+    let not_found = fs::File::open("no/such/history.edn").expect_err("it is missing").to_string();
     for block in blocks {
         let (head, expected) = block.split_once("error: ").expect("a block has an error");
+        let expected = expected.replace("No such file or directory (os error 2)", &not_found);
         let (arguments, history) = head.split_once('\n').expect("arguments have their line");
         let output = elara_reading(&arguments.split(' ').collect::<Vec<_>>(), history);
         let message = stderr(&output);

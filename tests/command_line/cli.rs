@@ -115,15 +115,17 @@ fn a_replay_that_is_another_run_says_that_something_has_changed() {
 #[test]
 fn a_new_scenario_runs_and_is_never_written_over() {
     let folder = temp_dir::TempDir::new().expect("there is room");
-    let name = folder.path().join("my \"first\"");
-    let file = folder.path().join("my \"first\".json");
+    // Windows forbids double quotes in file names.
+    let title = if cfg!(windows) { "my first" } else { "my \"first\"" };
+    let name = folder.path().join(title);
+    let file = folder.path().join(format!("{title}.json"));
     let (name, file) = (name.to_str().expect("it is text"), file.to_str().expect("it is text"));
     let made = elara(&["new", name]);
     assert_eq!(made.status.code(), Some(0), "{}", stderr(&made));
     assert!(out(&made).contains(&format!("elara run '{file}'\n")), "{}", out(&made));
     let run = elara(&["run", file, "-q"]);
     assert_eq!(run.status.code(), Some(0), "{}", out(&run));
-    assert!(out(&run).starts_with("my \"first\" seed 1: ok"), "{}", out(&run));
+    assert!(out(&run).starts_with(&format!("{title} seed 1: ok")), "{}", out(&run));
     refused(&elara(&["run", name]), &format!("did you mean `{file}`?"));
 
     fs::write(file, "mine").expect("it can be written");

@@ -1,5 +1,7 @@
 //! `elara sweep` from outside, with few runs. `tests/long/command_line/sweep_cli.rs` has the rest.
 
+use std::path::MAIN_SEPARATOR;
+
 use serde_json::Value;
 
 use crate::common::place::{Place, SPLIT};
@@ -11,7 +13,8 @@ fn a_failure_that_was_kept_is_replayed_elsewhere() {
     let (document, code) = place.document(sweep);
     assert_eq!(code, Some(1));
     let failure = &document["failures"][0];
-    assert_eq!(failure["file"], "found/calm-seed-1-without-majority-quorum.json");
+    let file = format!("found{MAIN_SEPARATOR}calm-seed-1-without-majority-quorum.json");
+    assert_eq!(failure["file"], file);
     let replay = "elara replay calm.json --without majority-quorum --seed 1";
     assert_eq!(failure["replay"], replay, "it needs no artifact");
     assert_eq!(place.files("found").len(), 2, "one file for each failure, and no drafts");

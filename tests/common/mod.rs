@@ -16,7 +16,7 @@ pub mod user;
 use std::fmt::Debug;
 use std::fs;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::path::{Path, PathBuf};
+use std::path::{MAIN_SEPARATOR, Path, PathBuf};
 use std::process::{Child, Command, Output};
 use std::time::Duration;
 
@@ -58,7 +58,8 @@ pub fn shipped() -> Vec<String> {
     let mut files = Vec::new();
     collect(&root.join("scenarios"), &mut files);
     let inside = |path: PathBuf| {
-        path.strip_prefix(root).expect("a path under the root").display().to_string()
+        let relative = path.strip_prefix(root).expect("a path under the root");
+        relative.display().to_string().replace(MAIN_SEPARATOR, "/")
     };
     let files = files.into_iter().map(inside);
     // The schema for editors is hidden.
