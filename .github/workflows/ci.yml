@@ -36,6 +36,14 @@ jobs:
           persist-credentials: false
       - name: Let root use the checkout, which belongs to the runner's user
         run: git config --system --add safe.directory "$GITHUB_WORKSPACE"
+      # Debian 12 has Node.js 18. Some tests look only in /usr/bin, so setup-node would not do.
+      - name: Install Node.js 20
+        run: |
+          url=https://deb.nodesource.com key=/usr/share/keyrings/nodesource.asc
+          curl --fail --no-progress-meter --output "$key" "$url/gpgkey/nodesource-repo.gpg.key"
+          echo "deb [signed-by=$key] $url/node_20.x nodistro main" >> /etc/apt/sources.list
+          apt-get -qq update
+          apt-get -qq install --yes nodejs
       - uses: Swatinem/rust-cache@v2
       - run: .ci/run
         # A step that times out fails, so its logs are still uploaded.
