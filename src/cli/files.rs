@@ -50,13 +50,12 @@ pub fn open_history(name: &str) -> Result<Box<dyn Read>, Failure> {
     if name == STANDARD_INPUT {
         return Ok(Box::new(stdin().lock()));
     }
-    let to_failure = |error| cannot_read(name, &error);
-    let file = File::open(name).map_err(to_failure)?;
-    if file.metadata().map_err(to_failure)?.is_dir() {
+    // Windows refuses to open a directory, so this check comes first.
+    if Path::new(name).is_dir() {
         let message = format!("{name} is a directory; name a history file in it");
         return Err(Failure::Other(message));
     }
-    Ok(Box::new(file))
+    Ok(Box::new(File::open(name).map_err(|error| cannot_read(name, &error))?))
 }
 
 /// Reads a text file that elara wrote.
