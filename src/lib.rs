@@ -49,7 +49,7 @@
 //!
 //! # Features
 //!
-//! All are on by default. A test of your own nodes needs none: use `default-features = false`.
+//! All features are on by default. To test only your own nodes, use `default-features = false`.
 //!
 //! - `book`: the eight systems that come with elara, such as Raft, and their scenarios.
 //! - `cli`: the command line, also for your own systems.
@@ -57,8 +57,8 @@
 //!
 //! # Stability
 //!
-//! Semantic versioning covers all that these pages show, and nothing else. A struct with hidden
-//! fields may get more fields, so build it with `..Default::default()` or
+//! Semantic versioning covers the items in this documentation, and nothing else. A struct with
+//! hidden fields may get more fields, so build it with `..Default::default()` or
 //! `..Description::new(name)`.
 
 /// The imports for a node, its system and its checkers: `use elara::prelude::*;`.
@@ -125,7 +125,7 @@ pub mod history {
     pub use elara_base::primitives::ids::{ClientId, RequestId};
 }
 
-/// Your own workload: its functions, their generator, and the levels that judge their results.
+/// Custom workloads: their functions, operation generators and consistency levels.
 ///
 /// List it in [`Description::workloads`](system::Description::workloads).
 /// `docs/reference/workloads.md` has an example.
@@ -138,8 +138,8 @@ pub mod workload {
     pub use elara_workloads::level::{Conditions, Level};
 }
 
-/// The reports of a node about what it does, such as "I lead term 3". With them, elara's own
-/// checkers test the protocol, faults can aim at its leader, and explanations have more detail.
+/// Claims: a node's reports about its own state, such as "I lead term 3". They let the built-in
+/// checkers test the protocol, let faults target the leader, and add detail to explanations.
 pub mod claim {
     pub use elara_base::claim::agreement::{Agreement, CommitVote, Decision};
     pub use elara_base::claim::delivery::{ChannelFrame, Delivery};
@@ -151,7 +151,7 @@ pub mod claim {
     pub use elara_base::primitives::ids::{Generation, LogIndex};
 }
 
-/// Your own checkers of the events of a run. For a rule about the state of the nodes, an
+/// Custom checkers, which observe the events of a run. For a rule about the state of the nodes, an
 /// [invariant](system::OwnSystem::always) is simpler.
 pub mod checker {
     pub use elara_base::primitives::text::Text;
@@ -230,8 +230,8 @@ pub mod crash_test {
 /// The systems and the scenarios that come with elara.
 #[cfg(feature = "book")]
 pub mod book {
-    /// The name of each scenario (its path in `scenarios/`, without `.json`), and its text. Those
-    /// of real servers are left out.
+    /// The name of each scenario (its path in `scenarios/`, without `.json`), and its text.
+    /// Scenarios for real servers are left out.
     pub static SCENARIOS: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/scenarios.rs"));
 
     /// The system of this name, as `elara list systems` shows it.

@@ -56,13 +56,13 @@ pub trait Message: Clone + fmt::Debug + Hash + 'static {
         64
     }
 
-    /// The answer of a machine that has power, but whose process is not running. Linux resets a
-    /// connection then.
+    /// The response to this message from a machine that has power but whose process is down, such
+    /// as a TCP reset. By default there is no response.
     fn refusal(&self) -> Option<Self> {
         None
     }
 
-    /// Its Ethernet frames from the first of these machines to the second, if it is a packet.
+    /// Encodes a network packet as Ethernet frames. `ends` holds the sender and the receiver.
     #[doc(hidden)]
     fn frames(&self, _ends: [NodeId; 2]) -> Vec<Vec<u8>> {
         Vec::new()
@@ -155,9 +155,9 @@ pub trait Node: Sized + 'static {
         let _ = (fault, order, ctx);
     }
 
-    /// The process ends, and its machine keeps its power. Returns the messages that the operating
-    /// system sends for it, such as the ends of its connections. If it `is_interrupted`, the last
-    /// effects of its last handler never happen, and the messages must not tell of them.
+    /// The process ends while its machine keeps running. Returns the messages that the operating
+    /// system sends on its behalf, for example to close connections. If `is_interrupted`, the last
+    /// handler's pending effects were dropped, and the messages must not reveal them.
     #[doc(hidden)]
     fn last_messages(&mut self, is_interrupted: bool) -> Vec<(NodeId, Self::Message)> {
         let _ = is_interrupted;
@@ -175,9 +175,8 @@ pub trait Node: Sized + 'static {
         String::new()
     }
 
-    /// The variables that a report page shows, and that the animation of a lesson can draw. Each is
-    /// a name and a few short items:
-    /// `("queue", vec!["job 7".into(), "job 8".into()])`. A search never calls this.
+    /// The variables that report pages and animations show. Each is a name and a few short items:
+    /// `("queue", vec!["job 7".into(), "job 8".into()])`. A sweep never calls this.
     fn variables(&self) -> Vec<(&'static str, Vec<Text>)> {
         Vec::new()
     }
@@ -189,7 +188,7 @@ pub trait Node: Sized + 'static {
         None
     }
 
-    /// Gives up the node's real processes for a debugger, if it has any. The run ends with this.
+    /// Hands the node's real processes, if any, over to a debugger. This ends the run.
     #[doc(hidden)]
     fn detach(&mut self) -> Option<Detached> {
         None
@@ -199,13 +198,13 @@ pub trait Node: Sized + 'static {
 /// The real processes of a node, stopped so that a debugger can attach to them.
 #[derive(Debug)]
 pub struct Detached {
-    /// The real id and the command line of each.
+    /// The host's process id and the command line of each process.
     pub processes: Vec<(i32, String)>,
-    /// Dropping it kills them.
+    /// Dropping this value kills the processes.
     pub owner: Box<dyn std::any::Any>,
 }
 
-/// The signs that a node is broken.
+/// Diagnostics for a node that has exited or no longer responds.
 #[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct Symptoms {
@@ -222,8 +221,7 @@ pub struct Symptoms {
     pub has_ended: bool,
 }
 
-/// The place of a thread in its program. It may depend on the real machine, so it is never part of
-/// a trace.
+/// A thread's state and backtrace. They may depend on the host, so they are never part of a trace.
 #[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize)]
 pub struct ThreadPlace {
     /// A clause such as `thread 301 (server) waits in read(0, _, 4096)`.
@@ -232,15 +230,15 @@ pub struct ThreadPlace {
     pub backtrace: Vec<StackFrame>,
 }
 
-/// A place in the machine code of a program.
+/// One frame of a backtrace.
 #[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct StackFrame {
     /// The path of the executable file or of the library.
     pub file: String,
-    /// The address, as the symbols of the file count it.
+    /// The address, in the address space of the file's symbol table.
     pub address: u64,
-    /// Whether the way to it led through a frame pointer, which not all code keeps.
+    /// Whether unwinding relied on a frame pointer, which some code omits.
     pub is_guess: bool,
     /// The function and the line of source code, if they were looked up.
     pub source: Option<String>,

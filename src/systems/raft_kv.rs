@@ -7,9 +7,9 @@
 //!
 //! # A node without a majority
 //!
-//! Such a node refuses updates at once, and reports no leader. It does not increase its generation,
-//! append to its log or write to its disk. It only sends pre-votes, less and less often. So when
-//! the link heals, it does not disturb the current leader, and follows it after the first
+//! Such a node refuses updates at once, and reports no leader. It does not increase its generation
+//! (term), append to its log or write to its disk. It only sends pre-votes, less and less often. So
+//! when the link heals, it does not disturb the current leader, and follows it after the first
 //! heartbeat.
 
 pub mod ablations;

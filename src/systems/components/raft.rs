@@ -154,7 +154,7 @@ pub const COVERAGE_POINTS: &[&str] = &[
 /// The settings of a Raft engine.
 #[derive(Clone, Default)]
 pub struct RaftSettings {
-    /// The options.
+    /// The options that all consensus engines share.
     pub options: EngineOptions,
     /// The initial voting members; `None` for all nodes of the cluster.
     pub members: Option<Vec<NodeId>>,
@@ -167,6 +167,7 @@ pub struct RaftSettings {
 /// Invariant: `leader` is `Some` exactly if the role is leader.
 pub struct Raft<C> {
     rules: Rules,
+    /// The state that all engines share: this node's id, role, known leader and outputs.
     me: Participant<C>,
 
     // Written to disk before any message depends on it: generation, vote, log, snapshot.
@@ -178,14 +179,16 @@ pub struct Raft<C> {
 
     /// The members, from the latest configuration in the log, committed or not (§6).
     members: Configurations,
+    /// The highest index known to be committed (`commitIndex`).
     commit: HighWaterMark,
-    /// The last committed entry that was given to the host.
+    /// The last committed entry that was given to the host (`lastApplied`).
     delivered: LogIndex,
     /// The members and readmissions in the committed entries.
     cluster: ClusterState,
     monitor: HeartbeatMonitor,
     /// The responses to this node's last request for votes or pre-votes.
     votes: SortedMap<NodeId, VoteReply>,
+    /// The leader's volatile state, including `nextIndex[]` and `matchIndex[]`.
     leader: Option<LeaderState>,
 }
 
@@ -366,16 +369,19 @@ impl<C: Command> Engine for Raft<C> {
 
     fn variables(&self) -> Vec<(&'static str, Vec<Text>)> {
         let followers = || self.leader.iter().flat_map(|leader| leader.progress.iter());
-        let matched = followers().map(|(node, it)| format!("{node} has {}", it.matched.0).into());
-        let in_flight = followers().take(1).flat_map(|(_, it)| it.pipeline.in_flight());
+        let matched =
+            followers().map(|(node, progress)| format!("{node} has {}", progress.matched.0).into());
+        let in_flight = followers().take(1).flat_map(|(_, progress)| progress.pipeline.in_flight());
         let votes = self.votes.iter().filter(|(_, vote)| **vote == VoteReply::Granted);
+
         let last = self.log.last_index().0;
         let log = (last.saturating_sub(ENTRIES_SHOWN) + 1..=last).filter_map(|index| {
             Some(format!("#{index} (term {})", self.log.get(LogIndex(index))?.generation.0).into())
         });
         let name = |node: Option<NodeId>| -> Text {
-            node.map_or_else(|| "nobody".into(), |it| it.to_string().into())
+            node.map_or_else(|| "nobody".into(), |node| node.to_string().into())
         };
+
         vec![
             ("term", vec![self.generation.current().0.to_string().into()]),
             ("follows", vec![name(self.me.leader())]),
