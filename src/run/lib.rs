@@ -39,6 +39,7 @@ pub mod warnings;
 
 use std::fmt;
 use std::ops::ControlFlow;
+use std::time::Duration;
 
 use elara_base::node::Detached;
 use elara_base::primitives::ids::NodeId;
@@ -149,8 +150,9 @@ pub fn run_until(
     run_valid(system, scenario, options, stop)
 }
 
-/// Like [`run_until`], but keeps all that explains a failure. So the output and the breakpoints of
-/// the nodes belong to a single run. Only if its trace gets full, it is repeated without one.
+/// Like [`run_until`], but records everything needed to explain a failure, so the nodes print their
+/// output and hit their breakpoints only once. If the trace overflows, the run is repeated without
+/// a trace.
 ///
 /// # Errors
 /// As [`run`].
@@ -174,7 +176,7 @@ pub fn run_explained(
 /// As [`run`], except for those of [`Scenario::validate`].
 ///
 /// # Panics
-/// It may, if the scenario is not valid.
+/// May panic if the scenario is not valid.
 pub fn run_valid(
     system: &dyn System,
     scenario: &Scenario,
@@ -195,8 +197,8 @@ pub fn run_valid(
     .map(|(report, inputs)| RunReport { inputs, ..report })
 }
 
-/// Runs a valid scenario up to a time, and gives up the real processes of a node or a client for a
-/// debugger. `None` if it has none then.
+/// Runs a valid scenario up to `time`, and hands the real processes of a node or a client over to a
+/// debugger. Returns `None` if that machine has no processes at that time.
 ///
 /// # Errors
 /// As [`run_valid`].
@@ -214,7 +216,8 @@ pub fn detach_at(
     .map(|(detached, _)| detached)
 }
 
-/// The names of all machines in the order of their numbers. Only clients of real servers have one.
+/// The names of all machines, by endpoint. Clients have machines only if the nodes are real
+/// servers.
 #[must_use]
 pub fn machine_names(scenario: &Scenario) -> Vec<String> {
     let (nodes, clients) = (&scenario.cluster.names, scenario.workload.groups().count());
@@ -223,7 +226,7 @@ pub fn machine_names(scenario: &Scenario) -> Vec<String> {
     (0..count as u32).map(|number| words.endpoint(Endpoint(number))).collect()
 }
 
-/// Repeats a run for its disks. Power failures after its first violation do not count.
+/// Repeats a run to capture its disks. Power failures after the first violation are ignored.
 ///
 /// # Errors
 /// As [`run_valid`].
@@ -243,6 +246,7 @@ pub fn disks_of(
     .map(|(disks, _)| disks)
 }
 
+/// Calls [`with_simulation`] inside [`System::enclose`].
 fn with_enclosed_simulation<T: Send>(
     system: &dyn System,
     scenario: &Scenario,
@@ -255,6 +259,7 @@ fn with_enclosed_simulation<T: Send>(
     result.expect("the system has made the run")
 }
 
+/// Calls [`simulate`]. For real programs, it also records their inputs and catches host errors.
 fn with_simulation<T>(
     system: &dyn System,
     scenario: &Scenario,
@@ -266,6 +271,7 @@ fn with_simulation<T>(
     if !system.runs_programs() {
         return Ok((run()?, None));
     }
+
     let folder = scenario.system.deployment.as_ref().map_or("", |servers| &servers.folder);
     let ((result, seen), host_error) = programs::catch_host_error(|| {
         programs::with_inputs(scenario.inputs.as_ref(), folder.as_ref(), run)
@@ -274,12 +280,15 @@ fn with_simulation<T>(
         (_, Some(error)) => Err(RunError::of_machine(error)),
         (Ok(result), None) => Ok((result, Some(seen))),
         (Err(mut error), None) => {
-            error.message.extend(inputs::describe_changes(&seen).map(|it| format!("\n{it}")));
+            error
+                .message
+                .extend(inputs::describe_changes(&seen).map(|changes| format!("\n{changes}")));
             Err(error)
         }
     }
 }
 
+/// Builds the simulation and the checkers for one seed, and passes them to `then`.
 fn simulate<T>(
     system: &dyn System,
     scenario: &Scenario,
@@ -290,6 +299,7 @@ fn simulate<T>(
     let commands = scenario.commands_of_faults();
     let Experiment { scenario, swarm, lines, possible_kinds } = Experiment::draw(scenario, seed)?;
     let mut scenario = notices::with_patient_clients(workload::with_unique_writes(scenario));
+
     let without = scenario.without_also(&options.without);
     let mut config = scenario.system.config(&without).map_err(RunError::new)?;
     config = config.with_workload(scenario.workload.kind.map_or("", |kind| kind.name));
@@ -305,13 +315,16 @@ fn simulate<T>(
         scenario.quiet = scenario.quiet.max(recovery + recovery / 5);
     }
     let scenario = &scenario;
+
     system.check_options(&config).map_err(RunError::of_machine)?;
-    // Other commands run among the files of a server, which may include their programs.
-    for (_, command) in commands.iter().filter(|it| it.0 == "administer") {
+    // Only `administer` commands can be checked here: the others may run a program that exists only
+    // on a server's simulated disk.
+    for (_, command) in commands.iter().filter(|(kind, _)| *kind == "administer") {
         system.check_command(command).map_err(RunError::of_machine)?;
     }
     let first_disks = scenario.system.deployment.as_ref().map(programs::first_disks);
     let first_disks = first_disks.transpose().map_err(RunError::new)?.unwrap_or_default();
+
     let checker_options = checker_selection::options(scenario, &config);
     let mut checkers =
         checker_selection::select(scenario, &config, system, checker_options.clone())?;
@@ -322,6 +335,7 @@ fn simulate<T>(
             format!("the run cannot stop at a violation of {name}: this checker does not run");
         return Err(RunError::new(message));
     }
+
     let assumptions = Assumptions {
         voters: checker_selection::voters(scenario, &config),
         repair: checker_selection::progress_within(scenario, &config),
@@ -333,17 +347,11 @@ fn simulate<T>(
     };
     let mut simulation = simulation_options(system, scenario, options);
     (simulation.runs_programs, simulation.swarm) = (system.runs_programs(), swarm);
-    // Three recovery times: to recover if there was no quiet phase, for the last operations, and
-    // for the audit's reads. Real servers get only the two that `progress` needs, because their
-    // time is expensive.
-    simulation.audit_max =
-        if scenario.system.deployment.is_some() { 2 } else { 3 } * assumptions.repair;
-    if scenario.has_eventual_level() {
-        simulation.audit_max = simulation.audit_max.max(2 * checker_selection::patience(scenario));
-    }
+    simulation.audit_max = audit_timeout(scenario, assumptions.repair);
     if scenario.budget == Budget::Assumptions {
         simulation.budget = Some(assumptions.clone());
     }
+
     let cannot_work = warnings::why_times_cannot_work(scenario, &config);
     let context = RunContext {
         scenario,
@@ -358,6 +366,20 @@ fn simulate<T>(
     };
     let simulation = Simulation::with_host(simulation, system.host(config), checkers);
     Ok(then(simulation.with_first_disks(&first_disks), context))
+}
+
+/// The time limit for the final reads.
+///
+/// It is three recovery times: to recover if there was no quiet phase, for the last operations, and
+/// for the reads. Real servers are expensive to run, and get only the two that `progress` needs.
+fn audit_timeout(scenario: &Scenario, recovery: Duration) -> Duration {
+    let recoveries = if scenario.system.deployment.is_some() { 2 } else { 3 };
+    let timeout = recoveries * recovery;
+    if scenario.has_eventual_level() {
+        timeout.max(2 * checker_selection::patience(scenario))
+    } else {
+        timeout
+    }
 }
 
 fn simulation_options(
@@ -383,8 +405,9 @@ fn simulation_options(
         RunOptions { keep_history: true, .. } => RecordingLevel::History,
         _ => RecordingLevel::Digest,
     };
+
     let mut workload = scenario.workload.clone();
-    // Clients take the first range of a function.
+    // Clients use the first argument range listed for a function, so the defaults go last.
     let defaults = scenario.system.description.arguments.iter();
     workload.arguments.extend(defaults.map(|&(function, range)| (function.to_owned(), range)));
     workload.keys = workload.keys.min(scenario.system.description.keys_max);

@@ -1,7 +1,8 @@
-//! Draws all that a scenario leaves to the seed, and writes it down again after the run.
+//! Makes the random choices that a scenario leaves to the seed. After the run, [`expand`] turns
+//! those choices into an explicit scenario.
 
 mod size;
-mod surroundings;
+mod environment;
 
 use std::time::Duration;
 
@@ -15,14 +16,14 @@ use crate::RunError;
 use crate::notices::has_patient_clients;
 use crate::report::RunReport;
 
-/// The length of a quiet phase of servers that would end on evidence, but gets none.
-const EVIDENCE_WITHIN: Duration = Duration::from_secs(10);
+/// Real servers get at least this long to recover, if their quiet phase ends at the recovery.
+const RECOVERY_WITHIN: Duration = Duration::from_secs(10);
 
-/// All that a seed decides before its run.
+/// The choices that a seed makes before its run begins.
 pub(super) struct Experiment {
-    /// It has no nemesis, and all faults whose times are known.
+    /// The scenario without its nemesis, and with all faults whose times are already known.
     pub scenario: Scenario,
-    /// It adds the other faults during the run.
+    /// The swarm that adds the remaining faults during the run.
     pub swarm: Option<Swarm>,
     /// The choices of the swarm, for the report.
     pub lines: Vec<String>,
@@ -37,7 +38,7 @@ fn scope_of(scenario: &Scenario) -> SwarmScope {
         servers: scenario.system.deployment.clone(),
         window: scenario.chaos(),
         // The timeout of patient clients depends on the duration.
-        allows_overtime: surroundings::is_open(scenario, "duration")
+        allows_overtime: environment::is_open(scenario, "duration")
             && !has_patient_clients(scenario),
         stated: Vec::new(),
     }
@@ -51,17 +52,21 @@ impl Experiment {
         if !nemesis.is_none() {
             swizzle::assign_stream_ids(&mut scenario.faults);
         }
-        let mut it = Self { scenario, swarm: None, lines: Vec::new(), possible_kinds: Vec::new() };
+
+        let mut experiment =
+            Self { scenario, swarm: None, lines: Vec::new(), possible_kinds: Vec::new() };
         match nemesis {
-            Nemesis::Generators(generators) => it.draw_generated(generators, seed)?,
-            Nemesis::Swarm(kinds) => it.draw_swarm(&kinds, seed)?,
+            Nemesis::Generators(generators) => experiment.draw_generated(generators, seed)?,
+            Nemesis::Swarm(kinds) => experiment.draw_swarm(&kinds, seed)?,
         }
-        let (end, scenario) = (it.scenario.chaos().to, &mut it.scenario);
+
+        let (end, scenario) = (experiment.scenario.chaos().to, &mut experiment.scenario);
         swizzle::expand(&mut scenario.faults, seed, &scenario.cluster, end);
         if let Some(deployment) = &mut scenario.system.deployment {
             deployment.drawn.clear();
         }
-        Ok(it)
+        assert!(scenario.nemesis.is_none(), "a replay must not generate the faults again");
+        Ok(experiment)
     }
 
     fn draw_generated(
@@ -76,7 +81,7 @@ impl Experiment {
         }
         let faults = nemesis::draw(seed, &generators, scenario.chaos());
         let mut faults = faults.map_err(|error| RunError::new(error.to_string()))?;
-        // They would wait for their role, and then all begin at once.
+        // Faults that are due before their role is bound would wait, and then all begin at once.
         for (index, role) in (0..).zip(&scenario.cluster.roles) {
             faults.retain(|fault| role.at <= fault.at || !fault.names_role(index));
         }
@@ -88,7 +93,7 @@ impl Experiment {
         let scenario = &mut self.scenario;
         let whole = scenario.clone();
         let mut changes = match scenario.system.deployment {
-            Some(_) => surroundings::draw(scenario, seed),
+            Some(_) => environment::draw(scenario, seed),
             None => size::draw(scenario, seed),
         };
         // A smaller cluster may have room for none of the kinds.
@@ -96,26 +101,29 @@ impl Experiment {
             (*scenario, changes) = (whole, Vec::new());
             swarm_of(scenario, kinds, seed)
         })?;
-        if surroundings::is_open(scenario, "duration") {
+        if environment::is_open(scenario, "duration") {
             scenario.duration += swarm.make_room_for_outage();
             changes.push(format!("faults for {}", duration_text(scenario.duration)));
         }
+
         let has_servers = scenario.system.deployment.is_some();
         let may_end_early = if has_servers {
-            surroundings::is_open(scenario, "quiet")
+            environment::is_open(scenario, "quiet")
         } else {
             !size::is_whole(scenario, seed) && scenario.coverage.is_empty()
         };
         // Only late reads show convergence.
-        swarm.ends_on_evidence &= may_end_early && !scenario.must_converge();
-        if swarm.ends_on_evidence && has_servers {
-            scenario.quiet = scenario.quiet.max(EVIDENCE_WITHIN);
+        swarm.ends_on_recovery &= may_end_early && !scenario.must_converge();
+        if swarm.ends_on_recovery && has_servers {
+            scenario.quiet = scenario.quiet.max(RECOVERY_WITHIN);
         }
+
         scenario.faults.extend(swarm.fixed_faults());
         // Only liveness checkers need a quiet phase that leaves nodes faulty.
         if scenario.tail.is_none() && scenario.checks != Checks::Safety {
             scenario.tail = Some(swarm.tail);
         }
+
         self.lines = swarm.describe();
         if scenario.tail == Some(HealScope::Core) {
             self.lines.push("\"tail\": \"core\"".into());
@@ -140,6 +148,7 @@ fn swarm_of(scenario: &Scenario, entries: &[SwarmEntry], seed: u64) -> Result<Sw
              {hint}"
         )));
     }
+
     let (mut scope, mut kinds) = (scope_of(scenario), Vec::new());
     kinds.extend(entries.is_empty().then_some(DEFAULT_KINDS));
     for entry in entries {
@@ -163,17 +172,17 @@ fn swarm_of(scenario: &Scenario, entries: &[SwarmEntry], seed: u64) -> Result<Sw
     })
 }
 
-/// The scenario as it was in this run of it: without a nemesis, with all that the seed drew, and
-/// with each fault in its list `faults`. A run of it with the same seed has the same digest.
+/// Returns the explicit scenario of a run: it has no nemesis, states all random settings, and lists
+/// every fault. With the same seed, it gives the same digest.
 ///
 /// # Panics
-/// It may, if the run is not one of this scenario.
+/// May panic if `run` is not a run of `scenario`.
 #[must_use]
 pub fn expand(scenario: &Scenario, run: &RunReport) -> Scenario {
     let drawn = Experiment::draw(scenario, run.seed).expect("the run has drawn it before");
     let (mut expanded, played) = (drawn.scenario, &run.overview.played);
     expanded.faults.extend(played.faults.iter().cloned());
-    // It has its captions only if they were written for this run.
+    // The lesson keeps its captions only if they were written for this run.
     expanded.lesson.clone_from(&run.overview.lesson);
     expanded.duration = played.duration.unwrap_or(expanded.duration);
     expanded.quiet = played.quiet.unwrap_or(expanded.quiet);

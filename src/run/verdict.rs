@@ -27,7 +27,7 @@ use crate::verdict::excuses::Excuse;
 pub(super) use crate::verdict::known::triage;
 use crate::warnings::Warning;
 
-/// All that decides what the checkers' results are worth.
+/// The facts about a run that decide whether the checkers' results can be trusted.
 pub(super) struct Circumstances<'a> {
     pub scenario: &'a Scenario,
     pub outcome: &'a Outcome,
@@ -51,7 +51,7 @@ pub(super) fn judge(run: &Circumstances<'_>, violations: Vec<ViolationReport>) -
         add_violation(&mut report, run, violation, position >= outcome.found_under_way);
     }
     report.violations.sort_by_key(|violation| violation.at_ns);
-    // All that a stopped run has not reached or violated may have come later.
+    // A run that stopped early proves nothing about the properties that it has not violated yet.
     if early_end.is_none() {
         add_other_results(&mut report, run);
     }
@@ -64,22 +64,9 @@ pub(super) fn judge(run: &Circumstances<'_>, violations: Vec<ViolationReport>) -
     });
     report.known = known.collect::<SortedSet<_>>().into_iter().collect();
     if !report.known.is_empty() {
-        // Known failures often leave gaps. A limit or a broken assumption is not their doing, nor
-        // is a node that cannot start, unless it has failed in a known way.
-        let has_failed =
-            |node| outcome.violations.iter().any(|(_, found)| found.failed_node() == Some(node));
-        let mut others = overview.cluster.nodes().filter(|node| !has_failed(*node));
-        let is_lost = |node| run.lost_node(node).is_some_and(|lost| lost.is_unexplained);
-        report.is_tolerated = report.stopped.is_none()
-            && run.broken.is_none()
-            && (overview.has_servers || !others.any(is_lost));
-        let names = report.known.join("`, `");
-        for reason in &mut report.unknown_because {
-            *reason = format!(
-                "the run has the known failure `{names}`, and was not fully checked: {reason}"
-            );
-        }
+        account_for_known_failures(&mut report, run);
     }
+
     let is_certain = report.unknown_because.is_empty();
     report.as_expected = match &scenario.expect {
         Expectation::Ok => !has_new && is_certain,
@@ -94,10 +81,32 @@ pub(super) fn judge(run: &Circumstances<'_>, violations: Vec<ViolationReport>) -
     } else {
         RunVerdict::Ok
     };
+    assert!(!has_new || report.verdict == RunVerdict::Violation, "no doubt hides a violation");
     report
 }
 
-/// Gives a violation its status. `is_final`: its checker has found it only at the end of the run.
+/// Decides whether a run with only known failures is tolerated, and names them in its doubts.
+fn account_for_known_failures(report: &mut RunReport, run: &Circumstances<'_>) {
+    let Circumstances { outcome, overview, .. } = run;
+    // A known failure often leaves parts of a run unchecked, which is tolerated. It does not
+    // explain an exceeded limit, a broken assumption, or another node that cannot start.
+    let has_failed =
+        |node| outcome.violations.iter().any(|(_, found)| found.failed_node() == Some(node));
+    let mut others = overview.cluster.nodes().filter(|node| !has_failed(*node));
+    let is_lost = |node| run.lost_node(node).is_some_and(|lost| lost.is_unexplained);
+    report.is_tolerated = report.stopped.is_none()
+        && run.broken.is_none()
+        && (overview.has_servers || !others.any(is_lost));
+
+    let names = report.known.join("`, `");
+    for reason in &mut report.unknown_because {
+        *reason =
+            format!("the run has the known failure `{names}`, and was not fully checked: {reason}");
+    }
+}
+
+/// Adds a violation to the report, with its status. `is_final` means that the checker found the
+/// violation only at the end of the run.
 fn add_violation(
     report: &mut RunReport,
     run: &Circumstances<'_>,
@@ -111,6 +120,7 @@ fn add_violation(
         || (is_final && excuses::kind_of(property, found, is_final) != ViolationKind::Safety);
     let unchecked = (!has_seen_all && run.early_end().is_none())
         .then(|| format!("{checker} cannot continue after its first violation"));
+
     let (list, status, doubt) =
         match (run.excuse(property, found, is_final), run.known_as(property, found)) {
             (Some(Excuse::Explains(why)), _) => (&mut report.violations, Excused(why), None),
@@ -122,14 +132,15 @@ fn add_violation(
             }
             (None, None) => (&mut report.violations, Counts, None),
         };
-    // A checker that continues may find the same again and again.
+
+    // A checker that continues after a violation may report it many times.
     if list.iter().all(|earlier| (&earlier.property, &earlier.status) != (property, &status)) {
         report.unknown_because.extend(doubt);
         list.push(ViolationReport { status, ..violation });
     }
 }
 
-/// Adds the properties that have held in a finished run, and all that it has not tested.
+/// Adds the properties that held in a finished run, and the reasons why others were not tested.
 fn add_other_results(report: &mut RunReport, run: &Circumstances<'_>) {
     let Circumstances { scenario, outcome, overview, .. } = run;
     let mut has_checked = false;
@@ -147,18 +158,25 @@ fn add_other_results(report: &mut RunReport, run: &Circumstances<'_>) {
             Verdict::Unknown(_) | Verdict::Violation(_) => {}
         }
     }
+
     for LostNode { text, is_unexplained } in
         overview.cluster.nodes().filter_map(|node| run.lost_node(node))
     {
-        // For servers, the checker of their ends decides that.
+        // For real servers, the checker of process exits decides whether a lost node is a failure.
         let is_doubt = is_unexplained && !overview.has_servers && checks_liveness(scenario);
-        if is_doubt { &mut report.unknown_because } else { &mut report.caveats }.push(text);
+        if is_doubt {
+            report.unknown_because.push(text);
+        } else {
+            report.caveats.push(text);
+        }
     }
+
     let first_level = scenario.levels().into_iter().next();
     let off = first_level.filter(|level| scenario.checks.removes(&level.property));
     report.caveats.extend(
         off.map(|level| format!("`checks` switches off the workload's level `{}`", level.name)),
     );
+
     if let Some(end) = outcome.unawaited_backlog.filter(|_| checks_liveness(scenario)) {
         report.unknown_because.push(format!(
             "the faults have delayed messages or work until {end}, too long to wait for a \
@@ -166,12 +184,13 @@ fn add_other_results(report: &mut RunReport, run: &Circumstances<'_>) {
         ));
     }
     report.unknown_because.append(&mut gaps::of(scenario, outcome, overview));
+
     if !report.violations.is_empty() || !report.unknown_because.is_empty() {
         return;
     }
     if !has_checked {
         report.unknown_because.push("no checker had anything to check".to_owned());
-    } else if run.has_nemesis && !outcome.has_nemesis_struck {
+    } else if run.has_nemesis && !outcome.nemesis_took_effect {
         report.unknown_because.push(gaps::why_never_struck(scenario, overview));
         report.is_tolerated = true;
     }

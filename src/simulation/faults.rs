@@ -4,6 +4,7 @@ mod administration;
 mod aim;
 mod backlog;
 mod budget;
+mod healing;
 mod intervention;
 mod machine;
 mod network;
@@ -34,7 +35,7 @@ pub(crate) use crate::faults::trigger::SeenSign;
 use crate::outcome::{FaultSpan, HeldBackFault, MissedFault, NodePowerLoss};
 use crate::world::assumptions::SilentLoss;
 use crate::world::fault::{Fault, FileDamage, MachineFault, ScheduledFault, Target, Trigger};
-use crate::world::nemesis::swarm::RoundPlayer;
+use crate::world::nemesis::swarm::RoundScheduler;
 use crate::world::network::effect::LinkEffect;
 use crate::{QueuedEvent, Simulation, SimulationPhase};
 
@@ -56,8 +57,9 @@ struct InjectedFault {
     state: FaultState,
     /// Its effect on links. A flapping partition applies it repeatedly.
     effect: Option<LinkEffect>,
-    /// The nodes whose power it has cut, that it has upgraded, or whose kernels are done with it.
-    struck: Vec<NodeId>,
+    /// The nodes that the fault is done with: it has cut their power or upgraded them, or their
+    /// kernels have carried it out.
+    handled_nodes: Vec<NodeId>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -68,12 +70,15 @@ enum FaultState {
     Ended,
 }
 
+/// The state of all faults. A scheduled fault becomes *due* at its time. If it has a trigger, it is
+/// *armed* until the trigger fires. Then it *begins*, unless it is *held back* because it would
+/// break an assumption of the system.
 #[derive(Default)]
 pub(super) struct Faults {
     /// All faults that have begun, in order. Ended ones are not removed, so that ids stay valid.
     injected: Vec<InjectedFault>,
     pub armed: Vec<ArmedFault>,
-    /// The nodes of each aimed power failure whose time to wait has not ended.
+    /// The target nodes of each power failure that is still waiting for unsynced data.
     aimed: SortedMap<ScheduleIndex, Vec<NodeId>>,
     /// The regular expression of each armed fault whose trigger has a pattern.
     patterns: SortedMap<ScheduleIndex, Regex>,
@@ -84,23 +89,23 @@ pub(super) struct Faults {
     tasks: SortedMap<usize, FaultId>,
     /// The node at which the trigger of the current fault occurred.
     trigger_node: Option<NodeId>,
-    /// The event of the last sign that triggers have counted.
+    /// The last trace event that was matched against the armed triggers.
     sign_event: u64,
     newest_leader_generation: Option<Generation>,
-    player: Option<Box<RoundPlayer>>,
-    /// The first of the faults that the player has added last.
-    last_strike: Option<ScheduleIndex>,
+    scheduler: Option<Box<RoundScheduler>>,
+    /// The main fault of the swarm's latest step.
+    last_swarm_fault: Option<ScheduleIndex>,
     /// Whether each function that clients have called has ever succeeded.
     has_succeeded: SortedMap<FunctionName, bool>,
     spans: Vec<FaultSpan>,
     /// Whether each due entry of the schedule has taken effect.
     took_effect: SortedMap<ScheduleIndex, bool>,
     pub held_back: Vec<HeldBackFault>,
-    /// The longest step back with which the quiet phase has set a clock right.
+    /// The longest backward step with which the quiet phase has corrected a clock.
     pub clock_setback: Option<(NodeId, Duration)>,
-    /// The end of the backlog that the faults have left to the quiet phase.
+    /// The time by which all messages and work that faults have delayed are done.
     pub backlog_end: Instant,
-    /// From this time on, full mailboxes are no longer put down to the faults.
+    /// From this time on, faults no longer excuse full mailboxes.
     catch_up_by: Option<Instant>,
     pub silent_losses: Vec<SilentLoss>,
     pub power_losses: Vec<NodePowerLoss>,
@@ -141,6 +146,7 @@ impl Simulation {
         if self.phase >= SimulationPhase::Quiet {
             return;
         }
+
         let ScheduledFault { at, trigger, .. } = self.options.faults[index as usize];
         if at == self.now {
             self.hurry_clients(Occasion::of_fault(self.options.seed, self.stream_id(index)));
@@ -166,12 +172,15 @@ impl Simulation {
             self.faults.backups.remove(&index);
             return true;
         }
+
         let kind = fault.kind();
         let follows_sign =
             matches!(self.options.faults[index as usize].trigger, Some(Trigger::Sign { .. }));
         let cause = if follows_sign { self.faults.sign_event } else { 0 };
         let start_event = self.record(cause, None, Fact::FaultBegan { index, kind });
+
         let fault_id = self.faults.injected.len() as u32;
+        assert_eq!(self.faults.spans.len(), fault_id as usize, "each injected fault has one span");
         self.faults.spans.push(FaultSpan {
             index,
             fault: fault.clone(),
@@ -188,11 +197,12 @@ impl Simulation {
             nodes: nodes.clone(),
             state: FaultState::On,
             effect: None,
-            struck: Vec::new(),
+            handled_nodes: Vec::new(),
         });
         if let Some(lasts) = self.options.faults[index as usize].lasts {
             self.queue.push(self.now + lasts, QueuedEvent::FaultEnds(fault_id));
         }
+
         let outer_cause = std::mem::replace(&mut self.cause, start_event);
         self.count_command(fault_id, 0);
         self.apply_fault(fault_id, &fault, &nodes);
@@ -231,7 +241,12 @@ impl Simulation {
             }
             Fault::Stop { restart, grace, .. } => {
                 for &node in nodes {
-                    self.request_stop(node, fault_id, *grace, restart.map(|it| it.draw(stream)));
+                    self.request_stop(
+                        node,
+                        fault_id,
+                        *grace,
+                        restart.map(|delay| delay.draw(stream)),
+                    );
                 }
                 self.end_span_if_all_up(Some(fault_id));
             }
@@ -269,14 +284,16 @@ impl Simulation {
             return;
         }
         *state = FaultState::Ended;
+
         let (index, start_event, nodes) = (*index, *start_event, nodes.clone());
         let ScheduledFault { fault, lasts, .. } = self.options.faults[index as usize].clone();
         let ended = self.record(start_event, None, Fact::FaultEnded { index, kind: fault.kind() });
         let outer_cause = std::mem::replace(&mut self.cause, ended);
         self.end_span(fault_id);
-        // One that has only prepared a later fault leaves nothing to look at.
+
+        // Clients skip their think time to observe the recovery, unless a later fault is active.
         let spans = &self.faults.spans[fault_id as usize..];
-        if spans.iter().all(|it| it.from == spans[0].from || it.to <= self.now) {
+        if spans.iter().all(|span| span.from == spans[0].from || span.to <= self.now) {
             self.hurry_clients(Occasion::FaultEnded);
         }
         match fault {
@@ -320,18 +337,23 @@ impl Simulation {
 
     /// The faults that were due but never took effect, except those that the nemesis drew.
     pub(super) fn missed_faults(&self) -> Vec<MissedFault> {
-        let missed =
-            self.due_faults().filter(|(_, it, took_effect)| !took_effect && !it.can_be_held_back);
-        missed.map(|(index, it, _)| MissedFault { index, kind: it.fault.kind() }).collect()
+        let missed = self
+            .due_faults()
+            .filter(|(_, scheduled, took_effect)| !took_effect && !scheduled.can_be_held_back);
+        missed
+            .map(|(index, scheduled, _)| MissedFault { index, kind: scheduled.fault.kind() })
+            .collect()
     }
 
-    pub(super) fn has_nemesis_struck(&self) -> bool {
-        self.due_faults().any(|(_, it, took_effect)| took_effect && it.can_be_held_back)
+    pub(super) fn nemesis_took_effect(&self) -> bool {
+        self.due_faults()
+            .any(|(_, scheduled, took_effect)| took_effect && scheduled.can_be_held_back)
     }
 
     fn end_span(&mut self, fault_id: FaultId) {
         let span = &mut self.faults.spans[fault_id as usize];
         if span.to == Instant::MAX {
+            assert!(span.from <= self.now, "a fault does not end before it begins");
             span.to = self.now;
             self.observer.checkers.meter().service.on_fault_end(self.now);
         }
@@ -343,61 +365,6 @@ impl Simulation {
         if span.to != Instant::MAX {
             span.to = Instant::MAX;
             self.observer.checkers.meter().service.on_fault_start(self.now);
-        }
-    }
-
-    /// Ends all faults and starts all nodes that are down.
-    pub(super) fn heal_everything(&mut self) {
-        for fault_id in self.healing_order() {
-            self.end_fault(fault_id);
-        }
-        let nodes: Vec<NodeId> = self.options.cluster.nodes().collect();
-        self.start_nodes(&nodes);
-    }
-
-    /// All faults, those that stop or pause nodes last: a node that resumes must find its disk and
-    /// network healed.
-    fn healing_order(&self) -> Vec<FaultId> {
-        let stops_or_pauses = |&fault_id: &FaultId| {
-            let fault = &self.scheduled_fault(fault_id).fault;
-            stops_nodes(fault)
-                || matches!(
-                    fault,
-                    Fault::Machine { effect: MachineFault::Pause | MachineFault::Freeze, .. }
-                )
-        };
-        let (last, first): (Vec<FaultId>, Vec<FaultId>) =
-            (0..self.faults.injected.len() as u32).partition(stops_or_pauses);
-        [first, last].concat()
-    }
-
-    /// Ends all faults that affect these nodes, and starts the nodes. A fault that also stopped
-    /// other nodes continues for those.
-    fn heal_nodes(&mut self, nodes: &[NodeId]) {
-        for fault_id in self.healing_order() {
-            let fault = &mut self.faults.injected[fault_id as usize];
-            if !fault.nodes.iter().any(|node| nodes.contains(node)) {
-                continue;
-            }
-            if stops_nodes(&self.options.faults[fault.index as usize].fault) {
-                fault.nodes.retain(|node| !nodes.contains(node));
-                if !fault.nodes.is_empty() {
-                    continue;
-                }
-            }
-            self.end_fault(fault_id);
-        }
-        self.start_nodes(nodes);
-    }
-
-    /// Starts the nodes that are down. One that is shutting down is killed first: it would go down
-    /// when all should be up.
-    fn start_nodes(&mut self, nodes: &[NodeId]) {
-        for &node in nodes {
-            self.end_grace(node, self.machines[node.index()].incarnation);
-            if !self.machines[node.index()].is_up {
-                self.start_node(node);
-            }
         }
     }
 }

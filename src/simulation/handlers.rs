@@ -10,7 +10,7 @@ use elara_base::node::host::Input;
 use elara_base::node::timers::TimerKey;
 use elara_base::primitives::ids::{GroupId, NodeId};
 use elara_base::system::{SETUP_DONE, THREAD_STARVED};
-use elara_base::trace::Fact;
+use elara_base::trace::{Fact, Stop};
 
 use crate::faults::SeenSign;
 use crate::machine::{PendingEffect, QueuedInput};
@@ -42,6 +42,7 @@ impl Simulation {
         if is_watched {
             self.before_watched_handler(node);
         }
+
         let machines = self.machines.len() as u32;
         let machine = &mut self.machines[node.index()];
         machine.disk.begin_handler();
@@ -59,10 +60,12 @@ impl Simulation {
         };
         let view = Machine::new(parts).with_version(machine.version);
         run_node_code(node, || self.host.handle(input, view, &mut machine.timers));
+        debug_assert!(self.now <= self.effects.now, "a handler does not end before it begins");
         machine.busy_until = self.effects.now;
         if is_watched {
             self.after_watched_handler(node);
         }
+
         self.queue_timers(node);
         self.perform_effects(node, cause);
         if self.observer.checkers.has_invariants() {
@@ -85,6 +88,7 @@ impl Simulation {
             self.schedule_wake(node);
             return;
         }
+
         // Fast path: most handlers send exactly one message.
         if let [(at, Effect::Send(to))] = self.effects.list[..]
             && at <= self.now
@@ -96,6 +100,8 @@ impl Simulation {
             self.schedule_wake(node);
             return;
         }
+
+        // The buffers are returned below, so that the next handler reuses their memory.
         let mut list = std::mem::take(&mut self.effects.list);
         let mut messages = std::mem::take(&mut self.effects.messages);
         let mut unsent = messages.drain(..);
@@ -118,6 +124,7 @@ impl Simulation {
                 self.perform_effect(node, cause, effect);
             }
         }
+
         unsent.for_each(|handle| run_node_code(node, || self.host.discard(handle.message)));
         self.effects.messages = messages;
         list.clear();
@@ -125,6 +132,7 @@ impl Simulation {
         self.schedule_wake(node);
     }
 
+    /// Queues a wake-up for the machine's next pending effect, or for the end of its handler.
     fn schedule_wake(&mut self, node: NodeId) {
         let machine = &mut self.machines[node.index()];
         if !machine.is_up {
@@ -208,7 +216,7 @@ impl Simulation {
                 );
             }
             Effect::DeclareMark(point) => {
-                _ = self.observer.outcome.declared_coverage_points.insert(point)
+                _ = self.observer.outcome.declared_coverage_points.insert(point);
             }
             Effect::Incident(incident) => {
                 self.record(cause, Some(node), Fact::Incident(incident));
@@ -246,21 +254,24 @@ impl Simulation {
                 let incarnation = machine.incarnation;
                 self.queue.push(end.max(self.now), QueuedEvent::Disk { node, incarnation, ticket });
             }
-            Effect::Stop(stop) => {
-                self.record_symptoms(node);
-                if self.machines[node.index()].stopping.is_some() {
-                    return self.finish_stop(node, cause, stop);
-                }
-                let outer_cause = std::mem::replace(&mut self.cause, cause);
-                self.stop_node(node, stop, None);
-                self.cause = outer_cause;
-                let is_quiet = self.phase >= SimulationPhase::Quiet;
-                if self.options.deployment.is_some() {
-                    self.supervise(node);
-                } else if is_quiet && self.machines[node.index()].disk_has_failed {
-                    self.restart_at(node, self.now + OPERATOR_RESTART_DELAY);
-                }
-            }
+            Effect::Stop(stop) => self.on_node_exit(node, cause, stop),
+        }
+    }
+
+    /// Handles a process that ends by itself, and restarts it if an operator would.
+    fn on_node_exit(&mut self, node: NodeId, cause: u64, stop: Stop) {
+        self.record_symptoms(node);
+        if self.machines[node.index()].stopping.is_some() {
+            return self.finish_stop(node, cause, stop);
+        }
+        let outer_cause = std::mem::replace(&mut self.cause, cause);
+        self.stop_node(node, stop, None);
+        self.cause = outer_cause;
+        let is_quiet = self.phase >= SimulationPhase::Quiet;
+        if self.options.deployment.is_some() {
+            self.supervise(node);
+        } else if is_quiet && self.machines[node.index()].disk_has_failed {
+            self.restart_at(node, self.now + OPERATOR_RESTART_DELAY);
         }
     }
 
@@ -293,13 +304,15 @@ impl Simulation {
         }
     }
 
+    /// Saves the diagnostics of a node that has exited or hangs, for the report.
     pub(super) fn record_symptoms(&mut self, node: NodeId) {
-        // A fault of the clock of a busy node takes effect when its handler ends.
+        // A clock fault on a busy node takes effect when the handler ends, which may be after now.
         let clock = self.clocks.line(node);
         let now = clock.local(self.now.max(clock.origin));
         if let Some(symptoms) = run_node_code(node, || self.host.symptoms(node, now)) {
             let outcome = &mut self.observer.outcome;
-            // A server may end and start again without any harm.
+            // A server may exit and restart harmlessly, so newer symptoms replace older ones until
+            // there is a violation that disk damage does not explain.
             if self.options.deployment.is_some()
                 && outcome.violations.iter().all(|(_, found)| found.damaged.is_some())
             {
@@ -317,16 +330,20 @@ impl Simulation {
         let fired = machine.timers.fires(timer, self.now);
         let (digest, set_by) = machine.timers.digest_and_cause(timer);
         self.queue_timers(node);
-        if fired && self.node_of(node.into()).is_none() {
-            self.deliver_input(node, set_by, Input::Timer(timer));
-        } else if fired {
-            let cause = self.record(set_by, Some(node), Fact::TimerFired { timer: digest });
-            self.describe(node, |host, text| host.describe_timer(node, timer, text));
-            if self.observer.tally.is_some() {
-                self.count_timer(node, timer);
-            }
-            self.deliver_input(node, cause, Input::Timer(timer));
+        if !fired {
+            return;
         }
+        // The timers of a client's machine are not traced.
+        if self.node_of(node.into()).is_none() {
+            return self.deliver_input(node, set_by, Input::Timer(timer));
+        }
+
+        let cause = self.record(set_by, Some(node), Fact::TimerFired { timer: digest });
+        self.describe(node, |host, text| host.describe_timer(node, timer, text));
+        if self.observer.tally.is_some() {
+            self.count_timer(node, timer);
+        }
+        self.deliver_input(node, cause, Input::Timer(timer));
     }
 
     /// Handles the completion of a background sync. If the process crashed meanwhile, the operating
@@ -364,6 +381,7 @@ impl Simulation {
         machine.first_start = !machine.initialized;
         machine.is_up = true;
         machine.outage = None;
+
         let (incarnation, last_stop_event) = (machine.incarnation, machine.last_stop_event);
         let stopped_by = machine.stopped_by.take();
         let needs_boot = std::mem::take(&mut machine.needs_boot);
@@ -371,6 +389,7 @@ impl Simulation {
         let is_upgraded = std::mem::replace(&mut machine.version, version) != version;
         self.end_span_if_all_up(stopped_by);
         self.clocks.start(node, needs_boot, self.now);
+
         let start_cause = if self.cause == 0 { last_stop_event } else { self.cause };
         if is_upgraded {
             self.record(start_cause, Some(node), Fact::Upgraded(version));
@@ -381,8 +400,10 @@ impl Simulation {
         self.deliver_input(node, cause, Input::Start);
     }
 
+    /// Tracks each node's role and recovery, which faults use to select their targets.
     fn track_claim(&mut self, node: NodeId, group: GroupId, claim: Claim) {
-        // A log may have no terms, so the leader of servers is the one that has said so last.
+        // Server logs may not mention terms, so the latest server to claim leadership is the
+        // leader.
         if self.options.deployment.is_some()
             && matches!(claim, Claim::Role { role: Role::Leader, .. })
         {

@@ -29,7 +29,8 @@
 //! `delivery` moves messages; `links` keeps connections between nodes; `faults` executes the fault
 //! schedule; `clients` runs the clients; `servers` has what only real servers need; `observe`
 //! passes facts to trace and checkers; `limits` stops a run that would not end; `outcome` is the
-//! result of a run; `inspection` runs a part of it, to look inside the machines; `start` plans it.
+//! result of a run; `inspection` runs a part of it, to look inside the machines; `start` plans a
+//! run, and `finish` collects its results.
 //!
 //! **This crate is internal to elara.** Any release may change it; depend on `elara` instead.
 
@@ -41,6 +42,7 @@ pub mod client;
 mod clients;
 mod delivery;
 mod faults;
+mod finish;
 mod handlers;
 pub mod inspection;
 mod limits;
@@ -81,7 +83,7 @@ use crate::machine::SimulatedMachine;
 use crate::observe::Observer;
 use crate::options::{RecordingLevel, SimulationOptions};
 use crate::outcome::Outcome;
-use crate::panics::{catch_node_panic, run_node_code};
+use crate::panics::catch_node_panic;
 use crate::states::StateRecorder;
 use crate::world::clock::Clocks;
 use crate::world::fault::TriggerSign;
@@ -128,13 +130,13 @@ enum QueuedEvent {
     UpgradeContinues(FaultId),
     /// Disks are copied for a later `restore`.
     Backup(ScheduleIndex),
-    /// The roles are bound that have the same time as the one with this index.
+    /// Nodes are assigned to the scenario role with this index, and to all roles due at that time.
     Bind(u32),
-    /// The backlog of the faults is over, unless it has filled mailboxes.
+    /// The messages and work that faults delayed are done, unless they still wait in mailboxes.
     BacklogEnds,
-    /// A swarm looks at the cluster.
-    Look,
-    /// The set-up of real servers has had its time.
+    /// The swarm's scheduler polls the cluster.
+    PollSwarm,
+    /// The set-up of real servers times out.
     SetupTimeout,
     /// From now on, clients retry each operation until it is answered.
     RetryForever,
@@ -152,7 +154,7 @@ enum SimulationPhase {
     Quiet,
     /// Clients read every key once.
     Audit,
-
+    /// The run is over.
     End,
 }
 
@@ -167,8 +169,7 @@ pub struct Simulation {
     packets: Slab<Packet>,
     /// The packets that each stalled link holds.
     held_packets: SortedMap<(Endpoint, Endpoint), Vec<usize>>,
-    /// Those of the nodes. With real servers, those of the clients follow: a machine has the number
-    /// of its endpoint.
+    /// The machines, indexed by endpoint: first the nodes and then, with real servers, the clients.
     machines: Vec<SimulatedMachine>,
     clients: Vec<ClientSlot>,
     network: Network,
@@ -189,6 +190,7 @@ pub struct Simulation {
     /// The trace event that caused what the simulation is doing now (a fault's start or end, a new
     /// phase); 0 if none.
     cause: u64,
+    /// The number of events handled so far.
     events: u64,
     budget: Budget,
 }
@@ -285,6 +287,7 @@ impl Simulation {
                 break;
             }
             let Some((at, event)) = self.queue.pop() else { break };
+            debug_assert!(self.now <= at, "time never goes back");
             self.now = at;
             self.events += 1;
             self.dispatch(event);
@@ -326,15 +329,16 @@ impl Simulation {
                 self.clients.iter_mut().for_each(|slot| slot.client.retry_forever());
             }
             QueuedEvent::SetupTimeout => self.give_up_setup(" within `setup-timeout`"),
-            // It only observes, so it does not count.
+            // This event only observes the run, so it is not counted.
             QueuedEvent::BacklogEnds => {
                 self.events -= 1;
                 self.wait_for_mailboxes();
             }
-            // The replay of a swarm's schedule lacks these two, so they do not count.
-            QueuedEvent::Look => {
+            // A replay of a swarm's schedule has neither polls nor their redundant phase changes.
+            // They are not counted, so that both runs have the same number of events.
+            QueuedEvent::PollSwarm => {
                 self.events -= 1;
-                self.look_at_cluster();
+                self.poll_swarm();
             }
             QueuedEvent::Phase(phase) if phase <= self.phase || self.is_postponed(phase) => {
                 self.events -= 1;
@@ -343,6 +347,7 @@ impl Simulation {
         }
     }
 
+    /// Begins a later phase, or queues it again if the current phase needs more time.
     fn enter_phase(&mut self, phase: SimulationPhase) {
         if phase == SimulationPhase::Audit {
             self.give_up_if_untested();
@@ -360,6 +365,7 @@ impl Simulation {
             self.queue.push(later, QueuedEvent::Phase(phase));
             return;
         }
+
         self.phase = phase;
         match phase {
             SimulationPhase::Calm => {}
@@ -388,66 +394,6 @@ impl Simulation {
                 self.begin_audit(Duration::ZERO);
             }
             SimulationPhase::End => self.ended = true,
-        }
-    }
-
-    fn finish(mut self) -> Outcome {
-        // After a panic in node code, a packet may be unaccounted for.
-        if !self.observer.has_panicked() {
-            self.assert_packets_accounted_for();
-        }
-        let mut waiting = Vec::new();
-        let running = self.machines.iter().filter(|machine| machine.is_up);
-        for node in running.map(|machine| machine.id).collect::<Vec<_>>() {
-            match catch_node_panic(|| {
-                self.record_symptoms(node);
-                run_node_code(node, || self.host.waits_for(node))
-            }) {
-                Ok(text) => waiting.push((node, text)),
-                Err(panic) => self.observer.record_panic(self.now, &panic, None),
-            }
-        }
-        let (missed, has_nemesis_struck) = (self.missed_faults(), self.has_nemesis_struck());
-        let unfinished_reads = self.unfinished_final_reads();
-        self.drop_nodes();
-        self.end_schedules();
-        let (observed, meter) = self.observer.into_outcome(self.now, self.network.statistics());
-        let mut outcome = Outcome {
-            events: self.events,
-            faults: self.faults.take_spans(self.now),
-            missed,
-            has_nemesis_struck,
-            clock_setback: self.faults.clock_setback,
-            held_back: self.faults.held_back,
-            silent_losses: self.faults.silent_losses,
-            power_losses: self.faults.power_losses,
-            core: self.faults.core,
-            waiting,
-            ..observed
-        };
-        for machine in &self.machines[..self.options.cluster.size()] {
-            outcome.disk.add(machine.disk.statistics());
-        }
-        for (reason, count) in unfinished_reads {
-            *outcome.failed_final_reads.entry(reason).or_default() += count as u64;
-        }
-        outcome.metrics = meter.finish(self.now, &metrics::totals(&outcome, &self.options));
-        outcome
-    }
-
-    /// Drops everything that contains node code. The loop ends because a `drop` that panics still
-    /// consumes its value.
-    fn drop_nodes(&mut self) {
-        let mut packets: Vec<_> = self.packets.drain().collect();
-        while let Err(panic) = catch_node_panic(|| {
-            self.machines.iter_mut().for_each(|machine| machine.drop_process(&mut *self.host));
-            while let Some(Packet { from, content, .. }) = packets.pop() {
-                content.discard(from, &mut *self.host);
-            }
-            // Messages remain only after a panic, which has been reported already.
-            run_node_code(NodeId(0), || self.host.clear());
-        }) {
-            self.observer.record_panic(self.now, &panic, None);
         }
     }
 }

@@ -74,7 +74,7 @@ pub struct Outcome {
     /// The scheduled faults that never took effect: the run has not tested them.
     pub missed: Vec<MissedFault>,
     /// Whether a random fault took effect.
-    pub has_nemesis_struck: bool,
+    pub nemesis_took_effect: bool,
     /// All that a swarm decided during the run.
     pub played: PlayedSchedule,
     /// The number of the clients' operations that overlapped a fault.

@@ -49,7 +49,7 @@ impl Simulation {
             }
             Effect::CoveragePoint(point) => self.reach_coverage_point(None, cause, point),
             Effect::DeclareMark(point) => {
-                _ = self.observer.outcome.declared_coverage_points.insert(point)
+                _ = self.observer.outcome.declared_coverage_points.insert(point);
             }
             Effect::Incident(mut incident) => {
                 incident.client = client;

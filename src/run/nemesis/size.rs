@@ -1,9 +1,9 @@
 //! The size of a swarm's run. The scenario states the maximum, and most seeds draw less.
 //!
-//! Most bugs need a few operations and the right faults. A run's cost comes from its operations, so
-//! a small one tries the same faults for a fraction of the time. It also comes closer to the
-//! limits: with few nodes a majority hangs on one of them, with few keys operations meet, and with
-//! small limits snapshots and merges happen all the time.
+//! Most bugs need a few operations and the right faults. Operations dominate a run's cost, so a
+//! small run tries the same faults in a fraction of the time. It also reaches more edge cases: with
+//! few nodes a majority depends on a single node, with few keys operations conflict, and with low
+//! limits snapshots and merges happen all the time.
 
 use std::time::Duration;
 
@@ -14,8 +14,8 @@ use elara_scenario::{Scenario, duration_text};
 use elara_simulation::client::workload::Routing;
 use elara_simulation::world::nemesis::swarm::stream_of;
 
+use crate::nemesis::environment::{eager_clients, mix};
 use crate::nemesis::scope_of;
-use crate::nemesis::surroundings::{eager_clients, mix};
 
 /// One seed in this many keeps the whole size, for the bugs and the coverage points that need it.
 /// These take about a quarter of a sweep's time.
@@ -25,13 +25,19 @@ const WHOLE_SIZE_EVERY: u64 = 16;
 /// may outlast the system's timeouts.
 const LIMIT_HALVINGS_MAX: u64 = 4;
 
-/// A limit up to this, such as the size of a batch, is often 1: then a fault can part any two
-/// items.
+/// A limit up to this value, such as a batch size, is often lowered to 1, so that a fault can come
+/// between any two items.
 const SMALL_LIMIT_MAX: u64 = 64;
 
 /// A smaller run has time for about this many operations at least, so that its checkers have
 /// something to check.
 const OPERATIONS_MIN: u64 = 200;
+
+/// A slowed client still has time for about this many operations in the quiet phase.
+const QUIET_OPERATIONS_MIN: u32 = 24;
+
+/// A size limit is not lowered below this number of bytes.
+const SIZE_LIMIT_MIN: u64 = 256;
 
 /// The shortest time for faults: of simulated nodes, and of programs, whose timeouts are seconds.
 const WINDOW_MIN: Duration = Duration::from_secs(5);
@@ -40,7 +46,7 @@ const PROGRAM_WINDOW_MIN: Duration = Duration::from_secs(30);
 /// A change of the scenario. It returns a phrase for the report, unless it has changed nothing.
 pub(super) type Change = fn(&mut Scenario, &mut Stream) -> Option<String>;
 
-/// Each has a random stream of its own, by its name.
+/// The ways to reduce a run. Each name selects a separate random stream.
 const REDUCTIONS: [(&str, Change); 9] = [
     ("nodes", fewer_nodes),
     ("think", slower_clients),
@@ -104,10 +110,10 @@ fn spare_operations(scenario: &Scenario) -> u64 {
 pub(super) fn mean(distribution: Distribution) -> Duration {
     match distribution {
         Distribution::Uniform(low, high) => (low + high) / 2,
-        Distribution::Constant(it)
-        | Distribution::Exponential(it)
-        | Distribution::LogNormal { median: it, .. }
-        | Distribution::Pareto { minimum: it, .. } => it,
+        Distribution::Constant(duration)
+        | Distribution::Exponential(duration)
+        | Distribution::LogNormal { median: duration, .. }
+        | Distribution::Pareto { minimum: duration, .. } => duration,
     }
 }
 
@@ -133,11 +139,13 @@ fn fewer_nodes(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
 /// progress.
 fn slower_clients(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
     let think = scenario.workload.think;
-    let for_quiet = (scenario.quiet / 24).as_nanos().checked_div(mean(think).as_nanos())? as u64;
+    let for_quiet = (scenario.quiet / QUIET_OPERATIONS_MIN)
+        .as_nanos()
+        .checked_div(mean(think).as_nanos())? as u64;
     let factor = (4 << stream.below(3)).min(spare_operations(scenario)).min(for_quiet);
     let factor = Some(factor as u32).filter(|factor| *factor > 1)?;
     scenario.workload.think = match think {
-        Distribution::Constant(it) => Distribution::Constant(it * factor),
+        Distribution::Constant(duration) => Distribution::Constant(duration * factor),
         Distribution::Uniform(low, high) => Distribution::Uniform(low * factor, high * factor),
         Distribution::Exponential(mean) => Distribution::Exponential(mean * factor),
         Distribution::LogNormal { .. } | Distribution::Pareto { .. } => return None,
@@ -181,7 +189,7 @@ fn lower_limits(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> 
     for option in scenario.system.description.options {
         let (value, min): (fn(u64) -> OptionValue, u64) = match option.kind {
             OptionKind::Limit(_) => (OptionValue::Count, 1),
-            OptionKind::Size(_) => (OptionValue::Size, 256),
+            OptionKind::Size(_) => (OptionValue::Size, SIZE_LIMIT_MIN),
             _ => continue,
         };
         let whole = config.number(option.name);

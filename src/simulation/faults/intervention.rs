@@ -37,7 +37,7 @@ impl Simulation {
     /// A command counts from its start until it fails, because it may end with its machine.
     pub(crate) fn on_order_taken(&mut self, fault_id: FaultId, order: &InterventionOrder) {
         if matches!(order, InterventionOrder::Begin(Intervention::Execute(_), _))
-            && self.faults.injected[fault_id as usize].struck.is_empty()
+            && self.faults.injected[fault_id as usize].handled_nodes.is_empty()
         {
             self.faults.mark_effective(fault_id);
         }
@@ -67,8 +67,8 @@ impl Simulation {
             _ => {}
         }
         if !result.is_pause() {
-            fault.struck.push(node);
-            if fault.struck.len() == fault.nodes.len() {
+            fault.handled_nodes.push(node);
+            if fault.handled_nodes.len() == fault.nodes.len() {
                 self.end_span(fault_id);
             }
         }

@@ -107,10 +107,10 @@ impl Simulation {
             else {
                 return None;
             };
-            if injected.struck.contains(&node) {
+            if injected.handled_nodes.contains(&node) {
                 return None;
             }
-            injected.struck.push(node);
+            injected.handled_nodes.push(node);
             failure.loses.iter().find(|(listed, _)| *listed == node)
         });
         let machine = &mut self.machines[node.index()];

@@ -1,7 +1,8 @@
-//! Shows the cluster to the player of a swarm, and appends its faults to the schedule.
+//! Connects a swarm's scheduler to the simulation: polls it with a view of the cluster, and appends
+//! its faults to the schedule.
 //!
-//! A look changes nothing and is not counted as an event. So a run that has the same schedule from
-//! its start is the same run.
+//! A poll does not disturb the nodes and is not counted as an event. So a replay that has the whole
+//! schedule from the start is the same run.
 
 use std::time::Duration;
 
@@ -14,27 +15,28 @@ use crate::faults::{ScheduleIndex, only_undoes_faults};
 use crate::options::ADMINISTRATORS_MAX;
 use crate::outcome::{Downtime, LeaderSpan};
 use crate::world::fault::{Fault, ScheduledFault};
-use crate::world::nemesis::swarm::{ANNOUNCED_FAULTS, ClusterView, RoundPlayer};
+use crate::world::nemesis::swarm::{ClusterView, PRESCHEDULED_FAULTS, RoundScheduler};
 use crate::{QueuedEvent, Simulation, SimulationPhase};
 
-const _: () = assert!(ANNOUNCED_FAULTS >= ADMINISTRATORS_MAX, "rounds add no administrator");
+const _: () = assert!(PRESCHEDULED_FAULTS >= ADMINISTRATORS_MAX, "rounds add no administrator");
 
-/// The time between two looks while there are no rounds.
+/// The polling interval during the set-up and the quiet phase. The odd nanoseconds avoid ties with
+/// other events.
 const IDLE_INTERVAL: Duration = Duration::from_nanos(50_000_017);
 
-/// Nodes must have run for this long before a quiet phase ends early: one that cannot use its
-/// files mostly ends right after its start.
+/// The uptime that every node needs before the quiet phase ends early. A node that cannot use its
+/// files usually exits right after its start.
 const STABLE_MIN: Duration = Duration::from_secs(1);
 const _: () = assert!(STEADY.as_nanos() < STABLE_MIN.as_nanos(), "stuck work has time to show");
 
-/// The same for one that has ended by itself. It may take a while to fail again.
+/// The uptime that a node needs after it has exited by itself. It may take a while to fail again.
 const STABLE_AFTER_EXIT: Duration = Duration::from_secs(6);
 
 /// The times of a client's invocations.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Invocations {
     latest: Instant,
-    /// The latest that had a definite answer.
+    /// The latest invocation that got a definite answer.
     answered: Option<Instant>,
     /// The latest update that succeeded.
     updated: Option<Instant>,
@@ -43,16 +45,18 @@ pub(crate) struct Invocations {
 impl Simulation {
     pub(crate) fn plan_rounds(&mut self) {
         if let Some(swarm) = self.options.swarm.clone() {
-            self.faults.player = Some(Box::new(RoundPlayer::new(swarm)));
-            self.queue.push(self.now, QueuedEvent::Look);
+            self.faults.scheduler = Some(Box::new(RoundScheduler::new(swarm)));
+            self.queue.push(self.now, QueuedEvent::PollSwarm);
         }
     }
 
+    /// Tracks a client's progress, and counts the operations that overlap a fault.
     pub(crate) fn note_operation(&mut self, client: usize, event: &HistoryEvent) {
         let invocations = &mut self.clients[client].invocations;
         if event.phase == Phase::Invoke {
             return invocations.latest = event.at;
         }
+
         let invoked = invocations.latest;
         if event.ended_by == EndedBy::Answer && event.phase != Phase::Info {
             invocations.answered = Some(invoked);
@@ -60,12 +64,14 @@ impl Simulation {
         if event.phase == Phase::Ok && !event.operation.is_read() {
             invocations.updated = Some(invoked);
         }
-        if self.options.swarm.as_ref().is_some_and(|it| it.ends_on_evidence) {
+        if self.options.swarm.as_ref().is_some_and(|swarm| swarm.ends_on_recovery) {
             let function = event.operation.function;
             *self.faults.has_succeeded.entry(function).or_default() |= event.phase == Phase::Ok;
         }
+
         // The span of a dropped message does not say when it was dropped.
-        let harms = |it: &Fault| !only_undoes_faults(it) && !matches!(it, Fault::DropMessage(_));
+        let harms =
+            |fault: &Fault| !only_undoes_faults(fault) && !matches!(fault, Fault::DropMessage(_));
         let mut spans = self.faults.spans.iter().rev();
         if spans.any(|span| invoked < span.to && harms(&span.fault))
             && client < self.options.workload.groups().count()
@@ -74,13 +80,16 @@ impl Simulation {
         }
     }
 
-    pub(crate) fn look_at_cluster(&mut self) {
-        let ends_on_evidence = self.options.swarm.as_ref().is_some_and(|it| it.ends_on_evidence);
+    /// Advances the swarm's rounds, or ends the quiet phase early if the cluster has recovered.
+    pub(crate) fn poll_swarm(&mut self) {
+        let ends_on_recovery =
+            self.options.swarm.as_ref().is_some_and(|swarm| swarm.ends_on_recovery);
         let quiet = Instant::ZERO + self.options.duration;
-        let ends_now = ends_on_evidence
+        let ends_now = ends_on_recovery
             && self.phase == SimulationPhase::Quiet
             && self.has_recovered_since(quiet)
             && self.have_checkers_seen_enough(quiet);
+
         let next = match self.phase {
             SimulationPhase::Quiet if ends_now => {
                 let end = self.now + Duration::from_nanos(1);
@@ -88,34 +97,36 @@ impl Simulation {
                 self.observer.outcome.played.quiet = Some(self.options.quiet);
                 return self.queue.push(end, QueuedEvent::Phase(SimulationPhase::Audit));
             }
-            SimulationPhase::Quiet if ends_on_evidence => self.now + IDLE_INTERVAL,
+            SimulationPhase::Quiet if ends_on_recovery => self.now + IDLE_INTERVAL,
             SimulationPhase::Quiet | SimulationPhase::Audit | SimulationPhase::End => return,
             _ if self.waiting_for_setup.is_some() => self.now + IDLE_INTERVAL,
             _ => {
-                let pause = self.play_rounds();
-                (self.now + pause).min(Instant::ZERO + self.options.duration + IDLE_INTERVAL)
+                let delay = self.advance_rounds();
+                (self.now + delay).min(Instant::ZERO + self.options.duration + IDLE_INTERVAL)
             }
         };
-        self.queue.push(next, QueuedEvent::Look);
+        self.queue.push(next, QueuedEvent::PollSwarm);
     }
 
-    /// Returns the time until the next look.
-    fn play_rounds(&mut self) -> Duration {
-        let mut player = self.faults.player.take().expect("only a swarm looks");
-        let (faults, pause) = player.look(&self.cluster_view());
-        let duration = player.end().since(Instant::ZERO);
+    /// Schedules the swarm's next faults, if any. Returns the delay until the next poll.
+    fn advance_rounds(&mut self) -> Duration {
+        let mut scheduler = self.faults.scheduler.take().expect("only a swarm is polled");
+        let (faults, delay) = scheduler.poll(&self.cluster_view());
+
+        let duration = scheduler.end().since(Instant::ZERO);
         let in_run = duration + self.now.since(self.scenario_time());
         if in_run > self.options.duration {
-            (self.options.duration, self.observer.outcome.played.duration) =
-                (in_run, Some(duration));
+            self.options.duration = in_run;
+            self.observer.outcome.played.duration = Some(duration);
             self.plan_last_phases();
         }
-        self.faults.player = Some(player);
+        self.faults.scheduler = Some(scheduler);
+
         if let Some(first) = faults.iter().map(|fault| fault.at).min() {
             let (now, scenario_now) = (self.now, self.scenario_time());
-            assert!(scenario_now < first, "the player schedules no fault in the past");
+            assert!(scenario_now < first, "a swarm schedules no fault in the past");
             let in_run = |at: Instant| now + at.since(scenario_now);
-            self.faults.last_strike = Some(self.options.faults.len() as ScheduleIndex);
+            self.faults.last_swarm_fault = Some(self.options.faults.len() as ScheduleIndex);
             for fault in &faults {
                 let (index, at) = (self.options.faults.len() as ScheduleIndex, in_run(fault.at));
                 self.options.faults.push(ScheduledFault { at, ..fault.clone() });
@@ -124,10 +135,10 @@ impl Simulation {
             self.queue.push(in_run(first), QueuedEvent::Phase(SimulationPhase::Chaos));
             self.observer.outcome.played.faults.extend(faults);
         }
-        pause
+        delay
     }
 
-    /// Those of the clients that still invoke operations.
+    /// The invocation times of the workload's clients that have not finished.
     fn invocations(&self) -> impl Iterator<Item = Invocations> {
         let clients = self.clients[..self.options.workload.groups().count()].iter();
         clients.filter(|slot| !slot.client.is_done()).map(|slot| slot.invocations)
@@ -137,23 +148,29 @@ impl Simulation {
         let outcome = &self.observer.outcome;
         let time = |at: Instant| Instant::ZERO + at.since(outcome.setup_end.unwrap_or_default());
         let leader = self.leader();
-        let strike = self.faults.spans.iter().rfind(|it| Some(it.index) == self.faults.last_strike);
+        let last_fault =
+            self.faults.spans.iter().rfind(|span| Some(span.index) == self.faults.last_swarm_fault);
         let follows_another = |&(index, span): &(usize, &LeaderSpan)| {
             let former = outcome.leaders[..index].iter().rfind(|former| former.group == span.group);
             former.is_some_and(|former| former.node != span.node)
         };
         let successor = outcome.leaders.iter().enumerate().rfind(follows_another);
+
         ClusterView {
             now: time(self.now),
             leader,
-            former_leader: outcome.leaders.iter().map(|it| it.node).rfind(|it| Some(*it) != leader),
-            elected: outcome.leaders.last().map(|it| time(it.from)),
+            former_leader: outcome
+                .leaders
+                .iter()
+                .map(|span| span.node)
+                .rfind(|node| Some(*node) != leader),
+            elected: outcome.leaders.last().map(|span| time(span.from)),
             failed_over: successor.map(|(_, span)| time(span.from)),
-            updated: self.invocations().filter_map(|it| it.updated).max().map(time),
-            served: self.invocations().filter_map(|it| it.answered).min().map(time),
-            strike: strike.map(|span| (time(span.from), &span.nodes[..])),
+            updated: self.invocations().filter_map(|client| client.updated).max().map(time),
+            served: self.invocations().filter_map(|client| client.answered).min().map(time),
+            last_fault: last_fault.map(|span| (time(span.from), &span.nodes[..])),
             is_armed: !self.faults.armed.is_empty(),
-            has_struck: self.has_nemesis_struck(),
+            has_taken_effect: self.nemesis_took_effect(),
         }
     }
 
@@ -161,8 +178,8 @@ impl Simulation {
     /// succeeded. A function that has never succeeded gets more time, or the run would be
     /// *unknown*.
     fn has_recovered_since(&self, quiet: Instant) -> bool {
-        let is_stable = |it: &Downtime| {
-            it.to + if it.reason == "exit" { STABLE_AFTER_EXIT } else { STABLE_MIN } <= self.now
+        let is_stable = |down: &Downtime| {
+            down.to + if down.reason == "exit" { STABLE_AFTER_EXIT } else { STABLE_MIN } <= self.now
         };
         let stays_faulty = |node: NodeId| {
             let is_outside = |core: &Vec<NodeId>| !core.contains(&node);
@@ -172,13 +189,13 @@ impl Simulation {
         let downtimes = &self.observer.outcome.downtimes;
         self.machines.iter().all(|machine| machine.is_up || stays_faulty(machine.id))
             && downtimes.iter().all(|down| is_stable(down) || stays_faulty(down.node))
-            && self.invocations().all(|it| it.answered >= Some(quiet))
-            && self.invocations().any(|it| it.updated >= Some(quiet))
-            && self.faults.has_succeeded.values().all(|it| *it)
+            && self.invocations().all(|client| client.answered >= Some(quiet))
+            && self.invocations().any(|client| client.updated >= Some(quiet))
+            && self.faults.has_succeeded.values().all(|succeeded| *succeeded)
     }
 
-    /// Whether the checkers have seen enough of the quiet phase. Those of real servers wait by
-    /// repeating the final reads instead, which is cheaper.
+    /// Whether the checkers have seen enough of the quiet phase. With real servers, the final reads
+    /// are repeated instead, which is cheaper than waiting.
     fn have_checkers_seen_enough(&mut self, quiet: Instant) -> bool {
         if self.options.deployment.is_some() {
             return true;

@@ -109,10 +109,10 @@ impl Simulation {
             unreachable!("only an upgrade has a next node");
         };
         let fault = &mut self.faults.injected[fault_id as usize];
-        let next = fault.nodes.iter().copied().find(|node| !fault.struck.contains(node));
+        let next = fault.nodes.iter().copied().find(|node| !fault.handled_nodes.contains(node));
         let is_active = fault.state != FaultState::Ended && self.phase < SimulationPhase::Quiet;
         let Some(node) = next.filter(|_| is_active) else { return };
-        fault.struck.push(node);
+        fault.handled_nodes.push(node);
         let (index, part) = (fault.index, 3 + u64::from(node.0));
         let mut stream =
             Stream::new(self.options.seed, Purpose::Fault, self.stream_id(index), part);

@@ -7,10 +7,11 @@
 //! Changes of names, lengths and attributes wait in the cache too, by the rules of the
 //! [`FileSystem`]:
 //!
-//! | | a change is durable after | in a power failure |
-//! |---|---|---|
-//! | `posix` | a sync of its directory (of a rename: the new one), or of the changed inode | each survives or not |
-//! | `ext4` | a commit: any directory's sync, a file's sync if its inode has changed, or 5 s | the oldest ones survive |
+//! - `posix`: a change is durable after a sync of its directory (for a rename, the new directory)
+//!   or of the changed inode. In a power failure, each unsynced change may or may not survive.
+//! - `ext4`: a change is durable after a journal commit, which happens at any directory's sync, at
+//!   a file's sync if its inode has changed, or after 5 s. In a power failure, the changes that
+//!   survive are the oldest ones.
 //!
 //! On `ext4`, a file is also written back when it has been dirty for 30 s. A write changes
 //! the inode if it needs a new length or block. For `fsync`, but not for `fdatasync`, a new time of
@@ -19,7 +20,7 @@
 //! # Power failures
 //!
 //! ```text
-//!   unsynced()  --- drawn in shapes, or listed --->  [Loss]  --- applied exactly --->  the disk after the failure
+//!   unsynced() --- random or listed ---> [Loss] --- applied ---> the disk after the failure
 //! ```
 //!
 //! Of each file's unsynced data there survives nothing, a prefix, the length with zeros at the end,
@@ -41,8 +42,8 @@
 //! ```text
 //!   handler    append ----> sync =========> rename -> (the handler returned long ago)
 //!   time       |            |       ^       |
-//!                                   power fails here: the append is in the cache, the sync is running
-//!                                   and may be torn, the rename has not happened
+//!                                   power fails here: the append is in the cache, the sync is
+//!                                   running and may be torn, the rename has not happened
 //! ```
 //!
 //! So an undo log records how to undo each operation of the current handler. [`crash`] and
@@ -150,9 +151,9 @@ pub struct PowerLoss {
     pub torn_sectors: u64,
     /// Whether some of the lost data had been reported as durable by a lying sync.
     pub was_reported_durable: bool,
-    /// All that it could have lost.
+    /// Everything that was unsynced, and so could have been lost.
     pub unsynced: Unsynced,
-    /// The parts of that which it has lost: the [effective](Unsynced::effective) losses.
+    /// The parts of `unsynced` that were lost: the [effective](Unsynced::effective) losses.
     pub losses: Vec<Loss>,
 }
 
@@ -180,12 +181,12 @@ pub struct SimulatedDisk {
     /// The number of operations that have drawn from `fault_stream`.
     operations: u64,
     tree: FileTree,
-    /// The content after a wipe; `None`: nothing.
+    /// The initial content, which a wipe restores; `None` for an empty disk.
     first: Option<FirstDisk>,
     /// The paths of the files that random damage leaves alone.
     spared: Vec<String>,
     journal: JournalMarks,
-    /// Only inodes with attributes have them.
+    /// The journal state of each inode that has attributes.
     inode_marks: SortedMap<InodeId, InodeMarks>,
     /// The start of the last operation that cannot be undone.
     settled_at: Instant,
@@ -265,7 +266,8 @@ impl SimulatedDisk {
         self.first = Some(first.clone());
     }
 
-    /// Makes everything durable, as the content of other disks. No operation may lie in the future.
+    /// Makes the content durable and takes it, as the initial content of other disks. All
+    /// operations must have ended by `now`.
     pub(crate) fn take_as_first(&mut self, now: Instant) -> FirstDisk {
         self.power_failure_with(now, &[]);
         FirstDisk(Arc::new(std::mem::take(&mut self.tree)))
@@ -293,8 +295,8 @@ impl SimulatedDisk {
         self.statistics
     }
 
-    /// A digest of all that a program could see: names, inode numbers, attributes and bytes. It
-    /// reads only the bytes that have changed since the last digest of this disk or of a clone.
+    /// A digest of everything that a program could see: names, inode numbers, attributes and bytes.
+    /// It reads only the bytes that have changed since the last digest of this disk or of a clone.
     #[must_use]
     pub fn digest(&self) -> u64 {
         self.tree.digest()
@@ -309,7 +311,7 @@ impl SimulatedDisk {
         }
     }
 
-    /// When the device has done all that was asked of it.
+    /// The time at which the device finishes its last queued sync.
     pub(crate) const fn free_at(&self) -> Instant {
         self.device_free_at
     }
@@ -336,10 +338,8 @@ impl SimulatedDisk {
         if let Some(background) = self.running_sync(ticket) {
             self.complete_syncs_until(background.ended);
         }
-        let position = self
-            .sync_results
-            .iter()
-            .position(|&(sync_results, _)| sync_results.number == ticket.number);
+        let position =
+            self.sync_results.iter().position(|(completed, _)| completed.number == ticket.number);
         position.map_or(Err(DiskError::Sync), |position| self.sync_results.swap_remove(position).1)
     }
 
@@ -413,6 +413,7 @@ impl SimulatedDisk {
             }
             offset -= len;
         }
+        assert_eq!(offset, 0, "only a disk without eligible bytes yields none");
         None
     }
 }

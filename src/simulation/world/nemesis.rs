@@ -61,7 +61,7 @@ pub enum Nemesis {
     Swarm(Vec<SwarmEntry>),
 }
 
-/// Some faults that a swarm may draw.
+/// One entry in the list of faults that a swarm may use.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SwarmEntry {
     /// A name of [`swarm::kinds`] or [`Fault::kind`].
@@ -84,7 +84,7 @@ impl Default for Nemesis {
 }
 
 impl Nemesis {
-    /// The faults that it states in full.
+    /// The faults that the scenario spells out, as opposed to naming only their kind.
     #[must_use]
     pub fn stated_faults(&self) -> Vec<&Fault> {
         match self {
@@ -184,8 +184,8 @@ pub fn draw(
     Ok(schedule)
 }
 
-/// The generator's fault. Three of four power failures are aimed, for less than the `gap` before
-/// the next one.
+/// The generator's fault. Three of four power failures are *aimed*: they wait until the node has
+/// unsynced data, but for less than the `gap` before the next fault.
 fn maybe_aimed(generator: &Generator, gap: Duration, stream: &mut Stream) -> Fault {
     let mut fault = generator.fault.clone();
     if let Fault::PowerFailure(failure) = &mut fault

@@ -46,7 +46,7 @@ pub(crate) struct Envelope {
 /// The network's decision about a sent message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct SendResult {
-    /// Its number on this link, from 0.
+    /// The message's sequence number on its link, from 0.
     pub number: u64,
     /// The link's epoch at the send, for [`Network::arrives`]. The module `link` explains epochs.
     pub epoch: u32,
@@ -59,7 +59,7 @@ pub(crate) struct SendResult {
 /// The fate of a message, as far as it is known at the send.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Fate {
-    /// It arrives, unless a fault affects the link before.
+    /// The message arrives, unless a fault affects the link first.
     Deliver {
         at: Instant,
         frame: Frame,
@@ -110,6 +110,7 @@ pub(crate) struct Network {
     seed: u64,
     options: NetworkOptions,
     endpoints: Endpoints,
+    /// For each endpoint, the key from which its links derive their random streams.
     stream_names: Vec<u64>,
     /// For each pair of endpoints: the index of its link plus 1, or 0 if it has none yet.
     table: Vec<u32>,
@@ -172,6 +173,7 @@ impl Network {
         if sent.duplicate.is_some() && !self.endpoints.are_nodes(envelope.from, envelope.to) {
             sent.duplicate = None;
         }
+
         self.statistics.sent += 1;
         self.statistics.duplicated += u64::from(sent.duplicate.is_some());
         if let Fate::Lost(reason) = sent.fate {
@@ -230,6 +232,8 @@ impl Network {
             return Vec::new();
         };
         let (_, effect) = self.faults.remove(index);
+        debug_assert!(!self.has_fault(id), "active faults have distinct ids");
+
         let mut released = Vec::new();
         for (from, to) in effect.links.iter() {
             let Some(index) = self.find_link(from, to) else { continue };
@@ -242,10 +246,12 @@ impl Network {
         released
     }
 
+    /// Whether the link is not cut.
     pub fn is_open(&mut self, from: Endpoint, to: Endpoint) -> bool {
         !self.link(from, to).is_cut()
     }
 
+    /// Drops all messages that are in flight on the link.
     pub fn lose_in_flight(&mut self, from: Endpoint, to: Endpoint) {
         self.link(from, to).lose_in_flight();
     }
@@ -310,6 +316,8 @@ impl Network {
         let ordered = self.options.ordered && self.endpoints.are_nodes(from, to);
         let link = Link::new(stream, self.condition(from, to), fates, ordered);
         let table_index = self.table_index(from, to);
+        assert_eq!(self.table[table_index], 0, "a link is created once");
+
         self.links.push(link);
         self.table[table_index] = u32::try_from(self.links.len()).expect("fewer than 2^32 links");
         self.links.len() - 1

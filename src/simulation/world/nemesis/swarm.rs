@@ -1,25 +1,44 @@
-//! Swarm testing: each seed draws a few kinds of *rounds*, and plays them again and again.
+//! Swarm testing: each seed picks its own few kinds of faults, and injects them again and again.
 //!
-//! ```text
-//!   seed --> kinds of faults --> kinds of rounds --> the player --> schedule
-//!               kinds.rs            round.rs          player.rs
+//! # Why each seed has its own mix
 //!
-//!   a round:   let a node lag --> strike --> strike again --> wait for the recovery --> rest
-//! ```
-//!
-//! A single mix of all faults finds fewer bugs than many different mixes: one kind masks another (a
+//! A single mix of all faults finds fewer bugs than many different mixes. One kind masks another (a
 //! node that is down cannot lose its disk), and some bugs need a kind to be *absent*. Source: Groce
 //! et al. 2012 (Swarm Testing).
 //!
-//! The player watches the cluster, and appends plain faults to the schedule during the run. So a
-//! scenario with that schedule and without a nemesis is the same run, and shrinks like any other.
+//! # Why faults come in rounds
+//!
+//! Many bugs need several faults in a certain order: let a follower fall behind, crash the leader,
+//! then partition its successor as soon as it is elected. Independent faults rarely line up like
+//! that. So a seed generates a few such sequences, called *rounds*. Each *step* of a round has a
+//! kind of fault, its victims ("the leader"), a length, and perhaps a trigger.
+//!
+//! # Why the schedule grows during the run
+//!
+//! Before the run, nobody knows which node will lead or how long a failover takes. So the scheduler
+//! polls the cluster, and turns each step into concrete faults only when the step is due.
+//!
+//! ```text
+//!   before the run:   all fault kinds --> those that are allowed --> this seed's rounds
+//!                     kinds.rs            choice.rs                  round.rs
+//!
+//!   during the run:   step --> step --> wait for the recovery --> rest --> next round
+//!                     scheduler.rs appends each step's faults to the schedule
+//! ```
+//!
+//! **Invariant:** the scheduler affects a run only through the fault schedule and the lengths of
+//! the phases. A scenario that lists those, and has no nemesis, gives the same run and shrinks like
+//! any other.
+//!
+//! The weights in these modules are heuristics. Changing a weight, the name of a random stream or
+//! the order of two draws changes what each seed does, and with it the pinned digests.
 
 mod choice;
-mod dice;
+mod sampler;
 mod kinds;
 mod lag;
 mod overtime;
-mod player;
+mod scheduler;
 mod round;
 
 use std::time::Duration;
@@ -31,18 +50,18 @@ use elara_base::primitives::role::Role;
 use elara_base::system::deployment::Deployment;
 use elara_base::system::{Description, OptionKind};
 
-use crate::world::cluster::Cluster;
+use crate::world::cluster::{Cluster, Region};
 use crate::world::fault::{Fault, MachineFault, ScheduledFault, Trigger};
 use crate::world::nemesis::swarm::choice::{FaultChoice, choices};
-use crate::world::nemesis::swarm::dice::{Dice, choose, millis};
 pub use crate::world::nemesis::swarm::kinds::ANY_PROCESS;
 use crate::world::nemesis::swarm::kinds::{KINDS, SwarmKind};
-pub(crate) use crate::world::nemesis::swarm::player::{ClusterView, RoundPlayer};
 use crate::world::nemesis::swarm::round::{RoundPlan, RoundStep};
+use crate::world::nemesis::swarm::sampler::{FaultSampler, choose, millis};
+pub(crate) use crate::world::nemesis::swarm::scheduler::{ClusterView, RoundScheduler};
 use crate::world::nemesis::{FaultWindow, HealScope, STREAM_IDS_PER_GENERATOR};
 
-/// The kinds of faults of programs, unless the scenario names others: those that any server meets
-/// in production, and that most claim to survive.
+/// The default fault kinds for real programs. Any server meets these faults in production, and most
+/// servers claim to survive them.
 pub const USUAL_KINDS: &[&str] = &[
     "crash",
     "power-failure",
@@ -61,6 +80,16 @@ pub const DEFAULT_KINDS: &str = "default";
 /// A kind of server that elects a leader is chosen this many times as often as another.
 const REPLICAS_WEIGHT: usize = 6;
 
+/// The initial estimate of the reaction time of simulated nodes.
+const NODE_REACTION: Duration = millis(400);
+/// The initial estimate of the reaction time of real programs.
+const PROGRAM_REACTION: Duration = millis(1_500);
+
+/// One seed in this many has a link or a disk that is slow throughout the fault window.
+const PERMANENT_SLOWDOWN_EVERY: u64 = 6;
+/// The largest factor by which a disk is slower throughout the fault window.
+const PERMANENT_SLOWDOWN_MAX: u32 = 16;
+
 /// The first key of the swarm's random streams. It cannot collide with the index of a generator.
 const SWARM_STREAMS: u64 = 1 << 40;
 
@@ -69,9 +98,9 @@ const SWARM_STREAMS: u64 = 1 << 40;
 const IN_FLIGHT: [(&str, bool); 2] =
     [("partition-in-flight-kept", true), ("partition-in-flight-lost", false)];
 
-/// The number of faults at fixed times of a kind that must be announced. It is enough for all
-/// administrators.
-pub(crate) const ANNOUNCED_FAULTS: usize = 8;
+/// The number of faults that are scheduled before the run for a kind that needs it (see
+/// `FaultChoice::must_be_prescheduled`). It is enough to create all administrator clients.
+pub(crate) const PRESCHEDULED_FAULTS: usize = 8;
 
 /// The parts of a scenario that decide which faults can happen, and how long they last.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -80,7 +109,7 @@ pub struct SwarmScope {
     pub cluster: Cluster,
     /// The system, with its assumptions.
     pub system: &'static Description,
-    /// The real servers, if the nodes are such.
+    /// The deployment, if the nodes are real servers.
     pub servers: Option<Deployment>,
     /// The time in which random faults may begin.
     pub window: FaultWindow,
@@ -91,10 +120,13 @@ pub struct SwarmScope {
 }
 
 impl SwarmScope {
-    /// Whether nodes show this role. Servers do in their logs, and programs hardly ever.
+    /// Whether the simulator can observe this role. Simulated nodes claim their roles and servers
+    /// may log them, but other programs rarely report any.
     fn shows(&self, role: Role) -> bool {
         let is_shown = match &self.servers {
-            Some(it) => it.servers.iter().any(|kind| !kind.is_spared && kind.logs_role(role)),
+            Some(deployment) => {
+                deployment.servers.iter().any(|kind| !kind.is_spared && kind.logs_role(role))
+            }
             None => !self.system.has_setup,
         };
         is_shown && self.cluster.exposed().len() > 1
@@ -107,17 +139,30 @@ impl SwarmScope {
         Some(kind.group.as_ref().unwrap_or(&kind.name))
     }
 
+    /// The kinds of servers that faults may target, each repeated according to its weight.
+    fn weighted_server_kinds(&self) -> Vec<Region> {
+        let exposed = self.cluster.exposed();
+        let mut kinds = self.cluster.kinds.clone();
+        kinds.retain(|kind| exposed.contains(&kind.nodes[0]));
+        if self.cluster.kinds.len() > 1 {
+            let mut replicas = kinds.clone();
+            replicas.retain(|kind| self.group_of(kind.nodes[0]).is_some());
+            kinds.extend(std::iter::repeat_n(replicas, REPLICAS_WEIGHT - 1).flatten());
+        }
+        kinds
+    }
+
     /// Whether the nodes are real processes, whose timeouts are seconds.
     #[must_use]
     pub fn has_programs(&self) -> bool {
         self.servers.is_some()
-            || self.system.options.iter().any(|it| it.kind == OptionKind::Command)
+            || self.system.options.iter().any(|option| option.kind == OptionKind::Command)
     }
 
-    /// A first guess of the time that the cluster needs to get over the loss of a node. A short
-    /// window has room for several of them.
+    /// The initial estimate of the *reaction time*: how long the cluster needs to recover from the
+    /// loss of a node. It is capped so that even a short window has room for several failovers.
     fn reaction(&self) -> Duration {
-        let usual = millis(if self.has_programs() { 1_500 } else { 400 });
+        let usual = if self.has_programs() { PROGRAM_REACTION } else { NODE_REACTION };
         usual.min(self.span() / 4).max(Duration::from_micros(1))
     }
 
@@ -146,20 +191,21 @@ pub struct Swarm {
     /// The kinds of faults that any seed may draw.
     choices: Vec<FaultChoice>,
     rounds: Vec<RoundPlan>,
-    /// A round that is played only once, and its length.
+    /// A long outage of one kind of server, and its length. This round runs only once.
     outage: Option<(RoundPlan, Duration)>,
-    /// The nodes of which rounds take their victims: all that are exposed, or one kind of server.
+    /// The candidates for victims: all nodes that are not spared, or all servers of one kind.
     pool: Vec<NodeId>,
     pace: Pace,
     /// The longest rest after a round, in quarters of the cluster's reaction time.
-    rest: u32,
+    rest_quarters_max: u32,
     /// Whether the quiet phase ends as soon as the cluster has shown that it has recovered.
-    pub ends_on_evidence: bool,
+    pub ends_on_recovery: bool,
     /// The nodes that the quiet phase heals.
     pub tail: HealScope,
 }
 
-/// The random stream of one of a swarm's choices, by its name.
+/// The random stream for one of a swarm's choices. `name` is hashed into the stream's key, so
+/// rewording a name changes the runs.
 #[must_use]
 pub fn stream_of(seed: u64, name: &str) -> Stream {
     Stream::new(seed, Purpose::Nemesis, SWARM_STREAMS, Digest::of(name))
@@ -181,30 +227,26 @@ impl Swarm {
         let stream = &mut stream_of(seed, "the pace");
         // Nodes outside the core may be switched off for good.
         let may_lose_nodes =
-            choices.iter().any(|it| it.kind == SwarmKind::Crash || it.cuts_power());
+            choices.iter().any(|choice| choice.kind == SwarmKind::Crash || choice.cuts_power());
         let heals_core = stream.below(2) == 0 && may_lose_nodes;
 
-        let exposed = scope.cluster.exposed();
-        let mut kinds = scope.cluster.kinds.clone();
-        kinds.retain(|kind| exposed.contains(&kind.nodes[0]));
-        let has_users = scope.cluster.kinds.len() > 1;
-        if has_users {
-            let replicas: Vec<_> = kinds
-                .iter()
-                .filter(|kind| scope.group_of(kind.nodes[0]).is_some())
-                .cloned()
-                .collect();
-            kinds.extend(std::iter::repeat_n(replicas, REPLICAS_WEIGHT - 1).flatten());
-        }
-        let kind = stream.pick(&kinds).filter(|_| stream.below(3) > 0);
-        let has_outage = kind.is_some() && stream.below(if has_users { 2 } else { 6 }) == 0;
+        // Two seeds in three take all victims from one kind of server, if there are kinds.
+        let server_kinds = scope.weighted_server_kinds();
+        let kind = stream.pick(&server_kinds).filter(|_| stream.below(3) > 0);
+        let has_several_kinds = scope.cluster.kinds.len() > 1;
+        let has_outage = kind.is_some() && stream.below(if has_several_kinds { 2 } else { 6 }) == 0;
         let outage = round::outage(&choices, stream).filter(|_| has_outage);
-        // The other kinds of servers must live on: a restart would cure one that hangs.
-        let mut usable = choices.clone();
-        if has_users && kind.is_some() && !choices.iter().all(FaultChoice::strikes_any_kind) {
-            usable.retain(|choice| !choice.strikes_any_kind() || choice.stated().is_some());
-        }
         let outage = outage.map(|round| (round, Duration::from_secs(8 << stream.below(5))));
+
+        // The other kinds of servers must keep running: a restart would hide that one hangs.
+        let mut usable = choices.clone();
+        if has_several_kinds
+            && kind.is_some()
+            && !choices.iter().all(FaultChoice::targets_whole_cluster)
+        {
+            usable.retain(|choice| !choice.targets_whole_cluster() || choice.stated().is_some());
+        }
+
         let [patient, hasty, independent] =
             if scope.has_programs() { [14, 1, 1] } else { [5, 7, 4] };
         let pace = choose(
@@ -215,14 +257,17 @@ impl Swarm {
             Pace::Independent => &[(2, 1), (4, 1), (8, 1), (16, 1)],
             Pace::Patient | Pace::Hasty => &[(1, 2), (2, 2), (4, 2), (12, 1)],
         };
+
+        let rounds = round::draw_all(&scope, &usable, pace, &mut stream_of(seed, "the rounds"));
+        assert!(!rounds.is_empty(), "a swarm has a round to run");
         Some(Self {
             seed,
-            rounds: round::draw_all(&scope, &usable, pace, &mut stream_of(seed, "the rounds")),
+            rounds,
             outage,
-            pool: kind.map_or(exposed, |kind| kind.nodes.clone()),
+            pool: kind.map_or_else(|| scope.cluster.exposed(), |kind| kind.nodes.clone()),
             pace,
-            rest: choose(stream, rests),
-            ends_on_evidence: stream.below(8) > 0,
+            rest_quarters_max: choose(stream, rests),
+            ends_on_recovery: stream.below(8) > 0,
             tail: if heals_core { HealScope::Core } else { HealScope::All },
             scope,
             choices,
@@ -237,47 +282,50 @@ impl Swarm {
         length
     }
 
-    /// The faults whose times do not depend on the cluster: those that must be announced, and in
-    /// some seeds one link or disk that is slow all the time.
+    /// The faults that are scheduled before the run: the kinds that require it, and in some seeds
+    /// one link or disk that is always slow.
     #[must_use]
     pub fn fixed_faults(&self) -> Vec<ScheduledFault> {
         let (scope, stream) = (&self.scope, &mut stream_of(self.seed, "the fixed faults"));
         let victim = [*stream.pick(&self.pool).expect("a fault can happen")];
+
         let mut faults = Vec::new();
-        let announced = || self.steps().filter(|step| step.strike.must_be_announced());
-        // Each command starts a process, so the commands divide `ANNOUNCED_FAULTS` among them.
-        let commands = announced().filter(|step| step.strike.is_command()).count();
-        for step in announced() {
-            let sharers = if step.strike.is_command() { commands } else { 1 };
-            for _ in 0..ANNOUNCED_FAULTS.div_ceil(sharers) {
+        let prescheduled = || self.steps().filter(|step| step.fault.must_be_prescheduled());
+        // Each command starts a process, so the commands divide `PRESCHEDULED_FAULTS` among them.
+        let commands = prescheduled().filter(|step| step.fault.is_command()).count();
+        for step in prescheduled() {
+            let sharers = if step.fault.is_command() { commands } else { 1 };
+            for _ in 0..PRESCHEDULED_FAULTS.div_ceil(sharers) {
                 let at = scope.window.from + stream.duration(Duration::ZERO, scope.span());
-                let mut dice = Dice::new(scope, step.variant, &victim, scope.reaction());
-                let drawn = step.strike.draw(&mut dice).into_iter();
+                let mut sampler = FaultSampler::new(scope, step.variant, &victim, scope.reaction());
+                let drawn = step.fault.draw(&mut sampler).into_iter();
                 faults.extend(drawn.map(|fault| ScheduledFault { at, ..fault }));
             }
         }
-        let slow = self
-            .choices
-            .iter()
-            .filter(|it| [SwarmKind::SlowLink, SwarmKind::Slower].contains(&it.kind));
-        if let Some(slow) = stream.pick(&slow.collect::<Vec<_>>()).filter(|_| stream.below(6) == 0)
+
+        let mut slowdowns = self.choices.clone();
+        slowdowns.retain(|choice| matches!(choice.kind, SwarmKind::SlowLink | SwarmKind::Slower));
+        if let Some(slow) = stream.pick(&slowdowns)
+            && stream.below(PERMANENT_SLOWDOWN_EVERY) == 0
         {
-            let mut dice = Dice::new(scope, stream.word(), &victim, scope.reaction() / 16);
-            let mut fault = slow.draw(&mut dice).swap_remove(0).fault;
+            let mut sampler =
+                FaultSampler::new(scope, stream.word(), &victim, scope.reaction() / 16);
+            let mut fault = slow.draw(&mut sampler).swap_remove(0).fault;
             if let Fault::Machine { effect: MachineFault::Disk(disk), .. } = &mut fault {
-                disk.slower = disk.slower.min(Some(16));
+                disk.slower = disk.slower.min(Some(PERMANENT_SLOWDOWN_MAX));
             }
-            // A disk needs the end of a fault at its start, and overtime may move the quiet phase.
+            // A disk fault must know its end when it begins, and overtime may move the quiet phase.
             let lasts = scope.span().checked_sub(millis(1)).filter(|_| self.may_probe());
             faults.push(ScheduledFault::new(scope.window.from, fault).lasting(lasts));
         }
+
         for (id, fault) in (STREAM_IDS_PER_GENERATOR..).zip(&mut faults) {
             (fault.stream_id, fault.can_be_held_back) = (Some(id), true);
         }
         faults
     }
 
-    /// Whether it can prolong the run until it has seen a failover.
+    /// Whether the swarm may prolong the run until it has seen a failover.
     fn may_probe(&self) -> bool {
         let has_rival = |&node: &NodeId| {
             let group = self.scope.group_of(node);
@@ -304,19 +352,21 @@ impl Swarm {
 
     /// The [kinds](Fault::kind) that this or another seed may have in its schedule.
     pub fn possible_kinds(&self) -> impl Iterator<Item = &'static str> {
-        self.choices.iter().map(|it| it.family)
+        self.choices.iter().map(|choice| choice.family)
     }
 
     /// A line for each kind of round.
     #[must_use]
     pub fn describe(&self) -> Vec<String> {
-        let mut lines: Vec<_> = self.rounds.iter().map(|it| format!("a round: {it}")).collect();
+        let mut lines: Vec<_> =
+            self.rounds.iter().map(|round| format!("a round: {round}")).collect();
         if self.pace == Pace::Independent {
             lines.push("the rounds come in any order, and overlap".to_owned());
         }
         lines.extend(self.outage.iter().map(|(round, _)| format!("once: {round}")));
         if self.pool != self.scope.cluster.exposed() {
-            let names: Vec<_> = self.pool.iter().map(|it| self.scope.cluster.name(*it)).collect();
+            let names: Vec<_> =
+                self.pool.iter().map(|node| self.scope.cluster.name(*node)).collect();
             lines.push(format!("victims are drawn from {}", names.join(", ")));
         }
         lines

@@ -50,10 +50,12 @@ fn node_faults(
     end: Instant,
     stream: &mut Stream,
 ) -> Vec<ScheduledFault> {
+    assert!(!nodes.is_empty(), "a swizzle has a victim");
     let span = swizzle.lasts.unwrap_or_else(|| end.since(swizzle.at));
     let step = span / (2 * nodes.len() as u32);
     let mut returns: Vec<u32> = (1..=nodes.len() as u32).collect();
     stream.shuffle(&mut returns);
+
     let mut faults = Vec::new();
     for (index, &node) in nodes.iter().enumerate() {
         let fails_after = step * index as u32;

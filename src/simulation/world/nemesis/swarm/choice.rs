@@ -4,14 +4,15 @@ use elara_base::system::deployment::ASSUMPTIONS;
 
 use crate::world::assumptions::exclusion_reason;
 use crate::world::fault::{Fault, Intervention, MachineFault, ScheduledFault, Target};
-use crate::world::nemesis::swarm::dice::{Dice, instantaneous, millis};
 use crate::world::nemesis::swarm::kinds::{KINDS, SwarmKind, VictimCount};
+use crate::world::nemesis::swarm::sampler::{FaultSampler, instantaneous, millis};
 use crate::world::nemesis::swarm::{DEFAULT_KINDS, IN_FLIGHT, SwarmScope, USUAL_KINDS};
 
 /// The weight of each fault point of a system, and of each stated fault.
-const OWN_WEIGHT: u64 = 10;
+const CUSTOM_WEIGHT: u64 = 10;
 
-/// A kind that a scenario names weighs about this much, unless all others together weigh less.
+/// The weight that a kind gets when a scenario names it, unless all other kinds together weigh
+/// less.
 const FAIR_WEIGHT: u64 = 12;
 
 /// A kind of fault that can happen in a scenario.
@@ -38,12 +39,13 @@ pub fn choices(scope: &SwarmScope, named: &[&str]) -> Vec<FaultChoice> {
         None => (scope.system.relies_on, scope.system.survives),
     };
     let has_defaults = named.contains(&DEFAULT_KINDS);
-    let only = [named, if has_defaults { usual } else { &[] }].concat();
-    let in_flight = IN_FLIGHT.iter().filter(|(name, _)| only.contains(name));
+    let allowed = [named, if has_defaults { usual } else { &[] }].concat();
+    let in_flight = IN_FLIGHT.iter().filter(|(name, _)| allowed.contains(name));
     let in_flight: Vec<bool> = in_flight.map(|(_, keeps)| *keeps).collect();
+
     let fit = |(mut choice, example): (FaultChoice, Fault)| {
         let is_listed =
-            has_defaults && usual.is_empty() || only.iter().any(|name| choice.is_called(name));
+            has_defaults && usual.is_empty() || allowed.iter().any(|name| choice.is_called(name));
         if !is_listed && choice.stated().is_none() {
             choice.keeps_in_flight = match in_flight[..] {
                 [keeps] if choice.is_partition => Some(keeps),
@@ -53,6 +55,7 @@ pub fn choices(scope: &SwarmScope, named: &[&str]) -> Vec<FaultChoice> {
         }
         exclusion_reason(relies_on, &example).is_none().then_some(choice)
     };
+
     let mut choices: Vec<_> = FaultChoice::all(scope).filter_map(fit).collect();
     // Programs name the usual kinds, whose weights are balanced already.
     if named != USUAL_KINDS {
@@ -75,7 +78,7 @@ fn share_fairly(choices: &mut [FaultChoice], named: &[&str]) {
 }
 
 impl FaultChoice {
-    /// All of them, each with an example.
+    /// All kinds that are possible in this cluster, each with an example fault.
     fn all(scope: &SwarmScope) -> impl Iterator<Item = (Self, Fault)> {
         let builtin =
             KINDS.iter().map(|&(kind, name, weight, count, _)| (kind, name, weight, count));
@@ -83,7 +86,7 @@ impl FaultChoice {
             .system
             .fault_points
             .iter()
-            .map(|&name| (SwarmKind::Point, name, OWN_WEIGHT, VictimCount::Any));
+            .map(|&name| (SwarmKind::Point, name, CUSTOM_WEIGHT, VictimCount::Any));
         let stated = scope.stated.iter().enumerate().map(|(index, fault)| {
             let kind = match fault {
                 Fault::Administer { .. } => SwarmKind::Administer,
@@ -95,16 +98,17 @@ impl FaultChoice {
             let count = if fault.targets() == [&Target::Any] {
                 VictimCount::One
             } else {
-                VictimCount::Drawn
+                VictimCount::SelfSelected
             };
-            (kind(index), fault.kind(), OWN_WEIGHT, count)
+            (kind(index), fault.kind(), CUSTOM_WEIGHT, count)
         });
+
         let nodes = scope.cluster.exposed();
         builtin.chain(points).chain(stated).filter_map(move |(kind, name, weight, count)| {
             let (family, is_partition, keeps_in_flight) = Default::default();
             let choice = Self { kind, name, family, weight, count, is_partition, keeps_in_flight };
-            let mut dice = Dice::new(scope, 0, nodes.get(..1)?, millis(1));
-            let example = choice.draw(&mut dice).into_iter().next()?.fault;
+            let mut sampler = FaultSampler::new(scope, 0, nodes.get(..1)?, millis(1));
+            let example = choice.draw(&mut sampler).into_iter().next()?.fault;
             let is_partition = matches!(example, Fault::Partition(_));
             Some((Self { family: example.kind(), is_partition, ..choice }, example))
         })
@@ -124,29 +128,30 @@ impl FaultChoice {
         }
     }
 
-    /// The faults of one strike; there are none if it cannot happen in this scenario.
-    pub fn draw(&self, dice: &mut Dice<'_>) -> Vec<ScheduledFault> {
+    /// Builds the faults of one step. The list is empty if the kind is impossible in this scenario.
+    pub fn draw(&self, sampler: &mut FaultSampler<'_>) -> Vec<ScheduledFault> {
         let mut faults = match (KINDS.iter().find(|(kind, ..)| *kind == self.kind), self.stated()) {
-            (Some((.., draw)), _) => draw(dice),
-            (None, None) => dice.lasting(MachineFault::Point(self.name).on(dice.target())),
+            (Some((.., draw)), _) => draw(sampler),
+            (None, None) => sampler.lasting(MachineFault::Point(self.name).on(sampler.target())),
             (None, Some(index)) => {
-                let mut fault = dice.scope.stated[index].clone();
+                let mut fault = sampler.scope.stated[index].clone();
                 if self.count == VictimCount::One {
-                    *fault.targets_mut()[0] = dice.target();
+                    *fault.targets_mut()[0] = sampler.target();
                 }
                 let is_pause = matches!(
                     fault,
                     Fault::Machine { effect: MachineFault::Kernel(intervention), .. }
                         if intervention.is_pause()
                 );
-                if is_pause { dice.lasting(fault) } else { instantaneous(fault) }
+                if is_pause { sampler.lasting(fault) } else { instantaneous(fault) }
             }
         };
         self.fit(&mut faults);
         faults
     }
 
-    /// Gives partitions the only fate of messages in flight that the scenario allows.
+    /// Makes partitions keep or lose in-flight messages, if the scenario allows only one of the
+    /// two.
     pub fn fit(&self, faults: &mut [ScheduledFault]) {
         for ScheduledFault { fault, .. } in faults {
             if let (Fault::Partition(partition), Some(keeps)) = (fault, self.keeps_in_flight) {
@@ -155,15 +160,15 @@ impl FaultChoice {
         }
     }
 
-    /// Whether its victims are of the whole cluster, even if a seed takes them from one kind of
+    /// Whether the victims come from the whole cluster, even if the seed targets one kind of
     /// server.
-    pub const fn strikes_any_kind(&self) -> bool {
-        matches!(self.count, VictimCount::All | VictimCount::Majority | VictimCount::Drawn)
+    pub const fn targets_whole_cluster(&self) -> bool {
+        matches!(self.count, VictimCount::All | VictimCount::Majority | VictimCount::SelfSelected)
     }
 
-    /// A run takes its administrators and the bounds of its checkers from the schedule, before it
-    /// begins. So a seed with such a kind has some of its faults at fixed times too.
-    pub const fn must_be_announced(&self) -> bool {
+    /// Whether some faults of this kind must be scheduled before the run. The number of
+    /// administrator clients and the checkers' bounds are derived from the initial schedule.
+    pub const fn must_be_prescheduled(&self) -> bool {
         matches!(
             self.kind,
             SwarmKind::Reconfigure | SwarmKind::ClockBound | SwarmKind::Administer(_)
@@ -183,7 +188,7 @@ impl FaultChoice {
         )
     }
 
-    /// Whether its victims start anew.
+    /// Whether the fault restarts its victims.
     pub const fn restarts(&self) -> bool {
         self.cuts_power()
             || matches!(
@@ -192,7 +197,7 @@ impl FaultChoice {
             )
     }
 
-    /// Whether the other nodes hear nothing of its victims.
+    /// Whether the other nodes stop receiving messages from the victims.
     pub const fn silences(&self) -> bool {
         self.restarts()
             || matches!(
@@ -201,13 +206,13 @@ impl FaultChoice {
             )
     }
 
-    /// Whether it makes the messages of its victims late.
+    /// Whether the fault delays its victims' messages.
     pub const fn delays(&self) -> bool {
         matches!(self.kind, SwarmKind::Clog | SwarmKind::SlowLink)
     }
 
-    /// How often it prepares a strike: it leaves its victims running, but behind or with a weak
-    /// spot.
+    /// The weight of this kind as the opening step of a round, which leaves its victims running but
+    /// lagging or vulnerable.
     pub const fn weight_as_weakness(&self) -> u64 {
         match self.kind {
             SwarmKind::Sides | SwarmKind::Slower | SwarmKind::PauseThread | SwarmKind::Point => 3,

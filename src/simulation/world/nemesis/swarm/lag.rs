@@ -1,10 +1,10 @@
-//! Late messages. On an even network a request is in flight for a millisecond, so a fault rarely
-//! meets one, and nothing ever arrives from before the last election. Source: the clogging of
+//! Delayed messages. On a healthy network a request is in flight for a millisecond, so a fault
+//! rarely overlaps one, and nothing ever arrives from before the last election. Source: clogging in
 //! `FoundationDB`.
 //!
 //! ```text
-//!   from the victim    ~~~~                 all that it begins is still in flight at the strike
-//!   the strike           ==========
+//!   from the victim    ~~~~                 its requests are still in flight when the fault begins
+//!   the main fault       ==========
 //!   to the victim        ~~~~~~~~           it returns to old news from some of its peers,
 //!                        ~~~~~~~~~~~~~~     and to even older news from the others
 //! ```
@@ -18,11 +18,11 @@ use crate::world::fault::{
     Fault, LinkChange, LinkFault, Partition, PartitionMode, PartitionShape, ScheduledFault, Target,
 };
 use crate::world::nemesis::swarm::choice::FaultChoice;
-use crate::world::nemesis::swarm::dice::Dice;
 use crate::world::nemesis::swarm::kinds::SwarmKind;
+use crate::world::nemesis::swarm::sampler::FaultSampler;
 
-/// The fault that delays all messages from the first target to the second. There are two, for the
-/// scenarios that allow only partitions, or only faults of links.
+/// Builds a fault that delays all messages from the first target to the second: [`clog`] for
+/// scenarios that allow partitions, or [`slow_link`] for scenarios that allow link faults.
 type Delay = fn(Target, Target, Duration) -> Fault;
 
 pub const fn clog(from: Target, to: Target, delay: Duration) -> Fault {
@@ -37,48 +37,51 @@ pub fn slow_link(from: Target, to: Target, delay: Duration) -> Fault {
 }
 
 /// Delays the messages to the victims, or those from them.
-pub fn lag(dice: &mut Dice<'_>, delay: Delay) -> Vec<ScheduledFault> {
-    let is_inward = dice.one_in(2);
-    uneven(dice, delay, is_inward)
+pub fn lag(sampler: &mut FaultSampler<'_>, delay: Delay) -> Vec<ScheduledFault> {
+    let is_inbound = sampler.one_in(2);
+    uneven(sampler, delay, is_inbound)
 }
 
-/// Half of the peers are late by less than the length, and the others by more.
-fn uneven(dice: &Dice<'_>, delay: Delay, is_inward: bool) -> Vec<ScheduledFault> {
-    let (mut peers, mut stream, eighth) = (dice.others(), dice.varying(), dice.length / 8);
+/// Delays the links of half of the peers by less than the step's length, and the others by more.
+fn uneven(sampler: &FaultSampler<'_>, delay: Delay, is_inbound: bool) -> Vec<ScheduledFault> {
+    let (mut peers, mut stream, eighth) = (sampler.others(), sampler.varying(), sampler.length / 8);
     stream.shuffle(&mut peers);
     let spans =
         [(6, 8), (9, 12)].map(|(least, most)| stream.duration(eighth * least, eighth * most));
-    // If they ended sooner, TCP's retransmissions would overtake all that is delayed.
-    let lasts = Some(dice.length.max(spans[1] + eighth));
+
+    // If the faults ended sooner, TCP retransmissions would overtake the delayed messages.
+    let lasts = Some(sampler.length.max(spans[1] + eighth));
     let size = peers.len().div_ceil(2).max(1);
     let halves = peers.chunks_mut(size).zip(spans).map(|(half, span)| {
         half.sort_unstable();
-        let (own, peer) = (dice.target(), Target::of(half));
-        let fault = if is_inward { delay(peer, own, span) } else { delay(own, peer, span) };
+        let (victims, peer) = (sampler.target(), Target::of(half));
+        let fault =
+            if is_inbound { delay(peer, victims, span) } else { delay(victims, peer, span) };
         ScheduledFault::new(Instant::ZERO, fault).lasting(lasts)
     });
     halves.collect()
 }
 
-/// Appends the delays of the picture above to a strike. One that has a trigger cannot be foreseen,
-/// so nothing comes before it.
+/// Adds the delays of the module's diagram to the faults of a step. The start of a triggered fault
+/// is not known in advance, so no delay precedes it.
 pub fn surround(
     faults: &mut Vec<ScheduledFault>,
     choice: FaultChoice,
-    dice: &Dice<'_>,
+    sampler: &FaultSampler<'_>,
     has_trigger: bool,
 ) {
-    let (delay, first): (Delay, _) =
-        (if choice.kind == SwarmKind::Clog { clog } else { slow_link }, faults.len());
-    faults.extend(uneven(dice, delay, true));
-    let span = dice.length / 12;
+    let delay: Delay = if choice.kind == SwarmKind::Clog { clog } else { slow_link };
+    let first_added = faults.len();
+    faults.extend(uneven(sampler, delay, true));
+
+    let span = sampler.length / 12;
     if !has_trigger && !span.is_zero() {
-        let lead = dice.varying().duration(span / 2, span);
+        let lead = sampler.varying().duration(span / 2, span);
         for fault in &mut *faults {
             fault.at = fault.at + lead;
         }
-        let fault = delay(dice.target(), Target::of(&dice.others()), span);
+        let fault = delay(sampler.target(), Target::of(&sampler.others()), span);
         faults.push(ScheduledFault::new(Instant::ZERO, fault).lasting(Some(span)));
     }
-    choice.fit(&mut faults[first..]);
+    choice.fit(&mut faults[first_added..]);
 }

@@ -25,6 +25,7 @@ const PROBES: [u64; 3] = [6, 20, 64];
 /// After a slow failover, rounds go on for this many times its length.
 const FAILOVERS: u32 = 5;
 
+/// Tracks the *probes*: the ever longer faults that try to force a failover.
 pub struct Overtime {
     /// The start of the planned window.
     start: Instant,
@@ -40,7 +41,7 @@ pub struct Overtime {
 /// The state of the search for a failover.
 pub enum FailoverSearch {
     Open,
-    /// With the time that the failover took, if a probe has caused it.
+    /// The search has ended. Holds the duration of the failover, if a probe caused one.
     Over(Option<Duration>),
 }
 
@@ -78,12 +79,12 @@ impl Overtime {
         }))
     }
 
-    /// Moves the window so that it outlasts the next look, and all that may begin until then.
+    /// Shifts the window so that it ends after the next poll, with a margin for these faults.
     pub fn keep_open(
         &mut self,
         window: &mut FaultWindow,
         faults: &[ScheduledFault],
-        next_look: Instant,
+        next_poll: Instant,
     ) {
         for scheduled in faults {
             self.margin = self.margin.max(match &scheduled.fault {
@@ -94,8 +95,9 @@ impl Overtime {
                 _ => Duration::ZERO,
             });
         }
-        let lack = (next_look + self.margin + Duration::from_millis(1)).since(window.to);
-        self.has_begun |= !lack.is_zero();
-        *window = FaultWindow { from: window.from + lack, to: window.to + lack };
+
+        let shortfall = (next_poll + self.margin + Duration::from_millis(1)).since(window.to);
+        self.has_begun |= !shortfall.is_zero();
+        *window = FaultWindow { from: window.from + shortfall, to: window.to + shortfall };
     }
 }

@@ -1,11 +1,12 @@
-//! A round: a few faults that belong together. Each step says who is struck, when, by what, and for
-//! how long. Most rounds are drawn step by step; the modules below set a scene first.
+//! Generates rounds: short sequences of faults that belong together. Each step has a kind of fault,
+//! its victims, a start and a length. Most rounds are generated step by step; `command`, `failover`
+//! and `stall` have templates for situations that random steps rarely reach.
 
 mod command;
+mod display;
 mod failover;
 mod stall;
 
-use std::fmt;
 use std::time::Duration;
 
 use elara_base::node::disk::DiskAction;
@@ -15,41 +16,45 @@ use elara_base::system::deployment::TCP_DATA;
 
 use crate::world::fault::{Trigger, TriggerSign};
 use crate::world::nemesis::swarm::choice::FaultChoice;
-use crate::world::nemesis::swarm::dice::choose;
 use crate::world::nemesis::swarm::kinds::{SwarmKind, VictimCount};
+use crate::world::nemesis::swarm::sampler::choose;
 use crate::world::nemesis::swarm::{Pace, SwarmScope};
 
+/// The steps of a round, in order. There is at least one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RoundPlan {
     pub steps: Vec<RoundStep>,
 }
 
+/// One fault of a round. The scheduler picks concrete nodes and times whenever the step runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RoundStep {
-    pub strike: FaultChoice,
-    /// The kind of delay with which the strike is [surrounded](super::lag::surround).
+    pub fault: FaultChoice,
+    /// The kind of message delay that [surrounds](super::lag::surround) the fault, if any.
     pub lag: Option<FaultChoice>,
-    /// Selects the strengths and modes of both.
+    /// Seeds the intensity and the mode of the fault and of its lag.
     pub variant: u64,
     pub victims: Victims,
-    pub cue: Cue,
-    /// From its cue on, it waits for this. A count in it is the maximum of what each play draws.
+    pub start: StepStart,
+    /// The event that the fault waits for once the step is due. A count in the trigger is an upper
+    /// bound: each execution of the step picks its own.
     pub trigger: Option<Trigger>,
     pub length: StepLength,
 }
 
+/// The nodes that a step targets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Victims {
     Leader,
     Follower,
     FormerLeader,
     Any,
-    /// Those of the step before.
+    /// The victims of the previous step.
     Same,
-    /// The node after those, in a circle.
+    /// The node after the previous victims, in round-robin order.
     Next,
-    /// The node of the trigger.
-    There,
+    /// The node on which the trigger fires.
+    TriggerNode,
     Minority,
     Majority,
     All,
@@ -57,55 +62,63 @@ pub enum Victims {
     Each,
 }
 
-/// The beginning of a step, relative to the one before.
+/// When a step starts, relative to the previous step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Cue {
+pub enum StepStart {
+    /// Right after the previous fault begins.
     AtOnce,
+    /// While the previous fault is active.
     Meanwhile,
-    /// Soon after its end, while its victims recover or catch up.
+    /// Soon after the previous fault ends, while its victims recover or catch up.
     Afterwards,
 }
 
 /// The length of a fault, relative to the time that the cluster needs to react.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StepLength {
+    /// A small fraction of the reaction time.
     Moment,
-    Below,
-    Near,
-    Above,
+    /// Usually too short for a failover.
+    Short,
+    /// Just long enough for a failover.
+    Medium,
+    /// Several reaction times.
+    Long,
     /// So long that retries run out.
     Outage,
-    /// This long, to measure that time.
+    /// An explicit length, for measuring the reaction time.
     Probe(Duration),
 }
 
 impl RoundStep {
-    fn plain(strike: FaultChoice, victims: Victims, length: StepLength, variant: u64) -> Self {
-        Self { strike, lag: None, variant, victims, cue: Cue::AtOnce, trigger: None, length }
+    fn plain(fault: FaultChoice, victims: Victims, length: StepLength, variant: u64) -> Self {
+        Self { fault, lag: None, variant, victims, start: StepStart::AtOnce, trigger: None, length }
     }
 }
 
+/// Picks a fault kind by weight. Returns `None` if all weights are 0.
 fn pick(
     choices: &[FaultChoice],
     weight: impl Fn(&FaultChoice) -> u64,
     stream: &mut Stream,
 ) -> Option<FaultChoice> {
-    let weighted: Vec<_> = choices.iter().map(|it| (*it, weight(it))).collect();
+    let weighted: Vec<_> = choices.iter().map(|choice| (*choice, weight(choice))).collect();
     weighted.iter().any(|(_, weight)| *weight > 0).then(|| choose(stream, &weighted))
 }
 
-/// A round that takes all servers of a kind away, while their users live on.
+/// A round that takes down all servers of one kind, while the servers that use them keep running.
 pub fn outage(choices: &[FaultChoice], stream: &mut Stream) -> Option<RoundPlan> {
-    let weight = |it: &FaultChoice| match it.kind {
+    let weight = |choice: &FaultChoice| match choice.kind {
         SwarmKind::Crash => 8,
         SwarmKind::Stop | SwarmKind::Isolate | SwarmKind::Freeze | SwarmKind::Pause => 1,
         _ => 0,
     };
-    let strike = pick(choices, weight, stream)?;
-    let step = RoundStep::plain(strike, Victims::All, StepLength::Outage, stream.word());
+    let fault = pick(choices, weight, stream)?;
+    let step = RoundStep::plain(fault, Victims::All, StepLength::Outage, stream.word());
     Some(RoundPlan { steps: vec![step] })
 }
 
+/// The weight of a fault kind as a way to force a failover; 0 if it is unsuitable.
 pub const fn weight_as_probe(choice: &FaultChoice) -> u64 {
     match choice.kind {
         SwarmKind::Sides => 4,
@@ -119,21 +132,22 @@ pub const fn weight_as_probe(choice: &FaultChoice) -> u64 {
 
 /// A round that silences the leader for this long.
 pub fn probe(choices: &[FaultChoice], length: Duration, stream: &mut Stream) -> Option<RoundPlan> {
-    let strike = pick(choices, weight_as_probe, stream)?;
-    let step = RoundStep::plain(strike, Victims::Leader, StepLength::Probe(length), stream.word());
+    let fault = pick(choices, weight_as_probe, stream)?;
+    let step = RoundStep::plain(fault, Victims::Leader, StepLength::Probe(length), stream.word());
     Some(RoundPlan { steps: vec![step] })
 }
 
 /// A round for a run whose own rounds have had no effect: a common fault that waits for nothing.
 pub fn fallback(choices: &[FaultChoice], stream: &mut Stream) -> Option<RoundPlan> {
-    let weight = |it: &FaultChoice| if it.must_be_announced() { 0 } else { it.weight.pow(3) };
-    let strike = pick(choices, weight, stream)?;
+    let weight =
+        |choice: &FaultChoice| if choice.must_be_prescheduled() { 0 } else { choice.weight.pow(3) };
+    let fault = pick(choices, weight, stream)?;
     Some(RoundPlan {
-        steps: vec![RoundStep::plain(strike, Victims::Any, StepLength::Near, stream.word())],
+        steps: vec![RoundStep::plain(fault, Victims::Any, StepLength::Medium, stream.word())],
     })
 }
 
-/// The kinds of rounds of a seed.
+/// Generates the rounds that a seed repeats.
 pub fn draw_all(
     scope: &SwarmScope,
     choices: &[FaultChoice],
@@ -148,45 +162,54 @@ pub fn draw_all(
         [(1, 2), (2, 3), (3, 2), (5, 1)]
     };
     let count = choose(stream, &counts);
-    // A node without peers has little to fear but restarts.
+
+    // Restarts are the faults that matter most to a single node.
     let is_alone = scope.cluster.size() == 1;
-    let weight = |it: &FaultChoice| it.weight * if is_alone && it.restarts() { 3 } else { 1 };
-    let strikes = (0..count).filter_map(|_| pick(choices, weight, stream)).collect();
-    let rounds = count + stream.below(2) as usize;
-    let mut composer = Composer { scope, choices, strikes, stream };
-    let compose = if pace == Pace::Independent { Composer::single_fault } else { Composer::round };
+    let weight =
+        |choice: &FaultChoice| choice.weight * if is_alone && choice.restarts() { 3 } else { 1 };
+    let enabled = (0..count).filter_map(|_| pick(choices, weight, stream)).collect();
+
+    let round_count = count + stream.below(2) as usize;
+    let mut generator = RoundGenerator { scope, choices, enabled, stream };
+    let generate = if pace == Pace::Independent {
+        RoundGenerator::single_fault
+    } else {
+        RoundGenerator::round
+    };
     let mut rounds: Vec<_> =
-        (0..rounds).map(|index| compose(&mut composer, index % count)).collect();
-    if pace != Pace::Independent && scope.shows(Role::Leader) && composer.one_in(3) {
+        (0..round_count).map(|index| generate(&mut generator, index % count)).collect();
+
+    if pace != Pace::Independent && scope.shows(Role::Leader) && generator.one_in(3) {
         // A run of programs has too few rounds to spend half of them on this.
         let times = if scope.has_programs() { 1 } else { rounds.len() };
-        rounds.extend((0..times).filter_map(|_| composer.failover()));
+        rounds.extend((0..times).filter_map(|_| generator.failover()));
     }
-    if let Some(round) = composer.interrupted_stall() {
-        let times = choose(composer.stream, &[(0, 2), (1, 1), (rounds.len(), 1)]);
+    if let Some(round) = generator.interrupted_stall() {
+        let times = choose(generator.stream, &[(0, 2), (1, 1), (rounds.len(), 1)]);
         for _ in 0..times {
-            let position = composer.stream.below(rounds.len() as u64 + 1) as usize;
+            let position = generator.stream.below(rounds.len() as u64 + 1) as usize;
             rounds.insert(position, round.clone());
         }
     }
     for command in choices.iter().filter(|choice| choice.is_command()) {
-        for _ in 0..choose(composer.stream, &[(0, 1), (1 + count / 3, 2), (1 + count, 1)]) {
-            let position = composer.stream.below(rounds.len() as u64 + 1) as usize;
-            rounds.insert(position, composer.interrupted_command(*command));
+        for _ in 0..choose(generator.stream, &[(0, 1), (1 + count / 3, 2), (1 + count, 1)]) {
+            let position = generator.stream.below(rounds.len() as u64 + 1) as usize;
+            rounds.insert(position, generator.interrupted_command(*command));
         }
     }
     rounds
 }
 
-struct Composer<'a> {
+/// Generates the rounds of one seed.
+struct RoundGenerator<'a> {
     scope: &'a SwarmScope,
     choices: &'a [FaultChoice],
-    /// The kinds with which this seed strikes.
-    strikes: Vec<FaultChoice>,
+    /// The subset of `choices` that this seed uses for its main faults.
+    enabled: Vec<FaultChoice>,
     stream: &'a mut Stream,
 }
 
-impl Composer<'_> {
+impl RoundGenerator<'_> {
     fn one_in(&mut self, count: u64) -> bool {
         self.stream.below(count) == 0
     }
@@ -203,31 +226,33 @@ impl Composer<'_> {
     }
 
     fn single_fault(&mut self, index: usize) -> RoundPlan {
-        let strike = self.strikes[index];
-        let victims = if self.one_in(2) { Victims::Any } else { self.victims(strike, false) };
-        let length = self.length(strike, victims);
-        RoundPlan { steps: vec![RoundStep::plain(strike, victims, length, self.stream.word())] }
+        let fault = self.enabled[index];
+        let victims = if self.one_in(2) { Victims::Any } else { self.victims(fault, false) };
+        let length = self.length(fault, victims);
+        RoundPlan { steps: vec![RoundStep::plain(fault, victims, length, self.stream.word())] }
     }
 
+    /// A round has an optional fault that weakens a node, the main fault `enabled[index]`, and up
+    /// to two kinds of follow-up faults.
     fn round(&mut self, index: usize) -> RoundPlan {
         let mut steps = Vec::new();
         if self.one_in(3)
             && let Some(weakness) = pick(self.choices, FaultChoice::weight_as_weakness, self.stream)
         {
             let (victims, variant) = (self.victims(weakness, false), self.stream.word());
-            let length = if self.one_in(3) { StepLength::Above } else { StepLength::Near };
+            let length = if self.one_in(3) { StepLength::Long } else { StepLength::Medium };
             steps.push(RoundStep::plain(weakness, victims, length, variant));
         }
-        steps.push(self.step(self.strikes[index], steps.last()));
-        for _ in 0..choose(
-            self.stream,
-            &[(0, 4), (1, 3), (2, if self.scope.has_programs() { 1 } else { 3 })],
-        ) {
-            let strike = *self.stream.pick(&self.strikes).expect("a seed has a kind");
-            let step = self.step(strike, steps.last());
+        steps.push(self.step(self.enabled[index], steps.last()));
+
+        let weight_of_two = if self.scope.has_programs() { 1 } else { 3 };
+        let follow_ups = choose(self.stream, &[(0, 4), (1, 3), (2, weight_of_two)]);
+        for _ in 0..follow_ups {
+            let fault = *self.stream.pick(&self.enabled).expect("a seed has a kind");
+            let step = self.step(fault, steps.last());
             // A rolling fault visits all nodes, and one that waits for a leader meets several.
             let times = match (step.victims, step.trigger) {
-                (Victims::Next, _) if step.cue == Cue::Afterwards => {
+                (Victims::Next, _) if step.start == StepStart::Afterwards => {
                     self.scope.cluster.exposed().len().clamp(2, 5) - 1
                 }
                 (_, Some(Trigger::Leadership | Trigger::Election | Trigger::Commit)) => {
@@ -240,112 +265,121 @@ impl Composer<'_> {
         RoundPlan { steps }
     }
 
-    fn step(&mut self, strike: FaultChoice, before: Option<&RoundStep>) -> RoundStep {
-        let victims = self.victims(strike, before.is_some());
-        let length = self.length(strike, victims);
-        let mut step = RoundStep::plain(strike, victims, length, self.stream.word());
-        if before.is_some() {
-            step.cue =
-                choose(self.stream, &[(Cue::AtOnce, 1), (Cue::Meanwhile, 4), (Cue::Afterwards, 4)]);
+    fn step(&mut self, fault: FaultChoice, previous: Option<&RoundStep>) -> RoundStep {
+        let victims = self.victims(fault, previous.is_some());
+        let length = self.length(fault, victims);
+        let mut step = RoundStep::plain(fault, victims, length, self.stream.word());
+        if previous.is_some() {
+            step.start = choose(
+                self.stream,
+                &[(StepStart::AtOnce, 1), (StepStart::Meanwhile, 4), (StepStart::Afterwards, 4)],
+            );
         }
-        // These are not due at the beginning of their step.
-        if ![SwarmKind::Swizzle, SwarmKind::Restore].contains(&strike.kind) {
-            step.trigger = self.trigger(strike, before);
+        // These kinds begin later than their step, so they cannot wait for a trigger.
+        if ![SwarmKind::Swizzle, SwarmKind::Restore].contains(&fault.kind) {
+            step.trigger = self.trigger(fault, previous);
         }
-        let is_reaction = matches!(
+
+        let awaits_reaction = matches!(
             step.trigger,
             Some(Trigger::Leadership | Trigger::Election | Trigger::Recovery)
         );
-        if is_reaction {
-            step.cue = Cue::AtOnce;
+        if awaits_reaction {
+            step.start = StepStart::AtOnce;
             // The wait for a leader would outlast the election.
             if victims == Victims::Leader {
                 step.victims = Victims::Next;
             }
         }
-        let is_anywhere = is_reaction
+
+        let fires_on_any_node = awaits_reaction
             || matches!(
                 step.trigger,
                 Some(Trigger::Commit | Trigger::Sign { sign: TriggerSign::CoveragePoint(_), .. })
             );
-        let is_few = !matches!(victims, Victims::Majority | Victims::All)
-            && strike.count != VictimCount::Drawn;
-        if is_anywhere && is_few && !self.one_in(3) {
-            step.victims = Victims::There;
+        let has_few_victims = !matches!(victims, Victims::Majority | Victims::All)
+            && fault.count != VictimCount::SelfSelected;
+        if fires_on_any_node && has_few_victims && !self.one_in(3) {
+            step.victims = Victims::TriggerNode;
         }
-        let is_at_file =
+
+        let has_file_trigger =
             matches!(step.trigger, Some(Trigger::Sign { sign: TriggerSign::File(..), .. }));
-        if is_at_file && strike.count == VictimCount::Any && self.one_in(2) {
+        if has_file_trigger && fault.count == VictimCount::Any && self.one_in(2) {
             return RoundStep { victims: Victims::Each, ..step };
         }
+
         // A node that returns with its memory then gets messages from before it went away.
-        let keeps_memory = [SwarmKind::Pause, SwarmKind::Freeze].contains(&strike.kind);
-        let eighths = if keeps_memory { 6 } else { 1 };
-        if is_few && self.stream.below(8) < eighths {
-            step.lag = pick(self.choices, |it| it.delays().into(), self.stream);
-            // The lag makes its own moment.
-            step.trigger = step.trigger.filter(|_| is_anywhere || step.lag.is_none());
+        let keeps_memory = [SwarmKind::Pause, SwarmKind::Freeze].contains(&fault.kind);
+        let lag_chance_eighths = if keeps_memory { 6 } else { 1 };
+        if has_few_victims && self.stream.below(8) < lag_chance_eighths {
+            step.lag = pick(self.choices, |choice| choice.delays().into(), self.stream);
+            // The lag already puts messages in flight, so the fault need not wait for activity.
+            step.trigger = step.trigger.filter(|_| fires_on_any_node || step.lag.is_none());
         }
         step
     }
 
-    fn victims(&mut self, strike: FaultChoice, is_sequel: bool) -> Victims {
-        let (few, many) = match strike.count {
-            VictimCount::All | VictimCount::Drawn => return Victims::All,
+    fn victims(&mut self, fault: FaultChoice, is_follow_up: bool) -> Victims {
+        let (few, many) = match fault.count {
+            VictimCount::All | VictimCount::SelfSelected => return Victims::All,
             VictimCount::Majority => return Victims::Majority,
             VictimCount::One => (0, 0),
-            VictimCount::Few if strike.kind == SwarmKind::Sides => (8, 0),
+            VictimCount::Few if fault.kind == SwarmKind::Sides => (8, 0),
             VictimCount::Few => (1, 0),
             VictimCount::Any => (1, 1),
         };
-        let (roles, sequel) = (u64::from(self.scope.shows(Role::Leader)), u64::from(is_sequel));
+        let (roles, follow_up) =
+            (u64::from(self.scope.shows(Role::Leader)), u64::from(is_follow_up));
         let weights = [
             (Victims::Leader, 10 * roles),
             (Victims::Follower, 2 * roles),
-            (Victims::FormerLeader, roles * sequel),
+            (Victims::FormerLeader, roles * follow_up),
             (Victims::Any, 12 - 10 * roles),
-            (Victims::Same, 8 * sequel),
-            (Victims::Next, 4 * sequel),
+            (Victims::Same, 8 * follow_up),
+            (Victims::Next, 4 * follow_up),
             (Victims::Minority, few),
             (Victims::Majority, many),
             // Only a kill of all shows whether anything is on disk, and not just in other replicas.
-            (Victims::All, many * if strike.kind == SwarmKind::Crash { 10 } else { 4 }),
+            (Victims::All, many * if fault.kind == SwarmKind::Crash { 10 } else { 4 }),
         ];
         choose(self.stream, &weights)
     }
 
     /// A restart matters at any length, and other faults mostly if they outlast the timeouts. While
     /// most nodes are down, nothing happens.
-    fn length(&mut self, strike: FaultChoice, victims: Victims) -> StepLength {
+    fn length(&mut self, fault: FaultChoice, victims: Victims) -> StepLength {
         let is_total =
             matches!(victims, Victims::All | Victims::Majority) || self.scope.cluster.size() == 1;
-        let [moment, below, near, above] = match (strike.restarts(), is_total) {
+        let [moment, below, near, above] = match (fault.restarts(), is_total) {
             (true, true) => [4, 3, 1, 0],
             (true, false) => [3, 2, 3, 1],
             (false, _) => [0, 1, 6, 2],
         };
         let weights = [
             (StepLength::Moment, moment),
-            (StepLength::Below, below),
-            (StepLength::Near, near),
-            (StepLength::Above, above),
+            (StepLength::Short, below),
+            (StepLength::Medium, near),
+            (StepLength::Long, above),
         ];
         choose(self.stream, &weights)
     }
 
     /// A step waits for an election or a recovery only if the step before it may cause one.
-    fn trigger(&mut self, strike: FaultChoice, before: Option<&RoundStep>) -> Option<Trigger> {
+    fn trigger(&mut self, fault: FaultChoice, previous: Option<&RoundStep>) -> Option<Trigger> {
         let scope = self.scope;
-        let deposes = before.is_some_and(|it| {
-            (it.strike.silences() || it.strike.is_partition) && it.victims != Victims::Follower
+        let deposes = previous.is_some_and(|previous| {
+            (previous.fault.silences() || previous.fault.is_partition)
+                && previous.victims != Victims::Follower
         });
+
+        // These factors are 0 or 1. They switch parts of the weights below on and off.
         let after_loss_of = |role| u64::from(deposes && scope.shows(role));
-        let (servers, claims) =
-            (u64::from(scope.servers.is_some()), u64::from(!scope.system.has_setup));
-        let (restarts, restarted) = (
-            u64::from(strike.restarts()),
-            u64::from(before.is_some_and(|it| it.strike.restarts())),
-        );
+        let servers = u64::from(scope.servers.is_some());
+        let claims = u64::from(!scope.system.has_setup);
+        let restarts = u64::from(fault.restarts());
+        let restarted = u64::from(previous.is_some_and(|previous| previous.fault.restarts()));
+
         let sign = |sign, nth| Some(Trigger::Sign { sign, node: None, nth });
         let file = |action| sign(TriggerSign::File("*", Some(action)), 2);
         let coverage_points: Vec<_> =
@@ -354,6 +388,7 @@ impl Composer<'_> {
             .stream
             .pick(&coverage_points)
             .and_then(|point| sign(TriggerSign::CoveragePoint(point), 2));
+
         let weights = [
             (None, 10 - 7 * servers),
             (Some(Trigger::Leadership), 12 * after_loss_of(Role::Leader)),
@@ -364,77 +399,11 @@ impl Composer<'_> {
             (sign(TriggerSign::Message("reply"), 3), 3),
             (sign(TriggerSign::Message(TCP_DATA), 12), 12 * servers),
             (Some(Trigger::DiskOperation(32)), 1 + 5 * restarts),
-            // For simulated nodes, the look at the path of each operation is a large cost.
+            // File triggers are rarer for simulated nodes, where matching every path is expensive.
             (file(DiskAction::Sync), restarts),
             (file(DiskAction::Rename), restarts * (1 + 5 * servers)),
             (file(DiskAction::Remove), restarts * (1 + 3 * servers)),
         ];
         choose(self.stream, &weights)
-    }
-}
-
-impl fmt::Display for RoundPlan {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (index, same) in self.steps.chunk_by(PartialEq::eq).enumerate() {
-            f.write_str(match same[0].cue {
-                _ if index == 0 => "",
-                Cue::AtOnce => "; then ",
-                Cue::Meanwhile => "; meanwhile ",
-                Cue::Afterwards => "; afterwards ",
-            })?;
-            if same.len() > 1 {
-                write!(f, "{} times ", same.len())?;
-            }
-            write!(f, "{}", same[0])?;
-        }
-        Ok(())
-    }
-}
-
-impl fmt::Display for RoundStep {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let victims = match self.victims {
-            _ if self.strike.count == VictimCount::Drawn && self.strike.stated().is_some() => {
-                "as stated"
-            }
-            _ if self.strike.count == VictimCount::Drawn => "random nodes",
-            Victims::Leader => "the leader",
-            Victims::Follower => "a follower",
-            Victims::FormerLeader => "the former leader",
-            Victims::Any => "any node",
-            Victims::Same => "the last victim",
-            Victims::Next => "the next node",
-            Victims::There => "the node of the trigger",
-            Victims::Minority => "a minority",
-            Victims::Majority => "a majority",
-            Victims::All => "all",
-            Victims::Each => "each node",
-        };
-        let length = match self.length {
-            StepLength::Moment => "for a moment",
-            StepLength::Below => "short",
-            StepLength::Near => "medium",
-            StepLength::Above => "long",
-            StepLength::Outage | StepLength::Probe(_) => "very long",
-        };
-        let lag = self.lag.map(|lag| format!(" and {}", lag.name)).unwrap_or_default();
-        write!(f, "{}{lag} ({victims}, {length}", self.strike.name)?;
-        let upon = match self.trigger {
-            None => return f.write_str(")"),
-            Some(Trigger::Commit) => "a commit",
-            Some(Trigger::Election) => "an election",
-            Some(Trigger::Leadership) => "a new leader",
-            Some(Trigger::Recovery) => "a recovery",
-            Some(Trigger::Sign { sign, .. }) => match sign {
-                TriggerSign::CoveragePoint(it)
-                | TriggerSign::Message(it)
-                | TriggerSign::Log(it) => it,
-                TriggerSign::File(_, Some(DiskAction::Sync)) => "a sync",
-                TriggerSign::File(_, Some(DiskAction::Rename)) => "a rename",
-                TriggerSign::File(..) => "the removal of a file",
-            },
-            Some(Trigger::DiskOperation(_) | Trigger::Action { .. }) => "a disk operation",
-        };
-        write!(f, ", upon {upon})")
     }
 }

@@ -1,5 +1,5 @@
-//! Rounds that strike while two nodes want to lead. Many rules of consensus matter only then, and
-//! independent steps hardly ever get there.
+//! Rounds that inject a fault while two nodes compete for leadership. Many consensus rules matter
+//! only then, and independent steps rarely get there.
 //!
 //! ```text
 //!   interrupted                          contested
@@ -14,51 +14,56 @@ use crate::world::fault::Trigger;
 use crate::world::nemesis::swarm::choice::FaultChoice;
 use crate::world::nemesis::swarm::kinds::{SwarmKind, VictimCount};
 use crate::world::nemesis::swarm::round::{
-    Composer, RoundPlan, RoundStep, StepLength, Victims, pick,
+    RoundGenerator, RoundPlan, RoundStep, StepLength, Victims, pick,
 };
 
-impl Composer<'_> {
-    /// `None` if the scenario does not allow its partition.
+impl RoundGenerator<'_> {
+    /// A round around a failover; `None` if the scenario does not allow the faults that it needs.
     pub(super) fn failover(&mut self) -> Option<RoundPlan> {
-        let weight = |it: &FaultChoice| match it.kind {
+        let weight = |choice: &FaultChoice| match choice.kind {
             SwarmKind::PowerFailureOfOne => 4,
             SwarmKind::Reconfigure | SwarmKind::Sides => 2,
             SwarmKind::Crash | SwarmKind::Pause => 1,
             _ => 0,
         };
-        let strike = pick(self.choices, weight, self.stream)?;
-        let strike = RoundStep::plain(strike, Victims::Same, StepLength::Near, self.stream.word());
-        let steps = match strike.strike.count {
+        let fault = pick(self.choices, weight, self.stream)?;
+        let last = RoundStep::plain(fault, Victims::Same, StepLength::Medium, self.stream.word());
+        let steps = match last.fault.count {
             // The request reaches a leader that does not know yet that it is in a minority.
-            VictimCount::Drawn => {
-                vec![self.of_kind(SwarmKind::Sides, Victims::Minority, StepLength::Near)?, strike]
+            VictimCount::SelfSelected => {
+                vec![self.of_kind(SwarmKind::Sides, Victims::Minority, StepLength::Medium)?, last]
             }
-            _ if self.one_in(3) => self.contested(strike)?,
-            _ => self.interrupted(strike)?,
+            _ if self.one_in(3) => self.contested(last)?,
+            _ => self.interrupted(last)?,
         };
         Some(RoundPlan { steps })
     }
 
-    /// The successor is cut off before it has replicated anything. Then a node restarts that may
-    /// have voted for it, or the strike hits whoever gets further.
-    fn interrupted(&mut self, strike: RoundStep) -> Option<Vec<RoundStep>> {
+    /// Partitions the new leader before it has replicated anything. Then `last` restarts a node
+    /// that may have voted for it, or targets the next node to lead or commit.
+    fn interrupted(&mut self, last: RoundStep) -> Option<Vec<RoundStep>> {
         let side = if self.one_in(4) { Victims::Minority } else { Victims::Leader };
-        let cut = self.of_kind(SwarmKind::Sides, side, StepLength::Near)?;
-        let upon = |it, step| RoundStep { victims: Victims::There, trigger: Some(it), ..step };
-        let strike = if strike.strike.restarts() && !self.one_in(4) {
-            RoundStep { victims: Victims::Next, length: StepLength::Moment, ..strike }
-        } else if self.scope.system.has_setup {
-            upon(Trigger::Leadership, strike) // a program claims no commits
-        } else {
-            upon(Trigger::Commit, strike)
+        let cut = self.of_kind(SwarmKind::Sides, side, StepLength::Medium)?;
+        let upon = |trigger, step| RoundStep {
+            victims: Victims::TriggerNode,
+            trigger: Some(trigger),
+            ..step
         };
-        Some(vec![cut, upon(Trigger::Leadership, cut), strike])
+        let last = if last.fault.restarts() && !self.one_in(4) {
+            RoundStep { victims: Victims::Next, length: StepLength::Moment, ..last }
+        } else if self.scope.system.has_setup {
+            upon(Trigger::Leadership, last) // a program claims no commits
+        } else {
+            upon(Trigger::Commit, last)
+        };
+        Some(vec![cut, upon(Trigger::Leadership, cut), last])
     }
 
-    /// The strike hits the voter, which returns to requests from both sides.
-    fn contested(&mut self, strike: RoundStep) -> Option<Vec<RoundStep>> {
-        let slow = self.of_kind(SwarmKind::Slower, Victims::All, StepLength::Above);
-        let bridge = self.of_kind(SwarmKind::Bridge, Victims::Follower, StepLength::Above)?;
-        Some(slow.into_iter().chain([bridge, strike]).collect())
+    /// Lets two rivals share one voter. `last` targets that voter, which comes back to requests
+    /// from both sides.
+    fn contested(&mut self, last: RoundStep) -> Option<Vec<RoundStep>> {
+        let slow = self.of_kind(SwarmKind::Slower, Victims::All, StepLength::Long);
+        let bridge = self.of_kind(SwarmKind::Bridge, Victims::Follower, StepLength::Long)?;
+        Some(slow.into_iter().chain([bridge, last]).collect())
     }
 }

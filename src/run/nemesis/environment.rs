@@ -1,4 +1,5 @@
-//! The surroundings of real servers: all that a scenario leaves open, and that a swarm draws.
+//! Randomizes the environment of real servers: the network, disk and workload settings that a
+//! scenario leaves unset.
 //!
 //! No single setting shows all bugs. With even latencies no replica lags, and a distant client is
 //! too late to notice one that does. With few keys the next write hides a lost one, and with many
@@ -18,14 +19,21 @@ use crate::nemesis::size::{Change, depends_on_its_size, mean};
 /// Clients are fast enough for about this many operations within `duration`.
 const OPERATIONS_MIN: u32 = 40;
 
-/// The changes, each after its key in a scenario.
-const OF_MACHINES: [(&str, Change); 4] = [
+/// Only a client group of at most this size is multiplied.
+const SMALL_GROUP_MAX: u32 = 5;
+
+/// The request rate is low if operations, of all clients together, are at least this far apart.
+const LOW_RATE_GAP: Duration = Duration::from_millis(50);
+
+/// The changes to the machines, each with the scenario key that it sets.
+const MACHINE_CHANGES: [(&str, Change); 4] = [
     ("setup-synced", synced_setup),
     ("network.delay", network),
     ("network.client-delay", near_clients),
     ("disk.sync", disks),
 ];
-const OF_CLIENTS: [(&str, Change); 7] = [
+/// The changes to the workload. Their order matters: later changes read earlier results.
+const WORKLOAD_CHANGES: [(&str, Change); 7] = [
     ("clients.count", more_clients),
     ("workload.think", rate),
     ("workload.eager", eager_clients),
@@ -35,23 +43,23 @@ const OF_CLIENTS: [(&str, Change); 7] = [
     ("workload.timeout", patient_clients),
 ];
 
-/// Whether the seed may draw this key.
+/// Whether the swarm may randomize this scenario key.
 pub(super) fn is_open(scenario: &Scenario, key: &str) -> bool {
     let has_operations = scenario.workload.kind != Some(COMMANDS)
         && scenario.workload.limit.is_none()
         && !depends_on_its_size(scenario);
     let is_measured = scenario.service_level.is_some() || !scenario.network.fates.is_empty();
-    scenario.system.deployment.as_ref().is_some_and(|it| it.drawn.contains(&key))
+    scenario.system.deployment.as_ref().is_some_and(|deployment| deployment.drawn.contains(&key))
         && !is_measured
-        && (has_operations || OF_MACHINES.iter().any(|(other, _)| *other == key))
+        && (has_operations || MACHINE_CHANGES.iter().any(|(other, _)| *other == key))
 }
 
-/// Returns a phrase for each change.
+/// Randomizes the unset keys. Returns a description of each change, for the report.
 pub(super) fn draw(scenario: &mut Scenario, seed: u64) -> Vec<String> {
     let change = |(key, change): &(&str, Change)| {
         is_open(scenario, key).then(|| change(scenario, &mut stream_of(seed, key)))?
     };
-    OF_MACHINES.iter().chain(&OF_CLIENTS).filter_map(change).collect()
+    MACHINE_CHANGES.iter().chain(&WORKLOAD_CHANGES).filter_map(change).collect()
 }
 
 fn one_of<T: Copy>(stream: &mut Stream, items: &[T]) -> T {
@@ -98,23 +106,27 @@ fn disks(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
     Some(format!("syncs of about {millis}ms with a long tail"))
 }
 
-/// With several clients for each replica, their requests meet inside it.
+/// With several clients per replica, each replica handles concurrent requests.
 fn more_clients(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
     let factor = one_of(stream, &[1, 2, 3]);
-    // Something may have been prepared for each number.
+    // If the command uses the client's number, the set-up may support only the stated clients.
     let is_numbered = scenario.system.deployment.as_ref()?.client.run.contains("{number}");
     let can_grow = has_replicas(scenario) && factor > 1 && !is_numbered;
-    let group = scenario.workload.clients.first_mut().filter(|it| can_grow && it.count <= 5)?;
+    let group = scenario
+        .workload
+        .clients
+        .first_mut()
+        .filter(|group| can_grow && group.count <= SMALL_GROUP_MAX)?;
     group.count *= factor;
     Some(format!("{} clients", group.count))
 }
 
-/// Operations are most of the cost of a run, and most bugs need few. A backlog of work that is due
-/// only eventually could outlast `recovery`, and reads of a whole set get ever longer, so these
-/// rates stay at most as high as by default.
+/// Picks the request rate. Operations dominate the cost of a run, and most bugs need few. The rate
+/// never exceeds the default under eventual consistency, where a backlog could outlast `recovery`,
+/// or if clients read a whole set, which keeps growing.
 fn rate(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
     let is_eventual = scenario.has_eventual_level();
-    let reads_all = scenario.workload.kind.is_some_and(|it| it.reads_every_node);
+    let reads_all = scenario.workload.kind.is_some_and(|kind| kind.reads_every_node);
     // The time between two operations of all clients together.
     let gaps: &[u64] = if is_eventual || reads_all {
         &[32, 125, 125, 250]
@@ -131,6 +143,7 @@ fn rate(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
     })
 }
 
+/// In most seeds, lets clients skip their think time around faults and elections.
 pub(super) fn eager_clients(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
     // A stated rate is kept.
     let is_free = scenario.system.deployment.is_none() || is_open(scenario, "workload.think");
@@ -140,11 +153,12 @@ pub(super) fn eager_clients(scenario: &mut Scenario, stream: &mut Stream) -> Opt
     })
 }
 
-/// A set-up may make a row for each key, as that of a bank must. And a client must come back to a
-/// key, or none of its compare-and-sets would succeed.
+/// Picks the number of keys. It does not grow if there is a set-up, which may create a row per key.
+/// It stays small enough for clients to revisit keys, or no compare-and-set would succeed.
 fn keys(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
     let servers = scenario.system.deployment.as_ref()?;
-    let has_setup = servers.setup.is_some() || servers.servers.iter().any(|it| it.setup.is_some());
+    let has_setup =
+        servers.setup.is_some() || servers.servers.iter().any(|kind| kind.setup.is_some());
     let workload = &mut scenario.workload;
     let operations = scenario.duration.as_micros() / mean(workload.think).as_micros().max(1);
     let most = if has_setup { 0 } else { (operations / 8).min(16) as u64 };
@@ -168,7 +182,8 @@ pub(super) fn mix(scenario: &mut Scenario, stream: &mut Stream) -> Option<String
     })
 }
 
-/// A client that is given up must be started again, and its late answer is never checked.
+/// Lengthens the client timeout in most seeds. A client that times out must be restarted, and its
+/// late answer is never checked.
 fn patient_clients(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
     (stream.below(4) > 0).then(|| {
         scenario.workload.timeout *= 4;
@@ -176,11 +191,9 @@ fn patient_clients(scenario: &mut Scenario, stream: &mut Stream) -> Option<Strin
     })
 }
 
-/// A longer run has more rounds for one start of its servers. A busy one stays short.
+/// Lengthens a run with a low request rate, to get more rounds out of one start of the servers.
 fn longer(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
-    if mean(scenario.workload.think)
-        >= scenario.workload.groups().count() as u32 * Duration::from_millis(50)
-    {
+    if mean(scenario.workload.think) >= scenario.workload.groups().count() as u32 * LOW_RATE_GAP {
         scenario.duration *= one_of(stream, &[2, 4]);
     }
     None

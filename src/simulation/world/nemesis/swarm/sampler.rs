@@ -1,4 +1,4 @@
-//! The material of which a kind of fault is made: its victims, its length, and random numbers.
+//! The inputs from which a fault kind builds its faults: victims, length and random numbers.
 
 use std::time::Duration;
 
@@ -10,11 +10,12 @@ use elara_base::primitives::time::{Instant, nanos};
 use crate::world::fault::{Fault, ScheduledFault, Target};
 use crate::world::nemesis::swarm::{SwarmScope, stream_of};
 
-pub struct Dice<'a> {
-    /// It is the same each time that a step is played, so a seed keeps its strengths and modes.
+/// Samples the parameters of one step's faults.
+pub struct FaultSampler<'a> {
+    /// Yields the same numbers whenever the step runs, so a seed keeps its intensities and modes.
     pub stream: Stream,
     pub scope: &'a SwarmScope,
-    /// None stands for the node of the trigger.
+    /// An empty list stands for the node on which the trigger fires.
     pub victims: &'a [NodeId],
     pub length: Duration,
 }
@@ -23,9 +24,12 @@ pub const fn millis(count: u64) -> Duration {
     Duration::from_millis(count)
 }
 
-/// One of these items, each as often as its weight says. At least one weight is above 0.
+/// Picks an item with a probability proportional to its weight.
 pub fn choose<T: Clone>(stream: &mut Stream, items: &[(T, u64)]) -> T {
-    let ticket = stream.below(items.iter().map(|(_, weight)| weight).sum());
+    let total = items.iter().map(|(_, weight)| weight).sum();
+    assert!(total > 0, "at least one item has a weight");
+
+    let ticket = stream.below(total);
     let mut sum = 0;
     let chosen = items.iter().find(|(_, weight)| {
         sum += weight;
@@ -39,7 +43,7 @@ pub fn instantaneous(fault: Fault) -> Vec<ScheduledFault> {
     vec![ScheduledFault::new(Instant::ZERO, fault)]
 }
 
-impl<'a> Dice<'a> {
+impl<'a> FaultSampler<'a> {
     pub fn new(
         scope: &'a SwarmScope,
         variant: u64,
@@ -49,7 +53,7 @@ impl<'a> Dice<'a> {
         Self { stream: stream_of(variant, "a step"), scope, victims, length }
     }
 
-    /// A stream that differs from play to play, as the length does.
+    /// A stream that differs each time the step runs, because the random length seeds it.
     pub fn varying(&self) -> Stream {
         stream_of(nanos(self.length), "a play")
     }

@@ -1,0 +1,64 @@
+//! Healing: ends the active faults, and restarts the nodes that they stopped.
+
+use elara_base::primitives::ids::NodeId;
+
+use crate::Simulation;
+use crate::faults::{FaultId, stops_nodes};
+use crate::world::fault::{Fault, MachineFault};
+
+impl Simulation {
+    /// Ends all faults and starts all nodes that are down.
+    pub(crate) fn heal_everything(&mut self) {
+        for fault_id in self.healing_order() {
+            self.end_fault(fault_id);
+        }
+        let nodes: Vec<NodeId> = self.options.cluster.nodes().collect();
+        self.start_nodes(&nodes);
+    }
+
+    /// All faults, those that stop or pause nodes last: a node that resumes must find its disk and
+    /// network healed.
+    pub(super) fn healing_order(&self) -> Vec<FaultId> {
+        let stops_or_pauses = |&fault_id: &FaultId| {
+            let fault = &self.scheduled_fault(fault_id).fault;
+            stops_nodes(fault)
+                || matches!(
+                    fault,
+                    Fault::Machine { effect: MachineFault::Pause | MachineFault::Freeze, .. }
+                )
+        };
+        let (last, first): (Vec<FaultId>, Vec<FaultId>) =
+            (0..self.faults.injected.len() as u32).partition(stops_or_pauses);
+        [first, last].concat()
+    }
+
+    /// Ends all faults that affect these nodes, and starts the nodes. A fault that also stopped
+    /// other nodes continues for those.
+    pub(super) fn heal_nodes(&mut self, nodes: &[NodeId]) {
+        for fault_id in self.healing_order() {
+            let fault = &mut self.faults.injected[fault_id as usize];
+            if !fault.nodes.iter().any(|node| nodes.contains(node)) {
+                continue;
+            }
+            if stops_nodes(&self.options.faults[fault.index as usize].fault) {
+                fault.nodes.retain(|node| !nodes.contains(node));
+                if !fault.nodes.is_empty() {
+                    continue;
+                }
+            }
+            self.end_fault(fault_id);
+        }
+        self.start_nodes(nodes);
+    }
+
+    /// Starts the nodes that are down. A node that is shutting down is killed and restarted, or it
+    /// would go down after the healing.
+    pub(super) fn start_nodes(&mut self, nodes: &[NodeId]) {
+        for &node in nodes {
+            self.end_grace(node, self.machines[node.index()].incarnation);
+            if !self.machines[node.index()].is_up {
+                self.start_node(node);
+            }
+        }
+    }
+}
