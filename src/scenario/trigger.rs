@@ -5,7 +5,7 @@ use elara_base::primitives::names::interned;
 use elara_base::primitives::role::Role;
 use elara_base::system::deployment::{Deployment, PACKET_KINDS};
 use elara_simulation::world::cluster::NodeName;
-use elara_simulation::world::fault::{DiskAction, Fault, Target, Trigger, TriggerSign};
+use elara_simulation::world::fault::{DiskAction, EventFilter, Fault, Target, Trigger};
 use serde_json::json;
 
 use crate::codec::{Codec, ORDINAL, object, read_object, schema_of, word};
@@ -78,41 +78,41 @@ const NAME: Codec<&'static str> =
 pub const EXPRESSION: Codec<&'static str> =
     Codec { read: |json, _| read_regex(json).map(|it| interned(&it)), ..NAME };
 
-/// The keys that name a sign, each with its description.
-const SIGNS: [(&str, &str); 4] = [
+/// The keys that name an event filter, each with its description.
+const FILTERS: [(&str, &str); 4] = [
     ("coverage", "the name of a coverage point that a node reaches"),
     ("log", "a regular expression that matches in a line of a node's log"),
     ("message", "the type of a message that a node sends"),
     ("file", "a pattern of paths, such as `*.wal`, on which a node completes an operation"),
 ];
 
-/// A trigger that counts signs, with its keys as a file has them.
+/// A trigger that counts events, with its keys as a file has them.
 #[derive(Clone)]
-struct SignKeys {
-    /// The values of [`SIGNS`]. Exactly one is set.
+struct FilterKeys {
+    /// The values of [`FILTERS`]. Exactly one is set.
     texts: [Option<&'static str>; 4],
     operation: Option<DiskAction>,
     node: Option<NodeName>,
     nth: u64,
 }
 
-impl SignKeys {
-    fn of(sign: TriggerSign, node: Option<NodeName>, nth: u64) -> Self {
-        let (texts, operation) = match sign {
-            TriggerSign::CoveragePoint(name) => ([Some(name), None, None, None], None),
-            TriggerSign::Log(expression) => ([None, Some(expression), None, None], None),
-            TriggerSign::Message(kind) => ([None, None, Some(kind), None], None),
-            TriggerSign::File(path, operation) => ([None, None, None, Some(path)], operation),
+impl FilterKeys {
+    fn of(filter: EventFilter, node: Option<NodeName>, nth: u64) -> Self {
+        let (texts, operation) = match filter {
+            EventFilter::CoveragePoint(name) => ([Some(name), None, None, None], None),
+            EventFilter::Log(expression) => ([None, Some(expression), None, None], None),
+            EventFilter::Message(kind) => ([None, None, Some(kind), None], None),
+            EventFilter::File(path, operation) => ([None, None, None, Some(path)], operation),
         };
         Self { texts, operation, node, nth }
     }
 
     fn into_trigger(self, json: &Json) -> Decoded<Trigger> {
-        let sign = match (self.texts, self.operation) {
-            ([Some(name), None, None, None], None) => TriggerSign::CoveragePoint(name),
-            ([None, Some(expression), None, None], None) => TriggerSign::Log(expression),
-            ([None, None, Some(kind), None], None) => TriggerSign::Message(kind),
-            ([None, None, None, Some(path)], operation) => TriggerSign::File(path, operation),
+        let filter = match (self.texts, self.operation) {
+            ([Some(name), None, None, None], None) => EventFilter::CoveragePoint(name),
+            ([None, Some(expression), None, None], None) => EventFilter::Log(expression),
+            ([None, None, Some(kind), None], None) => EventFilter::Message(kind),
+            ([None, None, None, Some(path)], operation) => EventFilter::File(path, operation),
             _ => {
                 let hint = "write one of `coverage`, `log`, `message` and `file`; only `file` has \
                     an `operation`";
@@ -121,11 +121,11 @@ impl SignKeys {
                 );
             }
         };
-        Ok(Trigger::Sign { sign, node: self.node, nth: self.nth })
+        Ok(Trigger::Event { filter, node: self.node, nth: self.nth })
     }
 }
 
-impl Object for SignKeys {
+impl Object for FilterKeys {
     fn blank() -> Self {
         Self { texts: [None; 4], operation: None, node: None, nth: 1 }
     }
@@ -136,7 +136,7 @@ impl Object for SignKeys {
             "The n-th coverage point, line of a log, message, or operation on a file.",
         );
         let codecs = [NAME, EXPRESSION, NAME, PATH_PATTERN];
-        for (((name, about), codec), text) in SIGNS.into_iter().zip(codecs).zip(&mut self.texts) {
+        for (((name, about), codec), text) in FILTERS.into_iter().zip(codecs).zip(&mut self.texts) {
             keys.key(name, about).optional(text, codec);
         }
         keys.key("operation", "the kind of operation on the file; any if left out")
@@ -174,7 +174,7 @@ pub const TRIGGER: Codec<Trigger> = Codec::new(
             named,
             schema::variant(DISK_OPERATION),
             schema::variant(ACTION),
-            schema_of::<SignKeys>(),
+            schema_of::<FilterKeys>(),
         ])
     },
     read,
@@ -183,8 +183,8 @@ pub const TRIGGER: Codec<Trigger> = Codec::new(
         Trigger::Action { node, nth } => {
             json!({ "action": (object().write)(&NodeAction { node, nth }, cluster) })
         }
-        Trigger::Sign { sign, node, nth } => {
-            (object().write)(&SignKeys::of(sign, node, nth), cluster)
+        Trigger::Event { filter, node, nth } => {
+            (object().write)(&FilterKeys::of(filter, node, nth), cluster)
         }
         _ => write_named(trigger),
     },
@@ -192,12 +192,12 @@ pub const TRIGGER: Codec<Trigger> = Codec::new(
 
 fn read(json: &Json, context: &Context<'_>) -> Decoded<Trigger> {
     let JsonContent::Object(_) = json.content else { return read_named(json) };
-    if SIGNS.iter().any(|(name, _)| json.get(name).is_some()) {
-        return read_object::<SignKeys>(json, context)?.into_trigger(json);
+    if FILTERS.iter().any(|(name, _)| json.get(name).is_some()) {
+        return read_object::<FilterKeys>(json, context)?.into_trigger(json);
     }
-    // The signs are listed only for the hint of an error.
-    let signs = SIGNS.map(|(name, about)| Variant::new(name, schema::text, about, about));
-    match variant(json, "the trigger", &[&[DISK_OPERATION, ACTION][..], &signs].concat())? {
+    // The filters are listed only for the hint of an error.
+    let filters = FILTERS.map(|(name, about)| Variant::new(name, schema::text, about, about));
+    match variant(json, "the trigger", &[&[DISK_OPERATION, ACTION][..], &filters].concat())? {
         (key, action) if key == ACTION.key => {
             let NodeAction { node, nth } = read_object(action, context)?;
             Ok(Trigger::Action { node, nth })
@@ -244,7 +244,7 @@ fn why_never(trigger: Trigger, deployment: &Deployment) -> Option<(String, Strin
                 "wait for a line of their log, as in { \"log\": \"recovering\" }, or for a `file`";
             return Some(("real servers do not report that to elara".into(), hint.into()));
         }
-        Trigger::Sign { sign: TriggerSign::Message(kind), .. } => {
+        Trigger::Event { filter: EventFilter::Message(kind), .. } => {
             let known = [&["reply"][..], &PACKET_KINDS].concat();
             let reason = "elara sees only the packets of real servers, and none has this type";
             return (!known.contains(&kind)).then(|| (reason.into(), name_hint(kind, known)));

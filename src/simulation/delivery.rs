@@ -12,7 +12,7 @@ use elara_base::system::deployment::TCP_DATA;
 use elara_base::trace::excerpt::TraceText;
 use elara_base::trace::{Endpoint, Fact, LossReason};
 
-use crate::faults::SeenSign;
+use crate::faults::NodeEvent;
 use crate::observe::Observer;
 use crate::options::RecordingLevel;
 use crate::panics::run_node_code;
@@ -80,7 +80,7 @@ impl Simulation {
             && let Some(client) = to.index().checked_sub(self.options.cluster.size())
             && client < self.options.workload.groups().count()
         {
-            self.check_sign_triggers(from, sent, SeenSign::Message("reply"));
+            self.check_event_triggers(from, sent, NodeEvent::Message("reply"));
         }
     }
 

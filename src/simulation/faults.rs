@@ -31,7 +31,7 @@ use crate::client::pace::Occasion;
 pub(crate) use crate::faults::rounds::Invocations;
 use crate::faults::storage::Backup;
 use crate::faults::trigger::ArmedFault;
-pub(crate) use crate::faults::trigger::SeenSign;
+pub(crate) use crate::faults::trigger::NodeEvent;
 use crate::outcome::{FaultSpan, HeldBackFault, MissedFault, NodePowerLoss};
 use crate::world::assumptions::SilentLoss;
 use crate::world::fault::{Fault, FileDamage, MachineFault, ScheduledFault, Target, Trigger};
@@ -90,7 +90,7 @@ pub(super) struct Faults {
     /// The node at which the trigger of the current fault occurred.
     trigger_node: Option<NodeId>,
     /// The last trace event that was matched against the armed triggers.
-    sign_event: u64,
+    trigger_event: u64,
     newest_leader_generation: Option<Generation>,
     scheduler: Option<Box<RoundScheduler>>,
     /// The main fault of the swarm's latest step.
@@ -174,9 +174,9 @@ impl Simulation {
         }
 
         let kind = fault.kind();
-        let follows_sign =
-            matches!(self.options.faults[index as usize].trigger, Some(Trigger::Sign { .. }));
-        let cause = if follows_sign { self.faults.sign_event } else { 0 };
+        let has_event_trigger =
+            matches!(self.options.faults[index as usize].trigger, Some(Trigger::Event { .. }));
+        let cause = if has_event_trigger { self.faults.trigger_event } else { 0 };
         let start_event = self.record(cause, None, Fact::FaultBegan { index, kind });
 
         let fault_id = self.faults.injected.len() as u32;

@@ -12,7 +12,7 @@ use elara_base::primitives::ids::{GroupId, NodeId};
 use elara_base::system::{SETUP_DONE, THREAD_STARVED};
 use elara_base::trace::{Fact, Stop};
 
-use crate::faults::SeenSign;
+use crate::faults::NodeEvent;
 use crate::machine::{PendingEffect, QueuedInput};
 use crate::panics::run_node_code;
 use crate::{QueuedEvent, Simulation, SimulationPhase};
@@ -209,10 +209,10 @@ impl Simulation {
             }
             Effect::CoveragePoint(point) => {
                 self.reach_coverage_point(Some(node), cause, point);
-                self.check_sign_triggers(
+                self.check_event_triggers(
                     node,
                     self.observer.trace.last_number(),
-                    SeenSign::CoveragePoint(point),
+                    NodeEvent::CoveragePoint(point),
                 );
             }
             Effect::DeclareMark(point) => {
@@ -226,10 +226,10 @@ impl Simulation {
             Effect::Log(line) => {
                 self.observer.read_log(node, self.now, &line);
                 // If a trace is kept, the note of the line has just been recorded.
-                self.check_sign_triggers(
+                self.check_event_triggers(
                     node,
                     self.observer.trace.last_number(),
-                    SeenSign::Log(&line),
+                    NodeEvent::Log(&line),
                 );
             }
             Effect::Note(group, note) => {
@@ -284,7 +284,7 @@ impl Simulation {
         if let Some(Fact::Disk { action, error: None, file, .. }) = watched
             && let Some(file) = file.get()
         {
-            self.check_sign_triggers(node, event, SeenSign::File(file, action));
+            self.check_event_triggers(node, event, NodeEvent::File(file, action));
         }
         event
     }

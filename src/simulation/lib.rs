@@ -86,7 +86,7 @@ use crate::outcome::Outcome;
 use crate::panics::catch_node_panic;
 use crate::states::StateRecorder;
 use crate::world::clock::Clocks;
-use crate::world::fault::TriggerSign;
+use crate::world::fault::EventFilter;
 use crate::world::nemesis::swizzle;
 use crate::world::network::Network;
 
@@ -242,9 +242,9 @@ impl Simulation {
             clients: clients.into_iter().map(ClientSlot::new).collect(),
             effects: Effects {
                 tracing: options.recording >= RecordingLevel::Events
-                    || options.watches(|sign| matches!(sign, TriggerSign::File(..))),
+                    || options.watches(|filter| matches!(filter, EventFilter::File(..))),
                 watches_logs: !options.watched_lines.is_empty()
-                    || options.watches(|sign| matches!(sign, TriggerSign::Log(_))),
+                    || options.watches(|filter| matches!(filter, EventFilter::Log(_))),
                 tap_interest: options.tap.as_ref().map(|tap| tap.interest()).unwrap_or_default(),
                 ..Effects::default()
             },

@@ -14,7 +14,7 @@ use elara_checkers::invariant::StateFormat;
 use crate::client::workload::WorkloadOptions;
 use crate::world::assumptions::Assumptions;
 use crate::world::cluster::Cluster;
-use crate::world::fault::{ScheduledFault, Trigger, TriggerSign};
+use crate::world::fault::{EventFilter, ScheduledFault, Trigger};
 use crate::world::nemesis::HealScope;
 use crate::world::nemesis::swarm::Swarm;
 use crate::world::network::endpoints::ClientLocation;
@@ -147,11 +147,11 @@ impl SimulationOptions {
         (tasks.count() + usize::from(has_check)).clamp(1, ADMINISTRATORS_MAX)
     }
 
-    /// Whether a trigger of the run waits for such a sign.
-    pub(super) fn watches(&self, is_such: fn(TriggerSign) -> bool) -> bool {
+    /// Whether a trigger of the run has such an event filter.
+    pub(super) fn watches(&self, is_such: fn(EventFilter) -> bool) -> bool {
         let scheduled = self.faults.iter().filter_map(|fault| fault.trigger);
         let mut triggers = scheduled.chain(self.swarm.iter().flat_map(Swarm::triggers));
-        triggers.any(|it| matches!(it, Trigger::Sign { sign, .. } if is_such(sign)))
+        triggers.any(|it| matches!(it, Trigger::Event { filter, .. } if is_such(filter)))
     }
 
     /// The clients as the network sees them, the administrators last.

@@ -15,7 +15,7 @@ use elara_simulation::options::RecordingLevel;
 use elara_simulation::outcome::Outcome;
 use elara_simulation::world::cluster::NodeName;
 use elara_simulation::world::fault::{
-    DamageKind, Fault, FileDamage, MachineFault, Target, Trigger, TriggerSign, Upgrade,
+    DamageKind, EventFilter, Fault, FileDamage, MachineFault, Target, Trigger, Upgrade,
 };
 use elara_simulation::world::options::DiskOptions;
 
@@ -215,14 +215,14 @@ fn damage_without_a_matching_file_is_missed_and_stops_nobody() {
 
 #[test]
 fn a_trigger_counts_its_signs_with_and_without_a_trace() {
-    for (sign, nth, found) in [
-        (TriggerSign::CoveragePoint("wal.even"), 2, "1234"),
-        (TriggerSign::Log("^has [35] entries$"), 2, "12345"),
-        (TriggerSign::Message("odd"), 2, "123"),
-        (TriggerSign::File("data/*", Some(DiskAction::Sync)), 2, "12"),
-        (TriggerSign::File("wal", None), 6, "1"),
+    for (filter, nth, found) in [
+        (EventFilter::CoveragePoint("wal.even"), 2, "1234"),
+        (EventFilter::Log("^has [35] entries$"), 2, "12345"),
+        (EventFilter::Message("odd"), 2, "123"),
+        (EventFilter::File("data/*", Some(DiskAction::Sync)), 2, "12"),
+        (EventFilter::File("wal", None), 6, "1"),
     ] {
-        let trigger = Trigger::Sign { sign, node: Some(NodeName::Fixed(NodeId(1))), nth };
+        let trigger = Trigger::Event { filter, node: Some(NodeName::Fixed(NodeId(1))), nth };
         let fault = Fault::Crash { target: Target::TriggerNode, restart: after(1) };
         let run = || writers(None).fault_on(MILLI, trigger, fault.clone());
         let traced = run().simulate();

@@ -90,7 +90,7 @@ fn fault_without(scheduled: &ScheduledFault, removed: NodeId) -> Option<Schedule
     }
     let mut trigger = scheduled.trigger;
     if let Some(
-        Trigger::Action { node, .. } | Trigger::Sign { node: Some(NodeName::Fixed(node)), .. },
+        Trigger::Action { node, .. } | Trigger::Event { node: Some(NodeName::Fixed(node)), .. },
     ) = &mut trigger
     {
         *node = new_id(*node, removed)?;

@@ -193,7 +193,7 @@ fn move_faults_from(scenario: &mut Scenario, from: Instant, to: Instant) {
 
 fn trigger_count(trigger: &mut Option<Trigger>) -> Option<&mut u64> {
     match trigger.as_mut()? {
-        Trigger::DiskOperation(nth) | Trigger::Action { nth, .. } | Trigger::Sign { nth, .. } => {
+        Trigger::DiskOperation(nth) | Trigger::Action { nth, .. } | Trigger::Event { nth, .. } => {
             Some(nth)
         }
         _ => None,

@@ -34,7 +34,7 @@ impl Simulation {
         for &BoundRole { index, ref nodes, .. } in &roles {
             self.options.faults.iter_mut().for_each(|fault| fault.bind(index, nodes));
             for armed in &mut self.faults.armed {
-                if let Some(Trigger::Sign { node: Some(node), .. }) = &mut armed.trigger {
+                if let Some(Trigger::Event { node: Some(node), .. }) = &mut armed.trigger {
                     node.bind(index, nodes);
                 }
             }

@@ -14,7 +14,7 @@ use regex_lite::Regex;
 
 use crate::client::pace::Occasion;
 use crate::faults::ScheduleIndex;
-use crate::world::fault::{Target, Trigger, TriggerSign};
+use crate::world::fault::{EventFilter, Target, Trigger};
 use crate::world::path_pattern::{self, known_path};
 use crate::{Simulation, SimulationPhase};
 
@@ -24,7 +24,7 @@ pub(crate) struct ArmedFault {
     pub(super) index: ScheduleIndex,
     /// `None` for an [aimed](super::aim) power failure.
     pub(super) trigger: Option<Trigger>,
-    /// The number of disk operations, actions or signs until it begins, if it waits for one.
+    /// The number of disk operations, actions or events until it begins, if it waits for one.
     operations_left: u64,
 }
 
@@ -33,7 +33,7 @@ impl ArmedFault {
         let operations_left = match trigger {
             Trigger::DiskOperation(nth)
             | Trigger::Action { nth, .. }
-            | Trigger::Sign { nth, .. } => nth,
+            | Trigger::Event { nth, .. } => nth,
             _ => 0,
         };
         Self { index, trigger: Some(trigger), operations_left }
@@ -45,9 +45,9 @@ impl ArmedFault {
     }
 }
 
-/// Something that a node has just done, which a [`TriggerSign`] may describe.
+/// Something that a node has just done, which a [`EventFilter`] may describe.
 #[derive(Clone, Copy)]
-pub(crate) enum SeenSign<'a> {
+pub(crate) enum NodeEvent<'a> {
     CoveragePoint(&'a str),
     Log(&'a str),
     Message(&'a str),
@@ -57,10 +57,10 @@ pub(crate) enum SeenSign<'a> {
 impl Simulation {
     pub(super) fn arm(&mut self, index: ScheduleIndex, trigger: Trigger) {
         let pattern = match trigger {
-            Trigger::Sign { sign: TriggerSign::Log(expression), .. } => {
+            Trigger::Event { filter: EventFilter::Log(expression), .. } => {
                 Some(Regex::new(expression).expect("the trigger has a valid regular expression"))
             }
-            Trigger::Sign { sign: TriggerSign::File(path, _), .. } => {
+            Trigger::Event { filter: EventFilter::File(path, _), .. } => {
                 Some(path_pattern::compile(path))
             }
             _ => None,
@@ -69,27 +69,27 @@ impl Simulation {
         self.faults.armed.push(ArmedFault::new(index, trigger));
     }
 
-    /// Begins the faults that this sign triggers, with its `event` as their cause. The signs of the
-    /// machines of clients do not count.
+    /// Begins the faults that `seen` triggers, with the trace event `event` as their cause. Events
+    /// on the machines of clients do not count.
     #[inline]
-    pub(crate) fn check_sign_triggers(&mut self, node: NodeId, event: u64, seen: SeenSign<'_>) {
+    pub(crate) fn check_event_triggers(&mut self, node: NodeId, event: u64, seen: NodeEvent<'_>) {
         if !self.faults.armed.is_empty() && node.index() < self.options.cluster.size() {
-            self.faults.sign_event = event;
-            self.count_action(node, |simulation, armed| simulation.counts_sign(armed, node, seen));
+            self.faults.trigger_event = event;
+            self.count_action(node, |simulation, armed| simulation.counts_event(armed, node, seen));
         }
     }
 
-    fn counts_sign(&self, armed: &ArmedFault, actor: NodeId, seen: SeenSign<'_>) -> bool {
-        let Some(Trigger::Sign { sign, node, .. }) = armed.trigger else { return false };
+    fn counts_event(&self, armed: &ArmedFault, actor: NodeId, seen: NodeEvent<'_>) -> bool {
+        let Some(Trigger::Event { filter, node, .. }) = armed.trigger else { return false };
         let matches = |text: &str| {
             self.faults.patterns.get(&armed.index).expect("it was armed").is_match(text)
         };
-        match (sign, seen) {
+        match (filter, seen) {
             _ if node.is_some_and(|node| node.fixed() != Some(actor)) => false,
-            (TriggerSign::CoveragePoint(name), SeenSign::CoveragePoint(seen))
-            | (TriggerSign::Message(name), SeenSign::Message(seen)) => name == seen,
-            (TriggerSign::Log(_), SeenSign::Log(line)) => matches(line),
-            (TriggerSign::File(_, kind), SeenSign::File(file, action)) => {
+            (EventFilter::CoveragePoint(name), NodeEvent::CoveragePoint(seen))
+            | (EventFilter::Message(name), NodeEvent::Message(seen)) => name == seen,
+            (EventFilter::Log(_), NodeEvent::Log(line)) => matches(line),
+            (EventFilter::File(_, kind), NodeEvent::File(file, action)) => {
                 let paths = [&file.path].into_iter().chain(&file.new_path);
                 kind.is_none_or(|kind| kind == action)
                     && paths.filter_map(|path| known_path(path)).any(matches)
@@ -140,7 +140,7 @@ impl Simulation {
     pub(crate) fn check_send_triggers(&mut self, node: NodeId, event: u64, kind: &str) {
         if !self.faults.armed.is_empty() {
             self.count_action(node, |simulation, armed| simulation.counts_actions_of(armed, node));
-            self.check_sign_triggers(node, event, SeenSign::Message(kind));
+            self.check_event_triggers(node, event, NodeEvent::Message(kind));
         }
     }
 

@@ -23,7 +23,7 @@ pub use crate::world::fault::disk::DiskFault;
 pub use crate::world::fault::maintenance::{DEFAULT_GRACE, FileDamage, Upgrade};
 pub use crate::world::fault::target::Target;
 pub(crate) use crate::world::fault::trigger::HELLO;
-pub use crate::world::fault::trigger::{Trigger, TriggerSign};
+pub use crate::world::fault::trigger::{EventFilter, Trigger};
 
 /// One entry of the fault schedule.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -26,9 +26,9 @@ use elara_simulation::client::workload::{ClientGroup, Routing, WorkloadEnd, Work
 use elara_simulation::world::assumptions::Budget;
 use elara_simulation::world::cluster::{Cluster, NodeName, Region};
 use elara_simulation::world::fault::{
-    ClockFault, DamageKind, DiskFault, DropMessage, Fault, FileDamage, LinkChange, LinkFault,
-    MachineFault, Partition, PartitionMode, PartitionShape, PowerFailure, ScheduledFault, Target,
-    Trigger, TriggerSign, Upgrade,
+    ClockFault, DamageKind, DiskFault, DropMessage, EventFilter, Fault, FileDamage, LinkChange,
+    LinkFault, MachineFault, Partition, PartitionMode, PartitionShape, PowerFailure,
+    ScheduledFault, Target, Trigger, Upgrade,
 };
 use elara_simulation::world::nemesis::{Generator, HealScope, Nemesis};
 use elara_simulation::world::network::fates::{DeliveryPlan, ExplicitFate, LinkEnd, MessageFate};
@@ -276,15 +276,15 @@ fn means_there(fault: &Fault) -> bool {
 }
 
 fn trigger() -> BoxedStrategy<Trigger> {
-    let signs = select(vec![
-        TriggerSign::CoveragePoint("a.b"),
-        TriggerSign::Log("^a+"),
-        TriggerSign::Message("vote"),
-        TriggerSign::File("*.wal", Some(elara_base::node::disk::DiskAction::Sync)),
+    let filters = select(vec![
+        EventFilter::CoveragePoint("a.b"),
+        EventFilter::Log("^a+"),
+        EventFilter::Message("vote"),
+        EventFilter::File("*.wal", Some(elara_base::node::disk::DiskAction::Sync)),
     ]);
     prop_oneof![
-        (signs, of(Just(NodeName::Fixed(NodeId(1)))), 1_u64..)
-            .prop_map(|(sign, node, nth)| Trigger::Sign { sign, node, nth }),
+        (filters, of(Just(NodeName::Fixed(NodeId(1)))), 1_u64..)
+            .prop_map(|(filter, node, nth)| Trigger::Event { filter, node, nth }),
         select(vec![Trigger::Commit, Trigger::Election, Trigger::Leadership, Trigger::Recovery]),
         (1_u64..).prop_map(Trigger::DiskOperation),
     ]

@@ -192,7 +192,8 @@ impl ScheduledFault {
     /// Whether a named role occurs in its targets or its trigger.
     #[must_use]
     pub fn names_role(&self, role: u32) -> bool {
-        matches!(self.trigger, Some(Trigger::Sign { node, .. }) if node == Some(NodeName::Role(role)))
+        let name = NodeName::Role(role);
+        matches!(self.trigger, Some(Trigger::Event { node, .. }) if node == Some(name))
             || self.fault.targets().iter().any(|it| it.contains(&|it| *it == Target::Role(role)))
     }
 
@@ -201,7 +202,7 @@ impl ScheduledFault {
         for target in self.fault.targets_mut() {
             target.bind(role, nodes);
         }
-        if let Some(Trigger::Sign { node: Some(node), .. }) = &mut self.trigger {
+        if let Some(Trigger::Event { node: Some(node), .. }) = &mut self.trigger {
             node.bind(role, nodes);
         }
     }

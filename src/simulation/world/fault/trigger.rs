@@ -30,19 +30,19 @@ pub enum Trigger {
         nth: u64,
     },
     /// A coverage point, a line of a log, a message, or an operation on a file.
-    Sign {
-        /// The sign.
-        sign: TriggerSign,
-        /// The only node whose signs count; `None`: those of all nodes.
+    Event {
+        /// The events that count.
+        filter: EventFilter,
+        /// The only node whose events count; `None` for all nodes.
         node: Option<NodeName>,
-        /// The number of the sign since the fault was armed, from 1.
+        /// The number of the matching event since the fault was armed, from 1.
         nth: u64,
     },
 }
 
 /// Something that a node does, and that a trigger can count.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum TriggerSign {
+pub enum EventFilter {
     /// It reaches the coverage point of this name.
     CoveragePoint(&'static str),
     /// It logs a line in which this regular expression matches. The expression must be valid.

@@ -14,7 +14,7 @@ use elara_base::primitives::random::Stream;
 use elara_base::primitives::role::Role;
 use elara_base::system::deployment::TCP_DATA;
 
-use crate::world::fault::{Trigger, TriggerSign};
+use crate::world::fault::{EventFilter, Trigger};
 use crate::world::nemesis::swarm::choice::FaultChoice;
 use crate::world::nemesis::swarm::kinds::{SwarmKind, VictimCount};
 use crate::world::nemesis::swarm::sampler::choose;
@@ -295,7 +295,9 @@ impl RoundGenerator<'_> {
         let fires_on_any_node = awaits_reaction
             || matches!(
                 step.trigger,
-                Some(Trigger::Commit | Trigger::Sign { sign: TriggerSign::CoveragePoint(_), .. })
+                Some(
+                    Trigger::Commit | Trigger::Event { filter: EventFilter::CoveragePoint(_), .. }
+                )
             );
         let has_few_victims = !matches!(victims, Victims::Majority | Victims::All)
             && fault.count != VictimCount::SelfSelected;
@@ -304,7 +306,7 @@ impl RoundGenerator<'_> {
         }
 
         let has_file_trigger =
-            matches!(step.trigger, Some(Trigger::Sign { sign: TriggerSign::File(..), .. }));
+            matches!(step.trigger, Some(Trigger::Event { filter: EventFilter::File(..), .. }));
         if has_file_trigger && fault.count == VictimCount::Any && self.one_in(2) {
             return RoundStep { victims: Victims::Each, ..step };
         }
@@ -380,14 +382,14 @@ impl RoundGenerator<'_> {
         let restarts = u64::from(fault.restarts());
         let restarted = u64::from(previous.is_some_and(|previous| previous.fault.restarts()));
 
-        let sign = |sign, nth| Some(Trigger::Sign { sign, node: None, nth });
-        let file = |action| sign(TriggerSign::File("*", Some(action)), 2);
+        let upon = |filter, nth| Some(Trigger::Event { filter, node: None, nth });
+        let file = |action| upon(EventFilter::File("*", Some(action)), 2);
         let coverage_points: Vec<_> =
             scope.system.coverage_points.iter().copied().flatten().copied().collect();
         let point = self
             .stream
             .pick(&coverage_points)
-            .and_then(|point| sign(TriggerSign::CoveragePoint(point), 2));
+            .and_then(|point| upon(EventFilter::CoveragePoint(point), 2));
 
         let weights = [
             (None, 10 - 7 * servers),
@@ -396,8 +398,8 @@ impl RoundGenerator<'_> {
             (Some(Trigger::Recovery), 6 * claims * restarted),
             (Some(Trigger::Commit), claims * (3 + 6 * after_loss_of(Role::Leader))),
             (point, 3 * claims),
-            (sign(TriggerSign::Message("reply"), 3), 3),
-            (sign(TriggerSign::Message(TCP_DATA), 12), 12 * servers),
+            (upon(EventFilter::Message("reply"), 3), 3),
+            (upon(EventFilter::Message(TCP_DATA), 12), 12 * servers),
             (Some(Trigger::DiskOperation(32)), 1 + 5 * restarts),
             // File triggers are rarer for simulated nodes, where matching every path is expensive.
             (file(DiskAction::Sync), restarts),

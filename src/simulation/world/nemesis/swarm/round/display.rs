@@ -4,7 +4,7 @@ use std::fmt;
 
 use elara_base::node::disk::DiskAction;
 
-use crate::world::fault::{Trigger, TriggerSign};
+use crate::world::fault::{EventFilter, Trigger};
 use crate::world::nemesis::swarm::kinds::VictimCount;
 use crate::world::nemesis::swarm::round::{RoundPlan, RoundStep, StepLength, StepStart, Victims};
 
@@ -60,13 +60,13 @@ impl fmt::Display for RoundStep {
             Some(Trigger::Election) => "an election",
             Some(Trigger::Leadership) => "a new leader",
             Some(Trigger::Recovery) => "a recovery",
-            Some(Trigger::Sign { sign, .. }) => match sign {
-                TriggerSign::CoveragePoint(text)
-                | TriggerSign::Message(text)
-                | TriggerSign::Log(text) => text,
-                TriggerSign::File(_, Some(DiskAction::Sync)) => "a sync",
-                TriggerSign::File(_, Some(DiskAction::Rename)) => "a rename",
-                TriggerSign::File(..) => "the removal of a file",
+            Some(Trigger::Event { filter, .. }) => match filter {
+                EventFilter::CoveragePoint(text)
+                | EventFilter::Message(text)
+                | EventFilter::Log(text) => text,
+                EventFilter::File(_, Some(DiskAction::Sync)) => "a sync",
+                EventFilter::File(_, Some(DiskAction::Rename)) => "a rename",
+                EventFilter::File(..) => "the removal of a file",
             },
             Some(Trigger::DiskOperation(_) | Trigger::Action { .. }) => "a disk operation",
         };

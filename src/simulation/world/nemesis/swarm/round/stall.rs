@@ -1,7 +1,7 @@
 //! Rounds that kill a server while one of its threads is stalled. If the other threads acknowledge
 //! work that the stalled thread has not done yet, the restart loses that work.
 
-use crate::world::fault::{Trigger, TriggerSign};
+use crate::world::fault::{EventFilter, Trigger};
 use crate::world::nemesis::swarm::choice::FaultChoice;
 use crate::world::nemesis::swarm::kinds::SwarmKind;
 use crate::world::nemesis::swarm::round::{
@@ -17,7 +17,7 @@ impl RoundGenerator<'_> {
         };
         let fault = pick(self.choices, weight, self.stream)?;
         let fault = RoundStep::plain(fault, Victims::Same, StepLength::Moment, self.stream.word());
-        let reply = Trigger::Sign { sign: TriggerSign::Message("reply"), node: None, nth: 3 };
+        let reply = Trigger::Event { filter: EventFilter::Message("reply"), node: None, nth: 3 };
         Some(RoundPlan { steps: vec![stall, RoundStep { trigger: Some(reply), ..fault }] })
     }
 }

@@ -6,7 +6,7 @@ use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::time::Instant;
 
 use crate::world::cluster::NodeName;
-use crate::world::fault::{Fault, MachineFault, ScheduledFault, Trigger, TriggerSign};
+use crate::world::fault::{EventFilter, Fault, MachineFault, ScheduledFault, Trigger};
 use crate::world::nemesis::swarm::kinds::VictimCount;
 use crate::world::nemesis::swarm::lag;
 use crate::world::nemesis::swarm::round::{RoundStep, StepLength, Victims};
@@ -98,12 +98,12 @@ impl RoundScheduler {
     /// Picks the trigger's count for this execution of its step. If there is a single victim, only
     /// that node's messages and files fire the trigger.
     fn resolve_trigger(&mut self, mut trigger: Trigger, victims: &[NodeId]) -> Trigger {
-        if let Trigger::DiskOperation(nth) | Trigger::Sign { nth, .. } = &mut trigger {
+        if let Trigger::DiskOperation(nth) | Trigger::Event { nth, .. } = &mut trigger {
             assert!(*nth > 0, "triggers count from 1");
             *nth = 1 + self.stream.below(*nth);
         }
-        if let (Trigger::Sign { sign, node, .. }, [victim]) = (&mut trigger, victims)
-            && !matches!(sign, TriggerSign::CoveragePoint(_))
+        if let (Trigger::Event { filter, node, .. }, [victim]) = (&mut trigger, victims)
+            && !matches!(filter, EventFilter::CoveragePoint(_))
         {
             *node = Some(NodeName::Fixed(*victim));
         }
