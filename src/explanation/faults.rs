@@ -26,9 +26,9 @@ pub fn describe(overview: &Overview, span: &FaultSpan, end: Instant) -> String {
         why_no_effect(overview, &alone).is_none()
     });
     // The run may end before a delayed power failure reaches all of its nodes.
-    let outages = || overview.power_losses.iter().filter(|it| it.index == span.index);
+    let outages = || overview.power_losses.iter().filter(|outage| outage.index == span.index);
     if matches!(span.fault, Fault::PowerFailure(_)) && outages().next().is_some() {
-        struck.nodes.retain(|node| outages().any(|it| it.node == *node));
+        struck.nodes.retain(|node| outages().any(|outage| outage.node == *node));
     }
     let has_ended = span.to < end && is_one_outage(overview, &struck);
     describe_fault(&struck.nodes, if has_ended { span.to.since(span.from) } else { Duration::ZERO })
@@ -39,9 +39,9 @@ pub fn describe(overview: &Overview, span: &FaultSpan, end: Instant) -> String {
 fn is_one_outage(overview: &Overview, span: &FaultSpan) -> bool {
     let stops = span.stops_nodes() || matches!(span.fault, Fault::Stop { .. } | Fault::Damage(_));
     let is_down_once = |node: &NodeId| {
-        let own = overview.downtimes.iter().filter(|it| it.node == *node);
-        let mut own = own.filter(|it| it.from < span.to && span.from < it.to);
-        own.next().is_none_or(|it| it.to <= span.to) && own.next().is_none()
+        let own = overview.downtimes.iter().filter(|downtime| downtime.node == *node);
+        let mut own = own.filter(|downtime| downtime.from < span.to && span.from < downtime.to);
+        own.next().is_none_or(|downtime| downtime.to <= span.to) && own.next().is_none()
     };
     !stops || span.nodes.iter().all(is_down_once)
 }
@@ -60,8 +60,9 @@ pub fn why_no_effect(overview: &Overview, span: &FaultSpan) -> Option<&'static s
     let (at, starts) = (span.from, matches!(span.fault, Fault::Restart { .. }));
     // A restart ends a downtime at the same instant, so for a restart the end of the downtime
     // counts as down.
-    let is_down =
-        |node: &NodeId| last_downtime(*node).is_some_and(|it| at < it.to || starts && at == it.to);
+    let is_down = |node: &NodeId| {
+        last_downtime(*node).is_some_and(|downtime| at < downtime.to || starts && at == downtime.to)
+    };
     match span.fault {
         Fault::Crash { .. }
         | Fault::Stop { .. }
@@ -71,7 +72,8 @@ pub fn why_no_effect(overview: &Overview, span: &FaultSpan) -> Option<&'static s
         // It has an effect if it takes the cache of a node that has crashed, or makes an outage
         // longer.
         Fault::PowerFailure(_) => {
-            let has_struck = || overview.power_losses.iter().any(|it| it.index == span.index);
+            let has_struck =
+                || overview.power_losses.iter().any(|outage| outage.index == span.index);
             (span.nodes.iter().all(is_down) && !has_struck()).then_some("down already")
         }
         Fault::Restart { .. } => (!span.nodes.iter().any(is_down)).then_some("running already"),

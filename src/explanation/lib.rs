@@ -216,7 +216,8 @@ fn worst<'a>(run: &'a RunReport, found: &'a ViolationReport) -> &'a ViolationRep
 fn describe_ablations(scenario: &Scenario, run: &RunReport) -> Vec<String> {
     let describe = |off: &String| {
         let mut ablations = scenario.system.description.ablations.iter();
-        let about = ablations.find(|it| it.name == off).map_or("", |ablation| ablation.about);
+        let about =
+            ablations.find(|ablation| ablation.name == off).map_or("", |ablation| ablation.about);
         let first = about.split_once(". ").map_or(about, |(first, _)| first).trim_end_matches('.');
         format!("Without {off}: {first}.")
     };

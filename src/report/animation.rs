@@ -209,12 +209,14 @@ impl Script<'_> {
     fn painters(&self, views: &[StateView]) -> Vec<Box<dyn Painter + '_>> {
         let mut painters: Vec<Box<dyn Painter>> = vec![Box::new(Cluster::new(self, views))];
         if let Some(lesson) = self.lesson() {
-            painters.extend(messages::Messages::new(self).map(|it| Box::new(it) as _));
-            painters.extend(memory::Memory::new(self, lesson).map(|it| Box::new(it) as _));
+            painters.extend(messages::Messages::new(self).map(|painter| Box::new(painter) as _));
+            painters
+                .extend(memory::Memory::new(self, lesson).map(|painter| Box::new(painter) as _));
         }
         painters.extend(views.iter().filter_map(|view| self.view(*view)));
-        painters
-            .extend(answers::Answers::new(self, views).map(|it| Box::new(it) as Box<dyn Painter>));
+        painters.extend(
+            answers::Answers::new(self, views).map(|painter| Box::new(painter) as Box<dyn Painter>),
+        );
         painters
     }
 }
@@ -234,7 +236,8 @@ impl Animation {
         let views = script.views();
         let places = cluster::places(&script);
         let traffic = flights::Traffic::new(&script, &views);
-        let steps = script.lesson().map_or(Ok(Vec::new()), |it| lesson::captions(&script, it));
+        let steps =
+            script.lesson().map_or(Ok(Vec::new()), |lesson| lesson::captions(&script, lesson));
         let (misfit, steps) = (steps.clone().err(), steps.unwrap_or_default());
         let has_steps = !steps.is_empty();
         let narration = Narration::of(&script, steps);
@@ -254,7 +257,9 @@ impl Animation {
             .faults
             .iter()
             .filter(|fault| frames.last().is_some_and(|last| fault.from_ns <= last.ns))
-            .map(|it| (pace::ms(&frames, it.from_ns), pace::ms(&frames, it.to_ns), it.kind));
+            .map(|span| {
+                (pace::ms(&frames, span.from_ns), pace::ms(&frames, span.to_ns), span.kind)
+            });
         Self {
             verdict: run.verdict,
             panels: shoot(run, script.painters(&views), &frames),

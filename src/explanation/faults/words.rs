@@ -31,8 +31,8 @@ pub(super) fn describe_fault(
         _ => None,
     };
     // If the time is random, it differs from node to node.
-    let is_random = restart.is_some_and(|it| !matches!(it, Distribution::Constant(_)));
-    let is_delayed = matches!(fault, Fault::PowerFailure(it) if !it.within.is_zero());
+    let is_random = restart.is_some_and(|delay| !matches!(delay, Distribution::Constant(_)));
+    let is_delayed = matches!(fault, Fault::PowerFailure(failure) if !failure.within.is_zero());
     let up_to = if is_random && nodes.len() > 1 || is_delayed { "up to " } else { "" };
     let lasts = &if duration.is_zero() {
         String::new()
@@ -72,8 +72,10 @@ pub(super) fn describe_fault(
         Fault::Wipe { .. } => format!("the disk of {each} is replaced by an empty one"),
         Fault::Stop { .. } => format!("{each} is asked to stop{lasts}"),
         Fault::Upgrade(Upgrade { version, .. }) => {
-            let version = version
-                .map_or_else(|| "another version".into(), |it| format!("the version `{it}`"));
+            let version = version.map_or_else(
+                || "another version".into(),
+                |version| format!("the version `{version}`"),
+            );
             let rolling = if nodes.len() > 1 { "rolling " } else { "" };
             format!("a {rolling}restart of {names} in {version} begins")
         }
@@ -120,7 +122,7 @@ fn machine_effect(effect: &MachineFault, names: &str, each: &str, lasts: &str) -
             format!("a pause is aimed at a thread of {} on {each}{lasts}", process(*pattern))
         }
         MachineFault::Kernel(Intervention::ResetConnections(port)) => {
-            let port = port.map(|it| format!(" with port {it}")).unwrap_or_default();
+            let port = port.map(|port| format!(" with port {port}")).unwrap_or_default();
             format!("a reset is aimed at the connections of {names}{port}")
         }
         MachineFault::Kernel(Intervention::Execute(command)) => {
@@ -202,7 +204,7 @@ fn join_effects<const N: usize>(effects: [Option<String>; N]) -> String {
 /// An effect, with the percentage of the messages or operations that it hits; `None` if it hits
 /// none.
 fn share(effect: &str, probability: Option<Probability>) -> Option<String> {
-    let percent = probability.filter(|it| !it.is_never())?.as_f64() * 100.0;
+    let percent = probability.filter(|chance| !chance.is_never())?.as_f64() * 100.0;
     let part = if percent < 1.0 { format!("{percent:.2}") } else { format!("{percent:.0}") };
     Some(if percent < 100.0 { format!("{effect} ({part} %)") } else { effect.to_owned() })
 }

@@ -34,17 +34,22 @@ impl<'a> Answers<'a> {
         // A lesson about latency leaves out its warm-up.
         let timed = script.lesson().filter(|_| script.run.overview.answer_within.is_some());
         let from = timed.map_or(0, |lesson| nanos(lesson.from));
-        let all =
-            script.words.index().operations().iter().filter(|it| it.begin.at.as_nanos() >= from);
-        let all = all.filter(|it| script.first_action().is_none() || it.begin.at <= script.end);
-        let all: Vec<_> =
-            all.filter_map(|it| Some((*groups.get(it.invoked.client.index())?, it))).collect();
+        let all = script
+            .words
+            .index()
+            .operations()
+            .iter()
+            .filter(|call| call.begin.at.as_nanos() >= from);
+        let all = all.filter(|call| script.first_action().is_none() || call.begin.at <= script.end);
+        let all: Vec<_> = all
+            .filter_map(|call| Some((*groups.get(call.invoked.client.index())?, call)))
+            .collect();
         let is_charted = all.len() > LISTED_MAX && views.contains(&StateView::Latency);
         (!all.is_empty() && !is_charted).then_some(Self { script, all, seen: 0 })
     }
 
     fn invoked(&self) -> &[(usize, &'a TracedOperation<'a>)] {
-        &self.all[..self.all.partition_point(|(_, it)| it.begin.number <= self.seen)]
+        &self.all[..self.all.partition_point(|(_, call)| call.begin.number <= self.seen)]
     }
 
     /// The outcome of an operation, if it has one by now.
@@ -52,43 +57,43 @@ impl<'a> Answers<'a> {
         operation.end.filter(|(end, _)| end.number <= self.seen).map(|(_, ended)| ended.phase)
     }
 
-    fn draw_operation(&self, canvas: &mut Canvas, it: &TracedOperation<'_>, y: i32, now: u64) {
-        let ended = it.ended().filter(|_| self.outcome(it).is_some());
+    fn draw_operation(&self, canvas: &mut Canvas, call: &TracedOperation<'_>, y: i32, now: u64) {
+        let ended = call.ended().filter(|_| self.outcome(call).is_some());
         let result = ended.map_or_else(
             || "waits \u{2026}".into(),
-            |ended| pictures::outcome(&it.invoked.operation, ended),
+            |ended| pictures::outcome(&call.invoked.operation, ended),
         );
-        let harm = self.script.harm(it.invoked.request, now);
-        let (class, result) = match (harm, self.outcome(it)) {
+        let harm = self.script.harm(call.invoked.request, now);
+        let (class, result) = match (harm, self.outcome(call)) {
             (Some(Harm::Lost), _) => ("lost", "acknowledged, but lost".to_owned()),
             (Some(Harm::Wrong), _) => (
                 "lost",
                 format!(
                     "wrong: {}",
-                    ended.map(|it| operations::short_answer(&it.operation)).unwrap_or_default()
+                    ended.map(|end| operations::short_answer(&end.operation)).unwrap_or_default()
                 ),
             ),
             (Some(Harm::Unanswered), Some(Phase::Fail)) => ("lost", result),
             (Some(Harm::Unanswered), _) => ("lost", "no answer in time".to_owned()),
-            (None, Some(Phase::Ok)) => self.success(it, result),
+            (None, Some(Phase::Ok)) => self.success(call, result),
             (None, Some(Phase::Fail)) => ("fail", result),
             (None, _) => ("info", result),
         };
         let asked = format!(
             "{} {}",
-            self.script.words.client(it.invoked.client),
-            operations::clause(&it.invoked.operation)
+            self.script.words.client(call.invoked.client),
+            operations::clause(&call.invoked.operation)
         );
         if let Some(limit) = self.script.run.overview.answer_within {
             let waited =
-                ended.map_or(now, |end| end.at.as_nanos()).saturating_sub(it.begin.at.as_nanos());
+                ended.map_or(now, |end| end.at.as_nanos()).saturating_sub(call.begin.at.as_nanos());
             let length = scaled(waited, nanos(limit).saturating_mul(3), 226).max(1);
             canvas.rect([8, y + 17, length, 3], "warm", "the time that the client has waited");
         }
         let size = if width(&asked, 10) > 234 { "tiny" } else { "small" };
         canvas.two_lines((8, y + 14), size, &asked, 248);
         canvas.rect([242, y, WIDTH - 250, ROW - 4], class, &format!("{asked}: {result}"));
-        let is_unknown = harm.is_none() && self.outcome(it) == Some(Phase::Info);
+        let is_unknown = harm.is_none() && self.outcome(call) == Some(Phase::Info);
         canvas.fitted(
             (317, y + 14),
             if class == "lost" { "small bad" } else { "small" },
@@ -102,10 +107,10 @@ impl<'a> Answers<'a> {
     }
 
     /// The class and the words of a successful operation that no violation names.
-    fn success(&self, it: &TracedOperation<'_>, result: String) -> (&'static str, String) {
-        let (run, Some(ended)) = (self.script.run, it.ended()) else { return ("ok", result) };
-        let took = ended.at.since(it.begin.at);
-        let has_answer = operations::answer(&it.invoked.operation, &ended.operation).is_some();
+    fn success(&self, call: &TracedOperation<'_>, result: String) -> (&'static str, String) {
+        let (run, Some(ended)) = (self.script.run, call.ended()) else { return ("ok", result) };
+        let took = ended.at.since(call.begin.at);
+        let has_answer = operations::answer(&call.invoked.operation, &ended.operation).is_some();
         let mut harmed = self
             .script
             .harms
@@ -114,7 +119,7 @@ impl<'a> Answers<'a> {
         let follows_harm =
             harmed.any(|harmed| harmed.succeeded().is_some_and(|end| end.at <= ended.at));
         match run.overview.answer_within {
-            _ if self.is_dirty_read(it) => {
+            _ if self.is_dirty_read(call) => {
                 ("lost", format!("dirty read: {}", ended.operation.value))
             }
             Some(limit) if took > limit && self.script.is_too_slow() => {
@@ -142,19 +147,19 @@ impl<'a> Answers<'a> {
         let is_undone = |applied: &Event| {
             let Some((_, Claim::Apply { index, .. })) = applied.claim() else { return false };
             let mut later =
-                known.after(applied.number).iter().take_while(|it| it.number <= self.seen);
-            later.any(|it| {
-                (it.node, it.group) == (applied.node, applied.group)
-                    && matches!(it.claim(), Some((_, Claim::Truncate { from })) if from <= index)
+                known.after(applied.number).iter().take_while(|event| event.number <= self.seen);
+            later.any(|event| {
+                (event.node, event.group) == (applied.node, applied.group)
+                    && matches!(event.claim(), Some((_, Claim::Truncate { from })) if from <= index)
             })
         };
-        let writes = known.operations().iter().filter(|it| {
-            let (write, found) = (&it.invoked.operation, &ended.operation);
+        let writes = known.operations().iter().filter(|call| {
+            let (write, found) = (&call.invoked.operation, &ended.operation);
             !write.is_read() && write.key == found.key && write.value == found.value
         });
         let mut applications =
-            writes.clone().flat_map(|it| known.applications(it.invoked.request)).peekable();
-        writes.clone().all(|it| it.succeeded().is_none())
+            writes.clone().flat_map(|call| known.applications(call.invoked.request)).peekable();
+        writes.clone().all(|call| call.succeeded().is_none())
             && applications.peek().is_some()
             && applications.all(is_undone)
     }
@@ -163,12 +168,13 @@ impl<'a> Answers<'a> {
     /// success.
     fn draw_group(&self, canvas: &mut Canvas, (group, name): (usize, &str), y: i32, now: u64) {
         let is_change =
-            |it: &TracedOperation<'_>| !functions::is_read(&it.invoked.operation.function);
+            |call: &TracedOperation<'_>| !functions::is_read(&call.invoked.operation.function);
         let (mut kept, mut lost, mut others, mut waiting) = (0, 0, 0, 0);
-        for (_, it) in self.invoked().iter().filter(|(of, it)| *of == group && is_change(it)) {
-            match self.outcome(it) {
+        for (_, call) in self.invoked().iter().filter(|(of, call)| *of == group && is_change(call))
+        {
+            match self.outcome(call) {
                 Some(Phase::Ok)
-                    if self.script.harm(it.invoked.request, now) == Some(Harm::Lost) =>
+                    if self.script.harm(call.invoked.request, now) == Some(Harm::Lost) =>
                 {
                     lost += 1;
                 }
@@ -177,8 +183,9 @@ impl<'a> Answers<'a> {
                 None => waiting += 1,
             }
         }
-        let sizes = (0..GROUPS_MAX)
-            .map(|group| self.all.iter().filter(|(of, it)| *of == group && is_change(it)).count());
+        let sizes = (0..GROUPS_MAX).map(|group| {
+            self.all.iter().filter(|(of, call)| *of == group && is_change(call)).count()
+        });
         let whole = sizes.max().unwrap_or(0) as u64;
         canvas.clipped((8, y + 12), "small", name, 52);
         let mut before = 0;
@@ -210,9 +217,9 @@ impl<'a> Answers<'a> {
 
     /// The first operation that came to another harm than a loss, which the counts show.
     fn example(&self, now: u64) -> Option<&TracedOperation<'a>> {
-        let mut all = self.invoked().iter().map(|(_, it)| *it);
-        all.find(|it| {
-            self.script.harm(it.invoked.request, now).is_some_and(|harm| harm != Harm::Lost)
+        let mut all = self.invoked().iter().map(|(_, call)| *call);
+        all.find(|call| {
+            self.script.harm(call.invoked.request, now).is_some_and(|harm| harm != Harm::Lost)
         })
     }
 }
@@ -242,10 +249,10 @@ impl Painter for Answers<'_> {
         let mut rows: Vec<&TracedOperation<'_>> = self.example(now).into_iter().collect();
         if self.groups().is_empty() {
             // Harm stays in view, and the latest operations fill the rest.
-            rows = self.invoked().iter().rev().map(|(_, it)| *it).collect();
-            rows.sort_by_key(|it| self.script.harm(it.invoked.request, now).is_none());
+            rows = self.invoked().iter().rev().map(|(_, call)| *call).collect();
+            rows.sort_by_key(|call| self.script.harm(call.invoked.request, now).is_none());
             rows.truncate(ROWS_MAX);
-            rows.sort_by_key(|it| it.begin.number);
+            rows.sort_by_key(|call| call.begin.number);
         }
         for (row, operation) in (0..).zip(rows) {
             self.draw_operation(canvas, operation, y + ROW * row, now);

@@ -71,11 +71,12 @@ impl<'a> Beliefs<'a> {
             scene
                 .absences
                 .iter()
-                .any(|it| it.lane == node.index() && (it.from_ns..=it.to_ns).contains(&now))
+                .any(|span| span.lane == node.index() && (span.from_ns..=span.to_ns).contains(&now))
         };
         match topic {
             _ if scene.causes.contains(&event)
-                || scene.evidence_events().any(|it| it == event) && now >= scene.focus_ns =>
+                || scene.evidence_events().any(|evidence| evidence == event)
+                    && now >= scene.focus_ns =>
             {
                 "lost"
             }

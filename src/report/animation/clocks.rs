@@ -63,13 +63,14 @@ impl<'a> Clocks<'a> {
             let Fact::Claimed(Claim::Stamped { stamp, after, .. }) = event.fact else {
                 return None;
             };
-            let causes =
-                std::iter::successors(Some(event), |it| index.event(it.cause)).take(CAUSES_MAX);
+            let causes = std::iter::successors(Some(event), |effect| index.event(effect.cause))
+                .take(CAUSES_MAX);
             // The arrival of a request is recorded right after the delivery of its message.
-            let mut requests = causes.filter_map(|it| match index.after(it.number).first()?.fact {
-                Fact::Requested(request) => Some(request),
-                _ => None,
-            });
+            let mut requests =
+                causes.filter_map(|cause| match index.after(cause.number).first()?.fact {
+                    Fact::Requested(request) => Some(request),
+                    _ => None,
+                });
             let interval = match index.after(event.number).first().and_then(shown_state) {
                 Some((_, ShownState::Uncertainty { earliest, latest })) => Some((
                     earliest.as_nanos().max(0).unsigned_abs(),
@@ -81,7 +82,7 @@ impl<'a> Clocks<'a> {
                 event,
                 stamp,
                 after,
-                operation: requests.next().and_then(|it| index.operation(it)),
+                operation: requests.next().and_then(|request| index.operation(request)),
                 interval,
             })
         };
@@ -89,8 +90,8 @@ impl<'a> Clocks<'a> {
         // The last stamp of an operation is the one that counts.
         let mut requests = SortedSet::new();
         stamps.reverse();
-        stamps.retain(|it| {
-            it.operation.is_none_or(|operation| requests.insert(operation.invoked.request))
+        stamps.retain(|issued| {
+            issued.operation.is_none_or(|operation| requests.insert(operation.invoked.request))
         });
         stamps.reverse();
         // The stamps up to the first contradiction are shown, or else the first ones.
@@ -102,9 +103,9 @@ impl<'a> Clocks<'a> {
         (!stamps.is_empty()).then_some(Self { script, stamps, seen: 0 })
     }
 
-    fn name(&self, it: &Issued<'_>) -> String {
-        let node = it.event.node.map(|node| self.script.words.node(node)).unwrap_or_default();
-        match it.operation {
+    fn name(&self, issued: &Issued<'_>) -> String {
+        let node = issued.event.node.map(|node| self.script.words.node(node)).unwrap_or_default();
+        match issued.operation {
             Some(operation) => {
                 format!("{node}: {}", operations::short_request(&operation.invoked.operation))
             }
@@ -116,10 +117,11 @@ impl<'a> Clocks<'a> {
     /// room.
     fn intervals(&self) -> impl Iterator<Item = (&Issued<'a>, (u64, u64))> + Clone {
         let limit = self.stamps[0].event.at.as_nanos() + INTERVALS_SPAN_NS;
-        let early = self.stamps.iter().filter(move |it| it.event.at.as_nanos() <= limit);
-        let views = self.script.lesson().map_or(&self.script.scene.views[..], |it| &it.views[..]);
+        let early = self.stamps.iter().filter(move |issued| issued.event.at.as_nanos() <= limit);
+        let views =
+            self.script.lesson().map_or(&self.script.scene.views[..], |lesson| &lesson.views[..]);
         let is_alone = views == [StateView::Clocks];
-        early.filter_map(|it| Some((it, it.interval?))).filter(move |_| is_alone)
+        early.filter_map(|issued| Some((issued, issued.interval?))).filter(move |_| is_alone)
     }
 
     /// The upper bound of each stamping node's wall clock, for a lesson that draws no intervals. It
@@ -127,11 +129,11 @@ impl<'a> Clocks<'a> {
     fn wall_clocks(&self, now: u64) -> SortedMap<NodeId, u64> {
         let mut clocks = SortedMap::new();
         let is_drawn = self.script.lesson().is_some() && self.intervals().next().is_none();
-        for it in self.stamps.iter().filter(|_| is_drawn) {
-            if let (Some(node), Some((_, latest))) = (it.event.node, it.interval)
-                && (it.event.number <= self.seen || !clocks.contains_key(&node))
+        for issued in self.stamps.iter().filter(|_| is_drawn) {
+            if let (Some(node), Some((_, latest))) = (issued.event.node, issued.interval)
+                && (issued.event.number <= self.seen || !clocks.contains_key(&node))
             {
-                clocks.insert(node, (latest + now).saturating_sub(it.event.at.as_nanos()));
+                clocks.insert(node, (latest + now).saturating_sub(issued.event.at.as_nanos()));
             }
         }
         clocks
@@ -149,38 +151,44 @@ impl<'a> Clocks<'a> {
     }
 
     fn draw_orders(&self, canvas: &mut Canvas) {
-        let shown = &self.stamps[..self.stamps.partition_point(|it| it.event.number <= self.seen)];
+        let shown =
+            &self.stamps[..self.stamps.partition_point(|issued| issued.event.number <= self.seen)];
         let y = |row: usize| TITLE_HEIGHT + 26 + ROW * row as i32;
         canvas.text((152, TITLE_HEIGHT + 8), ("small dim", 11), Anchor::End, "in real time");
         canvas.label((218, TITLE_HEIGHT + 8), "small dim", "by timestamp");
-        for (row, it) in shown.iter().enumerate() {
+        for (row, issued) in shown.iter().enumerate() {
             let rank = shown
                 .iter()
                 .enumerate()
-                .filter(|(other, rival)| (rival.stamp, *other) < (it.stamp, row))
+                .filter(|(other, rival)| (rival.stamp, *other) < (issued.stamp, row))
                 .count();
-            let is_wrong = shown[..row].iter().any(|earlier| it.contradicts(earlier));
-            let is_crossed = is_wrong || shown[row + 1..].iter().any(|later| later.contradicts(it));
+            let is_wrong = shown[..row].iter().any(|earlier| issued.contradicts(earlier));
+            let is_crossed =
+                is_wrong || shown[row + 1..].iter().any(|later| later.contradicts(issued));
             canvas.text(
                 (152, y(row) + 4),
                 ("small", 11),
                 Anchor::End,
-                &truncate_to(&self.name(it), 11, 165),
+                &truncate_to(&self.name(issued), 11, 165),
             );
-            if let Some((earliest, latest)) = it.interval {
+            if let Some((earliest, latest)) = issued.interval {
                 let limit = if earliest < latest { "up to " } else { "" };
                 let text = format!("wall clock: {limit}{}", seconds(latest));
                 canvas.text((152, y(row) + 14), ("tiny", 9), Anchor::End, &text);
             }
-            let title = format!("{} has the timestamp {}", self.name(it), it.stamp);
+            let title = format!("{} has the timestamp {}", self.name(issued), issued.stamp);
             canvas.path(
                 &format!("M160 {}L210 {}", y(row), y(rank)),
                 if is_crossed { "edge-bad" } else { "stop" },
                 &title,
             );
-            let asked = it.operation.map(|it| operations::short_request(&it.invoked.operation));
-            let text =
-                format!("{} {}", it.stamp, asked.map(|it| format!("({it})")).unwrap_or_default());
+            let asked =
+                issued.operation.map(|call| operations::short_request(&call.invoked.operation));
+            let text = format!(
+                "{} {}",
+                issued.stamp,
+                asked.map(|request| format!("({request})")).unwrap_or_default()
+            );
             canvas.two_lines(
                 (218, y(rank) + 4),
                 if is_wrong { "small bad" } else { "small" },
@@ -191,17 +199,23 @@ impl<'a> Clocks<'a> {
     }
 
     fn draw_intervals(&self, canvas: &mut Canvas, now: u64) {
-        let span = |it: &Issued<'_>| {
-            let end =
-                it.operation.and_then(TracedOperation::ended).map_or(it.event.at, |ended| ended.at);
-            (it.operation.map_or(it.event.at, |it| it.begin.at).as_nanos(), end.as_nanos())
+        let span = |issued: &Issued<'_>| {
+            let end = issued
+                .operation
+                .and_then(TracedOperation::ended)
+                .map_or(issued.event.at, |ended| ended.at);
+            (
+                issued.operation.map_or(issued.event.at, |call| call.begin.at).as_nanos(),
+                end.as_nanos(),
+            )
         };
         // An interval moves on with its clock until the operation ends. Drift is not drawn.
-        let moved =
-            |it: &Issued<'_>, now: u64| span(it).1.min(now).saturating_sub(it.event.at.as_nanos());
-        let ends = self
-            .intervals()
-            .flat_map(|(it, (from, to))| [from, to + moved(it, u64::MAX), span(it).0, span(it).1]);
+        let moved = |issued: &Issued<'_>, now: u64| {
+            span(issued).1.min(now).saturating_sub(issued.event.at.as_nanos())
+        };
+        let ends = self.intervals().flat_map(|(issued, (from, to))| {
+            [from, to + moved(issued, u64::MAX), span(issued).0, span(issued).1]
+        });
         let (Some(first), Some(last)) = (ends.clone().min(), ends.max()) else { return };
         let x = |ns: u64| 136 + scaled(ns.saturating_sub(first), last - first, WIDTH - 160);
         let top = TITLE_HEIGHT + 34 + ROW * self.stamps.len() as i32;
@@ -210,18 +224,18 @@ impl<'a> Clocks<'a> {
             "small dim",
             "Operation (bar), the clock's uncertainty (line), timestamp (\u{25c6})",
         );
-        for (row, (it, (earliest, latest))) in
-            (0..).zip(self.intervals()).filter(|(_, it)| it.0.event.number <= self.seen)
+        for (row, (issued, (earliest, latest))) in
+            (0..).zip(self.intervals()).filter(|(_, (issued, _))| issued.event.number <= self.seen)
         {
-            let (y, (from, to)) = (top + 26 + INTERVAL_ROW * row, span(it));
-            let [earliest, latest] = [earliest, latest].map(|end| end + moved(it, now));
+            let (y, (from, to)) = (top + 26 + INTERVAL_ROW * row, span(issued));
+            let [earliest, latest] = [earliest, latest].map(|end| end + moved(issued, now));
             if x(latest) - x(earliest) > 40 {
                 let text = format!("{} to {}", seconds(earliest), seconds(latest));
                 canvas.centred((i32::midpoint(x(earliest), x(latest)), y + 17), "tiny dim", &text);
             }
-            let stamp = it.stamp.wall.as_nanos().max(0).unsigned_abs();
-            canvas.centred((x(stamp), y - 10), "tiny", &it.stamp.to_string());
-            canvas.clipped((8, y + 4), "small", &self.name(it), 140);
+            let stamp = issued.stamp.wall.as_nanos().max(0).unsigned_abs();
+            canvas.centred((x(stamp), y - 10), "tiny", &issued.stamp.to_string());
+            canvas.clipped((8, y + 4), "small", &self.name(issued), 140);
             canvas.rect(
                 [x(from), y - 7, (x(to.min(now)) - x(from)).max(2), 14],
                 if to <= now { "ok" } else { "info" },
@@ -237,7 +251,7 @@ impl<'a> Clocks<'a> {
                 && self
                     .stamps
                     .iter()
-                    .any(|later| later.event.number <= self.seen && later.contradicts(it));
+                    .any(|later| later.event.number <= self.seen && later.contradicts(issued));
             canvas.path(
                 &format!("M{} {}l6 6l-6 6l-6 -6z", x(stamp), y - 6),
                 if is_early { "bad" } else { "badge" },
@@ -262,7 +276,7 @@ impl Painter for Clocks<'_> {
 
     fn observe(&mut self, event: &Event) -> bool {
         self.seen = event.number;
-        self.stamps.iter().any(|it| it.event.number == event.number)
+        self.stamps.iter().any(|issued| issued.event.number == event.number)
     }
 
     fn draw(&self, canvas: &mut Canvas, now: u64) {

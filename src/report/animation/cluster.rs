@@ -49,8 +49,10 @@ pub(super) fn places(script: &Script<'_>) -> Vec<Place> {
     let regions = cluster.regions.iter().filter(|region| !region.nodes.is_empty());
     let mut columns: Vec<_> =
         regions.map(|region| (Some(&region.name), region.nodes.clone())).collect();
-    let others: Vec<NodeId> =
-        cluster.nodes().filter(|node| columns.iter().all(|it| !it.1.contains(node))).collect();
+    let others: Vec<NodeId> = cluster
+        .nodes()
+        .filter(|node| columns.iter().all(|column| !column.1.contains(node)))
+        .collect();
     let has_regions = columns.len() >= 2;
     if !others.is_empty() {
         columns.insert(columns.len().min(1), (None, others));
@@ -133,8 +135,11 @@ impl<'a> Cluster<'a> {
             matches!(view, StateView::Keys | StateView::Owners | StateView::Clocks)
         };
         let (overview, places) = (&script.run.overview, places(script));
-        let nodes: Vec<NodeId> =
-            places.iter().filter(|it| it.is_node).map(|it| NodeId(it.lane as u32)).collect();
+        let nodes: Vec<NodeId> = places
+            .iter()
+            .filter(|place| place.is_node)
+            .map(|place| NodeId(place.lane as u32))
+            .collect();
         let cut = |span| {
             overview
                 .cut_pairs(span, &nodes)
@@ -165,7 +170,7 @@ impl<'a> Cluster<'a> {
             .scene
             .explanation
             .iter()
-            .find(|it| it.is_wrong && self.script.lesson().is_none())
+            .find(|step| step.is_wrong && self.script.lesson().is_none())
     }
 
     fn draw_regions(&self, canvas: &mut Canvas) {
@@ -213,15 +218,15 @@ impl<'a> Cluster<'a> {
         let absence = scene
             .absences
             .iter()
-            .find(|it| it.lane == *lane && self.lasts((it.from_ns, it.to_ns), now));
-        let is_current = |it: &&SceneRole| {
-            it.lane == *lane
-                && it.group.is_none_or(|group| group == self.script.group)
-                && self.lasts((it.from_ns, it.to_ns), now)
+            .find(|span| span.lane == *lane && self.lasts((span.from_ns, span.to_ns), now));
+        let is_current = |span: &&SceneRole| {
+            span.lane == *lane
+                && span.group.is_none_or(|group| group == self.script.group)
+                && self.lasts((span.from_ns, span.to_ns), now)
         };
         let role = scene.roles.iter().rfind(is_current).filter(|_| self.shows_roles);
         let area = [x - NODE.0, y - NODE.1, 2 * NODE.0, 2 * NODE.1];
-        let leads = role.filter(|it| it.role == Role::Leader);
+        let leads = role.filter(|span| span.role == Role::Leader);
         match (absence, leads) {
             (Some(absence), _) => canvas.rect(area, "fail", &format!("{name}: {}", absence.text)),
             (None, Some(role)) => {
@@ -267,7 +272,7 @@ impl<'a> Cluster<'a> {
             let client = || {
                 index
                     .operation(*request)
-                    .map(|it| self.script.run.overview.client(it.invoked.client))
+                    .map(|call| self.script.run.overview.client(call.invoked.client))
             };
             *since <= now && client().is_some_and(|client| client.0 as usize == *lane)
         });
@@ -280,9 +285,9 @@ impl<'a> Cluster<'a> {
 
 impl Painter for Cluster<'_> {
     fn format(&self) -> (&'static str, &'static str, i32) {
-        let has_crowns =
-            self.shows_roles && self.script.scene.roles.iter().any(|it| it.role == Role::Leader);
-        let has_cause = self.mistake().is_some_and(|it| it.lane.is_some());
+        let has_crowns = self.shows_roles
+            && self.script.scene.roles.iter().any(|span| span.role == Role::Leader);
+        let has_cause = self.mistake().is_some_and(|mistake| mistake.lane.is_some());
         let title = match (has_crowns, has_cause) {
             (true, true) => "Clients and nodes (crown: leader, !: mistake)",
             (true, false) => "Clients and nodes (crown: leader)",

@@ -59,11 +59,11 @@ impl Files {
         let writes = script
             .trace()
             .iter()
-            .filter(|it| matches!(it.fact, Fact::Disk { action: DiskAction::Write, .. }));
+            .filter(|event| matches!(event.fact, Fact::Disk { action: DiskAction::Write, .. }));
         let cause =
             script.scene.explanation.iter().find(|step| step.is_wrong).and_then(|step| step.lane);
         let node = writes
-            .filter_map(|it| it.node)
+            .filter_map(|event| event.node)
             .min_by_key(|node| (Some(node.index()) != cause, *node))?;
         let capacity = script.run.overview.disk_capacity;
         let mut view =
@@ -130,7 +130,9 @@ impl Painter for Files {
             Fact::DiskLost { lost, torn, details, .. } if lost + torn > 0 => {
                 // Without the details, any file may be the one.
                 let is_hit = |path: &str| {
-                    details.get().is_none_or(|it| it.losses.iter().any(|loss| loss.path == path))
+                    details
+                        .get()
+                        .is_none_or(|failure| failure.losses.iter().any(|loss| loss.path == path))
                 };
                 files
                     .iter_mut()
@@ -140,7 +142,10 @@ impl Painter for Files {
             // The trace does not say which files an older copy has.
             Fact::Wiped | Fact::Restored(_) => files.clear(),
             Fact::Damaged(damaged) => {
-                files.get_mut(&damaged.path).into_iter().for_each(|it| it.state = FileState::Lost);
+                files
+                    .get_mut(&damaged.path)
+                    .into_iter()
+                    .for_each(|file| file.state = FileState::Lost);
             }
             _ => return false,
         }
@@ -241,7 +246,7 @@ fn apply_operation(
         (DiskAction::Rename, _, Some(to)) => {
             // The files of a directory move with it.
             let moved: Vec<String> =
-                files.keys().filter(|it| Path::new(it).starts_with(path)).cloned().collect();
+                files.keys().filter(|other| Path::new(other).starts_with(path)).cloned().collect();
             for old in moved {
                 let file = files.remove(&old).expect("it was just found");
                 files.insert(old.replacen(path, to, 1), file);

@@ -65,7 +65,7 @@ impl Traffic {
                 && let Fact::Claimed(Claim::Role { .. } | Claim::Vote { .. } | Claim::Commit { .. }) =
                     event.fact
                 && let Some(Fact::Delivered { kind, from, .. }) =
-                    index.event(event.cause).map(|it| &it.fact)
+                    index.event(event.cause).map(|cause| &cause.fact)
                 && from.0 < nodes
                 && *is_replicated
                     .entry(event.group)
@@ -192,7 +192,9 @@ fn true_times(
 ) -> ([u32; 2], Option<[u64; 2]>) {
     let ms = events.map(|event| {
         let before = script.run.recording.events_before(event.number).len();
-        frames.get(frames.partition_point(|it| it.events <= before)).map_or(u32::MAX, |it| it.ms)
+        frames
+            .get(frames.partition_point(|frame| frame.events <= before))
+            .map_or(u32::MAX, |frame| frame.ms)
     });
     let ns = events.map(|event| event.at.as_nanos());
     if ns[0] < ns[1] {

@@ -74,10 +74,10 @@ impl<'a> Keys<'a> {
                     .roles
                     .iter()
                     .rev()
-                    .filter(|it| it.group.is_none_or(|of| of == group));
+                    .filter(|span| span.group.is_none_or(|of| of == group));
                 roles
-                    .filter(|it| it.role == Role::Leader && it.from_ns <= now)
-                    .map(|it| NodeId(it.lane as u32))
+                    .filter(|span| span.role == Role::Leader && span.from_ns <= now)
+                    .map(|span| NodeId(span.lane as u32))
                     .collect()
             }
         }
@@ -94,13 +94,14 @@ impl<'a> Keys<'a> {
 
     fn draw_keys(&self, canvas: &mut Canvas, (name, y): (&str, i32), keys: &[StoredKey]) {
         let room = WIDTH - 8 - LEFT - KEY_WIDTH * keys.len() as i32;
-        let count = keys.iter().map(|it| it.versions.len() as i32).sum::<i32>().max(1);
+        let count = keys.iter().map(|key| key.versions.len() as i32).sum::<i32>().max(1);
         // Numbers that have no room for their versions are drawn without them.
         let is_tight = VERSION_WIDTH * count > room && keys.iter().all(is_one_number);
         let width = if is_tight { (room / count).max(VALUE_WIDTH) } else { VERSION_WIDTH };
         // A single list, such as a cart, gets the room of two versions.
-        let is_list =
-            |key: &StoredKey| key.versions.iter().any(|it| matches!(it.value, Value::List(_)));
+        let is_list = |key: &StoredKey| {
+            key.versions.iter().any(|stored| matches!(stored.value, Value::List(_)))
+        };
         let width = if count == 1 && keys.iter().any(is_list) { 2 * width } else { width };
         let mut x = LEFT;
         for StoredKey { key, versions } in keys {
@@ -115,21 +116,21 @@ impl<'a> Keys<'a> {
                 KEY_WIDTH + 6,
             );
             x += KEY_WIDTH;
-            for it in versions {
-                let version = it
-                    .version
-                    .as_ref()
-                    .map_or_else(|| "prepared".into(), |it| self.script.words.resolve(&it.into()));
-                let class = if it.version.is_some() { "ok" } else { "info" };
+            for stored in versions {
+                let version = stored.version.as_ref().map_or_else(
+                    || "prepared".into(),
+                    |version| self.script.words.resolve(&version.into()),
+                );
+                let class = if stored.version.is_some() { "ok" } else { "info" };
                 canvas.rect(
                     [x, y + 4, width - 3, 30],
                     class,
-                    &format!("{name}, key {key}: {} ({version})", it.value),
+                    &format!("{name}, key {key}: {} ({version})", stored.value),
                 );
                 canvas.fitted(
                     (x + width / 2 - 1, y + if is_tight { 23 } else { 18 }),
                     "name",
-                    &it.value.to_string(),
+                    &stored.value.to_string(),
                     width - if is_tight { 0 } else { 10 },
                 );
                 canvas.fitted(
@@ -152,7 +153,7 @@ impl<'a> Keys<'a> {
             .filter(|(_, (harm, since))| *harm == Harm::Wrong && (at..=now).contains(since));
         wrong
             .filter_map(|(request, _)| self.script.words.index().operation(*request))
-            .any(|it| it.begin.at.as_nanos() <= at)
+            .any(|call| call.begin.at.as_nanos() <= at)
     }
 }
 
@@ -191,11 +192,9 @@ impl Painter for Keys<'_> {
                 (Holder::Group(group), None) => group.to_string(),
             };
             let is_down = speaker.is_some_and(|node| {
-                self.script
-                    .scene
-                    .absences
-                    .iter()
-                    .any(|it| it.lane == node.index() && (it.from_ns..it.to_ns).contains(&now))
+                self.script.scene.absences.iter().any(|span| {
+                    span.lane == node.index() && (span.from_ns..span.to_ns).contains(&now)
+                })
             });
             canvas.rect([4, y, WIDTH - 8, ROW - 4], if is_down { "fail" } else { "region" }, "");
             // A lesson leaves replication out, and calls a group by its leader.
@@ -203,14 +202,14 @@ impl Painter for Keys<'_> {
             let label = leader.map_or_else(|| name.clone(), |node| self.script.words.node(node));
             canvas.clipped((10, y + 16), "small", &label, LEFT);
             if let Some(ShownState::Stores { share, keys }) =
-                replica.and_then(|it| self.stores.get(&it))
+                replica.and_then(|replica| self.stores.get(&replica))
             {
                 canvas.clipped((10, y + 30), "tiny", share, LEFT + 10);
                 self.draw_keys(canvas, (&name, y), keys);
             }
             canvas.label((10, y + 45), "small warm", if is_down { "down" } else { "" });
             if let Some((at, ShownState::Reads { snapshot, found })) =
-                replica.and_then(|it| self.reads.get(&it))
+                replica.and_then(|replica| self.reads.get(&replica))
             {
                 let found: Vec<String> =
                     found.iter().map(|(key, value)| format!("k{key} is {value}")).collect();

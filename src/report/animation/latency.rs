@@ -31,8 +31,8 @@ impl Latency {
     pub fn new(script: &Script<'_>) -> Option<Self> {
         let operations = script.words.index().operations().iter();
         let mut ends: Vec<(u64, u64)> = operations
-            .filter_map(|it| {
-                it.succeeded().map(|end| (end.at.as_nanos(), nanos(end.at.since(it.begin.at))))
+            .filter_map(|call| {
+                call.succeeded().map(|end| (end.at.as_nanos(), nanos(end.at.since(call.begin.at))))
             })
             .collect();
         ends.sort_unstable();
@@ -88,8 +88,8 @@ impl Painter for Latency {
                 &words(median),
             );
         }
-        let [answers, syncs, messages] =
-            [0, 1, 2].map(|it| count_of(self.counts[it], ["answer", "sync", "message"][it]));
+        let [answers, syncs, messages] = [0, 1, 2]
+            .map(|index| count_of(self.counts[index], ["answer", "sync", "message"][index]));
         canvas.label(
             (8, bottom + 14),
             "small",

@@ -41,7 +41,7 @@ pub(super) fn captions(script: &Script<'_>, lesson: &Lesson) -> Result<Vec<Timed
     let mut captions: Vec<TimedCaption> = Vec::new();
     for (number, step) in (1..).zip(steps) {
         seen = trace
-            .partition_point(|it| it.at < Instant::ZERO + step.after.max(lesson.from))
+            .partition_point(|event| event.at < Instant::ZERO + step.after.max(lesson.from))
             .max(seen);
         for pattern in &step.events {
             let found = trace[seen..].iter().position(|event| matches(script, pattern, event));
@@ -67,24 +67,26 @@ pub(super) fn captions(script: &Script<'_>, lesson: &Lesson) -> Result<Vec<Timed
 fn after_effects(trace: &[Event], seen: usize) -> Moment {
     let last = &trace[seen - 1];
     let first = if last.cause == 0 { last.number } else { last.cause };
-    let is_effect = |it: &&Event| {
-        let is_input = matches!(it.fact, Fact::Delivered { .. } | Fact::TimerFired { .. });
-        it.at == last.at && !is_input && (it.cause == first || it.cause >= last.number)
+    let is_effect = |event: &&Event| {
+        let is_input = matches!(event.fact, Fact::Delivered { .. } | Fact::TimerFired { .. });
+        event.at == last.at && !is_input && (event.cause == first || event.cause >= last.number)
     };
     (seen + trace[seen..].iter().take_while(is_effect).count(), last.at.as_nanos())
 }
 
 fn matches(script: &Script<'_>, pattern: &EventPattern, event: &Event) -> bool {
     let Record(fields) = Record::with_text(event, script.run, &script.words);
-    let is_in = |text: &str, wanted| Regex::new(wanted).is_ok_and(|it| it.is_match(text));
+    let is_in = |text: &str, wanted| Regex::new(wanted).is_ok_and(|regex| regex.is_match(text));
     // The variables as the handler of this event has left them.
     let variable = |name: &str| {
         let mut snapshots = script.run.recording.snapshots.iter();
-        let own = snapshots.rfind(|it| it.after <= event.number && Some(it.node) == event.node)?;
-        let (_, items) = own.variables.iter().find(|(it, _)| *it == name)?;
-        Some(items.iter().map(|it| script.words.resolve(it)).collect::<Vec<_>>().join(", "))
+        let own = snapshots.rfind(|snapshot| {
+            snapshot.after <= event.number && Some(snapshot.node) == event.node
+        })?;
+        let (_, items) = own.variables.iter().find(|(variable, _)| *variable == name)?;
+        Some(items.iter().map(|item| script.words.resolve(item)).collect::<Vec<_>>().join(", "))
     };
-    pattern.iter().all(|(name, wanted)| match fields.iter().find(|(it, _)| it == name) {
+    pattern.iter().all(|(name, wanted)| match fields.iter().find(|(field, _)| field == name) {
         Some((_, value)) => {
             let value = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
             if name == "text" { is_in(&value, wanted) } else { value == *wanted }

@@ -38,7 +38,7 @@ pub(super) fn main_group(trace: &[Event]) -> GroupId {
     let mut counts: SortedMap<GroupId, usize> = SortedMap::new();
     for event in trace
         .iter()
-        .filter(|it| matches!(it.claim(), Some((_, Claim::Apply { request: Some(_), .. }))))
+        .filter(|event| matches!(event.claim(), Some((_, Claim::Apply { request: Some(_), .. }))))
     {
         *counts.entry(event.group).or_default() += 1;
     }
@@ -84,7 +84,7 @@ pub(super) fn dated_harms(
         let acknowledged = index
             .operation(*request)
             .and_then(elara_run::report::TracedOperation::ended)
-            .map_or(0, |it| it.at.as_nanos());
+            .map_or(0, |event| event.at.as_nanos());
         *since = dropped.map_or(*since, |dropped| acknowledged.max(*dropped));
     }
     harms
@@ -147,8 +147,12 @@ impl<'a> Logs<'a> {
             },
         );
         let (lost, skipped) = (lost.collect(), preamble(script));
-        let generations =
-            script.scene.roles.iter().map(|role| role.generation.0).filter(|it| *it > 0);
+        let generations = script
+            .scene
+            .roles
+            .iter()
+            .map(|role| role.generation.0)
+            .filter(|generation| *generation > 0);
         let generations = generations.collect::<SortedSet<u64>>().into_iter().collect();
         // If the pattern is about logs, it also matters that they stay empty.
         let is_asked_for = script.scene.views.contains(&StateView::Logs) && !logs.is_empty();
@@ -216,7 +220,7 @@ impl<'a> Logs<'a> {
         let Some(EntryOrigin::Request(request)) = words.index().origin_of(digest) else {
             return if room < width("no-op", 10) { String::new() } else { content };
         };
-        match words.index().operation(request).map(|it| &it.invoked.operation.value) {
+        match words.index().operation(request).map(|call| &call.invoked.operation.value) {
             Some(Value::Int(value)) if width(&content, 10) >= room => value.to_string(),
             Some(_) => content,
             // Sessions differ only in their clients.
@@ -225,8 +229,8 @@ impl<'a> Logs<'a> {
                     .index()
                     .arrivals(request)
                     .first()
-                    .and_then(|it| words.index().event(it.cause));
-                match delivery.map(|it| &it.fact) {
+                    .and_then(|event| words.index().event(event.cause));
+                match delivery.map(|event| &event.fact) {
                     Some(Fact::Delivered { from, .. }) => {
                         let client = words.endpoint(*from);
                         let labels = [format!("{client} {content}"), content];
@@ -255,9 +259,9 @@ impl<'a> Logs<'a> {
                 self.nodes
                     .values()
                     .filter_map(|log| log.entries.get(index))
-                    .filter(|it| it.is_applied)
+                    .filter(|other| other.is_applied)
             };
-            let agreeing = || applied().filter(|it| it.digest == entry.digest).count();
+            let agreeing = || applied().filter(|other| other.digest == entry.digest).count();
             entry.is_applied && self.is_labelled() && 2 * agreeing() <= applied().count()
         };
         // A pixel of a long log stands for many entries, so a sample of them is enough.
@@ -270,7 +274,8 @@ impl<'a> Logs<'a> {
         let entries = shown.filter(|(index, _)| !(1..=self.skipped).contains(*index)).map(
             |(index, entry)| {
                 let colour =
-                    self.generations.partition_point(|it| *it <= entry.generation) % COLOURS;
+                    self.generations.partition_point(|generation| *generation <= entry.generation)
+                        % COLOURS;
                 let look =
                     if entry.is_wrong || is_contradicted(index, entry) { " edge-bad" } else { "" };
                 let fill = match (entry.is_synced, self.is_labelled()) {

@@ -59,7 +59,8 @@ impl<'a> Memory<'a> {
             if let (Fact::Stopped(_), Some(node)) = (&event.fact, event.node) {
                 memory.update(node, (event.number, event.at.as_nanos()), &[]);
             }
-            while let Some(snapshot) = snapshots.next_if(|it| it.after <= event.number) {
+            while let Some(snapshot) = snapshots.next_if(|snapshot| snapshot.after <= event.number)
+            {
                 let contents = contents(script, &labels, snapshot);
                 memory.update(snapshot.node, (snapshot.after, snapshot.at.as_nanos()), &contents);
             }
@@ -80,11 +81,12 @@ impl<'a> Memory<'a> {
                 self.rows.push(MemoryRow { node, label: label.clone(), changes: Vec::new() });
             }
         }
-        for MemoryRow { label, changes, .. } in self.rows.iter_mut().filter(|it| it.node == node) {
-            let own = contents.iter().find(|(it, _)| it == label);
+        for MemoryRow { label, changes, .. } in self.rows.iter_mut().filter(|row| row.node == node)
+        {
+            let own = contents.iter().find(|(name, _)| name == label);
             let content = own.map_or(RowContent::Nothing, |(_, content)| content.clone());
             // A crash has interrupted the handler that would have made these changes.
-            changes.truncate(changes.partition_point(|it| it.ns <= ns));
+            changes.truncate(changes.partition_point(|change| change.ns <= ns));
             if changes.last().is_none_or(|last| last.content != content) {
                 changes.push(RowChange { event, ns, content });
             }
@@ -93,7 +95,8 @@ impl<'a> Memory<'a> {
 
     /// The longest timeout of the timers with this label; `None` if it is that of a variable.
     fn longest_timeout(&self, label: &str) -> Option<u64> {
-        let changes = self.rows.iter().filter(|it| it.label == label).flat_map(|it| &it.changes);
+        let changes =
+            self.rows.iter().filter(|row| row.label == label).flat_map(|row| &row.changes);
         let timeout = |change: &RowChange| match change.content {
             RowContent::Deadline(deadline) => Some(deadline.saturating_sub(change.ns)),
             _ => None,
@@ -111,7 +114,7 @@ fn contents(
     let (words, node) = (&script.words, script.words.node(snapshot.node));
     let variables = snapshot.variables.iter().filter_map(|(name, items)| {
         let label = of_variables.of(&format!("{node}: {name}"))?;
-        Some((label, RowContent::Items(items.iter().map(|it| words.resolve(it)).collect())))
+        Some((label, RowContent::Items(items.iter().map(|item| words.resolve(item)).collect())))
     });
     let timers = snapshot.timers.iter().filter_map(|(name, deadline)| {
         let label = of_timers.of(&format!("{node}: {}", words.plain(name)))?;
@@ -145,7 +148,7 @@ fn draw_timer(
     let (right, ground, span) =
         (WIDTH - REMAINDER, y + ROW - 3, longest.saturating_mul(TIMEOUTS_SHOWN));
     let x = |ns: u64| right - scaled(now - ns, span, right - left);
-    let ends = past.iter().skip(1).map(|it| it.ns).chain([now]);
+    let ends = past.iter().skip(1).map(|change| change.ns).chain([now]);
     let mut teeth = String::new();
     for (change, end) in past.iter().zip(ends) {
         let RowContent::Deadline(deadline) = change.content else { continue };
@@ -158,7 +161,7 @@ fn draw_timer(
     }
     canvas.path(&format!("M{left} {ground}H{right}"), "grid", "");
     canvas.path(&teeth, "warm", "");
-    let remainder = match past.last().map(|it| &it.content) {
+    let remainder = match past.last().map(|change| &change.content) {
         Some(RowContent::Deadline(deadline)) => {
             format!("in {}", format_duration(Duration::from_nanos(deadline.saturating_sub(now))))
         }
@@ -169,7 +172,7 @@ fn draw_timer(
 
 impl Painter for Memory<'_> {
     fn format(&self) -> (&'static str, &'static str, i32) {
-        let title = if self.rows.iter().any(|it| self.longest_timeout(&it.label).is_some()) {
+        let title = if self.rows.iter().any(|row| self.longest_timeout(&row.label).is_some()) {
             "State of the nodes (a timer counts down, and fires at zero)"
         } else {
             "State of the nodes"
@@ -181,7 +184,7 @@ impl Painter for Memory<'_> {
         self.seen = event.number;
         self.rows
             .iter()
-            .any(|it| it.changes.binary_search_by_key(&self.seen, |it| it.event).is_ok())
+            .any(|row| row.changes.binary_search_by_key(&self.seen, |change| change.event).is_ok())
     }
 
     fn draw(&self, canvas: &mut Canvas, now: u64) {
@@ -191,9 +194,10 @@ impl Painter for Memory<'_> {
         for (number, row) in (0..).zip(&self.rows) {
             let y = TITLE_HEIGHT + ROW * number;
             canvas.clipped((8, y + 13), "small", &name(row), left - 10);
-            let count = row.changes.partition_point(|it| it.event <= self.seen && it.ns <= now);
+            let count =
+                row.changes.partition_point(|change| change.event <= self.seen && change.ns <= now);
             let past = &row.changes[..count];
-            match (self.longest_timeout(&row.label), past.last().map(|it| &it.content)) {
+            match (self.longest_timeout(&row.label), past.last().map(|change| &change.content)) {
                 (Some(longest), _) => draw_timer(canvas, (left, y), past, longest, now),
                 (None, Some(RowContent::Items(items))) => draw_items(canvas, (left, y), items),
                 (None, _) => canvas.label((left, y + 13), "small dim", "\u{2013}"),

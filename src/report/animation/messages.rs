@@ -50,10 +50,11 @@ pub(super) fn labels(
     let mut labels: SortedMap<u64, String> = script.trace().iter().filter_map(label).collect();
     // The reply to a read that finds nothing looks like that to a write.
     let index = script.words.index();
-    let reads = index.operations().iter().filter(|it| it.invoked.operation.is_read());
-    let empty = reads.filter(|it| it.ended().is_some_and(|end| end.operation.value == Value::Nil));
-    for arrival in empty.filter_map(|it| index.event(it.end?.0.cause)) {
-        if let Some(label) = labels.get_mut(&arrival.cause).filter(|it| *it == "ok") {
+    let reads = index.operations().iter().filter(|read| read.invoked.operation.is_read());
+    let empty =
+        reads.filter(|read| read.ended().is_some_and(|end| end.operation.value == Value::Nil));
+    for arrival in empty.filter_map(|read| index.event(read.end?.0.cause)) {
+        if let Some(label) = labels.get_mut(&arrival.cause).filter(|label| *label == "ok") {
             *label += ": nil";
         }
     }
@@ -85,8 +86,8 @@ pub(super) fn name(script: &Script<'_>, sent: &Event) -> String {
 /// The sender, the receiver, the type and the content of a message, for the rules of a lesson.
 fn describe(script: &Script<'_>, sent: &Event) -> String {
     let Fact::Sent { from, to, kind, .. } = sent.fact else { unreachable!("it is a message") };
-    let [from, to] = [from, to].map(|it| script.words.endpoint(it));
-    let content = script.run.recording.texts.get(&sent.number).map(|it| script.words.plain(it));
+    let [from, to] = [from, to].map(|endpoint| script.words.endpoint(endpoint));
+    let content = script.run.recording.texts.get(&sent.number).map(|text| script.words.plain(text));
     format!("{from} to {to}: {kind}: {}", content.unwrap_or_default())
 }
 
@@ -115,19 +116,22 @@ pub(super) struct Messages<'a> {
 impl<'a> Messages<'a> {
     pub fn new(script: &'a Script<'a>) -> Option<Self> {
         let is_used = |lane: &usize| {
-            let mut sent = script.labels.keys().filter_map(|it| script.words.index().event(*it));
+            let mut sent =
+                script.labels.keys().filter_map(|number| script.words.index().event(*number));
             let end = Endpoint(*lane as u32);
-            sent.any(
-                |it| matches!(it.fact, Fact::Sent { from, to, .. } if from == end || to == end),
-            )
+            sent.any(|event| match event.fact {
+                Fact::Sent { from, to, .. } => from == end || to == end,
+                _ => false,
+            })
         };
-        let mut lanes: Vec<_> = places(script).iter().map(|it| it.lane).filter(is_used).collect();
+        let mut lanes: Vec<_> =
+            places(script).iter().map(|place| place.lane).filter(is_used).collect();
         lanes.sort_by_key(|lane| *lane < script.run.overview.cluster.size());
         (!lanes.is_empty()).then_some(Self { script, lanes, rows: Vec::new() })
     }
 
     fn x(&self, lane: usize) -> Option<i32> {
-        let column = self.lanes.iter().position(|it| *it == lane)? as i32;
+        let column = self.lanes.iter().position(|other| *other == lane)? as i32;
         Some(WIDTH * (2 * column + 1) / (2 * self.lanes.len() as i32))
     }
 
@@ -138,7 +142,7 @@ impl<'a> Messages<'a> {
         let is_same = |row: &&mut ArrowRow| {
             (row.first.cause, row.first.at, row.from) == (sent.cause, sent.at, from)
                 && self.script.labels.get(&row.first.number) == Some(label)
-                && row.heads.iter().all(|it| it.1 != head.1)
+                && row.heads.iter().all(|other| other.1 != head.1)
         };
         match self.rows.last_mut().filter(is_same) {
             Some(row) => row.heads.push(head),
@@ -150,7 +154,7 @@ impl<'a> Messages<'a> {
     fn end(&mut self, sent: u64, state: ArrowState) -> Option<()> {
         self.script.labels.get(&sent)?;
         let mut heads = self.rows.iter_mut().rev().flat_map(|row| &mut row.heads);
-        heads.find(|it| it.0 == sent)?.2 = state;
+        heads.find(|other| other.0 == sent)?.2 = state;
         Some(())
     }
 

@@ -67,10 +67,15 @@ impl<'a> Owners<'a> {
             return None;
         }
         let scene = script.scene;
-        let last = scene.operations.iter().map(|it| it.to_ns).max().unwrap_or(scene.length_ns);
+        let last = scene
+            .operations
+            .iter()
+            .map(|operation| operation.to_ns)
+            .max()
+            .unwrap_or(scene.length_ns);
         let end = if scene.violation.is_empty() { last } else { scene.focus_ns };
-        let steps = script.lesson().and_then(|it| lesson::captions(script, it).ok());
-        let end = steps.and_then(|it| Some(it.last()?.moment.1)).unwrap_or(end);
+        let steps = script.lesson().and_then(|lesson| lesson::captions(script, lesson).ok());
+        let end = steps.and_then(|steps| Some(steps.last()?.moment.1)).unwrap_or(end);
         let (ranges, owners) =
             (ranges.into_iter().take(RANGES_MAX).collect(), owners.into_iter().collect());
         let view = Self {
@@ -125,7 +130,7 @@ impl<'a> Owners<'a> {
         let mut valid: Vec<Spans> = Vec::new();
         for (lane, owner) in self.nodes.iter().enumerate() {
             let owned =
-                overlaps(self.owned.get(&(range, *owner)).map_or(&[], |it| it), &[(0, now)]);
+                overlaps(self.owned.get(&(range, *owner)).map_or(&[], |spans| spans), &[(0, now)]);
             let (y, colour) = (top + LANE * lane as i32, format!("g{}", (lane + 1) % COLOURS));
             let title = format!("{} owns {name}", self.script.words.node(*owner));
             self.bars(canvas, &owned, (y, LANE), (&format!("{colour} f"), &title));
@@ -214,8 +219,8 @@ impl Painter for Owners<'_> {
                 // A follower of the grantor applies a renewal late, which does not prolong the
                 // lease.
                 let mut roles = self.script.scene.roles.iter();
-                let role = roles.rfind(|it| it.lane == node.index() && it.from_ns <= now);
-                if *holder != node && role.is_some_and(|it| it.role != Role::Leader) {
+                let role = roles.rfind(|span| span.lane == node.index() && span.from_ns <= now);
+                if *holder != node && role.is_some_and(|span| span.role != Role::Leader) {
                     return false;
                 }
                 let (spans, until) = (
@@ -251,7 +256,7 @@ impl Painter for Owners<'_> {
                     &label,
                     LEFT + if is_own { 6 } else { 30 },
                 );
-                let spans = self.lease(*owner, is_own).map_or(&[][..], |it| it);
+                let spans = self.lease(*owner, is_own).map_or(&[][..], |spans| spans);
                 let title = format!(
                     "the lease of {name} by {} clock",
                     if is_own { "its own" } else { "the grantor's" }

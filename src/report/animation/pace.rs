@@ -67,14 +67,16 @@ pub(super) fn plan(
     let sentences = narration.captions;
     let actions: Vec<u64> =
         script.run.overview.branches.iter().map(|branch| branch.start.as_nanos()).collect();
-    let operation = script.words.index().operations().first().map(|it| it.begin.at.as_nanos());
+    let operation = script.words.index().operations().first().map(|call| call.begin.at.as_nanos());
     let starts = scene.faults.iter().map(|fault| fault.from_ns).chain(operation);
-    let first = starts.chain(sentences.iter().map(|it| it.moment.1)).min().unwrap_or(0);
-    let begin = script.lesson().map_or(first.saturating_sub(LEAD_IN_NS), |it| nanos(it.from));
+    let first = starts.chain(sentences.iter().map(|sentence| sentence.moment.1)).min().unwrap_or(0);
+    let begin =
+        script.lesson().map_or(first.saturating_sub(LEAD_IN_NS), |lesson| nanos(lesson.from));
     let begin = actions.iter().copied().fold(begin, u64::min);
     let mut changes: Vec<u64> = Vec::new();
     for event in &trace[..narration.end.map_or(trace.len(), |(events, _)| events)] {
-        let is_change = painters.iter_mut().fold(false, |any, it| it.observe(event) | any);
+        let is_change =
+            painters.iter_mut().fold(false, |any, painter| painter.observe(event) | any);
         if (is_change || traffic.is_hop(event)) && event.at.as_nanos() >= begin {
             changes.push(event.at.as_nanos());
         }
@@ -87,8 +89,9 @@ pub(super) fn plan(
         .iter()
         .flat_map(|step| &step.events)
         .filter_map(|number| script.words.index().event(*number));
-    let steps =
-        steps.map(|event| event.at.as_nanos()).chain(sentences.last().map(|it| it.moment.1));
+    let steps = steps
+        .map(|event| event.at.as_nanos())
+        .chain(sentences.last().map(|sentence| sentence.moment.1));
     // Replicas that differ become a violation only at a deadline, after all steps.
     let deadline = (scene.checker == "convergence").then_some(scene.focus_ns);
     let end = steps.chain(deadline).chain(harm.or(changes.last().copied())).fold(begin, u64::max);
@@ -99,7 +102,7 @@ pub(super) fn plan(
         .faults
         .iter()
         .take(CHANGES_MAX)
-        .flat_map(|it| [it.from_ns, it.to_ns])
+        .flat_map(|span| [span.from_ns, span.to_ns])
         .filter(|at| (begin..end).contains(at));
     let parts = changes.chunk_by(|one, next| part(&actions, *one) == part(&actions, *next));
     let sample =
@@ -115,17 +118,19 @@ pub(super) fn plan(
         rests.extend(
             replays(script)
                 .into_iter()
-                .filter(|it| begin <= it.1 && *it <= last)
+                .filter(|moment| begin <= moment.1 && *moment <= last)
                 .map(|moment| (moment, REPLAY_MS)),
         );
     }
     let letter_ms = if narration.end.is_some() { LETTER_MS } else { 0 };
     rests.extend(
-        sentences.iter().map(|it| (it.moment, CAPTION_MS + letter_ms * it.text.len() as u64)),
+        sentences
+            .iter()
+            .map(|sentence| (sentence.moment, CAPTION_MS + letter_ms * sentence.text.len() as u64)),
     );
     let frames = timed(&rests, &actions);
     let captions = sentences.into_iter().map(|TimedCaption { moment, text, is_wrong }| Caption {
-        frame: frames.partition_point(|it| (it.events, it.ns) < moment),
+        frame: frames.partition_point(|frame| (frame.events, frame.ns) < moment),
         text,
         is_wrong,
         sets_scene: false,
@@ -133,7 +138,7 @@ pub(super) fn plan(
     let mut captions: Vec<Caption> = captions.collect();
     if !narration.has_conclusion {
         let verdict = verdict(script, frames.len() - 1);
-        captions.retain(|it| it.text != verdict.text);
+        captions.retain(|caption| caption.text != verdict.text);
         captions.push(verdict);
     }
     (frames, captions)
@@ -161,7 +166,7 @@ fn verdict(script: &Script<'_>, frame: usize) -> Caption {
 fn replays(script: &Script<'_>) -> Vec<Moment> {
     let (mut moments, mut claims, mut count) = (Vec::new(), SortedMap::<_, Vec<Moment>>::new(), 0);
     for (position, event) in
-        script.trace().iter().enumerate().filter(|(_, it)| it.group == script.group)
+        script.trace().iter().enumerate().filter(|(_, event)| event.group == script.group)
     {
         let Some((node, claim)) = event.claim() else { continue };
         let here = (position + 1, event.at.as_nanos());

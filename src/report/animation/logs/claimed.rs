@@ -86,8 +86,9 @@ impl Log {
                     dropped.push(std::mem::replace(entry, fresh).digest);
                 }
                 entry.is_applied = true;
-                entry.is_wrong |= request
-                    .is_some_and(|it| *self.executed.entry(it).or_insert(index.0) != index.0);
+                entry.is_wrong |= request.is_some_and(|request| {
+                    *self.executed.entry(request).or_insert(index.0) != index.0
+                });
             }
             Claim::Shown { index, .. } => {
                 self.entries.get_mut(&index.0)?.is_wrong |= index.0 > self.commit;
