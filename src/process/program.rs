@@ -31,7 +31,7 @@ use crate::program::setup::{FirstStages, Stage};
 use crate::protocol::{Message, Protocol, excerpt};
 use crate::services::Services;
 
-/// The program of a run, and its surroundings.
+/// The program of a run, and its environment.
 pub struct ProgramSettings {
     /// The command for a shell that starts the program.
     pub command: String,

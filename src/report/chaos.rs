@@ -34,7 +34,7 @@ pub(crate) fn exposure(name: &str, exposure: &Exposure, page: &mut Page) {
     }
 }
 
-/// The rounds and the surroundings that a swarm drew, in lines of at most `width` columns.
+/// The rounds and the settings that a swarm drew, in lines of at most `width` columns.
 pub fn drawn(run: &RunReport, width: usize) -> String {
     if run.overview.drawn.is_empty() {
         return String::new();

@@ -129,7 +129,7 @@ impl Experiment {
             self.lines.push("\"tail\": \"core\"".into());
         }
         if !changes.is_empty() {
-            self.lines.push(format!("the surroundings: {}", changes.join(", ")));
+            self.lines.push(format!("the settings: {}", changes.join(", ")));
         }
         self.possible_kinds = swarm.possible_kinds().collect();
         self.swarm = Some(swarm);

@@ -256,7 +256,7 @@ pub struct Overview {
     pub faults: Vec<FaultSpan>,
     /// The sides of each partition, by the fault's position in the schedule.
     pub sides: SortedMap<u32, String>,
-    /// The rounds and the surroundings that a swarm drew, in lines.
+    /// The rounds and the settings that a swarm drew, in lines.
     pub drawn: Vec<String>,
     /// All that it decided during the run.
     pub played: PlayedSchedule,

@@ -6,7 +6,7 @@ mod demands;
 mod kind;
 mod logs;
 pub mod shipped;
-mod surroundings;
+mod environment;
 
 use std::time::Duration;
 
@@ -72,7 +72,7 @@ impl Scenario {
         keys.key("date", "the day, or the time in UTC, at which the machines start")
             .optional(&mut deployment.date, date::DATE);
         demands::keys(&mut deployment, keys);
-        surroundings::keys(&mut deployment, keys);
+        environment::keys(&mut deployment, keys);
         let mut count = None;
         keys.key("clients", "the program of the clients").nested(|keys| {
             client_keys(&mut deployment.client, &mut count, keys);

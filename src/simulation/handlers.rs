@@ -215,7 +215,7 @@ impl Simulation {
                     NodeEvent::CoveragePoint(point),
                 );
             }
-            Effect::DeclareMark(point) => {
+            Effect::DeclareCoveragePoint(point) => {
                 _ = self.observer.outcome.declared_coverage_points.insert(point);
             }
             Effect::Incident(incident) => {

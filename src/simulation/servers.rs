@@ -48,7 +48,7 @@ impl Simulation {
                 }
             }
             Effect::CoveragePoint(point) => self.reach_coverage_point(None, cause, point),
-            Effect::DeclareMark(point) => {
+            Effect::DeclareCoveragePoint(point) => {
                 _ = self.observer.outcome.declared_coverage_points.insert(point);
             }
             Effect::Incident(mut incident) => {

@@ -353,7 +353,7 @@ impl<'a> Machine<'a> {
     /// Declares a coverage point that the description of the system cannot know. Reports list it if
     /// no run reaches it.
     pub fn declare_coverage_point(&mut self, name: &'static str) {
-        self.effects.push(Effect::DeclareMark(name));
+        self.effects.push(Effect::DeclareCoveragePoint(name));
     }
 
     /// Reports evidence of a bug in a real program.

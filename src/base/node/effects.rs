@@ -50,7 +50,7 @@ pub enum Effect {
     /// The node reached a coverage point.
     CoveragePoint(&'static str),
     /// The node has this coverage point, whether it reaches it or not.
-    DeclareMark(&'static str),
+    DeclareCoveragePoint(&'static str),
     /// The node's program shows a sign of a bug.
     Incident(Box<Incident>),
     /// A note of a part of the node, for the trace.

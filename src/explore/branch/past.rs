@@ -60,7 +60,7 @@ impl Branch<'_> {
             match event.fact {
                 Fact::FaultBegan { index, .. } => _ = begun.insert(index),
                 Fact::Sent { from, to, number, .. } => {
-                    _ = last_sent.insert([from, to].map(link_end), number)
+                    _ = last_sent.insert([from, to].map(link_end), number);
                 }
                 _ => {}
             }

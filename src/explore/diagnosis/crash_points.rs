@@ -123,7 +123,7 @@ pub fn crash_test_scenario(
     Ok(result)
 }
 
-/// The scenario with the faults that its nemesis has in a run. Servers keep their surroundings.
+/// The scenario with the faults that its nemesis has in a run. Servers keep their settings.
 fn with_drawn_faults(
     system: &dyn System,
     scenario: &Scenario,

@@ -28,7 +28,7 @@ const ENVIRONMENT: [(&str, &str); 9] = [
     ("ANTITHESIS_SDK_LOCAL_OUTPUT", "/dev/antithesis/sdk.jsonl"),
 ];
 
-/// The program of a node, and its surroundings.
+/// The program of a node, and its environment.
 #[derive(Clone, Debug)]
 pub struct Launch {
     /// The path of the program, and its arguments.

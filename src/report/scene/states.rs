@@ -71,7 +71,7 @@ fn changes(run: &RunReport, words: &Words<'_>, samples: Vec<Sample>) -> Vec<Stat
             }
         }
         seen = sample.events;
-        for (&node, states) in unseen.iter_mut() {
+        for (&node, states) in &mut unseen {
             let reached = states.partition_point(|state| {
                 state.is_none_or(|state| state.at.as_nanos() <= sample.ns)
             });

@@ -1,4 +1,4 @@
-//! The swarm of real servers: its rounds, its surroundings, and failures that must not hide others.
+//! The swarm of real servers: its rounds, its settings, and failures that must not hide others.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -69,7 +69,7 @@ fn a_server_outlives_long_outages_of_its_dependency_and_each_run_replays() {
 }
 
 #[test]
-fn a_seed_draws_only_the_surroundings_that_are_not_stated() {
+fn a_seed_draws_only_the_settings_that_are_not_stated() {
     let open = json!({ "servers": { "db": { "count": 3, "run": IDLE } }, "clients": { "run": "cat" }, "workload": "lin-kv" });
     let varying = |keys: Value| {
         let scenario = swarm(keys);

@@ -1,4 +1,4 @@
-//! The keys `drawn` and `setup-synced`. A swarm draws those surroundings of real servers that a
+//! The keys `drawn` and `setup-synced`. A swarm draws those settings of real servers that a
 //! file does not state. A file that elara writes states all of them, so it needs the list.
 
 use elara_base::system::deployment::Deployment;
