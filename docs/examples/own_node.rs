@@ -56,7 +56,9 @@ pub fn counters() -> impl System {
 /// Two clients send requests to three nodes, which all lose power after two seconds.
 const SCENARIO: &str = r#"{
   "elara": 1, "name": "counters", "system": { "kind": "counters" }, "cluster": { "nodes": 3 },
-  "workload": { "clients": [{ "count": 2 }], "operations": { "increment": 1 }, "routing": "roaming" },
+  "workload": {
+    "clients": [{ "count": 2 }], "operations": { "increment": 1 }, "routing": "roaming"
+  },
   "disk": { "survival": 0 },
   "faults": [{ "at": "2s", "power-failure": "all", "restart": "1s" }],
   "duration": "5s"

@@ -2,7 +2,8 @@
 //! replays the first failure.
 //!
 //! ```text
-//! scenario --sweep--> first failing seed --shrink--> shortest run --save--> scenario file --replay--> the same run
+//! scenario --sweep--> first failing seed --shrink--> shortest run
+//!          --save--> scenario file --replay--> the same run
 //! ```
 
 use std::num::NonZeroU64;

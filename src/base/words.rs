@@ -354,7 +354,10 @@ mod tests {
 
     #[test]
     fn the_values_of_clients_and_unknown_references_stay() {
-        let text = r#"node#10, node#, enode#0, request s1.r2, 1234567890123456, 0x12, "node#0", "0x0000000000000007""#;
+        let text = concat!(
+            r#"node#10, node#, enode#0, request s1.r2, 1234567890123456, 0x12, "#,
+            r#""node#0", "0x0000000000000007""#
+        );
         assert_eq!(resolved(&[], text), text);
     }
 

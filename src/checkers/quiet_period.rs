@@ -61,7 +61,9 @@ enum NodeState {
 ///         self.quiet.observe(event);
 ///         match (&event.fact, event.node) {
 ///             (Fact::Stopped(_), Some(node)) => self.ready.remove(&node),
-///             (Fact::Claimed(Claim::Custom { name: "ready", .. }), Some(node)) => self.ready.insert(node),
+///             (Fact::Claimed(Claim::Custom { name: "ready", .. }), Some(node)) => {
+///                 self.ready.insert(node)
+///             }
 ///             _ => false,
 ///         };
 ///         Ok(())
@@ -70,11 +72,14 @@ enum NodeState {
 ///     fn finish(&mut self, end: VirtualInstant) -> Verdict {
 ///         let within = Duration::from_secs(2);
 ///         let had_time = |node: &NodeId| {
-///             self.quiet.live_since(*node).is_some_and(|since| self.quiet.overdue(since, within, end))
+///             let since = self.quiet.live_since(*node);
+///             since.is_some_and(|since| self.quiet.overdue(since, within, end))
 ///         };
 ///         let nodes: Vec<NodeId> = self.quiet.nodes().filter(had_time).collect();
 ///         match nodes.iter().find(|node| !self.ready.contains(node)) {
-///             Some(node) => Verdict::Violation(Violation::new(end, format!("{node} is not ready"))),
+///             Some(node) => {
+///                 Verdict::Violation(Violation::new(end, format!("{node} is not ready")))
+///             }
 ///             None => Verdict::ok_if(!nodes.is_empty(), "no node ran for 2 s in the quiet phase"),
 ///         }
 ///     }

@@ -27,7 +27,11 @@ use crate::{Checker, Property, Verdict, Violation, When};
 /// fn never_twice() -> impl Checker {
 ///     let mut seen = BTreeSet::new();
 ///     Rule::new("never-twice", "ticket", move |node, number, _| {
-///         if seen.insert(number) { Ok(()) } else { Err(format!("{node} gives out {number} once more")) }
+///         if seen.insert(number) {
+///             Ok(())
+///         } else {
+///             Err(format!("{node} gives out {number} once more"))
+///         }
 ///     })
 /// }
 /// ```

@@ -97,7 +97,13 @@ pub struct Arguments {
     #[command(subcommand)]
     pub command: Option<Command>,
     /// Whether to use colours
-    #[arg(long, global = true, value_name = "WHEN", value_enum, default_value_t = ColorChoice::Auto)]
+    #[arg(
+        long,
+        global = true,
+        value_name = "WHEN",
+        value_enum,
+        default_value_t = ColorChoice::Auto
+    )]
     #[arg(help_heading = GLOBAL)]
     pub color: ColorChoice,
     /// Accept the commands in scenario files without asking; in CI, set `ELARA_TRUST=1`
@@ -241,7 +247,12 @@ pub struct ReplayArguments {
     pub against: Option<PathBuf>,
     /// Stop at a virtual time, and leave the processes of a node or a client to a debugger, as in
     /// n1@2.5s
-    #[arg(long, value_name = "NODE@TIME", value_parser = parse_breakpoint, conflicts_with_all = ["against", "strace"])]
+    #[arg(
+        long,
+        value_name = "NODE@TIME",
+        value_parser = parse_breakpoint,
+        conflicts_with_all = ["against", "strace"]
+    )]
     pub debug: Option<(String, Instant)>,
     #[command(flatten)]
     pub output: OutputArguments,
@@ -293,7 +304,13 @@ pub struct OutputArguments {
     #[arg(long, help_heading = DEBUGGING)]
     pub check_determinism: bool,
     /// Print the system calls and their data as the run goes: of this node or client, or of all
-    #[arg(long, value_name = "NODE", num_args = 0..=1, require_equals = true, default_missing_value = ALL_NODES)]
+    #[arg(
+        long,
+        value_name = "NODE",
+        num_args = 0..=1,
+        require_equals = true,
+        default_missing_value = ALL_NODES
+    )]
     #[arg(help_heading = DEBUGGING)]
     pub strace: Option<String>,
     #[command(flatten)]

@@ -3,7 +3,7 @@
 //! ```text
 //!   Subject: steps --> for each crash point: what is unsynced --> states --> test --> a complaint
 //!                                                                                        |
-//!      Finding <-- proof: the same with the sync added <-- the first step <-- the one loss that matters
+//!   Finding <-- proof: the same plus the sync <-- the first step <-- the one loss that matters
 //! ```
 //!
 //! A [`Subject`](subject::Subject) is anything that can fail at a chosen step with chosen losses:

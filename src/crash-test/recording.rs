@@ -2,7 +2,8 @@
 //!
 //! ```text
 //!   setup --> a durable disk --> run, recorded --> the log up to a step --> losses --> check
-//!                                                                                  `--> check or run, recorded: a subject again
+//!                                                                                  |
+//!                                    check or run, recorded: a subject again <----'
 //! ```
 
 mod errors;

@@ -2,7 +2,8 @@
 //! groups the failures.
 //!
 //! ```text
-//!   crash points, a few of each kind first --> pool of threads: states --> tally, in order --> diagnoses --> CrashReport
+//!   crash points, a few of each kind first --> pool of threads: states --> tally, in order
+//!     --> diagnoses --> CrashReport
 //! ```
 //!
 //! So the report does not depend on the number of threads, and a test that is stopped early has

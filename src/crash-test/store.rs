@@ -2,8 +2,10 @@
 //!
 //! ```text
 //!   run      commit batch 1, print it, commit batch 2, print it, ... now and then close and open
-//!   check    open --> the content is that after a whole batch, and none that was acknowledged is missing
-//!                 --> get agrees with scan --> a further commit --> close, open: that commit is there, and all else is as before
+//!   check    open --> the content is that after a whole batch, and none that was
+//!                     acknowledged is missing
+//!                 --> get agrees with scan --> a further commit
+//!                 --> close, open: that commit is there, and all else is as before
 //! ```
 
 mod model;

@@ -3,7 +3,7 @@
 //! ```text
 //!                      seeds 1, 2, 3 ...             expected
 //!   every pattern on   all seeds                     every run is ok
-//!   one pattern off    until a violation is found    by one of the checkers that the scenario names
+//!   one pattern off    until a violation is found    by a checker that the scenario names
 //! ```
 //!
 //! Both sides use the same seeds and faults, so only the pattern differs. The seed with the

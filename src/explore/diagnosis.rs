@@ -2,7 +2,8 @@
 //! alike.
 //!
 //! ```text
-//!   failing run --> its losses, as lists --> the fewest that still fail --> a node that has one --> elara_crash_test::diagnosis
+//!   failing run --> its losses, as lists --> the fewest that still fail --> a node that has one
+//!               --> elara_crash_test::diagnosis
 //! ```
 //!
 //! No loss of the reduced list can be left out. So if several nodes must lose something, the sync

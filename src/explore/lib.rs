@@ -4,9 +4,9 @@
 //! them in parallel, and combines the results in an order that does not depend on timing.
 //!
 //! ```text
-//! seeds, shard, remembered seeds --> queue --> pool of threads --> runs, in order --> SweepReport --> merge of shards
-//!                                                                       |
-//!                                                                   recorded failures --> shrink --> variations
+//! seeds, shard, remembered seeds --> queue --> pool of threads --> runs, in order --> SweepReport
+//!                                                                       |                  |
+//!                             variations <-- shrink <-- recorded failures         merge of shards
 //! ```
 //!
 //! Paired runs (`ablate.rs`) repeat a sweep with a pattern on and off.

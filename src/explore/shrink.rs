@@ -6,11 +6,13 @@
 //!                                                     |
 //!        +---------- remove its beginning, its randomness, large pieces ---------+
 //!        v
-//!   fewer faults -> fewer operations -> fewer clients, nodes -> less time -> simpler faults, network, disks
-//!        ^                                                                            |
+//!   fewer faults -> fewer operations -> fewer clients, nodes -> less time -> simpler faults,
+//!        ^                                                                     network, disks
+//!        |                                                                            |
 //!        +------------------------- until nothing changes any more -------------------+
 //!                                                     |
-//!       fix lost data, lost messages and targets, round times, remove faults and operations once more -> record, explanation
+//!       fix lost data, lost messages and targets, round times, remove faults and operations
+//!       once more -> record, explanation
 //! ```
 //!
 //! All simplifications work the same way: make a simpler candidate, run it, and keep it if the same

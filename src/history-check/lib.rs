@@ -234,8 +234,10 @@ impl Recording {
                  `--initial {initial}`"
             ));
         }
-        if matches!(&self.events, Events::Operations(history) if history.iter().any(operations::is_nil_read))
-            && !assumed.nil_is_unknown
+        if matches!(
+            &self.events,
+            Events::Operations(history) if history.iter().any(operations::is_nil_read)
+        ) && !assumed.nil_is_unknown
             && retry(level, &Assumed { nil_is_unknown: true, ..assumed.clone() })
                 .is_some_and(|report| report.anomalies.is_empty() && !report.spent)
         {

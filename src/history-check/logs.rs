@@ -1,9 +1,11 @@
 //! Histories of logs, in the form of Jepsen's and Maelstrom's Kafka workloads and in elara's.
 //!
-//! | function | Jepsen | elara |
-//! |---|---|---|
-//! | `send` | `[[:send key event]]`, then `[[:send key [offset event]]]` | `[key, event]`, then `[key, offset]` |
-//! | `poll` | `[[:poll]]`, then `[[:poll {key [[offset event] ...]}]]` | `[key, offset]`, then `[key, [[offset, event], ...]]` |
+//! | function | in | invoked with | completed with |
+//! |---|---|---|---|
+//! | `send` | Jepsen | `[[:send key event]]` | `[[:send key [offset event]]]` |
+//! | | elara | `[key, event]` | `[key, offset]` |
+//! | `poll` | Jepsen | `[[:poll]]` | `[[:poll {key [[offset event] ...]}]]` |
+//! | | elara | `[key, offset]` | `[key, [[offset, event], ...]]` |
 //!
 //! Operations on several logs have no key, and the values of [`logs`]. Jepsen does not record from
 //! which offsets its consumers poll; [`with_offsets`] adds them.

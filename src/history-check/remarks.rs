@@ -1,10 +1,12 @@
 //! The remarks in the history of a run, so that `elara check` asks of it what the run asked.
 //!
 //! ```text
-//! {:process :elara, :type :info, :f :model, :value "key-value"}           nil if no checker of the run reads only the history
+//! {:process :elara, :type :info, :f :model, :value "key-value"}
+//!     ; nil if no checker of the run reads only the history
 //! {:process :elara, :type :info, :f :consistency, :value "linearizable"}
 //! {:process :elara, :type :info, :f :initial, :value 0}
-//! {:process :elara, :type :info, :f :quiet, :value 5000000000, :time ...}  from this time on, updates must spread within 5 s
+//! {:process :elara, :type :info, :f :quiet, :value 5000000000, :time ...}
+//!     ; from this time on, updates must spread within 5 s
 //! ```
 
 use std::time::Duration;

@@ -2,7 +2,8 @@
 //! service.
 //!
 //! ```text
-//!     request -> command() -> bytes -> the log orders them -> apply() on every node -> the node with the client replies
+//!     request -> command() -> bytes -> the log orders them -> apply() on every node
+//!             -> the node with the client replies
 //! ```
 //!
 //! Reads go through the log too, so the map is linearizable if the log is correct. There are no

@@ -5,7 +5,7 @@
 //! before its first change, and a removed one is only hidden.
 //!
 //! ```text
-//!   /node, or a command's real folder    the first working directory: the root of the simulated disk
+//!   /node, or a command's real folder    the first working directory: the simulated disk's root
 //!   /tmp  /var/tmp  /run  /dev/shm       the node's memory, which a power failure loses
 //!   /dev  /proc  /sys, some of /etc      generated
 //!   all else                             the real machine's, below the simulated disk

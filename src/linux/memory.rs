@@ -59,7 +59,9 @@ macro_rules! integers {
             const SIZE: usize = size_of::<Self>();
 
             fn decode(bytes: &[u8]) -> Self {
-                Self::from_le_bytes(*bytes.first_chunk().expect("a field lies within its structure"))
+                Self::from_le_bytes(
+                    *bytes.first_chunk().expect("a field lies within its structure"),
+                )
             }
 
             fn encode(self, bytes: &mut [u8]) {

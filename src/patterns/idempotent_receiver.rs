@@ -142,7 +142,8 @@ mod tests {
     fn a_duplicate_below_the_floor_is_not_executed() {
         let mut table = opened();
         table.record(request(1), 1, LogTime(1), "one");
-        table.record(request(3), 3, LogTime(2), "three"); // number 2 was a read, which is not recorded
+        // Number 2 was a read, which is not recorded.
+        table.record(request(3), 3, LogTime(2), "three");
         assert_eq!(table.status(request(1)), RequestStatus::Stale);
         assert_eq!(table.status(request(2)), RequestStatus::Stale);
         assert_eq!(table.status(request(3)), RequestStatus::Duplicate("three"));

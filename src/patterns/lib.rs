@@ -51,7 +51,8 @@ pub use elara_base::book::{Pattern, PatternOrigin, StateView};
 
 macro_rules! patterns {
     ($(
-        $origin:expr, $name:literal $(in $file:literal)?: $about:literal, draws $($view:ident)+: $effect:literal
+        $origin:expr, $name:literal $(in $file:literal)?: $about:literal,
+        draws $($view:ident)+: $effect:literal
         $(, also $($synonym:literal)+)?;
     )*) => {
         &[$(Pattern {
@@ -75,7 +76,8 @@ pub const PATTERNS: &[Pattern] = patterns! {
         draws Logs Files:
         "The store syncs the write before it answers, so it finds the write in its log when the \
          power is back.",
-        also "wal" "redo-log" "commit-log" "transaction-log" "journal" "fsync" "data-loss" "lost-write" "durability";
+        also "wal" "redo-log" "commit-log" "transaction-log" "journal" "fsync" "data-loss"
+            "lost-write" "durability";
     Chapter(4), "segmented-log" in "segmented_log":
         "Splits the log into files, so that its old part can be removed.",
         draws Files: "The node deletes the segments that its snapshot covers, so its disk never \
@@ -137,7 +139,8 @@ pub const PATTERNS: &[Pattern] = patterns! {
         "Recognises a repeated request, so that it is executed once.",
         draws Logs: "The node recognises the repeated request, and sends the saved answer instead \
             of adding again.",
-        also "idempotence" "idempotency-key" "deduplication" "exactly-once" "duplicate-request" "ran-twice" "charged-twice";
+        also "idempotence" "idempotency-key" "deduplication" "exactly-once" "duplicate-request"
+            "ran-twice" "charged-twice";
     Chapter(16), "follower-reads" in "follower_reads":
         "Serves reads from followers, with a stated limit on staleness.",
         draws Latency: "The follower next to the reader answers, so the read does not travel to \

@@ -239,17 +239,20 @@ mod tests {
         let reply = |node: NodeId| if node.0 < 2 { VoteReply::Refused } else { VoteReply::Missing };
         assert_eq!(nodes(&[0, 1, 2]).tally(reply), VoteResult::Lost);
         assert_eq!(nodes(&[0, 1, 2, 3, 4]).tally(reply), VoteResult::Pending);
-        assert_eq!(nodes(&[0, 1, 2, 3]).tally(reply), VoteResult::Lost); // two are left, three are needed
+        // Two are left, three are needed.
+        assert_eq!(nodes(&[0, 1, 2, 3]).tally(reply), VoteResult::Lost);
     }
 
     #[test]
     fn a_position_is_decided_when_a_majority_has_reached_it() {
         let at = |positions: &'static [u64]| move |node: NodeId| positions[node.index()];
         assert_eq!(nodes(&[0, 1, 2]).quorum_position(at(&[9, 5, 1])), Some(5));
-        assert_eq!(nodes(&[0, 1, 2, 3]).quorum_position(at(&[9, 8, 5, 1])), Some(5)); // three of four have 5
+        // Three of four have 5.
+        assert_eq!(nodes(&[0, 1, 2, 3]).quorum_position(at(&[9, 8, 5, 1])), Some(5));
         assert_eq!(nodes(&[0, 1, 2, 3, 4]).quorum_position(at(&[9, 9, 1, 1, 1])), Some(1));
         let many: Vec<u32> = (0..20).collect();
-        assert_eq!(nodes(&many).quorum_position(|node| node.0), Some(9)); // 9 to 19 are eleven of twenty
+        // 9 to 19 are eleven of twenty.
+        assert_eq!(nodes(&many).quorum_position(|node| node.0), Some(9));
     }
 
     #[test]

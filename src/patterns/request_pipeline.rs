@@ -125,7 +125,8 @@ mod tests {
             pipeline.on_sent(LogIndex(last));
         }
         assert!(!pipeline.has_room());
-        pipeline.on_acknowledged(LogIndex(5)); // acknowledges the first two, though the first response was lost
+        // Acknowledges the first two, though the first response was lost.
+        pipeline.on_acknowledged(LogIndex(5));
         pipeline.on_sent(LogIndex(10));
         assert!(pipeline.has_room());
         pipeline.on_sent(LogIndex(11));

@@ -161,7 +161,8 @@ mod tests {
 
     fn meaning(kind: &str, [hit, condition, must_hit]: [bool; 3]) -> SdkLine {
         let assertion = json!({
-            "assert_type": kind, "hit": hit, "condition": condition, "must_hit": must_hit, "message": "m",
+            "assert_type": kind, "hit": hit, "condition": condition, "must_hit": must_hit,
+            "message": "m",
             "location": { "file": "a.go", "begin_line": 7 }, "details": { "n": 1 },
         });
         decode(json!({ "antithesis_assert": assertion }).to_string())

@@ -144,11 +144,17 @@ mod tests {
 
     #[test]
     fn a_forwarded_message_has_an_id_and_each_field_once() {
-        let line = r#"{"src": "n0", "dest": "n1", "body": {"type": "a", "n": 1237940039285380274899124225, "type": "b"}}"#;
+        let line = concat!(
+            r#"{"src": "n0", "dest": "n1", "#,
+            r#""body": {"type": "a", "n": 1237940039285380274899124225, "type": "b"}}"#
+        );
         let forwarded = Message::parse(line).expect("it is a message").line(7);
         assert_eq!(
             forwarded,
-            r#"{"src":"n0","dest":"n1","body":{"n":1237940039285380274899124225,"type":"b"},"id":7}"#
+            concat!(
+                r#"{"src":"n0","dest":"n1","#,
+                r#""body":{"n":1237940039285380274899124225,"type":"b"},"id":7}"#
+            )
         );
     }
 

@@ -13,7 +13,9 @@ use elara_linux::{WatchedCall, has_symbol_table};
 
 use self::symbols::{Symbol, look_up};
 
-thread_local!(static WATCHED: RefCell<Option<(NodeId, Rc<WatchedCall>)>> = const { RefCell::new(None) });
+thread_local! {
+    static WATCHED: RefCell<Option<(NodeId, Rc<WatchedCall>)>> = const { RefCell::new(None) };
+}
 
 /// Files by their names, without `lib`, a version and an ending.
 const SYSTEM_LIBRARIES: [&str; 7] = ["c", "c++", "stdc++", "pthread", "ld", "musl", "std"];

@@ -144,8 +144,10 @@ mod tests {
         ];
         assert_eq!(
             json_lines(&history, &[]),
-            "{\"index\":0,\"process\":3,\"type\":\"invoke\",\"f\":\"cas\",\"value\":[7,[1,\"b\\\"c\"]],\"time\":12345}\n\
-             {\"index\":1,\"process\":3,\"type\":\"info\",\"f\":\"read\",\"value\":null,\"time\":12345,\"error\":\"timeout\"}\n"
+            "{\"index\":0,\"process\":3,\"type\":\"invoke\",\"f\":\"cas\",\
+             \"value\":[7,[1,\"b\\\"c\"]],\"time\":12345}\n\
+             {\"index\":1,\"process\":3,\"type\":\"info\",\"f\":\"read\",\
+             \"value\":null,\"time\":12345,\"error\":\"timeout\"}\n"
         );
         assert_eq!(
             edn(&history, &[]),

@@ -24,11 +24,13 @@ const TEMPLATE: &str = include_str!("page/page.html");
 pub(crate) const STYLE: &str = include_str!("page/style.css");
 
 /// The modules of the script, each after those that it imports.
-pub(crate) const MODULES: [&str; 20] = [
+pub(crate) const MODULES: [&str; 22] = [
     include_str!("page/dom.js"),
     include_str!("page/data.js"),
     include_str!("page/layout.js"),
     include_str!("page/bands.js"),
+    include_str!("page/lanes.js"),
+    include_str!("page/arrows.js"),
     include_str!("page/picture.js"),
     include_str!("page/claims.js"),
     include_str!("page/state.js"),

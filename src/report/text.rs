@@ -5,6 +5,7 @@
 mod course;
 pub(crate) mod notices;
 pub(crate) mod numbers;
+mod page;
 mod phases;
 mod programs;
 mod steps;
@@ -16,6 +17,7 @@ use elara_explanation::Explanation;
 use elara_explore::account::also_violated;
 use elara_run::report::{Expectation, RunReport, RunVerdict, ViolationReport, ViolationStatus};
 
+pub(super) use self::page::Page;
 use crate::shrink::explanation_text;
 use crate::{chaos, metrics, timeline};
 
@@ -330,49 +332,6 @@ fn everything(run: &RunReport, explanation: Option<&Explanation>, style: Style) 
     text += &chaos::drawn(run, style.width);
     phases::render(run, style, &mut text);
     text
-}
-
-/// A text of named fields: the name on the left, and the lines of its value on the right.
-pub(super) struct Page {
-    pub text: String,
-    pub colors: ColorMode,
-    /// The number of columns.
-    pub width: usize,
-}
-
-impl Page {
-    /// The number of columns for a value, after its name.
-    pub const fn value_width(&self) -> usize {
-        self.width - NAME_COLUMNS - 1
-    }
-
-    pub fn field(&mut self, name: &str, value: &str) {
-        let name = self.colors.paint(TextColor::Bold, &format!("{name:<NAME_COLUMNS$}"));
-        self.text += &format!("{name} {value}\n");
-    }
-
-    /// Adds a field with several lines, if there are any.
-    pub fn field_lines(&mut self, name: &str, lines: &[String]) {
-        for (index, line) in lines.iter().enumerate() {
-            if index == 0 { self.field(name, line) } else { self.line(line) }
-        }
-    }
-
-    /// Adds a line to the value of the last field.
-    pub fn line(&mut self, value: &str) {
-        self.text += &format!("{:<NAME_COLUMNS$} {value}\n", "");
-    }
-
-    /// Adds a field, wrapped into as many lines as it needs.
-    pub fn wrapped_field(&mut self, name: &str, value: &str) {
-        self.field_lines(name, &wrapped(value, self.value_width()));
-    }
-
-    pub fn wrapped_line(&mut self, value: &str) {
-        for line in wrapped(value, self.value_width()) {
-            self.line(&line);
-        }
-    }
 }
 
 /// The colour of the verdict.

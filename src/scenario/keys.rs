@@ -5,7 +5,8 @@
 //!
 //! ```text
 //! keys.object("the processor", "How long a node computes.");
-//! keys.key("handler", "how long each handler keeps its node busy").defaulted(&mut cpu.handler, DURATION);
+//! keys.key("handler", "how long each handler keeps its node busy")
+//!     .defaulted(&mut cpu.handler, DURATION);
 //! ```
 //!
 //! To add a key, add a line to this function. Constraints between several keys are checked at its

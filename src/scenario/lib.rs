@@ -21,6 +21,7 @@ mod error;
 pub mod fault;
 mod fault_kind;
 mod fault_objects;
+mod header;
 mod inputs;
 mod json;
 pub mod expectations;
@@ -77,13 +78,13 @@ use serde_json::Value;
 
 use crate::book::descriptions;
 use crate::codec::{Codec, DURATION, PROBABILITY, TEXT, number, object, objects, word};
-use crate::error::{Decoded, Document, Problem, decode_text};
+use crate::error::{Document, Problem, decode_text};
 pub use crate::error::{ErrorLocation, ScenarioError, SourceExcerpt, too_large};
 use crate::expectations::{
     CHECKS, Checks, EXPECTATION, Expectation, PairedRun, RecordedFailure, WatchedMinority,
 };
 use crate::fault::TIMELINE;
-use crate::json::Json;
+use crate::header::{read_name, read_version};
 pub use crate::keys::KeySchema;
 use crate::keys::{Keys, Object};
 use crate::known::KnownFailure;
@@ -92,8 +93,8 @@ use crate::reading::{parse_tree, read};
 use crate::seed::SEED;
 pub use crate::suggest::{KnownName, did_you_mean, name_hint, one_of};
 use crate::systems::{COVERAGE_POINTS, PATTERNS, SystemChoice};
+use crate::values::duration_within;
 pub use crate::values::{duration_text, parse_duration};
-use crate::values::{duration_within, text};
 
 /// The version of the format, the value of the key `elara`.
 const FORMAT_VERSION: u64 = 1;
@@ -441,20 +442,3 @@ const CALM: Codec<Duration> = Codec {
     read: |json, context| duration_within(Duration::ZERO, context.duration.get())(json),
     ..DURATION
 };
-
-fn read_version(json: &Json) -> Decoded<u64> {
-    if json.as_number() == Some(&FORMAT_VERSION.to_string()) {
-        return Ok(FORMAT_VERSION);
-    }
-    let problem = format!("unknown version of the format: {}", json.describe());
-    Err(Problem::at(json, problem).hint(format!("this elara reads version {FORMAT_VERSION}")))
-}
-
-fn read_name(json: &Json) -> Decoded<String> {
-    let name = text(json)?;
-    if name.trim().is_empty() || name.chars().any(char::is_control) || name.chars().count() > 200 {
-        let problem = format!("expected a name of 1 to 200 characters, found {}", json.describe());
-        return Err(Problem::at(json, problem));
-    }
-    Ok(name.to_owned())
-}

@@ -18,7 +18,10 @@ pub const DRIFT_MAX: i64 = 500_000;
 const OFFSET_RANGE: Codec<(i64, i64)> = Codec::new(
     || schema::value_or_range(reference("signed-duration")),
     |json, _| value_or_range(signed_duration)(json),
-    |(low, high), _| json!({ "uniform": [signed_duration_text(*low), signed_duration_text(*high)] }),
+    |(low, high), _| {
+        let bounds = [signed_duration_text(*low), signed_duration_text(*high)];
+        json!({ "uniform": bounds })
+    },
 );
 
 const DRIFT_RANGE: Codec<(i64, i64)> = Codec::new(

@@ -59,12 +59,25 @@ fn definitions() -> Value {
         FAULTS.iter().map(|spec| object(spec.schema(timing))).collect()
     };
     json!({
-        "duration": { "type": "string", "pattern": DURATION, "description": "a time span with a unit, as \"150ms\"" },
-        "signed-duration": { "type": "string", "pattern": SIGNED_DURATION, "description": "a time span that may be negative" },
-        "size": { "anyOf": [{ "type": "integer", "minimum": 0, "maximum": 1_u64 << 53 }, { "type": "string", "pattern": SIZE }] },
+        "duration": {
+            "type": "string",
+            "pattern": DURATION,
+            "description": "a time span with a unit, as \"150ms\"",
+        },
+        "signed-duration": {
+            "type": "string",
+            "pattern": SIGNED_DURATION,
+            "description": "a time span that may be negative",
+        },
+        "size": { "anyOf": [
+            { "type": "integer", "minimum": 0, "maximum": 1_u64 << 53 },
+            { "type": "string", "pattern": SIZE },
+        ] },
         "name": { "type": "string", "pattern": NAME },
-        "comment": { "anyOf": [{ "type": "string" }, { "type": "array", "items": { "type": "string" } }],
-                     "description": "for readers of the file; it has no effect" },
+        "comment": {
+            "anyOf": [{ "type": "string" }, { "type": "array", "items": { "type": "string" } }],
+            "description": "for readers of the file; it has no effect",
+        },
         "value": { "anyOf": [
             { "type": "null" },
             { "type": "integer", "minimum": i64::MIN, "maximum": i64::MAX },

@@ -3,8 +3,8 @@
 //! Node code is more than the handlers: the event loop also calls the `Hash`, `Clone` and `Drop` of
 //! messages. All of these calls go through [`run_node_code`], which records the node and costs two
 //! stores. The whole event loop runs inside
-//! [`catch_node_panic`]: one `catch_unwind` for each run, not for each message. A panic outside node code is a bug in elara or a
-//! checker, and is passed on.
+//! [`catch_node_panic`]: one `catch_unwind` for each run, not for each message. A panic outside
+//! node code is a bug in elara or a checker, and is passed on.
 
 use std::backtrace::Backtrace;
 use std::cell::Cell;

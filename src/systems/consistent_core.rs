@@ -1,13 +1,13 @@
 //! consistent-core: data nodes serve the partitions that a small core assigns to them.
 //!
 //! ```text
-//!   core        c1 === c2 === c3      live members, owners of partitions      core_member
+//!   core        c1 === c2 === c3      live members, owners of partitions   core_member
 //!                |          ^
 //!        changes |          | reports, every eighth of a lease
 //!                v          |
-//!   data nodes    d1   d2   d3  <---> clients                                 data_node, serving
+//!   data nodes    d1   d2   d3  <---> clients                              data_node, serving
 //!                   \  |  /
-//!                     store           the objects; refuses old tokens         components/fenced_store
+//!                     store           the objects; refuses old tokens      components/fenced_store
 //! ```
 //!
 //! The owner of a partition keeps its objects in memory. It answers reads from there, and computes

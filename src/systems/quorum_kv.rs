@@ -5,7 +5,7 @@
 //!
 //! ```text
 //!   client -- request --> coordinator -- read --> all replicas:  merge what a majority has
-//!                                     -- write -> all replicas:  store the result, also that of a read
+//!                                     -- write -> all replicas:  store the result, also a read's
 //!          <-- answer --
 //! ```
 //!

@@ -2,7 +2,7 @@
 //! has ended. So `lock` tests what the lock is for, a read-modify-write of a resource:
 //!
 //! ```text
-//! c0   acquire   read: 0   . . . . . . pause . . . . . . .   write 1    the resource must refuse it
+//! c0   acquire   read: 0   . . . . . . pause . . . . . . .   write 1   the resource must refuse it
 //! c1                           acquire   read: 0   write 2
 //! ```
 //!

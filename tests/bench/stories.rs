@@ -18,7 +18,9 @@ const R1: &str = r#"{
   "cluster": { "nodes": ["n1", "n2", "n3", "n4", "n5"] },
   "network": { "delay": { "uniform": ["0.5ms", "2ms"] } },
   "disk": { "sync": { "uniform": ["0.5ms", "3ms"] } },
-  "workload": { "clients": [{ "count": 8 }], "operations": { "write": 1, "read": 1 }, "think": "0s" },
+  "workload": {
+    "clients": [{ "count": 8 }], "operations": { "write": 1, "read": 1 }, "think": "0s"
+  },
   "duration": "60s", "quiet": "5s"
 }"#;
 

@@ -12,7 +12,8 @@ fn place(init: &str, faults: &Value) -> Place {
     let scenario = json!({
         "elara": 1, "name": "first", "faults": faults, "duration": "2s", "quiet": "0s",
         "servers": { "db": {
-            "count": 2, "files": { "conf/name": "{name}" }, "environment": { "KIND": "db" }, "init": init,
+            "count": 2, "files": { "conf/name": "{name}" }, "environment": { "KIND": "db" },
+            "init": init,
             "run": "echo found $(cat made) $(ls used 2>/dev/null) .; : > used; sync; sleep 100",
         } },
         "clients": { "run": "true" }, "workload": "commands",

@@ -50,7 +50,8 @@ fn violations(folder: &CrashFolder) -> Vec<String> {
 /// A command that writes an assertion as the SDK does.
 fn assertion(kind: &str, message: &str, hit: bool, condition: bool) -> String {
     let assertion = json!({
-        "assert_type": kind, "message": message, "hit": hit, "condition": condition, "must_hit": true,
+        "assert_type": kind, "message": message, "hit": hit, "condition": condition,
+        "must_hit": true,
         "location": { "file": "a.go", "begin_line": 7 }, "details": { "n": 1 },
     });
     format!("echo '{}' > $ANTITHESIS_SDK_LOCAL_OUTPUT\n", json!({ "antithesis_assert": assertion }))

@@ -88,9 +88,14 @@ fn a_program_gets_sigterm_and_learns_its_version() {
     );
     place.write("node.sh", &format!("echo is ${{ELARA_VERSION:-unset}} >&2\nexec {answer}\n"));
     let scenario = json!({
-        "elara": 1, "name": "echo", "system": { "kind": "program", "options": { "command": "sh node.sh" } },
-        "cluster": { "nodes": 1 }, "faults": [{ "at": "500ms", "upgrade": "all" }], "duration": "1s", "quiet": "1s",
-        "workload": { "kind": "echo", "clients": [{ "count": 1 }], "operations": { "echo": 1 }, "think": "200ms" },
+        "elara": 1, "name": "echo",
+        "system": { "kind": "program", "options": { "command": "sh node.sh" } },
+        "cluster": { "nodes": 1 }, "faults": [{ "at": "500ms", "upgrade": "all" }],
+        "duration": "1s", "quiet": "1s",
+        "workload": {
+            "kind": "echo", "clients": [{ "count": 1 }], "operations": { "echo": 1 },
+            "think": "200ms"
+        },
     });
     place.write("s.json", &scenario.to_string());
     assert_eq!(log_of(&place, "n0"), ["is unset", "is next"]);
@@ -158,8 +163,14 @@ fn the_commands_of_faults_and_versions_need_trust_and_must_exist() {
 fn an_explanation_names_the_damage_and_shrinking_keeps_the_upgrade_that_matters() {
     let upon = json!({ "log": "^bye$", "of": "db2" });
     let place = servers(&json!([
-        { "at": "200ms", "damage": { "nodes": "db2", "file": "wal", "how": "zero", "offset": 1 }, "restart": "10ms" },
-        { "at": "200ms", "upon": { "file": "wal", "operation": "write" }, "pause": "there", "for": "1ms" },
+        {
+            "at": "200ms", "damage": { "nodes": "db2", "file": "wal", "how": "zero", "offset": 1 },
+            "restart": "10ms",
+        },
+        {
+            "at": "200ms", "upon": { "file": "wal", "operation": "write" }, "pause": "there",
+            "for": "1ms",
+        },
         { "at": "300ms", "administer": "false", "on": "db1" },
         { "at": "400ms", "stop": "db2", "restart": "10ms" },
         { "at": "400ms", "upon": upon, "upgrade": "db1", "version": "bad" },
@@ -170,7 +181,9 @@ fn an_explanation_names_the_damage_and_shrinking_keeps_the_upgrade_that_matters(
     );
     // The explanation of a shrunk record has all its faults.
     let digest = &place.document("run s.json --trust --format json").0["digest"];
-    let failure = json!({ "checker": "exit", "digest": digest, "elara": "0", "command": "x", "shrunk": true });
+    let failure = json!({
+        "checker": "exit", "digest": digest, "elara": "0", "command": "x", "shrunk": true,
+    });
     place.write(
         "r.json",
         &place.read("s.json").replacen('{', &format!("{{\"failure\": {failure},"), 1),
@@ -194,9 +207,15 @@ fn an_explanation_names_the_damage_and_shrinking_keeps_the_upgrade_that_matters(
 fn drawn_faults_give_the_same_run() {
     let place = Place::new();
     let nemesis = json!([
-        { "every": "700ms", "stop": "there", "restart": "50ms", "upon": { "message": "append", "nth": 3 } },
+        {
+            "every": "700ms", "stop": "there", "restart": "50ms",
+            "upon": { "message": "append", "nth": 3 },
+        },
         { "every": "1500ms", "upgrade": "all", "gap": "100ms" },
-        { "every": "3s", "damage": { "nodes": "n1", "file": "*", "how": "flip" }, "restart": "50ms", "upon": { "file": "*" } },
+        {
+            "every": "3s", "damage": { "nodes": "n1", "file": "*", "how": "flip" },
+            "restart": "50ms", "upon": { "file": "*" },
+        },
         { "every": "2s", "restore": "any", "age": "1s", "restart": "50ms" },
         { "every": "1s", "reconfigure": "all", "for": "1ms" },
     ]);

@@ -14,7 +14,9 @@ use super::stderr;
 pub const SPLIT: &str = r#"{
   "elara": 1, "name": "split", "system": { "kind": "raft-kv" }, "cluster": { "nodes": 3 },
   "network": { "delay": { "uniform": ["0.5ms", "2ms"] } },
-  "workload": { "clients": [{ "count": 3 }], "operations": { "write": 1, "read": 1 }, "keys": 2, "think": "20ms" },
+  "workload": {
+    "clients": [{ "count": 3 }], "operations": { "write": 1, "read": 1 }, "keys": 2, "think": "20ms"
+  },
   "faults": [{ "at": "1s", "partition": ["n1", ["n2", "n3"]], "for": "2s" }],
   "duration": "4s", "quiet": "6s", "without": ["majority-quorum"]
 }"#;

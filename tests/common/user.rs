@@ -28,7 +28,10 @@ pub fn failure_file(command: &str) -> Value {
         "workload": "echo",
         "cluster": { "nodes": 1 },
         "duration": "1s",
-        "failure": { "checker": "exit", "digest": "0000000000000000", "elara": "0.1.0", "command": "elara run x" },
+        "failure": {
+            "checker": "exit", "digest": "0000000000000000", "elara": "0.1.0",
+            "command": "elara run x"
+        },
     })
 }
 

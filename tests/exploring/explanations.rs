@@ -128,8 +128,10 @@ impl Node for Forgetful {
 
 #[test]
 fn a_vote_that_was_synced_is_not_blamed() {
-    let text = r#"{ "elara": 1, "name": "forgetful", "system": { "kind": "own" }, "cluster": { "nodes": 3 },
-        "disk": { "survival": 0 }, "calm": "0s", "duration": "1s", "checks": { "only": ["binding-votes"] },
+    let text = r#"{ "elara": 1, "name": "forgetful", "system": { "kind": "own" },
+        "cluster": { "nodes": 3 },
+        "disk": { "survival": 0 }, "calm": "0s", "duration": "1s",
+        "checks": { "only": ["binding-votes"] },
         "faults": [{ "at": "100ms", "power-failure": "n1", "restart": "10ms" }] }"#;
     let scenario = Scenario::parse("forgetful", text.as_bytes(), &[]).expect("it is right");
     let options = RunOptions { keep_events: true, ..RunOptions::default() };

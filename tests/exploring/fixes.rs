@@ -49,8 +49,10 @@ fn transfers(other_steps: u64, is_atomic: bool) -> OwnSystem<Transfer> {
 
 #[test]
 fn a_bug_that_an_edit_has_moved_is_found_again_and_a_fix_passes() {
-    let json = r#"{ "elara": 1, "name": "transfer", "system": { "kind": "own" }, "cluster": { "nodes": 1 },
-        "workload": { "clients": [] }, "faults": [{ "at": "100.35ms", "crash": "n1" }], "duration": "1s" }"#;
+    let json = r#"{ "elara": 1, "name": "transfer", "system": { "kind": "own" },
+        "cluster": { "nodes": 1 },
+        "workload": { "clients": [] }, "faults": [{ "at": "100.35ms", "crash": "n1" }],
+        "duration": "1s" }"#;
     let buggy = transfers(3, false);
     let scenario = elara::scenario::parse(&buggy, json).expect("it is valid");
     let message = failure_of(|| expect_ok_on(&buggy, &scenario, 1..=1));

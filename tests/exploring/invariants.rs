@@ -173,7 +173,8 @@ fn clients_that_may_disturb_an_eventually_make_it_unknown_until_they_are_stopped
 #[test]
 fn a_swarm_ends_its_quiet_phase_only_when_an_eventually_holds() {
     let busy = [
-        r#"workload={ "clients": [{ "count": 1 }], "operations": { "write": 1 }, "think": "100ms" }"#,
+        r#"workload={ "clients": [{ "count": 1 }], "operations": { "write": 1 },
+            "think": "100ms" }"#,
         r#"checks={ "only": ["goal", "progress"] }"#,
         r#"nemesis={ "swarm": ["pause"] }"#,
     ];
@@ -209,7 +210,8 @@ fn a_known_failure_passes_every_kind_of_test_and_hides_no_later_one() {
     };
     let known = r#"known=[{ "name": "reported", "checker": "small", "matching": "old bug" }]"#;
     expect_ok_on(&until(99), &scenario(&[known]), 1..=2);
-    proptest!(Config { max_shrink_iters: 0, ..few_cases() }, |(case in cases_of(&scenario(&[known])))| {
+    let config = Config { max_shrink_iters: 0, ..few_cases() };
+    proptest!(config, |(case in cases_of(&scenario(&[known])))| {
         case.check(&until(99))?;
     });
     let message = failure_of(|| expect_ok_on(&until(9), &scenario(&[known]), 1..=1));

@@ -14,8 +14,11 @@ fn place(faults: &Value, without: &[&str]) -> Place {
     let scenario = json!({
         "elara": 1, "name": "power", "system": { "kind": "lsm-store" }, "cluster": { "nodes": 1 },
         "disk": { "survival": 0 },
-        "workload": { "clients": [{ "count": 1 }], "operations": { "write": 1 }, "keys": 2, "think": "20ms" },
-        "faults": faults, "duration": "300ms", "quiet": "0s", "checks": { "only": ["durability"] }, "without": without,
+        "workload": {
+            "clients": [{ "count": 1 }], "operations": { "write": 1 }, "keys": 2, "think": "20ms"
+        },
+        "faults": faults, "duration": "300ms", "quiet": "0s", "checks": { "only": ["durability"] },
+        "without": without,
     });
     place.write("power.json", &scenario.to_string());
     place

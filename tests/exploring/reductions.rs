@@ -36,7 +36,8 @@ impl Node for Fragile {
 }
 
 fn swept(from: u64, shard: Option<Shard>) -> SweepReport {
-    let json = r#"{ "elara": 1, "name": "fragile", "system": { "kind": "own" }, "cluster": { "nodes": 3 },
+    let json = r#"{ "elara": 1, "name": "fragile", "system": { "kind": "own" },
+        "cluster": { "nodes": 3 },
         "workload": { "clients": [] }, "duration": "3s", "quiet": "200ms", "nemesis": [
         { "every": "100ms", "partition": { "isolate": "any" }, "for": "50ms" },
         { "every": { "exponential": "2s" }, "pause": "any", "for": "100ms" },

@@ -22,11 +22,16 @@ fn seen<const N: usize>(client: &str, faults: [Value; N]) -> (Vec<String>, [Vec<
     let under_elara = faults.map(|fault| {
         let scenario = json!({
             "elara": 1, "name": "peers", "duration": "9s", "faults": [fault],
-            "servers": { "db": { "run": "python3 -S peers.py serve; sleep 99", "ready": { "port": 7000 } } },
-            "clients": { "run": format!("python3 -S peers.py {client} db1") }, "workload": "commands",
+            "servers": {
+                "db": { "run": "python3 -S peers.py serve; sleep 99", "ready": { "port": 7000 } }
+            },
+            "clients": { "run": format!("python3 -S peers.py {client} db1") },
+            "workload": "commands",
         });
-        run(format!("echo '{scenario}' > s.json; ELARA_TRUST=1 ../elara run s.json --logs logs > \
-            out; cat logs/c0* >&2"))
+        run(format!(
+            "echo '{scenario}' > s.json; ELARA_TRUST=1 ../elara run s.json --logs logs > \
+            out; cat logs/c0* >&2"
+        ))
     });
     (run(format!("python3 -S peers.py {client}")), under_elara)
 }

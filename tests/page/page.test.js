@@ -31,7 +31,16 @@ const PAGES = {
   check: ["check", "docs/examples/histories/register.edn", "--model", "register"],
   sweep: ["sweep", "west-coast-partition", "--without", "majority-quorum", "--seeds", "1"],
   causes: [
-    ...["sweep", "raft-kv/swarm", "--without", "idempotent-receiver", "--without", "majority-quorum", "--seeds", "1..=2"],
+    ...[
+      "sweep",
+      "raft-kv/swarm",
+      "--without",
+      "idempotent-receiver",
+      "--without",
+      "majority-quorum",
+      "--seeds",
+      "1..=2",
+    ],
     ...["--set", "duration=6s", "--set", "quiet=6s"],
   ],
   settings: ["sweep", "measurements/placement", "--seeds", "2", "--vary", "disk.sync=2ms,20ms"],
@@ -47,12 +56,18 @@ before(async () => {
   for (const [name, command] of Object.entries(PAGES)) {
     // Failures that are found are no failures of the program here.
     try {
-      execFileSync(process.env.ELARA, [...command, "--report", file(name)], { cwd: root, stdio: "pipe" });
+      execFileSync(process.env.ELARA, [...command, "--report", file(name)], {
+        cwd: root,
+        stdio: "pipe",
+      });
     } catch (error) {
       assert.equal(error.status, 1, `${command.join(" ")}: ${error.stderr}`);
     }
   }
-  browser = await chromium.launch({ executablePath: process.env.CHROMIUM, args: ["--no-sandbox", "--disable-gpu"] });
+  browser = await chromium.launch({
+    executablePath: process.env.CHROMIUM,
+    args: ["--no-sandbox", "--disable-gpu"],
+  });
 });
 
 after(async () => {
@@ -78,13 +93,17 @@ async function open(context, name, width = 1280) {
   return page;
 }
 
-test("the whole run can be seen, and what is left out can be written into a page of its own", async (context) => {
+test("the whole run can be seen, and what is left out can be written into a page of its own",
+  async (context) => {
   const page = await open(context, "power");
   const { events, "length-ns": length } = dataOf("power").scene;
   assert.ok(events.at(-1)["at-ns"] > 0.9 * length, "the end of the run is there");
   await page.keyboard.press("End");
   await page.locator(".missing").last().click();
-  assert.match(await page.locator(".details .command code").innerText(), /^elara run .* --report page\.html --at \d+\.\d+s$/);
+  assert.match(
+    await page.locator(".details .command code").innerText(),
+    /^elara run .* --report page\.html --at \d+\.\d+s$/,
+  );
 });
 
 const current = (page) => page.locator(".row.current .words").innerText();
@@ -124,12 +143,24 @@ test("a run of a million events opens at once and is no large file", async (cont
 test("it opens where the run went wrong, with what led to it in view", async (context) => {
   const page = await open(context, "vote");
   await page.waitForSelector(".row.current");
-  const [box, frame] = await Promise.all([".row.current", ".picture .scroller"].map((it) => page.locator(it).boundingBox()));
-  assert.ok(box.y >= frame.y && box.y + box.height <= frame.y + frame.height, "the wrong decision is in view");
+  const [box, frame] = await Promise.all(
+    [".row.current", ".picture .scroller"].map((it) => page.locator(it).boundingBox()),
+  );
+  assert.ok(
+    box.y >= frame.y && box.y + box.height <= frame.y + frame.height,
+    "the wrong decision is in view",
+  );
   assert.match(await current(page), /n3 votes for n2/);
-  assert.match(await page.locator("header .wrong").innerText(), /^Mistake, at .* s: n3 votes for n2 .* had voted for n1 /);
+  assert.match(
+    await page.locator("header .wrong").innerText(),
+    /^Mistake, at .* s: n3 votes for n2 .* had voted for n1 /,
+  );
   const rows = await page.locator(".row.past").allInnerTexts();
-  for (const voted of ["n2 sends RequestVote to n3", "n3 receives RequestVote from n2", "n3 votes for n2"]) {
+  for (const voted of [
+    "n2 sends RequestVote to n3",
+    "n3 receives RequestVote from n2",
+    "n3 votes for n2",
+  ]) {
     assert.ok(
       rows.some((row) => row.includes(voted)),
       `${voted}: ${rows.join("\n")}`,
@@ -169,7 +200,8 @@ test("keys, buttons and the slider step through the events", async (context) => 
   assert.ok(await page.getByRole("dialog").isVisible());
 });
 
-test("one steps on behind the violation, through events without words too, and back", async (context) => {
+test("one steps on behind the violation, through events without words too, and back",
+  async (context) => {
   const page = await open(context, "vote");
   const time = async () => Number.parseFloat(await page.locator(".details .when").innerText());
   await page.keyboard.press("v");
@@ -198,7 +230,10 @@ test("each step of the zoom can be seen, and at its ends the buttons are off", a
       assert.ok(times < 20, `${name} has no end`);
       const before = await height();
       await button.click();
-      assert.ok((await button.isDisabled()) || Math.abs((await height()) / before - 1) > 0.03, `${name}: ${before}`);
+      assert.ok(
+        (await button.isDisabled()) || Math.abs((await height()) / before - 1) > 0.03,
+        `${name}: ${before}`,
+      );
     }
   }
   assert.match(await page.locator(".gist").first().innerText(), /^[\d,]+ events: /);
@@ -214,10 +249,13 @@ test("a click on a stretch of routine shows its events one by one", async (conte
   assert.ok((await height()) > before + 10 * many, `${many} events`);
 });
 
-test("what is wrong is said twice beside the animation, and the checker's evidence only to those who ask", async (context) => {
+test("what is wrong is said twice beside the animation, and the checker's " +
+  "evidence only to those who ask",
+  async (context) => {
   const page = await open(context, "vote");
   await page.keyboard.press("v");
-  const count = async (place) => (await page.locator(place).innerText()).split("n1 and n2 both lead generation 1").length - 1;
+  const count = async (place) =>
+    (await page.locator(place).innerText()).split("n1 and n2 both lead generation 1").length - 1;
   assert.deepEqual([await count("body"), await count(".player")], [3, 1]);
   const evidence = page.getByRole("button", { name: "n3 votes for n1" });
   const line = page.getByRole("button", { name: "0.304311s n3 votes for n1" });
@@ -227,17 +265,25 @@ test("what is wrong is said twice beside the animation, and the checker's eviden
   assert.match(await current(page), /n3 votes for n1/);
 });
 
-test("what clients saw stands above the explanation if it proves the violation", async (context) => {
-  const top = async (page, text) => (await page.getByRole("heading", { name: text }).boundingBox()).y;
+test("what clients saw stands above the explanation if it proves the violation",
+  async (context) => {
+  const top = async (page, text) =>
+    (await page.getByRole("heading", { name: text }).boundingBox()).y;
   const reads = await open(context, "reads");
   assert.ok((await top(reads, "What clients saw")) < (await top(reads, "What happened")));
   const vote = await open(context, "vote");
   assert.ok((await top(vote, "What clients saw")) > (await top(vote, "What happened")));
 });
 
-test("on a narrow screen a step of the explanation shows its event and the beginning of its details", async (context) => {
+test("on a narrow screen a step of the explanation shows its event and the " +
+  "beginning of its details",
+  async (context) => {
   const page = await open(context, "vote", 400);
-  await page.locator(".explanation").getByRole("button", { name: "n3 votes for n1" }).first().click();
+  await page
+    .locator(".explanation")
+    .getByRole("button", { name: "n3 votes for n1" })
+    .first()
+    .click();
   for (const place of [".row.current", ".details h3"]) {
     const box = await page.locator(place).boundingBox();
     assert.ok(box.y >= 0 && box.y + box.height <= 900, `${place} at ${box.y}`);
@@ -298,7 +344,8 @@ test("nodes, kinds of events and types of messages can be left out", async (cont
   assert.equal(await page.locator(".row", { hasText: "n1 becomes leader" }).count(), 0);
 });
 
-test("a page begins with the animation at its end, which plays from its beginning", async (context) => {
+test("a page begins with the animation at its end, which plays from its beginning",
+  async (context) => {
   const page = await open(context, "reads");
   const { y, height } = await page.locator(".player").boundingBox();
   assert.ok(y + height <= 900, "it is on the first screen");
@@ -312,22 +359,34 @@ test("a page begins with the animation at its end, which plays from its beginnin
 
 test("the switch of a comparison chooses the animation and the run below it", async (context) => {
   const page = await open(context, "compare");
-  const verdicts = () => Promise.all([page.locator(".player").getAttribute("data-verdict"), page.locator(".verdict strong").innerText()]);
+  const verdicts = () =>
+    Promise.all([
+      page.locator(".player").getAttribute("data-verdict"),
+      page.locator(".verdict strong").innerText(),
+    ]);
   assert.deepEqual(await verdicts(), ["violation", "violation"]);
   await page.getByRole("switch").click();
   assert.deepEqual(await verdicts(), ["ok", "ok"]);
 });
 
-test("a lesson goes step by step, names and opens its messages, and then goes on without its pattern", async (context) => {
+test("a lesson goes step by step, names and opens its messages, and then goes on " +
+  "without its pattern",
+  async (context) => {
   const page = await open(context, "lesson");
   const [{ captions }, other] = dataOf("lesson").runs.map(({ animation }) => animation);
   const counter = page.locator(".narration b");
   const next = () => page.getByRole("button", { name: "The next step" }).click();
   assert.equal(await counter.innerText(), `1 / ${captions.length}`);
-  const prepare = page.locator(".dots .packet", { has: page.locator("text", { hasText: /prepare/i }) });
-  for (let step = 0; step < captions.length && (await prepare.count()) === 0; step += 1) await next();
+  const prepare = page.locator(".dots .packet", {
+    has: page.locator("text", { hasText: /prepare/i }),
+  });
+  for (let step = 0; step < captions.length && (await prepare.count()) === 0; step += 1)
+    await next();
   await prepare.first().locator("circle").last().click();
-  assert.match(await page.locator(".inspector").innerText(), /^Prepare from n\d to n\d[^]*round \d/);
+  assert.match(
+    await page.locator(".inspector").innerText(),
+    /^Prepare from n\d to n\d[^]*round \d/,
+  );
   for (let step = 0; step < captions.length; step += 1) await next();
   await page.getByRole("button", { name: "Now without paxos" }).click();
   assert.equal(await counter.innerText(), `1 / ${other.captions.length}`);
@@ -337,7 +396,8 @@ test("a lesson goes step by step, names and opens its messages, and then goes on
 test("the events follow the time of the animation", async (context) => {
   const page = await open(context, "power");
   await page.waitForSelector(".row.current");
-  const scrolled = () => page.locator(".picture .scroller").evaluate((scroller) => scroller.scrollTop);
+  const scrolled = () =>
+    page.locator(".picture .scroller").evaluate((scroller) => scroller.scrollTop);
   const before = await scrolled();
   await page.getByRole("slider", { name: "Time" }).press("Home");
   assert.ok((await scrolled()) < before);
@@ -348,7 +408,10 @@ test("a history opens at the operation that has no place", async (context) => {
   const bad = await page.locator(".bars .bad").boundingBox();
   assert.ok(bad.x > 0 && bad.x + bad.width < 400);
   assert.equal(await page.locator(".bars .bad").innerText(), "read: 1");
-  assert.match(await page.locator(".bars .info").getAttribute("title"), /p2 write 3\ninvoked at index \d+, info at index \d+/);
+  assert.match(
+    await page.locator(".bars .info").getAttribute("title"),
+    /p2 write 3\ninvoked at index \d+, info at index \d+/,
+  );
   await page.getByRole("searchbox").fill("p1");
   assert.equal(await page.locator(".bars .bar").count(), 1);
 });
@@ -358,20 +421,32 @@ test("the modules can be shown again with new data, and hooks add buttons to eve
   const modules = join(root, "src/report/page");
   await page.route("http://elara.test/**", (route) => {
     const name = new URL(route.request().url()).pathname.slice(1);
-    if (name === "") return route.fulfill({ contentType: "text/html", body: "<!DOCTYPE html><div id=here></div>" });
-    return route.fulfill({ contentType: "text/javascript", body: readFileSync(join(modules, name), "utf8") });
+    if (name === "")
+      return route.fulfill({
+        contentType: "text/html",
+        body: "<!DOCTYPE html><div id=here></div>",
+      });
+    return route.fulfill({
+      contentType: "text/javascript",
+      body: readFileSync(join(modules, name), "utf8"),
+    });
   });
   await page.goto("http://elara.test/");
   const dropped = await page.evaluate(async (data) => {
     const { show } = await import("http://elara.test/main.js");
     const here = document.getElementById("here");
     const found = [];
-    const onEvent = (event) => (event.kind === "sent" ? [{ label: "Drop", act: () => found.push(event.message) }] : []);
+    const onEvent = (event) =>
+      event.kind === "sent" ? [{ label: "Drop", act: () => found.push(event.message) }] : [];
     for (let times = 0; times < 2; times++) show(here, structuredClone(data), { onEvent });
     await new Promise((done) => setTimeout(done, 200));
     if (document.querySelectorAll("h1").length !== 1) return "the old page is still there";
-    [...document.querySelectorAll(".row")].find((row) => row.textContent.includes("sends RequestVoteReply")).click();
-    [...document.querySelectorAll(".details button")].find((button) => button.textContent === "Drop").click();
+    [...document.querySelectorAll(".row")]
+      .find((row) => row.textContent.includes("sends RequestVoteReply"))
+      .click();
+    [...document.querySelectorAll(".details button")]
+      .find((button) => button.textContent === "Drop")
+      .click();
     return found;
   }, dataOf("vote"));
   assert.deepEqual(dropped, ["vote-reply"]);
@@ -387,12 +462,19 @@ test("the page of a sweep opens an example of each cause", async (context) => {
   for (const [index, { cause, example, message, "first-broken": rule }] of causes.entries()) {
     // The first one is open from the start.
     if (index > 0) await buttons.nth(index).click();
-    assert.equal(await page.locator(".example > h2").textContent(), `An example of ${cause}: seed ${example.seed}`);
+    assert.equal(
+      await page.locator(".example > h2").textContent(),
+      `An example of ${cause}: seed ${example.seed}`,
+    );
     const headline = await page.locator(".example h1").textContent();
     // If the harm does not depend on the rule that the example stands for, the example is about
     // that rule.
-    const expected = rule && headline.endsWith(`(${cause})`) ? rule.slice(`${cause}: `.length) : message;
-    assert.ok(headline.toLowerCase().includes(expected.toLowerCase()), `${headline} is not ${expected}`);
+    const expected =
+      rule && headline.endsWith(`(${cause})`) ? rule.slice(`${cause}: `.length) : message;
+    assert.ok(
+      headline.toLowerCase().includes(expected.toLowerCase()),
+      `${headline} is not ${expected}`,
+    );
     assert.equal(await page.locator(".example header code").textContent(), example.replay);
     assert.equal(await page.locator(".opens[aria-current=true]").count(), 1);
     assert.equal(await buttons.nth(index).getAttribute("aria-current"), "true");
@@ -403,13 +485,17 @@ test("the pages of a run and of a sweep show their plot and their metrics", asyn
   for (const name of ["power", "settings"]) {
     const page = await open(context, name);
     const plot = page.locator("img.plot");
-    assert.equal(await plot.evaluate((image) => image.decode().then(() => image.naturalWidth)), 900);
+    assert.equal(
+      await plot.evaluate((image) => image.decode().then(() => image.naturalWidth)),
+      900,
+    );
     assert.ok(await plot.isVisible());
     assert.match(await page.locator("table.metrics").first().textContent(), /longest outage/);
   }
 });
 
-test("the search finds the content of messages, and the state shows what an event has changed", async (context) => {
+test("the search finds the content of messages, and the state shows what an event has changed",
+  async (context) => {
   const page = await open(context, "reads");
   const { events, states } = dataOf("reads").scene;
   const search = page.getByRole("searchbox", { name: "Search events" });
@@ -421,11 +507,14 @@ test("the search finds the content of messages, and the state shows what an even
   await search.press("Enter");
   assert.equal(await page.locator(".search output").textContent(), "not on this page");
 
-  const change = states.findLast(({ event }) => events.find((it) => it.event === event).kind === "delivered");
+  const change = states.findLast(
+    ({ event }) => events.find((it) => it.event === event).kind === "delivered",
+  );
   await search.fill(events.find(({ event }) => event === change.event).clause);
   for (const _ of events) {
     await search.press("Enter");
-    if ((await page.locator(".details .when").textContent()).endsWith(`event ${change.event}`)) break;
+    if ((await page.locator(".details .when").textContent()).endsWith(`event ${change.event}`))
+      break;
   }
   const values = change.fields.map(([, value]) => value ?? "");
   assert.deepEqual((await page.locator(".fields ins").allTextContents()).sort(), values.sort());

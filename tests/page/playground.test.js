@@ -17,7 +17,12 @@ const address = file ? pathToFileURL(file).href : await serve([]);
 
 /** Starts `elara playground`, and returns its address. */
 async function serve(args, cwd) {
-  servers.push(spawn(process.env.ELARA, ["playground", ...args], { cwd, stdio: ["ignore", "pipe", "inherit"] }));
+  servers.push(
+    spawn(process.env.ELARA, ["playground", ...args], {
+      cwd,
+      stdio: ["ignore", "pipe", "inherit"],
+    }),
+  );
   const [line] = await once(servers.at(-1).stdout, "data");
   // It must not keep this process alive.
   servers.at(-1).stdout.destroy();
@@ -30,19 +35,30 @@ process.on("exit", () => servers.forEach((server) => server.kill()));
 let browser;
 
 before(async () => {
-  browser = await chromium.launch({ executablePath: process.env.CHROMIUM, args: ["--no-sandbox", "--disable-gpu"] });
+  browser = await chromium.launch({
+    executablePath: process.env.CHROMIUM,
+    args: ["--no-sandbox", "--disable-gpu"],
+  });
 });
 after(() => browser?.close());
 
-/** Opens the playground, and sees at the end that it asked for nothing and complained of nothing. */
+/**
+ * Opens the playground, and sees at the end that it asked for nothing and complained of nothing.
+ */
 async function open(context, place = "", width = 1280, { site = address, ...options } = {}) {
   // Most of the processor time would go into animations that no test looks at.
-  const page = await browser.newPage({ viewport: { width, height: 800 }, acceptDownloads: true, reducedMotion: "reduce", ...options });
+  const page = await browser.newPage({
+    viewport: { width, height: 800 },
+    acceptDownloads: true,
+    reducedMotion: "reduce",
+    ...options,
+  });
   const trouble = [];
   page.on("console", (message) => trouble.push(message.text()));
   page.on("pageerror", (error) => trouble.push(error.stack));
   page.on("request", (request) => {
-    if (!request.url().startsWith(site) && !request.url().startsWith("blob:")) trouble.push(`asks for ${request.url()}`);
+    if (!request.url().startsWith(site) && !request.url().startsWith("blob:"))
+      trouble.push(`asks for ${request.url()}`);
   });
   context.after(async () => {
     await page.close();
@@ -58,23 +74,29 @@ const settled = (page) => page.waitForSelector("body:not(.running)");
 const verdict = (page) => page.locator("#stage .player").getAttribute("data-verdict");
 const lever = (page) => page.locator("#stage .lever");
 /** Drags the time to a share of the animation. */
-const drag = (page, share) => page.locator("#stage .track input").evaluate((slider, share) => {
-  slider.value = slider.max * share;
-  slider.dispatchEvent(new Event("input"));
-}, share);
+const drag = (page, share) =>
+  page.locator("#stage .track input").evaluate((slider, share) => {
+    slider.value = slider.max * share;
+    slider.dispatchEvent(new Event("input"));
+  }, share);
 const openDetails = (page) => page.getByRole("heading", { name: "Every step of the run" }).click();
 
 /** The digests of runs in the page, and on the command line. A run is a name and overrides. */
-const inBrowser = (page, runs) => page.evaluate(async (runs) => {
-  const digests = [];
-  for (const [name, ...set] of runs) digests.push((await simulate({ want: "verdict", name, set })).digest);
-  return digests;
-}, runs);
-const natively = (runs) => runs.map(([name, ...set]) => {
-  const run = ["run", name, ...set.flatMap((option) => ["--set", option])];
-  const { stdout } = spawnSync(process.env.ELARA, [...run, "--format", "json"], { maxBuffer: 1e9 });
-  return JSON.parse(String(stdout)).digest;
-});
+const inBrowser = (page, runs) =>
+  page.evaluate(async (runs) => {
+    const digests = [];
+    for (const [name, ...set] of runs)
+      digests.push((await simulate({ want: "verdict", name, set })).digest);
+    return digests;
+  }, runs);
+const natively = (runs) =>
+  runs.map(([name, ...set]) => {
+    const run = ["run", name, ...set.flatMap((option) => ["--set", option])];
+    const { stdout } = spawnSync(process.env.ELARA, [...run, "--format", "json"], {
+      maxBuffer: 1e9,
+    });
+    return JSON.parse(String(stdout)).digest;
+  });
 
 test("the story of the two coasts fits the first screen, wide and narrow", async (context) => {
   for (const width of [1280, 400]) {
@@ -83,7 +105,13 @@ test("the story of the two coasts fits the first screen, wide and narrow", async
     await drag(page, 0);
     const wide = await page.evaluate(() => document.documentElement.scrollWidth - innerWidth);
     assert.ok(wide <= 0, `${wide} pixels stand out`);
-    for (const place of [".lever", ".transport", "[data-name=cluster]", "[data-name=logs]", "[data-name=answers]"]) {
+    for (const place of [
+      ".lever",
+      ".transport",
+      "[data-name=cluster]",
+      "[data-name=logs]",
+      "[data-name=answers]",
+    ]) {
       const { y, height } = await page.locator(`#stage ${place}`).boundingBox();
       assert.ok(y + height <= 800, `${place} ends at ${y + height}, at a width of ${width}`);
     }
@@ -98,7 +126,9 @@ test("a message flies within a second, and the switch answers within another", a
   const session = await page.context().newCDPSession(page);
   // The time of the page's thread: what else the machine does does not count.
   await session.send("Performance.enable", { timeDomain: "threadTicks" });
-  const used = async () => (await session.send("Performance.getMetrics")).metrics.find(({ name }) => name === "ThreadTime").value;
+  const used = async () =>
+    (await session.send("Performance.getMetrics")).metrics.find(({ name }) => name === "ThreadTime")
+      .value;
   await page.goto(address, { waitUntil: "commit" });
   await page.waitForSelector(".dots circle", { state: "attached" });
   const loaded = await used();
@@ -120,9 +150,12 @@ test("a message flies within a second, and the switch answers within another", a
   assert.ok(took < 1 && (await verdict(page)) === "violation", `${took} s of the thread`);
 });
 
-test("without the pattern the West gets a leader too, and the lost writes turn red when the link is back", async (context) => {
+test("without the pattern the West gets a leader too, and the lost writes turn " +
+  "red when the link is back",
+  async (context) => {
   const page = await open(context);
-  const count = (text) => page.locator("#stage [data-name=cluster] title", { hasText: text }).count();
+  const count = (text) =>
+    page.locator("#stage [data-name=cluster] title", { hasText: text }).count();
   const red = () => page.locator("#stage .panel .lost").count();
   await drag(page, 0.6);
   assert.deepEqual([await count("is cut"), await count(": leader"), await red()], [6, 1, 0]);
@@ -131,7 +164,10 @@ test("without the pattern the West gets a leader too, and the lost writes turn r
   await drag(page, 0.6);
   assert.deepEqual([await count("is cut"), await count(": leader"), await red()], [6, 2, 0]);
   await drag(page, 1);
-  assert.match(await page.locator("[data-name=answers]").textContent(), /writes 20 to key 0: acknowledged, but lost/);
+  assert.match(
+    await page.locator("[data-name=answers]").textContent(),
+    /writes 20 to key 0: acknowledged, but lost/,
+  );
 });
 
 const button = (page, name) => page.getByRole("button", { name, exact: true });
@@ -153,29 +189,33 @@ async function act(page, target) {
 }
 
 /** The labels that overlap another one, leave their panel or end in an ellipsis, in any step. */
-const badLabels = (page) => page.evaluate(() => {
-  const [next, slider] = ["[title='The next step']", ".track input"].map((selector) =>
-    document.querySelector(`#stage ${selector}`));
-  const overlap = (one, other) =>
-    Math.min(one.right, other.right) - Math.max(one.left, other.left) > 1
-    && Math.min(one.bottom, other.bottom) - Math.max(one.top, other.top) > one.height / 3;
-  const bad = new Set();
-  for (let before = ""; slider.value !== before; next.click()) {
-    before = slider.value;
-    for (const panel of document.querySelectorAll("#stage .panel")) {
-      const frame = panel.getBoundingClientRect();
-      const labels = [...panel.querySelectorAll("text, .plug, .regions")]
-        .map((label) => ({ text: label.textContent, box: label.getBoundingClientRect() }));
-      for (const [index, { text, box }] of labels.entries()) {
-        const other = labels.slice(0, index).find((label) => overlap(box, label.box));
-        if (other) bad.add(`"${text}" overlaps "${other.text}"`);
-        const isOutside = box.left < frame.left - 1 || box.right > frame.right + 1;
-        if (isOutside || /\S…$/.test(text)) bad.add(`"${text}" is cut off`);
+const badLabels = (page) =>
+  page.evaluate(() => {
+    const [next, slider] = ["[title='The next step']", ".track input"].map((selector) =>
+      document.querySelector(`#stage ${selector}`),
+    );
+    const overlap = (one, other) =>
+      Math.min(one.right, other.right) - Math.max(one.left, other.left) > 1 &&
+      Math.min(one.bottom, other.bottom) - Math.max(one.top, other.top) > one.height / 3;
+    const bad = new Set();
+    for (let before = ""; slider.value !== before; next.click()) {
+      before = slider.value;
+      for (const panel of document.querySelectorAll("#stage .panel")) {
+        const frame = panel.getBoundingClientRect();
+        const labels = [...panel.querySelectorAll("text, .plug, .regions")].map((label) => ({
+          text: label.textContent,
+          box: label.getBoundingClientRect(),
+        }));
+        for (const [index, { text, box }] of labels.entries()) {
+          const other = labels.slice(0, index).find((label) => overlap(box, label.box));
+          if (other) bad.add(`"${text}" overlaps "${other.text}"`);
+          const isOutside = box.left < frame.left - 1 || box.right > frame.right + 1;
+          if (isOutside || /\S…$/.test(text)) bad.add(`"${text}" is cut off`);
+        }
       }
     }
-  }
-  return [...bad];
-});
+    return [...bad];
+  });
 
 test("a visitor inspects the leader, crashes it, restarts it, and returns", async (context) => {
   const page = await open(context, "#replicated-log");
@@ -200,13 +240,17 @@ test("a visitor inspects the leader, crashes it, restarts it, and returns", asyn
   const download = page.waitForEvent("download");
   await button(page, "Save scenario").click();
   const request = { want: "verdict", name: "x", text: await page.locator("textarea").inputValue() };
-  const shown = await page.evaluate((request) => simulate({ ...request, set: ["without=[]"] }), request);
+  const shown = await page.evaluate(
+    (request) => simulate({ ...request, set: ["without=[]"] }),
+    request,
+  );
   assert.deepEqual(natively([[await (await download).path()]]), [shown.digest]);
   await act(page, button(page, "Back to the lesson"));
   assert.equal(await page.locator(".narration b").innerText(), "1 / 8");
 });
 
-test("a message opens as a table of Raft's fields, and can be dropped in flight", async (context) => {
+test("a message opens as a table of Raft's fields, and can be dropped in flight",
+  async (context) => {
   const page = await open(context, "#replicated-log");
   await press(page, "ArrowRight", 2);
   await page.locator(".dots .reach").first().click({ force: true });
@@ -299,23 +343,30 @@ test("a run that ends while the visitor types takes no letter away", async (cont
   await page.getByRole("button", { name: "Edit as text" }).click();
   await page.locator("textarea").evaluate((input) => {
     input.focus();
-    input.selectionStart = input.selectionEnd = input.value.indexOf('"about": "') + '"about": "'.length;
+    input.selectionStart = input.selectionEnd =
+      input.value.indexOf('"about": "') + '"about": "'.length;
   });
   // A short run could end before the next letter, so it starts with that letter.
   await page.evaluate(() => {
     const [{ postMessage }, { fetch }] = [Worker.prototype, window];
-    const typed = new Promise((resolve) => addEventListener("input", ({ data }) => data === "b" && resolve()));
-    Worker.prototype.postMessage = function (message) { typed.then(() => postMessage.call(this, message)); };
+    const typed = new Promise((resolve) =>
+      addEventListener("input", ({ data }) => data === "b" && resolve()),
+    );
+    Worker.prototype.postMessage = function (message) {
+      typed.then(() => postMessage.call(this, message));
+    };
     window.fetch = (...args) => typed.then(() => fetch(...args));
   });
   await page.keyboard.type("A");
   await page.waitForSelector("body.running");
   let typed = "A";
-  for (; await page.locator("body.running").count(); typed += "b") await page.keyboard.type("b", { delay: 100 });
+  for (; await page.locator("body.running").count(); typed += "b")
+    await page.keyboard.type("b", { delay: 100 });
   assert.ok((await page.locator("textarea").inputValue()).includes(`"about": "${typed}`));
 });
 
-test("with reduced motion nothing moves by itself, and a lesson waits at its first step", async (context) => {
+test("with reduced motion nothing moves by itself, and a lesson waits at its first step",
+  async (context) => {
   const page = await open(context, "#write-ahead-log~off", 400);
   assert.ok(await page.getByRole("button", { name: "Play" }).isVisible());
   assert.match(await page.locator(".narration b").innerText(), /^1 /);
@@ -323,9 +374,12 @@ test("with reduced motion nothing moves by itself, and a lesson waits at its fir
   assert.match(await page.locator("[data-name=answers]").textContent(), /wrong: nil/);
 });
 
-test("the book has 30 patterns, and each lesson passes with its pattern and fails without it", async (context) => {
+test("the book has 30 patterns, and each lesson passes with its pattern and fails without it",
+  async (context) => {
   const page = await open(context, "#durable-vote");
-  const { lessons } = JSON.parse(inflateSync(Buffer.from(await page.locator("#catalog").textContent(), "base64")));
+  const { lessons } = JSON.parse(
+    inflateSync(Buffer.from(await page.locator("#catalog").textContent(), "base64")),
+  );
   assert.equal(await page.locator("#book a").count(), 30);
   const written = lessons.filter(({ publication }) => !publication);
   for (const { name, title, intro, naive, rule } of written) {
@@ -337,12 +391,17 @@ test("the book has 30 patterns, and each lesson passes with its pattern and fail
       const { runs } = await simulate({ want: "comparison", name });
       return JSON.stringify(runs.map(({ animation }) => animation));
     }, scenario);
-    assert.deepEqual(JSON.parse(animations).map(({ verdict }) => verdict), ["ok", "violation"], name);
+    assert.deepEqual(
+      JSON.parse(animations).map(({ verdict }) => verdict),
+      ["ok", "violation"],
+      name,
+    );
     assert.doesNotMatch(animations, /Some\(|None\b|\.\.=|::/, `${name} shows Rust`);
   }
 });
 
-test("a lesson opens with its pattern at work, though the visitor leaves the first one at once", async (context) => {
+test("a lesson opens with its pattern at work, though the visitor leaves the first one at once",
+  async (context) => {
   const page = await browser.newPage({ reducedMotion: "reduce" });
   context.after(() => page.close());
   await page.goto(address);
@@ -357,7 +416,8 @@ test("a lesson opens with its pattern at work, though the visitor leaves the fir
   assert.equal(await verdict(page), "violation");
 });
 
-test("a user's file opens and can be changed, and the page tells when the server is gone", async (context) => {
+test("a user's file opens and can be changed, and the page tells when the server is gone",
+  async (context) => {
   const [folder, name] = [mkdtempSync(`${tmpdir()}/elara-`), "my 100%=~.json"];
   copyFileSync("../../scenarios/without/durable-vote.json", `${folder}/${name}`);
   context.after(() => rmSync(folder, { recursive: true }));
@@ -370,7 +430,10 @@ test("a user's file opens and can be changed, and the page tells when the server
   assert.equal(await verdict(page), "ok");
   await page.getByRole("button", { name: "Start over" }).click();
   await settled(page);
-  assert.deepEqual([await verdict(page), await page.locator("#scenario").inputValue()], ["violation", name]);
+  assert.deepEqual(
+    [await verdict(page), await page.locator("#scenario").inputValue()],
+    ["violation", name],
+  );
   // The browser logs the request that fails.
   page.removeAllListeners("console");
   servers.at(-1).kill();
@@ -379,8 +442,11 @@ test("a user's file opens and can be changed, and the page tells when the server
   await page.getByText("The simulator does not answer").waitFor();
 });
 
-test("a user's lesson opens with its pattern at work, and follows an edit of its captions", async (context) => {
-  const page = await open(context, "", 1280, { site: await serve(["heartbeat.json"], "../../scenarios/lessons") });
+test("a user's lesson opens with its pattern at work, and follows an edit of its captions",
+  async (context) => {
+  const page = await open(context, "", 1280, {
+    site: await serve(["heartbeat.json"], "../../scenarios/lessons"),
+  });
   await page.waitForSelector("#stage .player[data-verdict=ok]");
   await page.getByRole("button", { name: "Edit as text" }).click();
   const text = await page.locator("textarea").inputValue();
@@ -395,10 +461,14 @@ test("without its fault, a pattern is not needed, and both runs say so", async (
   await settled(page);
   await openDetails(page);
   await page.waitForSelector(".pair");
-  assert.deepEqual(await page.locator(".pair .head span").allInnerTexts(), ["All checks passed.", "All checks passed."]);
+  assert.deepEqual(await page.locator(".pair .head span").allInnerTexts(), [
+    "All checks passed.",
+    "All checks passed.",
+  ]);
 });
 
-test("a pattern that is switched on again prevents the bug, and the way back undoes that", async (context) => {
+test("a pattern that is switched on again prevents the bug, and the way back undoes that",
+  async (context) => {
   const page = await open(context, "#without/majority-quorum");
   await page.getByRole("switch", { name: "majority-quorum" }).press("Enter");
   await settled(page);
@@ -419,7 +489,8 @@ test("a lost vote is one leader less, and the link shows the same to others", as
   await page.keyboard.press("v");
   // The list has rows only for what is in view.
   const reply = page.locator(".row", { hasText: "n3 sends RequestVoteReply to" }).first();
-  for (let times = 0; times < 200 && (await reply.count()) === 0; times++) await page.keyboard.press("ArrowUp");
+  for (let times = 0; times < 200 && (await reply.count()) === 0; times++)
+    await page.keyboard.press("ArrowUp");
   await reply.click();
   await page.getByRole("button", { name: "Lose this message" }).click();
   await settled(page);
@@ -429,7 +500,10 @@ test("a lost vote is one leader less, and the link shows the same to others", as
 
   const other = await open(context, link);
   assert.equal(await verdict(other), "ok");
-  assert.equal(await other.locator("textarea").inputValue(), await page.locator("textarea").inputValue());
+  assert.equal(
+    await other.locator("textarea").inputValue(),
+    await page.locator("textarea").inputValue(),
+  );
 });
 
 test("the saved scenario is the same run for the program", async (context) => {
@@ -440,10 +514,14 @@ test("the saved scenario is the same run for the program", async (context) => {
   const download = page.waitForEvent("download");
   await page.getByRole("button", { name: "Save scenario" }).click();
   const saved = await (await download).path();
-  assert.deepEqual(natively([[saved]]), await inBrowser(page, [["without/durable-vote", `seed=${seed + 1n}`]]));
+  assert.deepEqual(
+    natively([[saved]]),
+    await inBrowser(page, [["without/durable-vote", `seed=${seed + 1n}`]]),
+  );
 });
 
-test("a lesson whose text has the pattern on again shows one run, with all that can be changed", async (context) => {
+test("a lesson whose text has the pattern on again shows one run, with all that can be changed",
+  async (context) => {
   const page = await open(context, "#durable-vote");
   await page.getByRole("button", { name: "Edit as text" }).click();
   const text = JSON.parse(await page.locator("textarea").inputValue());
@@ -471,8 +549,9 @@ test("what is wrong with the text is shown under its line", async (context) => {
 });
 
 // WebAssembly is another platform, while the server is the program itself.
-if (file) test("a hundred seeds give the digests that the program gives", async (context) => {
-  const page = await open(context, "#durable-vote");
-  const runs = Array.from({ length: 100 }, (_, seed) => ["patterns/11-paxos", `seed=${seed}`]);
-  assert.deepEqual(await inBrowser(page, runs), natively(runs));
-});
+if (file)
+  test("a hundred seeds give the digests that the program gives", async (context) => {
+    const page = await open(context, "#durable-vote");
+    const runs = Array.from({ length: 100 }, (_, seed) => ["patterns/11-paxos", `seed=${seed}`]);
+    assert.deepEqual(await inBrowser(page, runs), natively(runs));
+  });

@@ -203,7 +203,9 @@ fn every_piece_of_a_scenario_can_be_read() {
                 "elara": 1,
                 "name": "piece",
                 "system": { "kind": "any" },
-                "cluster": { "nodes": 5, "regions": { "east": ["n1", "n2", "n3"], "west": ["n4", "n5"] } },
+                "cluster": {
+                    "nodes": 5, "regions": { "east": ["n1", "n2", "n3"], "west": ["n4", "n5"] }
+                },
                 "workload": { "clients": [{ "count": 4 }] },
                 "duration": "10m",
             });
@@ -240,23 +242,27 @@ fn every_piece_of_a_scenario_can_be_read() {
 /// `docs/reference/claims.md`: what the registry of checkers says.
 fn claims() -> String {
     let mut page = String::from(
-        "# Claims and checkers\n\n\
-         Unlike your invariants, the built-in checkers cannot read a node's fields. So nodes claim \
-         what they do, with `ctx.claim(..)`, and clients write a history. The\n\
-         checkers read both. A node that claims nothing is checked by its answers only. Each claim \
-         is described where it is\n\
-         declared, in and below [`src/base/claim.rs`](../../src/base/claim.rs).\n\
-         [`docs/examples/replicated-log`](../examples/replicated-log/src/main.rs) makes the claims \
-         of a log.\n\
-         [Explanations](../explanation/root-causes.md) show the same claims, and the rules that \
-         they break.\n\n\
-         The third column says when a checker runs by default: *always*; *if promised* in the \
-         system's `Description`; or\n\
-         *unless others are promised*: also if the `Description` has no promises. A scenario can \
-         name any checker\n\
-         (`checks`). `elara explain` has the sources.\n\n\
-         | checker | property | runs | needs |\n\
-         |---|---|---|---|\n",
+        "# Claims and checkers
+
+A Raft node that wins an election reports this with `ctx.claim(Claim::Role { .. })`. The checker
+`election-safety` compares these *claims*, and fails if two nodes lead the same term.
+
+Unlike your own invariants, the built-in checkers cannot read a node's fields. They read claims, and
+the history of client operations. [`src/base/claim.rs`](../../src/base/claim.rs) documents each
+claim, and [this example](../examples/replicated-log/src/main.rs) makes those of a replicated log.
+
+The column *runs* says when a checker is on by default:
+
+- *always*: for every system.
+- *if promised*: if the system's `Description` lists it in `promises` or `invariants`.
+- *unless others are promised*: if it is listed there, or if the system does not set `promises`.
+- *if the scenario asks*: if the scenario has the key that configures the checker.
+
+A scenario can turn on any other checker with its key `checks`.
+
+| checker | property | runs | needs |
+|---|---|---|---|
+",
     );
     for RegistryEntry { property: Property { name, about, .. }, applies_to, needs, .. } in
         checkers()
@@ -356,13 +362,16 @@ fn the_table_of_claims_is_fresh() {
 #[test]
 #[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
 fn the_table_of_system_calls_is_fresh() {
-    let introduction = "# System calls\n\n\
-        What [elara's kernel](kernel.md) does with each system call of Linux. This page and the \
-        seccomp filter are made from\n\
-        [its table](../../src/linux/table/rows.rs). Only a *native* call reaches the real kernel. \
-        If a program ends after a\n\
-        *refused* call, the report names it. Programs are prepared for an *absent* one.\n\
-        A call that is not listed fails with `ENOSYS`.\n";
+    let introduction = "# System calls
+
+This page lists how [elara's kernel](kernel.md) treats each Linux system call. It is generated from
+[the kernel's table](../../src/linux/table/rows.rs).
+
+- A *native* call is passed to the real kernel. No other call is.
+- A *refused* call fails. If the program then exits, the report names the call.
+- An *absent* call fails as on a kernel that lacks the feature, so programs use their fallback.
+- A call that is not listed fails with `ENOSYS`.
+";
     assert_fresh(
         "docs/reference/system-calls.md",
         &(introduction.to_owned() + &elara_process::system_calls_page()),

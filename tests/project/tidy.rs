@@ -51,7 +51,7 @@ const BANNED: &[(&str, &str)] = &[
 ];
 
 const FILE_LINES_MAX: usize = 450;
-const LINE_CHARACTERS_MAX: usize = 130;
+const LINE_CHARACTERS_MAX: usize = 100;
 
 /// All sources under a folder, by path.
 fn sources(folder: &str) -> Vec<(PathBuf, String)> {

@@ -5,13 +5,16 @@ use elara_scenario::Scenario;
 use proptest::prelude::*;
 
 /// A scenario that uses a little of everything.
-const BASE: &str = r#"{
+const BASE: &str = concat!(
+    r#"{
   "elara": 1, "name": "base", "seed": 1,
-  "system": { "kind": "raft-kv", "options": { "election-timeout": ["300ms", "600ms"], "heartbeat": "60ms" } },
+  "system": { "kind": "raft-kv","#,
+    r#" "options": { "election-timeout": ["300ms", "600ms"], "heartbeat": "60ms" } },
   "cluster": { "nodes": ["e1", "e2", "w1"], "regions": { "east": ["e1", "e2"], "west": ["w1"] } },
   "network": { "delay": { "uniform": ["1ms", "2ms"] }, "loss": 0.5,
                "links": [ { "between": ["east", "west"], "delay": "30ms" } ] },
-  "workload": { "clients": [ { "count": 2, "near": "west" } ], "operations": { "write": 1 }, "routing": "leader" },
+  "workload": { "clients": [ { "count": 2, "near": "west" } ],"#,
+    r#" "operations": { "write": 1 }, "routing": "leader" },
   "faults": [
     { "at": "10s", "partition": ["east", "west"], "mode": "cut", "for": "20s" },
     { "at": "30s", "heal": "all" }
@@ -23,7 +26,8 @@ const BASE: &str = r#"{
   "coverage": ["raft.elected"],
   "ablations": [ { "off": ["pre-vote"], "violates": ["stability"] } ],
   "expect": "ok"
-}"#;
+}"#
+);
 
 /// One mistake in a block: `replace` and `by` change the base, or `set` is an override; `error` is
 /// the message.

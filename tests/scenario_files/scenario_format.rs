@@ -57,7 +57,8 @@ fn the_fault_examples_of_the_reference_are_read() {
         let text = |kind| {
             format!(
                 r#"{{ "elara": 1, "name": "x", "duration": "60s", "system": {{ "kind": "{kind}" }},
-                 "cluster": {{ "nodes": 4, "regions": {{ "east": ["n1"], "west": ["n2"] }} }}, "faults": [{}] }}"#,
+                 "cluster": {{ "nodes": 4, "regions": {{ "east": ["n1"], "west": ["n2"] }} }},
+                 "faults": [{}] }}"#,
                 form.example
             )
         };
@@ -93,7 +94,8 @@ fn a_disk_has_the_file_system_of_its_system_and_the_tearing_of_its_file_system()
         Description { file_system: FileSystem::Ext4, ..Description::new("linux") };
     let disk = |keys: &str| {
         let text = format!(
-            r#"{{"elara": 1, "name": "a", "duration": "1s", "system": {{"kind": "linux"}}, "cluster": {{"nodes": 1}}{keys}}}"#
+            r#"{{"elara": 1, "name": "a", "duration": "1s", "system": {{"kind": "linux"}},
+                "cluster": {{"nodes": 1}}{keys}}}"#
         );
         let disk = Scenario::parse_with(&[&LINUX], "a.json", text.as_bytes(), &[]).unwrap().disk;
         (disk.file_system, !disk.tearing.is_never())

@@ -69,7 +69,8 @@ impl Node for Storm {
 }
 
 fn storm(set: &[&str]) -> Scenario {
-    let text = r#"{ "elara": 1, "name": "storm", "system": { "kind": "own" }, "cluster": { "nodes": 2 },
+    let text = r#"{ "elara": 1, "name": "storm", "system": { "kind": "own" },
+        "cluster": { "nodes": 2 },
         "network": { "delay": "1ms" }, "duration": "1s" }"#;
     let set: Vec<String> = set.iter().map(ToString::to_string).collect();
     let scenario = Scenario::parse_with(&[&DEFAULT_DESCRIPTION], "storm", text.as_bytes(), &set);

@@ -226,8 +226,8 @@ fn a_trigger_counts_its_signs_with_and_without_a_trace() {
         let fault = Fault::Crash { target: Target::TriggerNode, restart: after(1) };
         let run = || writers(None).fault_on(MILLI, trigger, fault.clone());
         let traced = run().simulate();
-        assert!(life(&traced, 1)[1].ends_with(&format!(" {found}")), "{sign:?}");
-        assert!(life(&traced, 0).is_empty(), "{sign:?}");
+        assert!(life(&traced, 1)[1].ends_with(&format!(" {found}")), "{filter:?}");
+        assert!(life(&traced, 0).is_empty(), "{filter:?}");
         assert_eq!(run().recording(RecordingLevel::Digest).simulate().digest, traced.digest);
     }
 }

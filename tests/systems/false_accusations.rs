@@ -9,8 +9,10 @@ use elara_scenario::{Scenario, ScenarioError};
 
 fn parse(system: &str, set: &[&str]) -> Result<Scenario, ScenarioError> {
     let text = format!(
-        r#"{{ "elara": 1, "name": "correct", "system": {{ "kind": "{system}" }}, "cluster": {{ "nodes": 3 }},
-            "network": {{ "delay": "1ms" }}, "workload": {{ "clients": [{{ "count": 1 }}], "think": "100ms" }},
+        r#"{{ "elara": 1, "name": "correct", "system": {{ "kind": "{system}" }},
+            "cluster": {{ "nodes": 3 }},
+            "network": {{ "delay": "1ms" }},
+            "workload": {{ "clients": [{{ "count": 1 }}], "think": "100ms" }},
             "duration": "1s" }}"#
     );
     let set: Vec<String> = set.iter().map(ToString::to_string).collect();

@@ -118,7 +118,8 @@ mod of_servers {
     use super::*;
 
     fn parse(changes: &[&str]) -> Result<Scenario, String> {
-        let text = r#"{ "elara": 1, "name": "s", "servers": { "db": { "run": "db" } }, "clients": { "run": "c" } }"#;
+        let text = r#"{ "elara": 1, "name": "s", "servers": { "db": { "run": "db" } },
+            "clients": { "run": "c" } }"#;
         parse_text(text, changes)
     }
 

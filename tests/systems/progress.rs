@@ -28,8 +28,10 @@ const MANY_LEADERS: &str = r#"{ "elara": 1, "name": "many-leaders", "system": { 
     "workload": { "clients": [{ "count": 4 }], "think": { "exponential": "300ms" }, "keys": 2 },
     "nemesis": [
       { "reconfigure": "most", "every": { "exponential": "2s" } },
-      { "partition": "random-sides", "every": { "exponential": "4s" }, "for": { "uniform": ["0.5s", "5s"] } },
-      { "partition": { "isolate": "leader" }, "every": { "exponential": "4s" }, "for": { "uniform": ["0.5s", "5s"] } }],
+      { "partition": "random-sides", "every": { "exponential": "4s" },
+        "for": { "uniform": ["0.5s", "5s"] } },
+      { "partition": { "isolate": "leader" }, "every": { "exponential": "4s" },
+        "for": { "uniform": ["0.5s", "5s"] } }],
     "duration": "30s" }"#;
 
 #[test]

@@ -166,7 +166,8 @@ fn no_update_is_repeated_if_a_checker_needs_unique_values() {
 /// A minute of final reads is more than the usual limit.
 #[test]
 fn final_reads_go_on_as_long_as_clients_get_them_done() {
-    let text = r#"{ "elara": 1, "name": "slow", "cluster": { "nodes": 1 }, "duration": "5s", "system": { "kind": "raft-kv" },
+    let text = r#"{ "elara": 1, "name": "slow", "cluster": { "nodes": 1 }, "duration": "5s",
+        "system": { "kind": "raft-kv" },
         "workload": { "keys": 60, "think": "1s", "clients": [{ "count": 1 }] } }"#;
     let scenario = Scenario::parse("slow", text.as_bytes(), &[]).expect("it is right");
     let run = elara_run::run(&scenario, &RunOptions::default()).expect("it runs");

@@ -75,7 +75,8 @@ mod tests {
    2: <tokio::task::local::RunUntil<T> as core::future::future::Future>::poll
    3: <redb::Table as Drop>::drop
    4: block_on<F>
-             at /home/u/.cargo/registry/src/index.crates.io-1949/tokio-1.54.2/src/runtime/runtime.rs:348:18
+             at /home/u/.cargo/registry/src/index.crates.io-1949/\
+             tokio-1.54.2/src/runtime/runtime.rs:348:18
    5: commit
              at /home/u/.cargo/registry/src/index.crates.io-1949/redb-3.0.0/src/db.rs:9:1
    6: __libc_start_main

@@ -125,7 +125,10 @@ impl Effects {
         } else if self.list.len() < NOTED_EFFECTS_MAX {
             note()
         } else {
-            let is_reported = matches!(self.list.last(), Some((_, Effect::Note(_, last))) if last.text == LEFT_OUT);
+            let is_reported = matches!(
+                self.list.last(),
+                Some((_, Effect::Note(_, last))) if last.text == LEFT_OUT
+            );
             (!is_reported).then(|| Note::from(LEFT_OUT.to_owned()).kind(NoteKind::Routine))
         };
         if let Some(note) = note {

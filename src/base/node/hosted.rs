@@ -7,7 +7,8 @@
 //!
 //! ```text
 //!     handler: ctx.machine().enter(|| engine.step(message))
-//!                  engine -> Storage::append -> Machine::current(|machine| machine.disk().append(..))
+//!                  engine -> Storage::append
+//!                         -> Machine::current(|machine| machine.disk().append(..))
 //! ```
 //!
 //! Each disk operation still takes virtual time, and the node can still fail between any two of

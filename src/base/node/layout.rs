@@ -1,10 +1,13 @@
 //! The file tree of a program, as its kernel stores it on the simulated disk.
 //!
 //! ```text
-//!   data/wal, in the working directory   data/wal                 traces show the names that the program uses
-//!   /var/lib/x                           %root/var/lib/x          `%root/var` and `%root/var/lib` mirror real directories
-//!   /etc/motd, once it was changed       %root/etc/motd           its copy, which may be renamed or removed like any file
-//!                                        %removed/%2Fetc%2Fmotd   a whiteout: it hides the real file for ever
+//!   data/wal, in the working directory   data/wal                 traces show the program's names
+//!   /var/lib/x                           %root/var/lib/x          `%root/var` and `%root/var/lib`
+//!                                                                 mirror real directories
+//!   /etc/motd, once it was changed       %root/etc/motd           its copy, which may be renamed
+//!                                                                 or removed like any file
+//!                                        %removed/%2Fetc%2Fmotd   a whiteout: it hides the real
+//!                                                                 file for ever
 //! ```
 //!
 //! A program's own `%`, and bytes that are not text, are escaped as in a URL. So it can never use

@@ -123,7 +123,8 @@ impl Timers {
     pub fn fires(&mut self, key: TimerKey, now: Instant) -> bool {
         let entry = &mut self.entries[key as usize];
         if entry.queued != now {
-            return false; // stale event: the timer was moved to an earlier time, or its key was reused
+            // Stale event: the timer was moved to an earlier time, or its key was reused.
+            return false;
         }
         entry.queued = Instant::MAX;
         if entry.deadline == Instant::MAX {

@@ -2,7 +2,8 @@
 //! Both are plain data.
 //!
 //! ```text
-//!   Unsynced  --- drawn from the seed, listed in a scenario, or enumerated --->  [Loss]  --->  the disk after the failure
+//!   Unsynced  --- drawn from the seed, listed --->  [Loss]  --->  the disk after the failure
+//!                 in a scenario, or enumerated
 //! ```
 //!
 //! All that no [`Loss`] names survives. So a list of losses can be reduced item by item, to the one

@@ -789,7 +789,9 @@ mod tests {
                     }
                     _ if key < other => {
                         prop_assert!(map.range(key..other).eq(model.range(key..other)));
-                        prop_assert!(map.range(key..=other).rev().eq(model.range(key..=other).rev()));
+                        prop_assert!(
+                            map.range(key..=other).rev().eq(model.range(key..=other).rev())
+                        );
                     }
                     _ => {
                         let (rest, expected) = (map.split_off(&key), model.split_off(&key));

@@ -178,8 +178,11 @@ impl<'a> TraceIndex<'a> {
     pub fn replicas(&self, group: GroupId) -> Vec<NodeId> {
         let mut nodes = Vec::new();
         for (_, event) in self.entries.iter().filter(|(_, event)| event.group == group) {
-            if let Some((node, Claim::Append { .. } | Claim::Agreement(Agreement::Accepted { .. }))) =
-                event.claim()
+            if let Some((node, claim)) = event.claim()
+                && matches!(
+                    claim,
+                    Claim::Append { .. } | Claim::Agreement(Agreement::Accepted { .. })
+                )
                 && !nodes.contains(&node)
             {
                 nodes.push(node);

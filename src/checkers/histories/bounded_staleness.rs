@@ -3,7 +3,8 @@
 //!
 //! ```text
 //! p1   |- write 1 -|    |- write 2 -|
-//! p2                                  <---- bound ----|- read: 1 -|     fine: 1 was current within the bound
+//! p2                                  <---- bound ----|- read: 1 -|     fine: 1 was current
+//!                                                                       within the bound
 //! ```
 //!
 //! A read that may be stale by the bound is like a read that was invoked earlier by the bound. So

@@ -4,13 +4,13 @@
 //! | property | Jepsen's name for its violation |
 //! |---|---|
 //! | No offset has two events. | inconsistent offsets |
-//! | A log has an event at most as often as it was sent to this log without failing. | duplicate, aborted read |
+//! | A log has an event at most once per send to it that did not fail. | duplicate, aborted read |
 //! | The offsets of the sends of one process to one log increase. | nonmonotonic send |
 //! | The offsets in the answer to a poll increase, from the requested one on. | nonmonotonic poll |
 //! | No event ever has an offset that a poll has passed over. | poll skip |
 //! | A poll from offset 0 begins with the first event that was known before it. | lost write |
 //! | In the quiet phase, polls do not end before an event that has had time to spread. | unseen |
-//! | A consumer that starts at a listed committed offset skips no event that nobody has committed. | |
+//! | A consumer starting at a listed committed offset skips no event that nobody committed. | |
 //!
 //! Offsets need not be contiguous, and a poll may return any number of events. A committed offset
 //! may be stale or decrease.

@@ -22,8 +22,10 @@
 //! configurations in which each may end.
 //!
 //! ```text
-//! p1   |--- write 1 ---|   |- write 2 -|  :            the state is 2; write 3 comes after write 2, in the next segment,
-//! p2         |--- read: 1 ---|  |---------:-- write 3 --|      or came right before write 2
+//!                            the state is 2; write 3 comes after write 2, in the next segment,
+//!                                         :   or came right before write 2
+//! p1   |--- write 1 ---|   |- write 2 -|  :
+//! p2         |--- read: 1 ---|  |---------:-- write 3 --|
 //!                                         : a segment ends here
 //! ```
 //!

@@ -3,7 +3,8 @@
 //! ```text
 //! configuration:  which operations have taken effect, and the state of each object
 //!
-//!   {}, nil ──write 1──> {w1}, 1 ──write 2──> {w1 w2}, 2     a read of 1 remains, but 1 is unreachable: backtrack
+//!   {}, nil ──write 1──> {w1}, 1 ──write 2──> {w1 w2}, 2     a read of 1 remains, but 1 is
+//!      │                                                     unreachable: backtrack
 //!      └────write 2──> {w2}, 2 ──write 1──> {w1 w2}, 1 ──read: 1──> done
 //! ```
 //!

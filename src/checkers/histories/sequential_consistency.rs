@@ -3,7 +3,8 @@
 //!
 //! ```text
 //! p1   |-- write 1 --|                          legal: read: nil, write 1, read: 1
-//! p2                    |-- read: nil --|       (not linearizable: the write had ended when the read began)
+//! p2                    |-- read: nil --|       (not linearizable: the write had ended
+//!                                                when the read began)
 //! p2                                       |-- read: 1 --|
 //! ```
 //!

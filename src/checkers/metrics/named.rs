@@ -140,7 +140,9 @@ metrics! {
         Clients(|clients| Some(clients.longest_write_outage?.into()));
     AVAILABILITY "availability" "availability" Clients(|clients| clients.availability.map(share));
     OPERATIONS "measured-operations" "measured operations"
-        Clients(|clients| Some(clients.availability.and(Ratio::of(clients.measured_operations, 1))?.into()));
+        Clients(|clients| {
+            Some(clients.availability.and(Ratio::of(clients.measured_operations, 1))?.into())
+        });
     THROUGHPUT "throughput" "successes per second"
         Clients(|clients| Some(clients.throughput?.into()));
     P50 "p50-ns" "p50" Clients(|clients| p50(clients.latency_ns));

@@ -163,7 +163,10 @@ proptest! {
 
     #[test]
     fn merged_documents_have_the_percentiles_of_the_sorted_values(
-        mut runs in vec(((0..1_u64 << 44, 0..44_u32).prop_map(|(bits, shift)| bits >> shift), 0..3_usize), 1..200),
+        mut runs in vec(
+            ((0..1_u64 << 44, 0..44_u32).prop_map(|(bits, shift)| bits >> shift), 0..3_usize),
+            1..200,
+        ),
         percent in 1..=100_usize,
     ) {
         let unit = MetricUnit::Nanoseconds;

@@ -20,8 +20,12 @@
 //! transaction finds the shortest one. When the step budget is spent, the search ends as soon as it
 //! has found any cycle.
 
+mod names;
+
 use std::collections::VecDeque;
 
+pub(super) use self::names::common_name;
+use self::names::{base_name, name};
 use crate::transactions::components::{View, ViewEdge, components};
 use crate::transactions::consistency::{Consistency, Isolation, Order};
 use crate::transactions::graph::{DependencyKind, Graph};
@@ -405,52 +409,6 @@ fn has_adjacent(steps: &[Step]) -> bool {
     let anti = |step: &Step| step.kind == DependencyKind::ReadWrite;
     let mut pairs = steps.iter().zip(steps.iter().cycle().skip(1));
     pairs.any(|(one, next)| anti(one) && anti(next))
-}
-
-/// The names of cycles: without an order, with the order of a process, with real time.
-const NAMES: [[&str; 3]; 5] = [
-    ["G0", "G0-process", "G0-realtime"],
-    ["G1c", "G1c-process", "G1c-realtime"],
-    ["G-single", "G-single-process", "G-single-realtime"],
-    ["G-nonadjacent", "G-nonadjacent-process", "G-nonadjacent-realtime"],
-    ["G2-item", "G2-item-process", "G2-item-realtime"],
-];
-
-fn name(steps: &[Step]) -> &'static str {
-    let (kind, order) = name_index(steps);
-    NAMES[kind][order]
-}
-
-/// The name to report if it is unknown which of these cycles exists. A level that forbids this name
-/// forbids them all.
-pub(super) fn common_name<'s>(cycles: impl Iterator<Item = &'s [Step]>) -> &'static str {
-    let indices = cycles.map(name_index);
-    let (kind, order) =
-        indices.fold((0, 0), |(kind, order), other| (kind.max(other.0), order.max(other.1)));
-    NAMES[kind][order]
-}
-
-/// The position of a cycle's name in [`NAMES`].
-fn name_index(steps: &[Step]) -> (usize, usize) {
-    let count = |kind| steps.iter().filter(|step| step.kind == kind).count();
-    let kind = match count(DependencyKind::ReadWrite) {
-        0 if count(DependencyKind::WriteRead) == 0 => 0,
-        0 => 1,
-        1 => 2,
-        _ if !has_adjacent(steps) => 3,
-        _ => 4,
-    };
-    let order = match (count(DependencyKind::RealTime), count(DependencyKind::Process)) {
-        (0, 0) => 0,
-        (0, _) => 1,
-        _ => 2,
-    };
-    (kind, order)
-}
-
-/// The name without its suffix.
-fn base_name(name: &'static str) -> &'static str {
-    name.trim_end_matches("-process").trim_end_matches("-realtime")
 }
 
 #[cfg(test)]

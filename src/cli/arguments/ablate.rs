@@ -12,7 +12,8 @@ Examples:
   elara ablate                               every pattern that a shipped scenario switches off
   elara ablate majority-quorum               one pattern, in every system that has it
   elara ablate west-coast-partition          the paired runs of one scenario
-  elara ablate my.json                       ... of your own; if it has none, the patterns that it needs
+  elara ablate my.json                       ... of your own; if it has none, \
+  the patterns that it needs
 ";
 
 #[derive(Args, Debug)]

@@ -28,7 +28,12 @@ pub struct CompareArguments {
     #[arg(value_name = "OTHER")]
     pub second: Option<String>,
     /// The seed: a number, or a git commit hash; given twice, one for each run
-    #[arg(long = "seed", value_name = "N", value_parser = parse_seed, allow_negative_numbers = true)]
+    #[arg(
+        long = "seed",
+        value_name = "N",
+        value_parser = parse_seed,
+        allow_negative_numbers = true
+    )]
     pub seeds: Vec<u64>,
     /// Switch a pattern off (repeatable)
     #[arg(long, value_name = "PATTERN")]

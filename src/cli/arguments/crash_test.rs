@@ -20,10 +20,12 @@ const EXAMPLES: &str = "\
 Examples:
   elara crash-test --run './tool import data.csv' --check './tool verify'
   elara crash-test --setup './tool init' --run './tool add 7' --check './tool verify' --errors
-  elara crash-test --run 'make install'                     list what a power failure at the end would lose
+  elara crash-test --run 'make install'                     list what a power failure \
+  at the end would lose
   elara crash-test --run ./save --steps                     number the steps
   elara crash-test --run ./save --check ./load --at 3 --lose 'writes data' --export crashed
-  elara crash-test total-power-failure                      every crash point of the nodes of a scenario
+  elara crash-test total-power-failure                      every crash point of the nodes \
+  of a scenario
 
 The commands see the current folder as it is, but all their writes go to a simulated disk.
 ";
@@ -43,7 +45,12 @@ const ONE_STATE: &str = "One state";
 #[allow(clippy::struct_excessive_bools, reason = "each is an option of the command line")]
 pub struct CrashTestArguments {
     /// The shell command to test; power fails after each of its steps
-    #[arg(long, value_name = "COMMAND", value_parser = parse_command, required_unless_present = "scenario")]
+    #[arg(
+        long,
+        value_name = "COMMAND",
+        value_parser = parse_command,
+        required_unless_present = "scenario"
+    )]
     pub run: Option<String>,
     /// The shell command that judges each state: it reads what --run had printed by then, and exits
     /// with 0 if all is well
@@ -76,7 +83,13 @@ pub struct CrashTestArguments {
     pub second_life: bool,
     /// The ways in which the program is stopped; a kill loses nothing that was written. Default:
     /// both
-    #[arg(long, value_name = "FAULT,...", value_delimiter = ',', value_parser = FAULTS, requires = "check")]
+    #[arg(
+        long,
+        value_name = "FAULT,...",
+        value_delimiter = ',',
+        value_parser = FAULTS,
+        requires = "check"
+    )]
     #[arg(help_heading = FAULT_INJECTION)]
     faults: Vec<String>,
     /// Count a mistake in whose text this regular expression matches, without failing for it
@@ -84,7 +97,10 @@ pub struct CrashTestArguments {
     #[arg(long, value_name = "PATTERN", requires = "judge")]
     pub known: Vec<KnownMistake>,
     /// Only list the steps of --run, with their numbers
-    #[arg(long, conflicts_with_all = ["at", "lose", "second_at", "export", "format", "out", "report"])]
+    #[arg(
+        long,
+        conflicts_with_all = ["at", "lose", "second_at", "export", "format", "out", "report"]
+    )]
     pub steps: bool,
     /// Try further states for this time, such as 10m, and then stop
     #[arg(long = "for", value_name = "TIME", value_parser = parse_time)]
@@ -146,7 +162,11 @@ pub struct CrashScenarioArguments {
 #[command(next_help_heading = ONE_STATE)]
 pub struct CaseArguments {
     /// Test only one state: power fails after this step
-    #[arg(long, value_name = "STEP", conflicts_with_all = ["crash_recovery", "errors", "second_life", "shard"])]
+    #[arg(
+        long,
+        value_name = "STEP",
+        conflicts_with_all = ["crash_recovery", "errors", "second_life", "shard"]
+    )]
     pub at: Option<usize>,
     /// A loss of that power failure (repeatable), such as 'rename count.new' or 'writes log'; all
     /// else survives

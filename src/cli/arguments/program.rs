@@ -26,7 +26,13 @@ pub struct ProgramArguments {
     #[arg(short, long, value_name = "NAME", default_value = "lin-kv", requires = "program")]
     workload: String,
     /// How many nodes run it [default: 5]
-    #[arg(long, visible_alias = "nodes", value_name = "N", requires = "program", value_parser = parse_count)]
+    #[arg(
+        long,
+        visible_alias = "nodes",
+        value_name = "N",
+        requires = "program",
+        value_parser = parse_count
+    )]
     node_count: Option<u32>,
     /// How many clients there are; `2n` is two for each node [default: 1n, for lin-kv 2n]
     #[arg(long, value_name = "N", requires = "program", value_parser = parse_concurrency)]
@@ -38,7 +44,12 @@ pub struct ProgramArguments {
     #[arg(long, value_name = "N", requires = "program", value_parser = parse_rate)]
     rate: Option<f64>,
     /// The delay between nodes [default: 0]
-    #[arg(long, value_name = "MILLISECONDS", requires = "program", value_parser = parse_milliseconds)]
+    #[arg(
+        long,
+        value_name = "MILLISECONDS",
+        requires = "program",
+        value_parser = parse_milliseconds
+    )]
     latency: Option<Duration>,
     /// The neighbours for `broadcast`: grid, line, total, tree, tree2, tree3 or tree4 [default:
     /// grid]

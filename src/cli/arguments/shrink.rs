@@ -54,7 +54,12 @@ pub struct ShrinkArguments {
     #[command(flatten)]
     pub browser: BrowserArguments,
     /// Stop after this many runs
-    #[arg(long, value_name = "N", default_value_t = RUNS_MAX_DEFAULT, value_parser = clap::value_parser!(u64).range(1..))]
+    #[arg(
+        long,
+        value_name = "N",
+        default_value_t = RUNS_MAX_DEFAULT,
+        value_parser = clap::value_parser!(u64).range(1..)
+    )]
     #[arg(help_heading = LIMITS)]
     pub runs: u64,
     /// Stop after this time, such as 60s, and keep the best result so far

@@ -74,7 +74,12 @@ pub struct SweepArguments {
     pub set: Vec<String>,
     /// Run the same seeds with each value, and compare their metrics. Repeat it for all
     /// combinations; A:B=1:x,2:y varies two fields together
-    #[arg(long, value_name = "PATH=VALUE,...", value_parser = Variable::parse, conflicts_with = "time")]
+    #[arg(
+        long,
+        value_name = "PATH=VALUE,...",
+        value_parser = Variable::parse,
+        conflicts_with = "time"
+    )]
     pub vary: Vec<Variable>,
     #[command(flatten)]
     pub output: SweepOutput,

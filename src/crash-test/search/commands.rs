@@ -317,7 +317,12 @@ fn inject_errors(run: &RecordedCommand<'_>, mistakes: &[CrashFinding], tally: &m
     };
     let usual: Vec<_> =
         mistakes.iter().filter(needs_no_loss).map(|it| it.complaint.kind()).collect();
-    let is_usual = |it: &Trial| matches!(&it.tested.verdict, StateVerdict::Failed(it) if usual.contains(&it.kind()));
+    let is_usual = |it: &Trial| {
+        matches!(
+            &it.tested.verdict,
+            StateVerdict::Failed(it) if usual.contains(&it.kind())
+        )
+    };
     if !mistakes.is_empty() {
         let remark =
             "The check also fails without an error, which may hide failures that need one.";

@@ -7,7 +7,7 @@
 //! |---|---|
 //! | the journal of ext4 | the first change that is lost, or none |
 //! | each change on posix | it is lost, or not |
-//! | each file | its end, and any subset of the pieces before that: sectors, or new blocks of ext4 |
+//! | each file | its end, any subset of the pieces before that: sectors, or new blocks of ext4 |
 //! | the device | the byte at which one sector is torn, or none |
 
 use std::ops::Range;

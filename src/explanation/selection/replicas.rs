@@ -63,7 +63,10 @@ impl<'a> Selection<'a> {
             // A node changes its role for the one that has begun the generation.
             Claim::Role { generation, .. } => {
                 let first = self.claims(Interest::ELECTIONS, event).into_iter().find(|other| {
-                    matches!(other.fact, Fact::Claimed(Claim::Role { generation: begun, .. }) if begun == generation)
+                    matches!(
+                        other.fact,
+                        Fact::Claimed(Claim::Role { generation: begun, .. }) if begun == generation
+                    )
                 });
                 self.pick(first, Linked);
             }

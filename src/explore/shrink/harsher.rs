@@ -140,7 +140,8 @@ mod tests {
 
     fn scenario(keys: &str) -> Scenario {
         let text = format!(
-            r#"{{ "elara": 1, "name": "a", "cluster": {{ "nodes": 3 }}, "duration": "9s", {keys} }}"#
+            r#"{{ "elara": 1, "name": "a", "cluster": {{ "nodes": 3 }},
+            "duration": "9s", {keys} }}"#
         );
         Scenario::parse("a", text.as_bytes(), &[]).unwrap()
     }
@@ -150,7 +151,8 @@ mod tests {
         let old = scenario(
             r#""system": { "kind": "raft-kv", "options": { "snapshot-every": 50 } },
             "network": { "loss": 0.01, "duplication": 0.1 },
-            "faults": [{ "at": "1s", "crash": "n1" }, { "at": "2s", "crash": "n2", "restart": "1s" }]"#,
+            "faults": [{ "at": "1s", "crash": "n1" },
+                { "at": "2s", "crash": "n2", "restart": "1s" }]"#,
         );
         let new = scenario(
             r#""system": { "kind": "raft-kv", "options": { "snapshot-every": 2 } },

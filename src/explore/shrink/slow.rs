@@ -2,7 +2,8 @@
 //! of candidates, not thousands.
 //!
 //! ```text
-//!   cut the end, make explicit -> fix the moments and losses of faults -> fewer faults -> guess the operations -> close gaps
+//!   cut the end, make explicit -> fix the moments and losses of faults -> fewer faults
+//!     -> guess the operations -> close gaps
 //! ```
 //!
 //! So edits that will probably all succeed share one run, and likely results are tried before any

@@ -285,8 +285,10 @@ mod tests {
 
     #[test]
     fn a_fault_before_an_operation_is_moved_into_it() {
-        let json = br#"{ "elara": 1, "name": "a", "system": { "kind": "lsm-store" }, "cluster": { "nodes": 1 },
-            "network": { "delay": "1ms" }, "faults": [{ "at": "10ms", "pause": "n1" }], "duration": "1s",
+        let json = br#"{ "elara": 1, "name": "a", "system": { "kind": "lsm-store" },
+            "cluster": { "nodes": 1 },
+            "network": { "delay": "1ms" }, "faults": [{ "at": "10ms", "pause": "n1" }],
+            "duration": "1s",
             "workload": { "clients": [{ "count": 1 }],
                 "script": [{ "client": 0, "at": "20ms", "do": "read", "key": 0 }] } }"#;
         let record = Scenario::parse("a", json, &[]).unwrap();

@@ -25,8 +25,10 @@ fn refused(text: &str, because: &str) {
 
 #[test]
 fn all_file_formats_give_the_same_entries() {
-    let lines = "{\"index\":4,\"process\":1,\"type\":\"invoke\",\"f\":\"cas\",\"value\":[7,[1,\"x\"]],\"time\":9}\n\
-        {\"index\":5,\"process\":1,\"type\":\"ok\",\"f\":\"cas\",\"value\":null,\"time\":10,\"error\":{\"a\":[1.5e3]}}\n";
+    let lines = "{\"index\":4,\"process\":1,\"type\":\"invoke\",\"f\":\"cas\",\
+        \"value\":[7,[1,\"x\"]],\"time\":9}\n\
+        {\"index\":5,\"process\":1,\"type\":\"ok\",\"f\":\"cas\",\
+        \"value\":null,\"time\":10,\"error\":{\"a\":[1.5e3]}}\n";
     let edn = "; a comment\n\
         #jepsen.history.Op{:index 4, :process 1, :type :invoke, :f :cas, :value [7 [1 \"x\"]], \
         :time 9}\n\
@@ -241,7 +243,8 @@ proptest! {
              :ok :f :write :value 1}\n",
         ] {
             let cut = &text[..at.min(text.len())];
-            let whole = ["}\n", "}"].iter().any(|end| cut.ends_with(end)) && cut.matches('{').count() == cut.matches('}').count();
+            let whole = ["}\n", "}"].iter().any(|end| cut.ends_with(end))
+                && cut.matches('{').count() == cut.matches('}').count();
             let only_tag = cut.rsplit('\n').next().is_some_and(|line| "#op".starts_with(line));
             prop_assert_eq!(read(cut).is_ok(), whole || only_tag || cut.is_empty(), "{}", cut);
         }

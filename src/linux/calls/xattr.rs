@@ -21,9 +21,13 @@ const VALUE_MAX: usize = 1 << 16;
 /// Defines the three calls for an operation: with a path, with the path of a symbolic link, and
 /// with a descriptor.
 macro_rules! variants {
-    ($operation:ident: $path:ident $link:ident $descriptor:ident ($($name:ident: $type:ty),*) -> $result:ty) => {
+    (
+        $operation:ident: $path:ident $link:ident $descriptor:ident
+        ($($name:ident: $type:ty),*) -> $result:ty
+    ) => {
         pub(crate) fn $path(call: &mut Call<'_>, path: PathPointer, $($name: $type),*) -> $result {
-            at_path(call, Fd::WORKING_DIRECTORY, path, 0).and_then(|inode| $operation(call, &inode, $($name),*))
+            at_path(call, Fd::WORKING_DIRECTORY, path, 0)
+                .and_then(|inode| $operation(call, &inode, $($name),*))
         }
 
         pub(crate) fn $link(call: &mut Call<'_>, path: PathPointer, $($name: $type),*) -> $result {
@@ -37,8 +41,10 @@ macro_rules! variants {
     };
 }
 
-variants!(set: setxattr lsetxattr fsetxattr (name: PathPointer, value: Pointer, size: usize, flags: i32) -> Result);
-variants!(get: getxattr lgetxattr fgetxattr (name: PathPointer, buffer: Pointer, size: usize) -> Result<usize>);
+variants!(set: setxattr lsetxattr fsetxattr
+    (name: PathPointer, value: Pointer, size: usize, flags: i32) -> Result);
+variants!(get: getxattr lgetxattr fgetxattr
+    (name: PathPointer, buffer: Pointer, size: usize) -> Result<usize>);
 variants!(list: listxattr llistxattr flistxattr (buffer: Pointer, size: usize) -> Result<usize>);
 variants!(remove: removexattr lremovexattr fremovexattr (name: PathPointer) -> Result);
 

@@ -87,7 +87,10 @@ impl Kernel {
         let first = self.first_process;
         if self.has_dying_process
             && self.threads.get(&tid).is_some_and(|thread| thread.process == first)
-            && matches!(self.process(first).dying, Some(End::Signal(signal)) if CRASHES.contains(&signal))
+            && matches!(
+                self.process(first).dying,
+                Some(End::Signal(signal)) if CRASHES.contains(&signal)
+            )
         {
             self.culprit = Some(self.place(tid, "crashed"));
         }

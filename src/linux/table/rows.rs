@@ -31,7 +31,9 @@ macro_rules! treatment {
 
 macro_rules! sections {
     ($($title:literal { $($($name:ident)|+: $kind:ident $details:tt,)* })*) => {
-        &[$(($title, &[$($(Row { name: stringify!($name), treatment: treatment!($kind $details) },)+)*])),*]
+        &[$(($title, &[
+            $($(Row { name: stringify!($name), treatment: treatment!($kind $details) },)+)*
+        ])),*]
     };
 }
 
@@ -170,7 +172,8 @@ pub(super) static SECTIONS: &[(&str, &[Row])] = sections! {
         memfd_create: emulated(open::memfd_create),
         mmap: emulated(mapping::mmap),
         msync: emulated(mapping::msync),
-        setxattrat | getxattrat | listxattrat | removexattrat | cachestat | statmount | listmount | name_to_handle_at:
+        setxattrat | getxattrat | listxattrat | removexattrat | cachestat | statmount | listmount |
+        name_to_handle_at:
         absent(OLDER_CALLS),
     }
     "Sockets" {
@@ -219,9 +222,11 @@ pub(super) static SECTIONS: &[(&str, &[Row])] = sections! {
         arch_prctl | sigaltstack: native("it sets only registers and stacks of the caller"),
         mlock | mlock2 | munlock | mlockall | munlockall: emulated(resources::keep_in_memory),
         mincore: emulated(resources::mincore),
-        membarrier | mseal | map_shadow_stack | memfd_secret | pkey_alloc | pkey_free | pkey_mprotect | userfaultfd:
+        membarrier | mseal | map_shadow_stack | memfd_secret | pkey_alloc | pkey_free |
+        pkey_mprotect | userfaultfd:
         absent("not every Linux has them"),
-        mbind | set_mempolicy | get_mempolicy | set_mempolicy_home_node | migrate_pages | move_pages:
+        mbind | set_mempolicy | get_mempolicy | set_mempolicy_home_node | migrate_pages |
+        move_pages:
         absent("a node has one processor"),
     }
     "Processes and threads" {
@@ -247,13 +252,16 @@ pub(super) static SECTIONS: &[(&str, &[Row])] = sections! {
         futex: emulated(futex::futex),
         set_robust_list: emulated(futex::set_robust_list),
         get_robust_list: emulated(futex::get_robust_list),
-        clone3 | futex_wait | futex_wake | futex_requeue | futex_waitv | rseq | sched_getattr | sched_setattr:
+        clone3 | futex_wait | futex_wake | futex_requeue | futex_waitv | rseq | sched_getattr |
+        sched_setattr:
         absent(OLDER_CALLS),
-        ptrace | process_vm_readv | process_vm_writev | process_madvise | process_mrelease | pidfd_getfd | kcmp |
+        ptrace | process_vm_readv | process_vm_writev | process_madvise | process_mrelease |
+        pidfd_getfd | kcmp |
         perf_event_open:
         refused(EPERM, "a process cannot look into another one; turn off the leak checker or the \
             profiler"),
-        seccomp | landlock_create_ruleset | landlock_add_rule | landlock_restrict_self | unshare | setns:
+        seccomp | landlock_create_ruleset | landlock_add_rule | landlock_restrict_self | unshare |
+        setns:
         refused(ENOSYS, "turn off the program's own sandbox; elara is one"),
     }
     "Signals" {
@@ -288,7 +296,8 @@ pub(super) static SECTIONS: &[(&str, &[Row])] = sections! {
         timer_gettime: emulated(time::timer_gettime),
         timer_getoverrun: emulated(time::timer_getoverrun),
         timer_delete: emulated(time::timer_delete),
-        clock_settime | settimeofday | adjtimex | clock_adjtime: refused(EPERM, "the scenario sets the clocks"),
+        clock_settime | settimeofday | adjtimex | clock_adjtime:
+            refused(EPERM, "the scenario sets the clocks"),
     }
     "Identity and resources" {
         getuid: emulated(identity::getuid),
@@ -331,18 +340,21 @@ pub(super) static SECTIONS: &[(&str, &[Row])] = sections! {
         sched_get_priority_max: emulated(resources::sched_get_priority_max),
         sched_get_priority_min: emulated(resources::sched_get_priority_min),
         sched_rr_get_interval: emulated(resources::sched_rr_get_interval),
-        ioprio_get | ioprio_set | add_key | request_key | keyctl | lsm_get_self_attr | lsm_set_self_attr |
+        ioprio_get | ioprio_set | add_key | request_key | keyctl | lsm_get_self_attr |
+        lsm_set_self_attr |
         lsm_list_modules: absent("not every Linux has them"),
     }
     "Administration" {
-        setgroups | sethostname | setdomainname | chroot | pivot_root | mount | umount2 | mount_setattr |
-        move_mount | open_tree | open_tree_attr | fsopen | fsconfig | fsmount | fspick | open_by_handle_at | quotactl |
-        quotactl_fd | swapon | swapoff | acct | syslog | vhangup | reboot | kexec_load | kexec_file_load | init_module |
+        setgroups | sethostname | setdomainname | chroot | pivot_root | mount | umount2 |
+        mount_setattr | move_mount | open_tree | open_tree_attr | fsopen | fsconfig | fsmount |
+        fspick | open_by_handle_at | quotactl | quotactl_fd | swapon | swapoff | acct | syslog |
+        vhangup | reboot | kexec_load | kexec_file_load | init_module |
         finit_module | delete_module | iopl | ioperm | bpf | fanotify_init | fanotify_mark:
         refused(EPERM, "a program is never root"),
-        _sysctl | afs_syscall | create_module | epoll_ctl_old | epoll_wait_old | get_kernel_syms | getpmsg | putpmsg |
-        lookup_dcookie | nfsservctl | query_module | security | tuxcall | uselib | ustat | sysfs | vserver |
-        remap_file_pages | modify_ldt | get_thread_area | set_thread_area | restart_syscall | uretprobe:
+        _sysctl | afs_syscall | create_module | epoll_ctl_old | epoll_wait_old | get_kernel_syms |
+        getpmsg | putpmsg | lookup_dcookie | nfsservctl | query_module | security | tuxcall |
+        uselib | ustat | sysfs | vserver | remap_file_pages | modify_ldt | get_thread_area |
+        set_thread_area | restart_syscall | uretprobe:
         refused(ENOSYS, "it is obsolete, or only for the kernel itself"),
     }
 };

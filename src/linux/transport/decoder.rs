@@ -14,7 +14,8 @@ pub(super) const LENGTH_MAX: usize = 15;
 ///
 /// ```text
 ///   .  nothing     1, 2, 4, 8  as many bytes     z  2 or 4 bytes       v  2, 4 or 8 bytes
-///   m  ModR/M      b  ModR/M and 1 byte          Z  ModR/M and z       t, T  b or Z for `test`, else m
+///   m  ModR/M      b  ModR/M and 1 byte          Z  ModR/M and z       t, T  b or Z for `test`,
+///                                                                            else m
 ///   p  a prefix    -  invalid, or useless to an ordinary program, and so a sign of data
 /// ```
 const FORMS: [&[u8; 256]; 2] = [

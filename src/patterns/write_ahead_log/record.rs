@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! 0     4        8      9     10           18      26         30
-//! | len | crc32c | kind | lag | generation | index | prev_crc | payload, zeros up to a multiple of 8 |
+//! | len | crc32c | kind | lag | generation | index | prev_crc | payload, zero-padded to 8n bytes |
 //! ```
 //!
 //! All numbers are little-endian. The checksum covers the length and everything after the checksum.

@@ -75,7 +75,12 @@ impl Program {
     pub(super) fn send_init(&mut self, ctx: &mut Context<'_, Self>) {
         let names = &self.settings.names;
         let all: Vec<String> = ctx.nodes().map(|node| names.name(node)).collect();
-        let body = json!({ "type": "init", "node_id": names.name(ctx.id()), "node_ids": all, "msg_id": 1 });
+        let body = json!({
+            "type": "init",
+            "node_id": names.name(ctx.id()),
+            "node_ids": all,
+            "msg_id": 1,
+        });
         ctx.cover(INIT_SENT);
         self.deliver(&Message::new(INIT_CLIENT.to_owned(), names.name(ctx.id()), &body), ctx);
     }
@@ -88,7 +93,11 @@ impl Program {
         let entry = |node| {
             (name(node), neighbours(topology, node, size).into_iter().map(name).collect::<Json>())
         };
-        let body = json!({ "type": "topology", "topology": (0..size).map(entry).collect::<Json>(), "msg_id": 1 });
+        let body = json!({
+            "type": "topology",
+            "topology": (0..size).map(entry).collect::<Json>(),
+            "msg_id": 1,
+        });
         let message = Message::new(TOPOLOGY_CLIENT.to_owned(), name(ctx.id().index()), &body);
         self.stage.set(Stage::TopologySent);
         ctx.cover(TOPOLOGY_SENT);

@@ -109,7 +109,7 @@ impl Log {
                     self.has_led |= *role == Role::Leader;
                 }
                 LogMeaning::CoveragePoint(name) if matching().is_some() => {
-                    machine.cover(interned(name))
+                    machine.cover(interned(name));
                 }
                 LogMeaning::CoveragePoint(_) | LogMeaning::Violation | LogMeaning::Ignore => {}
             }

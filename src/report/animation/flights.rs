@@ -62,8 +62,8 @@ impl Traffic {
             views.iter().any(|view| matches!(view, StateView::Logs | StateView::Latency));
         for event in script.trace() {
             if !is_about_logs
-                && let Fact::Claimed(Claim::Role { .. } | Claim::Vote { .. } | Claim::Commit { .. }) =
-                    event.fact
+                && let Fact::Claimed(claim) = &event.fact
+                && matches!(claim, Claim::Role { .. } | Claim::Vote { .. } | Claim::Commit { .. })
                 && let Some(Fact::Delivered { kind, from, .. }) =
                     index.event(event.cause).map(|cause| &cause.fact)
                 && from.0 < nodes
@@ -92,8 +92,10 @@ impl Traffic {
 
     /// Whether the event ends the flight of a message that the animation follows hop by hop.
     pub fn is_hop(&self, event: &Event) -> bool {
-        matches!(event.fact, Fact::Delivered { kind, .. } | Fact::Lost { kind, .. } if !self.hidden.contains(kind))
-            && self.of_requests.contains(&event.number)
+        matches!(
+            event.fact,
+            Fact::Delivered { kind, .. } | Fact::Lost { kind, .. } if !self.hidden.contains(kind)
+        ) && self.of_requests.contains(&event.number)
     }
 
     pub fn flights(

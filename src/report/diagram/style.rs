@@ -7,9 +7,13 @@
 pub(crate) const STYLE: &str = include_str!("style.css");
 
 /// The hatchings of pauses and of partitions.
-pub(super) const DEFINITIONS: &str = r#"<defs>
-<pattern id="p" width="6" height="5" patternUnits="userSpaceOnUse"><path d="M0 2H6" class="hatch"/></pattern>
-<pattern id="w" width="8" height="8" patternUnits="userSpaceOnUse"><path d="M0 0L8 8M8 0L0 8" class="wall"/>
+pub(super) const DEFINITIONS: &str = concat!(
+    r#"<defs>
+<pattern id="p" width="6" height="5" patternUnits="userSpaceOnUse">"#,
+    r#"<path d="M0 2H6" class="hatch"/></pattern>
+<pattern id="w" width="8" height="8" patternUnits="userSpaceOnUse">"#,
+    r#"<path d="M0 0L8 8M8 0L0 8" class="wall"/>
 </pattern>
 </defs>
-"#;
+"#
+);

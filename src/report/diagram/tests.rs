@@ -165,7 +165,8 @@ fn the_leaders_of_several_groups_are_distinguishable() {
     let scenario = br#"{
       "elara": 1, "name": "groups", "system": { "kind": "txn-kv" }, "cluster": { "nodes": 3 },
       "network": { "delay": "1ms" }, "duration": "1s",
-      "workload": { "clients": [{ "count": 1 }], "operations": { "write": 1, "read": 1 }, "think": "200ms" },
+      "workload": { "clients": [{ "count": 1 }], "operations": { "write": 1, "read": 1 },
+        "think": "200ms" },
       "faults": [{ "at": "900ms", "partition": ["n1", ["n2", "n3"]], "for": "1ms" }]
     }"#;
     let scenario = Scenario::parse("groups", scenario, &[]).expect("it is valid");

@@ -4,8 +4,10 @@
 import { make } from "./dom.js";
 
 /** @typedef {import("./data.js").Known} Known */
-/** @typedef {{ on: string, role: string, generation?: number, end?: number, durable?: number, commit?: number,
- *   applied?: number, others: Map<string, string>, isDown: boolean }} Knowledge */
+/**
+ * @typedef {{ on: string, role: string, generation?: number, end?: number, durable?: number,
+ *   commit?: number, applied?: number, others: Map<string, string>, isDown: boolean }} Knowledge
+ */
 
 /** The columns of the table. @type {[keyof Knowledge, string, string][]} */
 const COLUMNS = [
@@ -30,7 +32,8 @@ export function claimed({ events, lanes }, at) {
     const { on, kind, group, "knows-of": whom } = event;
     if (on === undefined || !lanes.has(on)) continue;
     if (kind === "stopped") for (const [name, node] of all) if (node.on === on) all.delete(name);
-    if (kind === "stopped" || kind === "started") all.set(on, { ...nothing(on), isDown: kind === "stopped" });
+    if (kind === "stopped" || kind === "started")
+      all.set(on, { ...nothing(on), isDown: kind === "stopped" });
     if (kind !== "claim" && !whom) continue;
     const name = group ? `${on} group ${group}` : on;
     const node = all.get(name) ?? nothing(on);
@@ -93,12 +96,22 @@ export function claimsTable(known, view, choose) {
     "tr",
     {},
     make("th", { scope: "col" }, "node"),
-    ...columns.map(([, name, about]) => make("th", { scope: "col" }, make("abbr", { title: about }, name))),
+    ...columns.map(([, name, about]) =>
+      make("th", { scope: "col" }, make("abbr", { title: about }, name)),
+    ),
   );
   const rows = all.flatMap(([name, node]) => {
     const isChosen = node.on === view.node;
-    const button = make("button", { class: "link", "aria-expanded": String(isChosen), click: () => choose(node.on) }, name);
-    const role = node.isDown ? "down" : columns.length > 0 ? node.role : ([...node.others.values()].at(-1) ?? "");
+    const button = make(
+      "button",
+      { class: "link", "aria-expanded": String(isChosen), click: () => choose(node.on) },
+      name,
+    );
+    const role = node.isDown
+      ? "down"
+      : columns.length > 0
+        ? node.role
+        : ([...node.others.values()].at(-1) ?? "");
     const cells = columns.map(([key]) => make("td", {}, String(node[key] ?? "")));
     const row = make(
       "tr",
@@ -109,8 +122,13 @@ export function claimsTable(known, view, choose) {
     if (!isChosen) return [row];
     const facts = [...node.others.values()].map((text) => make("li", {}, text));
     const more =
-      facts.length > 0 ? make("ul", {}, ...facts) : make("p", {}, node.isDown ? "It is down." : "It has claimed nothing yet.");
-    return [row, make("tr", { class: "chosen" }, make("td", { colspan: columns.length + 1 }, more))];
+      facts.length > 0
+        ? make("ul", {}, ...facts)
+        : make("p", {}, node.isDown ? "It is down." : "It has claimed nothing yet.");
+    return [
+      row,
+      make("tr", { class: "chosen" }, make("td", { colspan: columns.length + 1 }, more)),
+    ];
   });
   return make("table", { class: "claims" }, make("thead", {}, head), make("tbody", {}, ...rows));
 }

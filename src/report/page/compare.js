@@ -56,7 +56,9 @@ function pair({ compare, runs }) {
     ? [make("strong", {}, `The runs are the same ${long}`)]
     : [make("strong", {}, "The two runs are the same"), ": all events and their times."];
   if (divergence) about.push(divergence.cause ? `, until ${divergence.cause}.` : ".");
-  const then = (divergence?.then ?? []).map((text) => make("p", { class: "then" }, `Then ${text}.`.replace("….", "…")));
+  const then = (divergence?.then ?? []).map((text) =>
+    make("p", { class: "then" }, `Then ${text}.`.replace("….", "…")),
+  );
   const explanations = runs.map(({ scene }) => make("ol", {}, ...scene.explanation.map(line)));
   const parts = [...heads, make("p", { class: "divergence" }, ...about), ...then, ...explanations];
   return make("section", { class: "pair", "aria-label": "Both runs" }, ...parts);

@@ -135,8 +135,13 @@ export function knownOf({ run, scene }) {
   const firstMistake = places.get(scene.causes[0]);
   const opening = scene["around-ns"] !== scene["focus-ns"] ? around : (firstMistake ?? focus);
   const lanes = new Map(scene.lanes.map(({ name }, lane) => [name, lane]));
-  /** The number of the step in the explanation, from 1, by the number of an event. @type {Map<number, number>} */
-  const steps = new Map(explanation.flatMap((step, number) => step.events.map((event) => [event, number + 1])));
+  /**
+   * The number of the step in the explanation, from 1, by the number of an event.
+   * @type {Map<number, number>}
+   */
+  const steps = new Map(
+    explanation.flatMap((step, number) => step.events.map((event) => [event, number + 1])),
+  );
 
   /** The indices of the direct causes of an event. @param {number} index */
   const causes = (index) => {
@@ -173,13 +178,19 @@ export function knownOf({ run, scene }) {
     causes,
     past,
     /** The details of an event; for a message that arrives, its content. @param {number} index */
-    detail: (index) => events[events[index].kind === "delivered" ? causes(index)[0] : index]?.detail ?? "",
+    detail: (index) =>
+      events[events[index].kind === "delivered" ? causes(index)[0] : index]?.detail ?? "",
     /** The index of the first event at this time or later. @param {number} ns */
     after: (ns) => firstWhere(events.length, (index) => events[index]["at-ns"] >= ns),
-    /** The rank of each event: 0 is a detail, 1 is routine, 2 is notable, and 3 helps to explain the violation. */
+    /**
+     * The rank of each event: 0 is a detail, 1 is routine, 2 is notable, and 3 helps to explain the
+     * violation.
+     */
     ranks: Uint8Array.from(events, ({ rank = 0 }) => rank),
     /** The number of events that are left out, by the index of the event after them. */
-    missing: new Map(scene.missing.map(([event, count]) => [places.get(event) ?? events.length, count])),
+    missing: new Map(
+      scene.missing.map(([event, count]) => [places.get(event) ?? events.length, count]),
+    ),
     unsynced: unsynced(events),
   };
 }
@@ -205,7 +216,10 @@ function unsynced(events) {
     if (event.kind === "disk" && !event.error && CHANGES.has(event.action ?? "")) {
       if (from === undefined) since.set(on, index);
     } else if (from !== undefined) {
-      if (event.kind === "disk-lost" || (event.kind === "disk" && !event.error && SYNCS.has(event.action ?? ""))) {
+      if (
+        event.kind === "disk-lost" ||
+        (event.kind === "disk" && !event.error && SYNCS.has(event.action ?? ""))
+      ) {
         spans.push({ on, from, to: index, lost: Boolean(event.lost || event.torn) });
         since.delete(on);
       }

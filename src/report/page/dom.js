@@ -1,6 +1,9 @@
 // Functions that create elements, and that format times and numbers.
 
-/** @typedef {Record<string, string | number | boolean | undefined | ((event: any) => void)>} Attributes */
+/**
+ * @typedef {Record<string, string | number | boolean | undefined | ((event: any) => void)>}
+ *   Attributes
+ */
 
 /**
  * Sets the attributes and the content of an element. If the value of an attribute is a function, it
@@ -14,7 +17,8 @@
 function furnish(element, attributes, children) {
   for (const [name, value] of Object.entries(attributes)) {
     if (typeof value === "function") element.addEventListener(name, value);
-    else if (value !== undefined && value !== false) element.setAttribute(name, value === true ? "" : String(value));
+    else if (value !== undefined && value !== false)
+      element.setAttribute(name, value === true ? "" : String(value));
   }
   element.append(...children);
   return element;
@@ -54,7 +58,8 @@ export function moment(ns, digits = 3) {
 /** A duration with its unit. @param {number} ns */
 export function span(ns) {
   if (ns === 0) return "0 s";
-  const [size, unit] = ns >= 1e9 ? [1e9, "s"] : ns >= 1e6 ? [1e6, "ms"] : ns >= 1e3 ? [1e3, "µs"] : [1, "ns"];
+  const [size, unit] =
+    ns >= 1e9 ? [1e9, "s"] : ns >= 1e6 ? [1e6, "ms"] : ns >= 1e3 ? [1e3, "µs"] : [1, "ns"];
   const scale = 10 ** Math.max(0, 2 - Math.floor(Math.log10(Math.max(1, ns / size))));
   return `${Math.floor((ns / size) * scale + 1e-6) / scale} ${unit}`;
 }
@@ -84,7 +89,10 @@ export function firstWhere(length, holds) {
   return from;
 }
 
-/** Capitalizes the first letter, unless it begins the name of a node or a client. @param {string} text */
+/**
+ * Capitalizes the first letter, unless it begins the name of a node or a client.
+ * @param {string} text
+ */
 export function sentence(text) {
   return /^[a-z]+-?\d/.test(text) ? text : text.charAt(0).toUpperCase() + text.slice(1);
 }

@@ -26,8 +26,12 @@ function offsetCost({ across, down }) {
 
 /** @param {Box} one @param {Box} other */
 function intersect(one, other) {
-  return one.x < other.x + other.width && other.x < one.x + one.width
-    && one.y < other.y + other.height && other.y < one.y + one.height;
+  return (
+    one.x < other.x + other.width &&
+    other.x < one.x + one.width &&
+    one.y < other.y + other.height &&
+    other.y < one.y + one.height
+  );
 }
 
 /**
@@ -40,9 +44,11 @@ export function drawDots(animation, now, obstacles) {
   const dots = flying.map((flight) => ({ flight, ...dotOf(animation, flight, now) }));
   const taken = [...obstacles, ...dots.map(({ x, y }) => boxAround(x, y, 16, 13))];
   const isFree = (/** @type {Box} */ box) =>
-    box.x >= 0 && box.x + box.width <= PANEL_WIDTH
-    && box.y >= 0 && box.y + box.height <= animation.panels[0].height
-    && !taken.some((other) => intersect(box, other));
+    box.x >= 0 &&
+    box.x + box.width <= PANEL_WIDTH &&
+    box.y >= 0 &&
+    box.y + box.height <= animation.panels[0].height &&
+    !taken.some((other) => intersect(box, other));
   return dots.map(({ flight, x, y, degrees, kind }) => {
     const transform = `translate(${x} ${y}) rotate(${degrees})`;
     const dot = draw(
@@ -54,7 +60,9 @@ export function drawDots(animation, now, obstacles) {
     );
     const width = flight.label.length * LETTER.width;
     const box = (dots.length <= LABELS_MAX ? LABEL_OFFSETS : [])
-      .map(({ across, down }) => boxAround(x + (across * width) / 2, y + down, width, LETTER.height))
+      .map(({ across, down }) =>
+        boxAround(x + (across * width) / 2, y + down, width, LETTER.height),
+      )
       .find(isFree);
     if (box) {
       taken.push(box);

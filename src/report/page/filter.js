@@ -17,9 +17,14 @@ export function offAtFirst({ scene, events, ranks }, past) {
   const involved = new Set(relevant.flatMap((event) => [event.on, event.from, event.to]));
   const nodes = scene.lanes.filter(({ group }) => !group).length;
   /** @param {import("./data.js").Scene["lanes"][number]} lane */
-  const weight = ({ name, group }) => (involved.has(name) ? 2 : 0) + (group ? 0 : nodes > LANES ? 1 : 3);
+  const weight = ({ name, group }) =>
+    (involved.has(name) ? 2 : 0) + (group ? 0 : nodes > LANES ? 1 : 3);
   const sorted = scene.lanes.toSorted((one, other) => weight(other) - weight(one));
-  return new Set(sorted.slice(nodes > LANES ? LANES : Math.max(LANES, nodes + 2)).map(({ name }) => `lane ${name}`));
+  return new Set(
+    sorted
+      .slice(nodes > LANES ? LANES : Math.max(LANES, nodes + 2))
+      .map(({ name }) => `lane ${name}`),
+  );
 }
 
 /**
@@ -37,8 +42,16 @@ export function filter({ scene, events }, off, changed) {
   };
   const perLane = counts(events.map((event) => event.on));
   const sets = [
-    { kind: "lane", title: "Nodes and clients", names: new Map(scene.lanes.map(({ name }) => [name, perLane.get(name) ?? 0])) },
-    { kind: "group", title: "Events", names: counts(events.filter((event) => event.kind !== "violation").map(groupOf)) },
+    {
+      kind: "lane",
+      title: "Nodes and clients",
+      names: new Map(scene.lanes.map(({ name }) => [name, perLane.get(name) ?? 0])),
+    },
+    {
+      kind: "group",
+      title: "Events",
+      names: counts(events.filter((event) => event.kind !== "violation").map(groupOf)),
+    },
     {
       kind: "message",
       title: "Messages",
@@ -77,7 +90,13 @@ export function filter({ scene, events }, off, changed) {
         " ",
         make("button", { class: "link", click: all(false) }, "none"),
       );
-      return make("fieldset", {}, make("legend", {}, title), buttons, ...boxes.map(({ label }) => label));
+      return make(
+        "fieldset",
+        {},
+        make("legend", {}, title),
+        buttons,
+        ...boxes.map(({ label }) => label),
+      );
     });
   return make("div", { class: "filter", id: "filter", hidden: true }, ...fields);
 }

@@ -57,13 +57,21 @@ export function copied(command, title = "Run it again") {
  */
 export function runHeading({ run, scene }, known, select) {
   const wrong = scene.violation || scene["also-violated"][0]?.[1];
-  const what = wrong || (run.verdict === "ok" ? "All checks passed." : (run["unknown-because"][0] ?? "Not checked."));
+  const what =
+    wrong ||
+    (run.verdict === "ok" ? "All checks passed." : (run["unknown-because"][0] ?? "Not checked."));
   // A recorded failure is often named after the pattern that was off.
   const unsaid = run.without.filter((name) => !run.scenario.includes(name));
   const without = unsaid.length > 0 ? ` · without ${unsaid.join(", ")}` : "";
-  const about = [`, ${scene.expectation} · `, make("span", {}, `${run.scenario} · ${run.system} · seed ${run.seed}${without}`)];
+  const about = [
+    `, ${scene.expectation} · `,
+    make("span", {}, `${run.scenario} · ${run.system} · seed ${run.seed}${without}`),
+  ];
   const element = heading(run.verdict, what, about, run.replay);
-  if (scene.violation) element.querySelector("h1")?.append(" ", make("span", { class: "checker" }, `(${scene.checker})`));
+  if (scene.violation)
+    element
+      .querySelector("h1")
+      ?.append(" ", make("span", { class: "checker" }, `(${scene.checker})`));
   // In the explanation, this step may be below the visible part of the page.
   const mistake = known.explanation.find((step) => step["is-wrong"]);
   const click = () => select(known.firstMistake ?? known.after(mistake?.["at-ns"] ?? 0));
@@ -72,7 +80,9 @@ export function runHeading({ run, scene }, known, select) {
     make("button", { class: "link", click }, ...marked(`${mistake.text}.`)),
   ];
   const off = scene.off.map((text) => make("p", { class: "off" }, text));
-  element.querySelector("h1")?.after(...(where ? [make("p", { class: "wrong" }, ...where)] : []), ...off);
+  element
+    .querySelector("h1")
+    ?.after(...(where ? [make("p", { class: "wrong" }, ...where)] : []), ...off);
   return element;
 }
 
@@ -122,16 +132,23 @@ export function explanation(known, select) {
         make("span", { class: "step bad" }, "!"),
         make("time", {}, `${moment(scene["focus-ns"])} s`),
         ` this violates ${scene.checker}`,
-        ...(scene.contradiction ? [make("span", { class: "contradiction" }, `${scene.contradiction}.`)] : []),
+        ...(scene.contradiction
+          ? [make("span", { class: "contradiction" }, `${scene.contradiction}.`)]
+          : []),
       ),
     );
   }
   if (steps.length > 0) element.append(make("h2", {}, "What happened"), make("ol", {}, ...steps));
-  const diagnosis = (scene.diagnosis ?? []).map((sentence) => make("li", {}, make("span", {}, sentence)));
-  if (diagnosis.length > 0) element.append(make("h2", {}, "The loss that matters"), make("ul", {}, ...diagnosis));
+  const diagnosis = (scene.diagnosis ?? []).map((sentence) =>
+    make("li", {}, make("span", {}, sentence)),
+  );
+  if (diagnosis.length > 0)
+    element.append(make("h2", {}, "The loss that matters"), make("ul", {}, ...diagnosis));
   const others = scene["also-violated"].map(([at, text]) => {
     const [index, time] = [known.after(at), make("time", {}, `${moment(at)} s`)];
-    return index === events.length ? make("li", {}, make("span", {}, time, " ", text)) : line(index, time, " ", text);
+    return index === events.length
+      ? make("li", {}, make("span", {}, time, " ", text))
+      : line(index, time, " ", text);
   });
   if (others.length > 0) element.append(make("h2", {}, "Also violated"), make("ul", {}, ...others));
   if (run["unknown-because"].length > 0) {
@@ -163,7 +180,11 @@ export function figures(counts) {
 
 /** A plot. As an image, its styles stay out of the page. @param {string} svg @param {string} alt */
 export function plotImage(svg, alt) {
-  const image = make("img", { class: "plot", src: `data:image/svg+xml,${encodeURIComponent(svg)}`, alt });
+  const image = make("img", {
+    class: "plot",
+    src: `data:image/svg+xml,${encodeURIComponent(svg)}`,
+    alt,
+  });
   return make("div", { class: "wide", tabindex: 0 }, image);
 }
 
@@ -172,24 +193,43 @@ export function metricsTable(rows) {
   const lines = rows.map(([name, ...cells]) =>
     name === ""
       ? make("tr", {}, make("td"), ...cells.map((cell) => make("th", { scope: "col" }, cell)))
-      : make("tr", {}, make("th", { scope: "row" }, name), ...cells.map((cell) => make("td", {}, cell))),
+      : make(
+          "tr",
+          {},
+          make("th", { scope: "row" }, name),
+          ...cells.map((cell) => make("td", {}, cell)),
+        ),
   );
   return make("div", { class: "wide", tabindex: 0 }, make("table", { class: "metrics" }, ...lines));
 }
 
-/** A section that can be opened. @param {string} title @param {boolean} isOpen @param {(string | Node)[]} content */
+/**
+ * A section that can be opened.
+ * @param {string} title
+ * @param {boolean} isOpen
+ * @param {(string | Node)[]} content
+ */
 export function part(title, isOpen, ...content) {
-  return make("details", { class: "part", open: isOpen }, make("summary", {}, make("h2", {}, title)), ...content);
+  return make(
+    "details",
+    { class: "part", open: isOpen },
+    make("summary", {}, make("h2", {}, title)),
+    ...content,
+  );
 }
 
 /** The section of the notices, if there are any. @param {string[]} lines */
 export function noticed(lines) {
-  return lines.length > 0 ? [part("Noticed", true, make("ul", {}, ...lines.map((line) => make("li", {}, line))))] : [];
+  return lines.length > 0
+    ? [part("Noticed", true, make("ul", {}, ...lines.map((line) => make("li", {}, line))))]
+    : [];
 }
 
 /** @param {Record<string, number>} counts @param {string} none */
 export function coverage(counts, none) {
-  const marks = Object.entries(counts).map(([name, count]) => /** @type {[string, string]} */ ([name, grouped(count)]));
+  const marks = Object.entries(counts).map(
+    ([name, count]) => /** @type {[string, string]} */ ([name, grouped(count)]),
+  );
   return marks.length > 0 ? figures(marks) : make("p", {}, none);
 }
 
@@ -199,10 +239,15 @@ export function runFigures({ run, scene }) {
   return figures([
     ["virtual time", span(run["virtual-ns"])],
     ["nodes", String(scene.lanes.filter(({ group }) => !group).length)],
-    ["operations", `${grouped(operations.ok)} ok, ${grouped(operations.fail)} failed, ${grouped(operations.info)} unknown`],
+    [
+      "operations",
+      `${grouped(operations.ok)} ok, ${grouped(operations.fail)} failed, ` +
+        `${grouped(operations.info)} unknown`,
+    ],
     [
       "messages",
-      `${grouped(messages.sent)} sent, ${grouped(messages.lost)} lost, ${grouped(messages.cut)} cut, ` +
+      `${grouped(messages.sent)} sent, ${grouped(messages.lost)} lost, ` +
+        `${grouped(messages.cut)} cut, ` +
         counted(messages.duplicated, "duplicate"),
     ],
     ["digest", run.digest],

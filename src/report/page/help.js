@@ -12,7 +12,10 @@ const KEYS = [
   ["?", "this legend"],
 ];
 
-/** The shapes of each symbol, in a field of 44 by 20 pixels, and its meaning. @type {[[string, string][], string][]} */
+/**
+ * The shapes of each symbol, in a field of 44 by 20 pixels, and its meaning.
+ * @type {[[string, string][], string][]}
+ */
 const SYMBOLS = [
   [
     [
@@ -56,7 +59,10 @@ const SYMBOLS = [
     ],
     "a message that led to the current event",
   ],
-  [[["role leader generation-1", "M14,1h15v18h-15Z"]], "a leader, with its generation (term); g1 marks that of group 1"],
+  [
+    [["role leader generation-1", "M14,1h15v18h-15Z"]],
+    "a leader, with its generation (term); g1 marks that of group 1",
+  ],
   [[["role candidate generation-1", "M14,1h15v18h-15Z"]], "a candidate"],
   [[["role follower generation-1", "M19,1h5v18h-5Z"]], "a follower"],
   [[["absence", "M14,1h15v18h-15Z"]], "a node that is down"],
@@ -79,7 +85,9 @@ const SYMBOLS = [
 ];
 
 export function help() {
-  const keys = KEYS.map(([key, about]) => make("div", {}, make("dt", {}, make("kbd", {}, key)), make("dd", {}, about)));
+  const keys = KEYS.map(([key, about]) =>
+    make("div", {}, make("dt", {}, make("kbd", {}, key)), make("dd", {}, about)),
+  );
   const symbols = SYMBOLS.map(([shapes, about]) => {
     const sample = draw(
       "svg",
@@ -96,7 +104,12 @@ export function help() {
     make("dl", {}, ...keys),
     make("h2", {}, "Symbols"),
     make("dl", {}, ...symbols),
-    make("p", {}, "Time runs downwards, but not to scale: important events get more room, and ⋮ marks a long pause."),
+    make(
+      "p",
+      {},
+      "Time runs downwards, but not to scale: important events get more room, " +
+        "and ⋮ marks a long pause.",
+    ),
     close,
   );
   return dialog;

@@ -46,12 +46,25 @@ export function historyView(all, words, at) {
     space,
   );
   const count = make("small", { role: "status" });
-  const input = make("input", { type: "search", value: words, placeholder: "a key, a client, a value", input: () => update() });
-  const keys = OUTCOMES.map(([name, about]) => make("span", { class: "key" }, make("i", { class: `bar ${name}` }), about));
+  const input = make("input", {
+    type: "search",
+    value: words,
+    placeholder: "a key, a client, a value",
+    input: () => update(),
+  });
+  const keys = OUTCOMES.map(([name, about]) =>
+    make("span", { class: "key" }, make("i", { class: `bar ${name}` }), about),
+  );
   const element = make(
     "div",
     { class: "history" },
-    make("div", { class: "tools" }, make("label", {}, "Only with ", input), count, make("span", { class: "legend" }, ...keys)),
+    make(
+      "div",
+      { class: "tools" },
+      make("label", {}, "Only with ", input),
+      count,
+      make("span", { class: "legend" }, ...keys),
+    ),
     scroller,
   );
   /** @type {(Bar & { start: number, end: number })[]} */
@@ -63,7 +76,10 @@ export function historyView(all, words, at) {
     const wanted = input.value.split(/\s+/).filter((word) => word !== "");
     /** @param {Bar} bar */
     const has = (bar) =>
-      wanted.every((word) => word === bar.key || `${bar.who} ${bar.label}`.split(/[\s:,[\]()]+/).includes(word));
+      wanted.every(
+        (word) =>
+          word === bar.key || `${bar.who} ${bar.label}`.split(/[\s:,[\]()]+/).includes(word),
+      );
     const chosen = all.filter(has);
     // If an invocation and an end have the same time, the end comes first.
     const entries = chosen
@@ -86,9 +102,13 @@ export function historyView(all, words, at) {
     space.style.height = sheet.style.height = `${names.length * LANE + 4}px`;
     count.textContent = counted(shown.length, "operation");
     const first =
-      shown.find((bar) => bar.proof === "bad") ?? shown.find((bar) => bar.proof) ?? shown.find((bar) => bar.to >= at);
+      shown.find((bar) => bar.proof === "bad") ??
+      shown.find((bar) => bar.proof) ??
+      shown.find((bar) => bar.to >= at);
     if (first) {
-      scroller.scrollLeft = ((first.start + Math.min(first.end, first.start + 8)) / 2) * STEP - scroller.clientWidth / 2;
+      scroller.scrollLeft =
+        ((first.start + Math.min(first.end, first.start + 8)) / 2) * STEP -
+        scroller.clientWidth / 2;
       scroller.scrollTop = (lanes.get(first.who) ?? 0) * LANE - scroller.clientHeight / 2;
     }
     refresh();
@@ -96,15 +116,21 @@ export function historyView(all, words, at) {
 
   function refresh() {
     const [left, width] = [scroller.scrollLeft, scroller.clientWidth];
-    const inView = shown.filter((bar) => bar.start * STEP < left + width && (bar.end + 1) * STEP > left);
-    const names = [...lanes].map(([name, lane]) => make("b", { style: `top:${lane * LANE}px` }, name));
+    const inView = shown.filter(
+      (bar) => bar.start * STEP < left + width && (bar.end + 1) * STEP > left,
+    );
+    const names = [...lanes].map(([name, lane]) =>
+      make("b", { style: `top:${lane * LANE}px` }, name),
+    );
     sheet.style.width = `${width}px`;
     sheet.replaceChildren(
       ...names,
       ...inView.map((bar) => {
         const from = Math.max(-6, bar.start * STEP - left + 2);
         const to = Math.min(width + 6, bar.end * STEP + STEP - 4 - left);
-        const style = `left:${from + NAMES}px;width:${Math.max(8, to - from)}px;top:${(lanes.get(bar.who) ?? 0) * LANE + 3}px`;
+        const style =
+          `left:${from + NAMES}px;width:${Math.max(8, to - from)}px;` +
+          `top:${(lanes.get(bar.who) ?? 0) * LANE + 3}px`;
         return make(
           "button",
           {
@@ -134,24 +160,32 @@ export function keyWord(key) {
  * @returns {Bar[]}
  */
 export function runBars({ scene, places }, select) {
-  return scene.operations.map(({ lane, key, asked, result, outcome, proves, harm, events, "from-ns": from, "to-ns": to }) => {
-    const index = events.map((event) => places.get(event)).findLast((it) => it !== undefined);
-    const who = scene.lanes[lane]?.name ?? "administrator";
-    return {
-      who,
-      key: keyWord(key),
-      from,
-      to: outcome ? to : Infinity,
-      label: outcome === "ok" ? `${asked}, ${result}` : asked,
-      outcome: outcome ?? "info",
-      proof: harm ? "bad" : proves === "evidence" ? "proof" : proves ? "bad" : "",
-      about: () => `${who} ${asked}\n${moment(from, 6)} s to ${outcome ? `${moment(to, 6)} s, ${result}` : "the end"}`,
-      go: index === undefined ? undefined : () => select(index),
-    };
-  });
+  return scene.operations.map(
+    ({ lane, key, asked, result, outcome, proves, harm, events, "from-ns": from, "to-ns": to }) => {
+      const index = events.map((event) => places.get(event)).findLast((it) => it !== undefined);
+      const who = scene.lanes[lane]?.name ?? "administrator";
+      return {
+        who,
+        key: keyWord(key),
+        from,
+        to: outcome ? to : Infinity,
+        label: outcome === "ok" ? `${asked}, ${result}` : asked,
+        outcome: outcome ?? "info",
+        proof: harm ? "bad" : proves === "evidence" ? "proof" : proves ? "bad" : "",
+        about: () =>
+          `${who} ${asked}\n` +
+          `${moment(from, 6)} s to ${outcome ? `${moment(to, 6)} s, ${result}` : "the end"}`,
+        go: index === undefined ? undefined : () => select(index),
+      };
+    },
+  );
 }
 
-/** The operations of a recorded history. @param {import("./data.js").CheckPage} page @returns {Bar[]} */
+/**
+ * The operations of a recorded history.
+ * @param {import("./data.js").CheckPage} page
+ * @returns {Bar[]}
+ */
 export function recordedBars({ check, operations }) {
   const proving = new Set(check.anomalies.flatMap((anomaly) => anomaly.operations));
   return operations.map(({ index, ended, process, from, to, label, outcome }) => ({
@@ -162,6 +196,7 @@ export function recordedBars({ check, operations }) {
     outcome: outcome === "invoke" ? "info" : outcome,
     proof: proving.has(index) || (ended !== null && proving.has(ended)) ? "bad" : "",
     about: () =>
-      `p${process} ${label}\ninvoked at index ${index}, ${ended === null ? "never ended" : `${outcome} at index ${ended}`}`,
+      `p${process} ${label}\ninvoked at index ${index}, ` +
+      `${ended === null ? "never ended" : `${outcome} at index ${ended}`}`,
   }));
 }

@@ -32,14 +32,22 @@ function absenceOf({ animation, ns }, node) {
   return activeAt(animation.absences, ns).find(({ lane }) => lane === node.lane);
 }
 
-/** For each link between two sides, whether it is cut. @param {Inspection} now @param {Spot[][]} sides */
+/**
+ * For each link between two sides, whether it is cut.
+ * @param {Inspection} now
+ * @param {Spot[][]} sides
+ */
 function linksCut({ animation, ns }, [one, other]) {
   const cut = activeAt(animation.cuts, ns).flatMap(({ links }) => links);
   return one.flatMap((from) =>
-    other.map((to) => cut.some((ends) => ends.includes(from.lane) && ends.includes(to.lane))));
+    other.map((to) => cut.some((ends) => ends.includes(from.lane) && ends.includes(to.lane))),
+  );
 }
 
-/** The nodes, the links within a region or between regions, and the plug. @param {Inspection} now */
+/**
+ * The nodes, the links within a region or between regions, and the plug.
+ * @param {Inspection} now
+ */
 export function clusterButtons(now) {
   const { animation, selected, select, act } = now;
   const [nodes, height] = [nodesOf(animation), animation.panels[0].height];
@@ -48,12 +56,14 @@ export function clusterButtons(now) {
   /** @param {string} label @param {import("./dom.js").Attributes} attributes */
   const button = (label, attributes, text = "") =>
     make("button", { type: "button", title: label, "aria-label": label, ...attributes }, text);
-  const buttons = nodes.map(({ name, x, y }) => button(`Select ${name}`, {
-    class: "target node",
-    style: place(x, y),
-    "aria-pressed": String(selected.node === name),
-    click: () => select(selected.node === name ? {} : { node: name }),
-  }));
+  const buttons = nodes.map(({ name, x, y }) =>
+    button(`Select ${name}`, {
+      class: "target node",
+      style: place(x, y),
+      "aria-pressed": String(selected.node === name),
+      click: () => select(selected.node === name ? {} : { node: name }),
+    }),
+  );
   if (!act) return buttons;
 
   /** @param {Spot[][]} sides @param {string[]} names @param {string} kind @param {string} style */
@@ -90,7 +100,8 @@ export function inspect(now) {
   if (!view) return [[], [], []];
   const close = { type: "button", "aria-label": "Close", click: () => select({}) };
   const buttons = Object.entries(act ? view.actions : {}).map(([label, action]) =>
-    make("button", { type: "button", click: () => act?.(action) }, label));
+    make("button", { type: "button", click: () => act?.(action) }, label),
+  );
   return [[make("b", {}, view.heading), make("button", close, "×")], buttons, [view.content]];
 }
 
@@ -100,11 +111,13 @@ function nodeView(now, node) {
   const isDown = absence && !absence["is-pause"];
   const sides = [[node], nodesOf(animation).filter((other) => other !== node)];
   /** @type {Record<string, Action>} */
-  const actions = isDown ? { Restart: { restart: name } } : {
-    Crash: { crash: name },
-    ...(absence ? { Resume: { resume: name } } : { Pause: { pause: name } }),
-    "Cut power": { "power-off": name },
-  };
+  const actions = isDown
+    ? { Restart: { restart: name } }
+    : {
+        Crash: { crash: name },
+        ...(absence ? { Resume: { resume: name } } : { Pause: { pause: name } }),
+        "Cut power": { "power-off": name },
+      };
   if (linksCut(now, sides).includes(false)) actions.Isolate = { cut: namesOf(sides) };
   if (linksCut(now, sides).includes(true)) actions.Reconnect = { heal: namesOf(sides) };
   Object.assign(actions, { "Send a read": { read: name }, "Send a write": { write: name } });
@@ -117,11 +130,14 @@ function nodeView(now, node) {
   // Many variables are of other roles, and empty.
   const used = fields.rows.filter(([path, value]) => value || fields.earlier.get(path));
   if (used.length > 0) fields.rows = used;
-  const hasState = changes.some(({ event }) => event <= now.frame)
-    && ns < (animation["states-end-ns"] ?? Infinity);
-  const content = isDown ? make("p", {}, "Its memory is gone. Only its disk is left.")
-    : hasState ? fieldTable(fields)
-    : make("p", {}, "No state is recorded for this moment.");
+  const hasState =
+    changes.some(({ event }) => event <= now.frame) &&
+    ns < (animation["states-end-ns"] ?? Infinity);
+  const content = isDown
+    ? make("p", {}, "Its memory is gone. Only its disk is left.")
+    : hasState
+      ? fieldTable(fields)
+      : make("p", {}, "No state is recorded for this moment.");
   return { heading, actions, content };
 }
 

@@ -18,7 +18,10 @@ import { groupOf } from "./data.js";
  *   [number, number], isNarrow: boolean }} View
  */
 
-/** The heights of events by rank, in pixels. The zoom does not change rank 3, because these events explain the violation. */
+/**
+ * The heights of events by rank, in pixels. The zoom does not change rank 3, because these events
+ * explain the violation.
+ */
 const HEIGHTS = [1, 3, 21, 21];
 const VIOLATION = 64;
 /** The factor for heights in a narrow picture, where each text has two lines. */
@@ -32,7 +35,10 @@ export const MISSING = 20;
 /** The smallest zoom. With it, a stretch of routine events is at most `ROUTINE` pixels high. */
 export const ZOOM_MIN = 0.15;
 const ROUTINE = 40;
-/** A stretch without texts has a summary if it is at least this high, and several if it is higher than `NOTE_MAX`. */
+/**
+ * A stretch without texts has a summary if it is at least this high, and several if it is higher
+ * than `NOTE_MAX`.
+ */
 const NOTE_MIN = 17;
 const NOTE_MAX = 150;
 /** The room above and below the events, for notes about events that are left out. */
@@ -46,11 +52,18 @@ export function layout(known, view) {
   const { events, ranks, violation } = known;
   /** @param {string} kind */
   const hidden = (kind) =>
-    new Set([...view.off].flatMap((key) => (key.startsWith(`${kind} `) ? key.slice(kind.length + 1) : [])));
+    new Set(
+      [...view.off].flatMap((key) =>
+        key.startsWith(`${kind} `) ? key.slice(kind.length + 1) : [],
+      ),
+    );
   const [groups, names, types] = [hidden("group"), hidden("lane"), hidden("message")];
   /** Whether an event is shown. @param {import("./data.js").Event} event */
-  const isShown = (event) => !groups.has(groupOf(event)) && !names.has(event.on ?? "") && !types.has(event.message ?? "");
-  const shown = Uint8Array.from(events, (event, index) => Number(index === violation || index === view.at || isShown(event)));
+  const isShown = (event) =>
+    !groups.has(groupOf(event)) && !names.has(event.on ?? "") && !types.has(event.message ?? "");
+  const shown = Uint8Array.from(events, (event, index) =>
+    Number(index === violation || index === view.at || isShown(event)),
+  );
   const silent = silence(events, shown) / Math.min(1, view.zoom) ** 2;
   /** The height of an event that is not important. @param {number} index */
   const usual = (index) => Math.min(HEIGHT_MAX, HEIGHTS[ranks[index]] * view.zoom);
@@ -85,7 +98,8 @@ export function layout(known, view) {
   // The events that have a text whichever event is current. Steps go from text to text, but before
   // the first and after the last of these events they stop at every event.
   /** @param {number} index */
-  const hasText = (index) => shown[index] === 1 && (ranks[index] === 3 || usual(index) >= WORDS_MIN);
+  const hasText = (index) =>
+    shown[index] === 1 && (ranks[index] === 3 || usual(index) >= WORDS_MIN);
   const firstText = events.findIndex((_, index) => hasText(index));
   const lastText = events.findLastIndex((_, index) => hasText(index));
   return {
@@ -102,7 +116,8 @@ export function layout(known, view) {
     /** @param {number} index */
     isShown: (index) => shown[index] === 1,
     /** Whether a step to the next or previous event stops here. @param {number} index */
-    isStop: (index) => shown[index] === 1 && (heights[index] >= WORDS_MIN || index < firstText || index > lastText),
+    isStop: (index) =>
+      shown[index] === 1 && (heights[index] >= WORDS_MIN || index < firstText || index > lastText),
   };
 }
 

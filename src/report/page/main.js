@@ -32,7 +32,10 @@ import { comparePage } from "./compare.js";
  *   number }} Hooks
  */
 
-/** Removes the listeners of an element's old content. @type {WeakMap<HTMLElement, AbortController>} */
+/**
+ * Removes the listeners of an element's old content.
+ * @type {WeakMap<HTMLElement, AbortController>}
+ */
 const shown = new WeakMap();
 
 /**

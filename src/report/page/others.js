@@ -16,11 +16,16 @@ const ROWS_MAX = 200;
  */
 export function checkPage(element, page) {
   const { check } = page;
-  const reasons = [...check["unknown-because"], ...check["not-checked"].map((open) => `Not checked: ${open}`)];
+  const reasons = [
+    ...check["unknown-because"],
+    ...check["not-checked"].map((open) => `Not checked: ${open}`),
+  ];
   const judged = `judged as ${check.model} at the level ${check.consistency}`;
   const about = ` · ${check.history} · ${counted(check.operations, "operation")}, ${judged}`;
   const anomalies = check.anomalies.map((anomaly) => {
-    const facts = anomaly.evidence.slice(0, FACTS_MAX).map((fact) => make("li", {}, make("span", {}, fact)));
+    const facts = anomaly.evidence
+      .slice(0, FACTS_MAX)
+      .map((fact) => make("li", {}, make("span", {}, fact)));
     const more = anomaly.evidence.length - FACTS_MAX;
     if (more > 0) facts.push(make("li", {}, `and ${counted(more, "more fact")}`));
     return make(
@@ -35,9 +40,21 @@ export function checkPage(element, page) {
   const operations = historyView(recordedBars(page), "", 0);
   const omitted =
     page.omitted > 0
-      ? [make("p", { class: "note" }, `This page leaves out ${counted(page.omitted, "operation")} far from the violation.`)]
+      ? [
+          make(
+            "p",
+            { class: "note" },
+            `This page leaves out ${counted(page.omitted, "operation")} far from the violation.`,
+          ),
+        ]
       : [];
-  element.append(heading(check.verdict, check.summary, [about], ""), operations.element, ...omitted, ...unknown, ...anomalies);
+  element.append(
+    heading(check.verdict, check.summary, [about], ""),
+    operations.element,
+    ...omitted,
+    ...unknown,
+    ...anomalies,
+  );
   operations.update();
 }
 
@@ -55,38 +72,57 @@ export function sweepPage(element, page, hooks, signal) {
   let openFirst;
   let ends = new AbortController();
   signal.addEventListener("abort", () => ends.abort());
-  /** Shows the run of an example instead of the one before. @param {import("./data.js").RunPage} run @param {string} cause */
+  /**
+   * Shows the run of an example instead of the one before.
+   * @param {import("./data.js").RunPage} run
+   * @param {string} cause
+   */
   const opener = (run, cause) => {
     const open = () => {
       ends.abort();
       ends = new AbortController();
       for (const other of buttons) other.setAttribute("aria-current", String(other === button));
       const content = make("div", { class: "page" });
-      shownExample.replaceChildren(make("h2", {}, `An example of ${cause}: seed ${run.run.seed}`), content);
+      shownExample.replaceChildren(
+        make("h2", {}, `An example of ${cause}: seed ${run.run.seed}`),
+        content,
+      );
       runPage(content, run, hooks, ends.signal);
     };
     const click = () => {
       open();
       shownExample.scrollIntoView();
     };
-    const button = make("button", { type: "button", class: "opens", click }, `Show seed ${run.run.seed}`);
+    const button = make(
+      "button",
+      { type: "button", class: "opens", click },
+      `Show seed ${run.run.seed}`,
+    );
     buttons.push(button);
     openFirst ??= open;
     return button;
   };
-  const plot = part("Distributions", true, plotImage(page.plot, "The cumulative distributions of the metrics"));
+  const plot = part(
+    "Distributions",
+    true,
+    plotImage(page.plot, "The cumulative distributions of the metrics"),
+  );
   // Settings are run to be compared. Other sweeps look for failures, so these come first.
   const isComparison = page.sweep.some((sweep) => sweep.setting);
   if (isComparison) element.append(plot);
   for (const [position, sweep] of page.sweep.entries()) {
     const examples = page.examples[position] ?? [];
     const { causes, failures } = sweep;
-    const isUnfinished = ["interrupted", "error"].includes(sweep.stopped ?? "") || sweep.runs + sweep.remembered.runs === 0;
-    const verdict = failures.length > 0 ? "violation" : sweep.unknown > 0 || isUnfinished ? "unknown" : "ok";
+    const isUnfinished =
+      ["interrupted", "error"].includes(sweep.stopped ?? "") ||
+      sweep.runs + sweep.remembered.runs === 0;
+    const verdict =
+      failures.length > 0 ? "violation" : sweep.unknown > 0 || isUnfinished ? "unknown" : "ok";
     const one = failures.length > 1 ? "; for example" : "";
     const what =
       failures.length > 0
-        ? `${counted(failures.length, "seed")} of ${grouped(sweep.runs)} failed${one}: ${causes[0].message}`
+        ? `${counted(failures.length, "seed")} of ${grouped(sweep.runs)} failed${one}: ` +
+          `${causes[0].message}`
         : `${counted(sweep.runs, "run")}, and none failed`;
     const without = sweep.without.length > 0 ? ` · without ${sweep.without.join(", ")}` : "";
     const title = [sweep.scenario, ...(sweep.setting ?? []), sweep.system].join(" · ");
@@ -98,7 +134,12 @@ export function sweepPage(element, page, hooks, signal) {
           "tr",
           {},
           make("th", { scope: "row" }, grouped(runs)),
-          make("td", {}, `${message} (${example.checker}) `, ...(examples[index] ? [opener(examples[index], cause)] : [])),
+          make(
+            "td",
+            {},
+            `${message} (${example.checker}) `,
+            ...(examples[index] ? [opener(examples[index], cause)] : []),
+          ),
           make("td", {}, rule ?? ""),
           make("td", {}, make("code", {}, example.replay)),
         ),
@@ -111,18 +152,33 @@ export function sweepPage(element, page, hooks, signal) {
         make(
           "div",
           { class: "wide" },
-          make("table", {}, make("thead", {}, make("tr", {}, ...titles)), make("tbody", {}, ...rows)),
+          make(
+            "table",
+            {},
+            make("thead", {}, make("tr", {}, ...titles)),
+            make("tbody", {}, ...rows),
+          ),
         ),
       );
     }
     const more = causes.length - rows.length;
-    if (more > 0) element.append(make("p", { class: "note" }, `and ${counted(more, "more cause")}`));
-    const reasons = Object.entries(sweep["unknown-because"]).map(([why, { runs, "first-seed": seed }]) =>
-      make("li", {}, `${why} (${counted(runs, "run")}, first seed ${seed})`),
+    if (more > 0)
+      element.append(make("p", { class: "note" }, `and ${counted(more, "more cause")}`));
+    const reasons = Object.entries(sweep["unknown-because"]).map(
+      ([why, { runs, "first-seed": seed }]) =>
+        make("li", {}, `${why} (${counted(runs, "run")}, first seed ${seed})`),
     );
     if (reasons.length > 0) element.append(part("Not checked", true, make("ul", {}, ...reasons)));
-    element.append(...noticed(Object.entries(sweep.notices ?? {}).map(([kind, runs]) => `${kind} (${counted(runs, "run")})`)));
-    const checkers = Object.entries(sweep.checkers).map(([name, runs]) => make("li", {}, `${name}: ${verdicts(runs)}`));
+    element.append(
+      ...noticed(
+        Object.entries(sweep.notices ?? {}).map(
+          ([kind, runs]) => `${kind} (${counted(runs, "run")})`,
+        ),
+      ),
+    );
+    const checkers = Object.entries(sweep.checkers).map(([name, runs]) =>
+      make("li", {}, `${name}: ${verdicts(runs)}`),
+    );
     element.append(
       part(
         "The sweep in numbers",

@@ -4,24 +4,23 @@
 // Only the visible part is drawn. The content of the scroller has the height of the whole picture;
 // one sheet in it stays in view, and is drawn again whenever the reader scrolls.
 
-import { counted, draw, firstWhere, make, moment, span } from "./dom.js";
+import { counted, draw, make, moment, span } from "./dom.js";
 import { said } from "./data.js";
 import { MISSING, layout } from "./layout.js";
+import { distance, sentMessages } from "./arrows.js";
 import { bands } from "./bands.js";
+import { FAULT, FAULTS_MAX, drawBands } from "./lanes.js";
 
 /** @typedef {import("./data.js").Known} Known */
 /** @typedef {import("./layout.js").View} View */
-/** @typedef {import("./bands.js").Band} Band */
+/** @typedef {import("./lanes.js").Frame} Frame */
 /**
  * @typedef {{ select: (index: number) => void, node: (name: string) => void, open: (from: number,
  *   to: number) => void, missing: (ns: number) => void }} Actions
  */
-/** @typedef {{ from: number, to: number, start: number, end: number, kind: string }} Message */
 
 /** The greatest distance, in pixels, between a message and a click that selects it. */
 const NEAR = 7;
-const FAULT = 7;
-const FAULTS_MAX = 3;
 const ROOM_MIN = 240;
 /** The height of a second line of text. */
 const LINE = 13;
@@ -59,9 +58,14 @@ export function picture(known, view, actions) {
 
   function measure() {
     const width = scroller.clientWidth || 600;
-    const shown = scene.lanes.map((_, lane) => lane).filter((lane) => !view.off.has(`lane ${scene.lanes[lane].name}`));
+    const shown = scene.lanes
+      .map((_, lane) => lane)
+      .filter((lane) => !view.off.has(`lane ${scene.lanes[lane].name}`));
     const time = width < 480 ? 44 : 66;
-    const columns = Math.min(FAULTS_MAX, 1 + Math.max(-1, ...lasting.faults.map((fault) => fault.lane)));
+    const columns = Math.min(
+      FAULTS_MAX,
+      1 + Math.max(-1, ...lasting.faults.map((fault) => fault.lane)),
+    );
     const start = time + columns * FAULT + 4;
     const room = Math.max(17, Math.min(46, (width * 0.43 - start) / Math.max(1, shown.length)));
     const order = new Map(shown.map((lane, position) => [lane, start + (position + 0.5) * room]));
@@ -74,91 +78,20 @@ export function picture(known, view, actions) {
   function refresh() {
     const top = scroller.scrollTop;
     const height = scroller.clientHeight;
-    const [first, last] = [plan.below(top - 30), Math.min(events.length - 1, plan.below(top + height + 30))];
+    const [first, last] = [
+      plan.below(top - 30),
+      Math.min(events.length - 1, plan.below(top + height + 30)),
+    ];
     /** @param {number} it */
     const y = (it) => Math.max(-40, Math.min(height + 40, plan.middle(it) - top));
     const frame = { first, last, y, height };
-    drawing.replaceChildren(...drawBands(frame), ...drawMessages(frame), ...drawMarks(frame));
+    const behind = drawBands(frame, { known, view, lasting, shape, across });
+    drawing.replaceChildren(...behind, ...drawMessages(frame), ...drawMarks(frame));
     rows.replaceChildren(...drawRows(frame, top));
     drawing.setAttribute("viewBox", `0 0 ${shape.width} ${height}`);
     drawing.setAttribute("width", String(shape.width));
     drawing.setAttribute("height", String(height));
     scroller.setAttribute("aria-activedescendant", `event-${events[view.at]?.event}`);
-  }
-
-  /** @typedef {{ first: number, last: number, y: (index: number) => number, height: number }} Frame */
-
-  /** @param {Frame} frame */
-  function drawBands({ first, last, y, height }) {
-    /** @template {Band} T @param {T[]} all */
-    const inView = (all) => all.filter((band) => band.from <= last && band.to >= first);
-    const lines = [...shape.order.values()].map((x) => draw("line", { class: "lane", x1: x, x2: x, y1: 0, y2: height }));
-    const chosen = across(view.node);
-    if (chosen !== undefined) {
-      const width = shape.room - 1;
-      lines.unshift(/** @type {any} */ (draw("rect", { class: "chosen", x: chosen - width / 2, y: 0, width, height })));
-    }
-    /** @param {Band} band */
-    const middle = ({ lane, part: [part, count] = [0, 1] }) => {
-      const x = shape.order.get(lane);
-      return x === undefined ? undefined : x + (part - (count - 1) / 2) * (Math.min(shape.room, 19) / count);
-    };
-    /** @param {Band} band @param {number} width @param {string} name */
-    const bar = (band, width, name) => {
-      const x = middle(band);
-      if (x === undefined) return [];
-      const [from, to] = [y(band.from), y(band.to)];
-      return [draw("rect", { class: name, x: x - width / 2, y: from, width, height: Math.max(1, to - from), rx: 2 })];
-    };
-    const roles = inView(lasting.roles).flatMap((band) => {
-      const isWide = band.role === "leader" || band.role === "candidate";
-      const width = Math.min(shape.room - 4, isWide ? 15 : 5) / band.part[1];
-      const found = bar(band, width, `role ${band.role} generation-${band.colour}`);
-      const [x, from, to] = [middle(band), Math.max(2, y(band.from)), y(band.to)];
-      const hasNumber = band.group === undefined ? isWide && band.generation > 0 : band.role === "leader";
-      if (x !== undefined && to - from > 18 && hasNumber) {
-        // The band of one of several groups is too narrow for a number, so its group is written
-        // beside the lane.
-        const beside = { x: (shape.order.get(band.lane) ?? x) + 18, y: from + 12 * (band.part[0] + 1) };
-        const number =
-          band.group === undefined
-            ? draw("text", { class: `number ${band.role}`, x, y: from + 12 }, String(band.generation))
-            : draw("text", { class: "number group", ...beside }, `g${band.group}`);
-        found.push(/** @type {any} */ (number));
-      }
-      return found;
-    });
-    const absences = inView(lasting.absences).flatMap((band) =>
-      bar(band, Math.min(shape.room - 4, 15), band["is-pause"] ? "absence paused" : "absence"),
-    );
-    const operations = inView(lasting.operations)
-      .filter((band) => y(band.to) - y(band.from) > 1)
-      .flatMap((band) => bar(band, Math.min(shape.room - 4, 11), `operation ${band.outcome}`));
-    const faults = inView(lasting.faults)
-      .filter((fault) => fault.lane < FAULTS_MAX)
-      .map((fault) => {
-        const [from, to] = [y(fault.from), y(fault.to)];
-        const x = shape.time + fault.lane * FAULT;
-        const title = draw("title", {}, fault.kind);
-        return draw("rect", { class: "fault", x, y: from, width: FAULT - 2, height: Math.max(2, to - from) }, title);
-      });
-    return [...lines, ...roles, ...operations, ...absences, ...faults, ...drawUnsynced({ first, last, y, height })];
-  }
-
-  /** @param {Frame} frame */
-  function drawUnsynced({ first, last, y }) {
-    if (view.off.has("group disks")) return [];
-    const spans = known.unsynced.filter((it) => it.from <= last && it.to >= first);
-    return spans.flatMap((it) => {
-      const x = (across(it.on) ?? NaN) + Math.min(12, shape.room / 2 - 1);
-      const [from, to] = [y(it.from), y(it.to)];
-      if (Number.isNaN(x) || to - from < 3) return [];
-      const end = it.lost ? `m-3,-3l6,6m0,-6l-6,6` : `m-2,0h4`;
-      return [
-        draw("path", { class: it.lost ? "unsynced gone" : "unsynced", d: `M${x},${from}V${to}` }),
-        draw("path", { class: it.lost ? "unsynced-end gone" : "unsynced-end", d: `M${x},${to}${end}` }),
-      ];
-    });
   }
 
   /** The visible messages, with their coordinates. @param {Frame} frame */
@@ -169,7 +102,8 @@ export function picture(known, view, actions) {
       const message = messages.all[it];
       if (message.end < first || !plan.isShown(message.start)) continue;
       const [x1, x2] = [shape.order.get(message.from), shape.order.get(message.to)];
-      if (x1 !== undefined && x2 !== undefined) found.push({ message, x1, x2, y1: y(message.start), y2: y(message.end) });
+      if (x1 !== undefined && x2 !== undefined)
+        found.push({ message, x1, x2, y1: y(message.start), y2: y(message.end) });
     }
     return found;
   }
@@ -179,7 +113,8 @@ export function picture(known, view, actions) {
     let [faint, before] = ["", -Infinity];
     const strong = [];
     for (const { message, x1, x2, y1, y2 } of inView(frame)) {
-      const isPast = view.past.has(message.end) || message.start === view.at || message.end === view.at;
+      const isPast =
+        view.past.has(message.end) || message.start === view.at || message.end === view.at;
       const isRoutine = !isPast && !plan.hasWords(message.start);
       const isLost = message.kind === "lost" || message.kind === "cut";
       // The arrow ends just before the mark of the delivery.
@@ -195,10 +130,18 @@ export function picture(known, view, actions) {
       const isVain = isLost && violation >= 0 && known.ranks[message.start] === 3;
       const name = `message ${message.kind}${isPast ? " past" : ""}${isVain ? " vain" : ""}`;
       strong.push(draw("path", { class: name, d: `M${x1},${y1}L${x},${y}` }));
-      if (message.kind === "twice") strong.push(draw("path", { class: name, d: `M${x1},${y1 + 4}L${x},${y + 4}` }));
+      if (message.kind === "twice")
+        strong.push(draw("path", { class: name, d: `M${x1},${y1 + 4}L${x},${y + 4}` }));
       const turn = (Math.atan2(y - y1, x - x1) * 180) / Math.PI;
-      const form = { lost: "M-4,-4L4,4M4,-4L-4,4", cut: "M0,-6V6M4,-6V6" }[message.kind] ?? "M0,0L-8,-4V4Z";
-      strong.push(draw("path", { class: `${name} end`, d: form, transform: `translate(${x},${y}) rotate(${turn})` }));
+      const form =
+        { lost: "M-4,-4L4,4M4,-4L-4,4", cut: "M0,-6V6M4,-6V6" }[message.kind] ?? "M0,0L-8,-4V4Z";
+      strong.push(
+        draw("path", {
+          class: `${name} end`,
+          d: form,
+          transform: `translate(${x},${y}) rotate(${turn})`,
+        }),
+      );
     }
     return [draw("path", { class: "message faint", d: faint }), ...strong];
   }
@@ -210,7 +153,14 @@ export function picture(known, view, actions) {
       const x = across(events[it].on);
       if (x === undefined || !plan.hasWords(it)) continue;
       const isPast = view.past.has(it);
-      marks.push(draw("circle", { class: isPast ? "mark past" : "mark", cx: x, cy: y(it), r: isPast ? 4.5 : 3 }));
+      marks.push(
+        draw("circle", {
+          class: isPast ? "mark past" : "mark",
+          cx: x,
+          cy: y(it),
+          r: isPast ? 4.5 : 3,
+        }),
+      );
     }
     return marks;
   }
@@ -222,7 +172,11 @@ export function picture(known, view, actions) {
       const y = (plan.middle(from) + plan.middle(to - 1)) / 2 - top - 8;
       const text = gist(events.slice(from, to).filter((_, it) => plan.isShown(from + it)));
       const style = `top:${y}px;left:${shape.text}px`;
-      return make("div", { class: "gist", style, title: `Show all ${text}`, click: () => actions.open(from, to) }, text);
+      return make(
+        "div",
+        { class: "gist", style, title: `Show all ${text}`, click: () => actions.open(from, to) },
+        text,
+      );
     });
     for (const [index, count] of known.missing) {
       if (index < first || index > last + 1) continue;
@@ -234,7 +188,9 @@ export function picture(known, view, actions) {
       const ns = isEnd ? scene["length-ns"] : events[index]["at-ns"];
       const style = `top:${y}px;left:${shape.text}px`;
       const text = `${counted(count, "event")} left out`;
-      found.push(make("div", { class: "gist missing", style, click: () => actions.missing(ns) }, text));
+      found.push(
+        make("div", { class: "gist missing", style, click: () => actions.missing(ns) }, text),
+      );
     }
     let before = "";
     for (let it = first; it <= last; it++) {
@@ -243,7 +199,13 @@ export function picture(known, view, actions) {
       const silence = plan.silences.get(it);
       if (silence !== undefined) {
         const y = middle - plan.heights[it] / 2 - 17;
-        found.push(make("div", { class: "silence", style: `top:${y}px;width:${shape.time - 6}px` }, `⋮ ${span(silence)}`));
+        found.push(
+          make(
+            "div",
+            { class: "silence", style: `top:${y}px;width:${shape.time - 6}px` },
+            `⋮ ${span(silence)}`,
+          ),
+        );
       }
       if (!plan.hasWords(it)) continue;
       const time = moment(event["at-ns"], shape.time < 60 ? 3 : 4);
@@ -265,16 +227,31 @@ export function picture(known, view, actions) {
           id: `event-${event.event}`,
           role: "option",
           "aria-selected": String(it === view.at),
-          style: `top:${middle - plan.heights[it] / 2}px;height:${plan.heights[it]}px;padding-left:${shape.text}px`,
+          style:
+            `top:${middle - plan.heights[it] / 2}px;height:${plan.heights[it]}px;` +
+            `padding-left:${shape.text}px`,
           click: () => actions.select(it),
         },
         make("time", { style: `width:${shape.time - 8}px` }, time === before ? "" : time),
       );
       const isWrong = step !== undefined && known.explanation[step - 1]["is-wrong"];
-      const badge = { class: isWrong ? "step bad" : "step", title: `Step ${step} of the explanation` };
+      const badge = {
+        class: isWrong ? "step bad" : "step",
+        title: `Step ${step} of the explanation`,
+      };
       if (step !== undefined) row.append(make("span", badge, String(step)));
-      const words = [make("b", {}, event.subject ?? event.on ?? ""), ` ${event.clause} `, make("small", {}, more)];
-      row.append(make("span", { class: "words", title: more ? `${said(event)}: ${more}` : said(event) }, ...words));
+      const words = [
+        make("b", {}, event.subject ?? event.on ?? ""),
+        ` ${event.clause} `,
+        make("small", {}, more),
+      ];
+      row.append(
+        make(
+          "span",
+          { class: "words", title: more ? `${said(event)}: ${more}` : said(event) },
+          ...words,
+        ),
+      );
       found.push(row);
       before = time;
     }
@@ -285,7 +262,8 @@ export function picture(known, view, actions) {
   function isFree(index) {
     const end = plan.middle(index) + plan.heights[index] / 2;
     const next = plan.below(end + LINE);
-    for (let it = index + 1; it <= next && it < events.length; it++) if (plan.hasWords(it)) return false;
+    for (let it = index + 1; it <= next && it < events.length; it++)
+      if (plan.hasWords(it)) return false;
     return !plan.stretches.some(({ from, to }) => from <= next && to > index);
   }
 
@@ -317,7 +295,9 @@ export function picture(known, view, actions) {
           "button",
           {
             class: roles.map(({ role }) => role).join(" "),
-            style: `left:${x}px;width:${shape.room - 2}px;font-size:${Math.min(12, shape.room * 0.6)}px`,
+            style:
+              `left:${x}px;width:${shape.room - 2}px;` +
+              `font-size:${Math.min(12, shape.room * 0.6)}px`,
             "aria-pressed": String(view.node === name),
             title: [name, ...roles.map(({ text }) => text)].join("\n"),
             click: () => actions.node(name),
@@ -328,7 +308,10 @@ export function picture(known, view, actions) {
     );
   }
 
-  /** Draws everything again, and keeps `anchor` where it is on the screen. @param {number} anchor */
+  /**
+   * Draws everything again, and keeps `anchor` where it is on the screen.
+   * @param {number} anchor
+   */
   function update(anchor) {
     const before = plan.middle(anchor) - scroller.scrollTop;
     fill();
@@ -359,16 +342,25 @@ export function picture(known, view, actions) {
     scroller.style.height = `${room > ROOM_MIN ? room : Math.max(ROOM_MIN, innerHeight * 0.75)}px`;
   }
 
-  /** Brings an event into view. @param {number} at @param {boolean} always scroll even if it is in view */
+  /**
+   * Brings an event into view.
+   * @param {number} at
+   * @param {boolean} always scroll even if it is in view
+   */
   function reveal(at, always) {
     const [y, height] = [plan.middle(at) - scroller.scrollTop, scroller.clientHeight];
     // The lower part of the picture may be below the window.
     const seen = innerHeight - scroller.getBoundingClientRect().top;
     const room = seen > 100 ? Math.min(seen, height) : height;
-    if (always || y < 12 || y > height - 12) scroller.scrollTop = plan.middle(at) - room * (always ? 0.84 : 0.6);
+    if (always || y < 12 || y > height - 12)
+      scroller.scrollTop = plan.middle(at) - room * (always ? 0.84 : 0.6);
   }
 
-  /** Whether two events and everything between them fit into the view. @param {number} from @param {number} to */
+  /**
+   * Whether two events and everything between them fit into the view.
+   * @param {number} from
+   * @param {number} to
+   */
   const fits = (from, to) => plan.middle(to) - plan.middle(from) < scroller.clientHeight * 0.85;
 
   return {
@@ -378,15 +370,23 @@ export function picture(known, view, actions) {
     fits,
     /** The height of the whole picture. */
     height: () => plan.height,
-    /** The next event to stop at in a direction; the same if there is none. @param {number} at @param {number} step */
+    /**
+     * The next event to stop at in a direction; the same if there is none.
+     * @param {number} at
+     * @param {number} step
+     */
     next: (at, step) => {
-      for (let it = at + step; it >= 0 && it < events.length; it += step) if (plan.isStop(it)) return it;
+      for (let it = at + step; it >= 0 && it < events.length; it += step)
+        if (plan.isStop(it)) return it;
       return Math.max(0, Math.min(events.length - 1, at));
     },
   };
 }
 
-/** A summary of many events: their number, and the most common kinds. @param {import("./data.js").Event[]} all */
+/**
+ * A summary of many events: their number, and the most common kinds.
+ * @param {import("./data.js").Event[]} all
+ */
 function gist(all) {
   /** @type {Map<string, number>} */
   const counts = new Map();
@@ -399,45 +399,12 @@ function gist(all) {
   return `${counted(all.length, "event")}: ${kinds.slice(0, KINDS_MAX).join(", ")}${more}`;
 }
 
-/** The value of a `class` attribute: the names whose condition is true. @param {Record<string, boolean>} all */
+/**
+ * The value of a `class` attribute: the names whose condition is true.
+ * @param {Record<string, boolean>} all
+ */
 function classes(all) {
   return Object.keys(all)
     .filter((name) => all[name])
     .join(" ");
-}
-
-/** The messages whose delivery or loss is known, in the order in which they were sent. @param {Known} known */
-function sentMessages({ events, lanes, effects }) {
-  /** @type {Message[]} */
-  const all = [];
-  events.forEach((event, start) => {
-    const [from, to] = [lanes.get(event.from ?? ""), lanes.get(event.to ?? "")];
-    if (event.kind !== "sent" || from === undefined || to === undefined) return;
-    const ends = effects[start].filter((it) => ["delivered", "lost"].includes(events[it].kind));
-    const loss = ends.map((it) => events[it].reason).find(Boolean);
-    const arrival = ends.some((it) => events[it].late) ? "late" : ends.length > 1 ? "twice" : "usual";
-    const kind = loss === "cut" || loss === "cut-in-flight" ? "cut" : loss ? "lost" : arrival;
-    for (const end of ends) all.push({ from, to, start, end, kind });
-  });
-  // The latest end of all messages up to each index. It never decreases, so a binary search finds
-  // the messages in flight.
-  const latest = new Float64Array(all.length);
-  all.forEach((message, it) => (latest[it] = Math.max(message.end, latest[it - 1] ?? 0)));
-  return {
-    all,
-    /** The first message that may end at the event with this index or later. @param {number} index */
-    from: (index) => firstWhere(all.length, (it) => latest[it] >= index),
-  };
-}
-
-/**
- * The distance between a point and a line segment.
- * @param {{ x1: number, x2: number, y1: number, y2: number }} line
- * @param {number} x
- * @param {number} y
- */
-function distance({ x1, x2, y1, y2 }, x, y) {
-  const [dx, dy] = [x2 - x1, y2 - y1];
-  const share = Math.max(0, Math.min(1, ((x - x1) * dx + (y - y1) * dy) / (dx * dx + dy * dy || 1)));
-  return Math.hypot(x1 + share * dx - x, y1 + share * dy - y);
 }

@@ -95,13 +95,21 @@ export function player(animations, options, signal) {
   /** The parts of the cluster that no label may hide. @type {import("./dots.js").Box[]} */
   let obstacles = [];
   const length = () => animation.frames[animation.frames.length - 1].ms;
-  const frame = () => Math.max(0, firstWhere(animation.frames.length, (it) => animation.frames[it].ms > at) - 1);
-  /** Converts between the animation's time and the run's. @param {"ms" | "ns"} from @param {"ms" | "ns"} to @param {number} time */
+  const frame = () =>
+    Math.max(0, firstWhere(animation.frames.length, (it) => animation.frames[it].ms > at) - 1);
+  /**
+   * Converts between the animation's time and the run's.
+   * @param {"ms" | "ns"} from
+   * @param {"ms" | "ns"} to
+   * @param {number} time
+   */
   const converted = (from, to, time) => {
     const index = firstWhere(animation.frames.length, (it) => animation.frames[it][from] >= time);
     const [before, next] = [animation.frames[index - 1], animation.frames[index]];
     if (!before || !next) return (next ?? before)[to];
-    return Math.round(before[to] + ((next[to] - before[to]) * (time - before[from])) / (next[from] - before[from]));
+    return Math.round(
+      before[to] + ((next[to] - before[to]) * (time - before[from])) / (next[from] - before[from]),
+    );
   };
 
   const dots = draw("svg", { class: "dots", "aria-hidden": true });
@@ -114,18 +122,28 @@ export function player(animations, options, signal) {
     "select",
     { "aria-label": "Speed", change: () => (choices.speed = Number(speed.value)) },
     ...SPEEDS.map((value) =>
-      make("option", { value, selected: value === choices.speed }, `${value}×`)),
+      make("option", { value, selected: value === choices.speed }, `${value}×`),
+    ),
   );
   const sequel = make("button", { type: "button", class: "sequel", click: () => flip() });
   const counter = make("b");
-  const [clock, marks, columns] = [make("time"), make("div", { class: "marks" }), [make("div"), make("div")]];
+  const [clock, marks, columns] = [
+    make("time"),
+    make("div", { class: "marks" }),
+    [make("div"), make("div")],
+  ];
   /** @param {string} label @param {string} shape @param {() => void} click */
   const button = (label, shape, click) => {
     const icon = draw("svg", { viewBox: "0 0 16 16" }, draw("path", { d: shape }));
     return make("button", { type: "button", title: label, "aria-label": label, click }, icon);
   };
   const toggle = button("Play", "", () => play(!isPlaying));
-  const slider = make("input", { type: "range", step: "any", "aria-label": "Time", input: () => seek(Number(slider.value)) });
+  const slider = make("input", {
+    type: "range",
+    step: "any",
+    "aria-label": "Time",
+    input: () => seek(Number(slider.value)),
+  });
 
   const captionNow = () =>
     animation.captions.findLast((caption) => caption.frame <= frame() || caption["sets-scene"]);
@@ -142,7 +160,8 @@ export function player(animations, options, signal) {
       const shapes = shapesAt(panel, drawnFrame);
       views[index].innerHTML = shapes.join("");
       areNew(shapes, shapesAt(panel, stepStart())).forEach((isNew, position) =>
-        views[index].children[position]?.classList.toggle("changed", isNew));
+        views[index].children[position]?.classList.toggle("changed", isNew),
+      );
     }
     /** @type {NodeListOf<SVGGraphicsElement>} */
     const solid = views[0].querySelectorAll(":scope > :not(.region, .grid, .gap)");
@@ -152,11 +171,20 @@ export function player(animations, options, signal) {
   function paintSelection() {
     const [{ onAction }, { selected }, now] = [options, choices, () => converted("ms", "ns", at)];
     /** @type {import("./inspector.js").Inspection} */
-    const inspection = { animation, ns: now(), frame: frame(), since: stepStart(), selected, select };
-    inspection.act = onAction && ((action) => {
-      play(false);
-      onAction(action, now());
-    });
+    const inspection = {
+      animation,
+      ns: now(),
+      frame: frame(),
+      since: stepStart(),
+      selected,
+      select,
+    };
+    inspection.act =
+      onAction &&
+      ((action) => {
+        play(false);
+        onAction(action, now());
+      });
     updateChildren(targets, clusterButtons(inspection));
     inspect(inspection).forEach((content, index) => updateChildren(sections[index], content));
     inspector.hidden = !sections[0].hasChildNodes();
@@ -178,7 +206,10 @@ export function player(animations, options, signal) {
     const said = animation.captions.filter((it) => it.frame === latest?.frame).slice(-3);
     const text = said.map((it) => sentence(it.text).replace(/[^?]$/, "$&.")).join(" ");
     if (caption.textContent !== text) caption.textContent = text;
-    caption.classList.toggle("is-wrong", said.some((it) => it["is-wrong"]));
+    caption.classList.toggle(
+      "is-wrong",
+      said.some((it) => it["is-wrong"]),
+    );
     slider.value = String(at);
     slider.ariaValueText = clock.textContent = `${moment(converted("ms", "ns", at))} s`;
     const number = animation["is-lesson"] && latest ? animation.captions.indexOf(latest) + 1 : 0;
@@ -212,7 +243,10 @@ export function player(animations, options, signal) {
     command();
   }
 
-  /** After a click of the mouse, space must play, and not press that button again. @param {MouseEvent} click */
+  /**
+   * After a click of the mouse, space must play, and not press that button again.
+   * @param {MouseEvent} click
+   */
   function onClick({ detail, target }) {
     if (detail > 0 && target !== speed) element.focus({ preventScroll: true });
   }
@@ -222,7 +256,9 @@ export function player(animations, options, signal) {
     cancelAnimationFrame(request);
     isPlaying = is;
     toggle.title = toggle.ariaLabel = is ? "Pause" : "Play";
-    toggle.querySelector("path")?.setAttribute("d", is ? "M3 2h4v12H3zM9 2h4v12H9z" : "M4 2l10 6-10 6z");
+    toggle
+      .querySelector("path")
+      ?.setAttribute("d", is ? "M3 2h4v12H3zM9 2h4v12H9z" : "M4 2l10 6-10 6z");
     // A screen reader cannot keep up with the captions of a running animation.
     caption.ariaLive = is ? "off" : "polite";
     if (is && at >= length()) at = 0;
@@ -252,19 +288,27 @@ export function player(animations, options, signal) {
     seek(animation.frames[direction > 0 ? next : stepStart()].ms);
   }
 
-  /** Shows the animation of the current side. @param {number | undefined} ns the time of the run; without it, the end */
+  /**
+   * Shows the animation of the current side.
+   * @param {number | undefined} ns the time of the run; without it, the end
+   */
   function load(ns, plays = true) {
     animation = animations[side];
     // A step of a lesson is a caption. Otherwise each change is one too.
-    const changes = animation["is-lesson"] ? [] : animation.panels.flatMap((panel) => panel.changes);
+    const changes = animation["is-lesson"]
+      ? []
+      : animation.panels.flatMap((panel) => panel.changes);
     stops = [...changes.map(([frame]) => frame), ...animation.captions.map(({ frame }) => frame)];
     stops.sort((one, other) => one - other);
     drawnFrame = -1;
     // Another run numbers its events differently.
     delete choices.selected.message;
-    views = animation.panels.map(({ height }) => draw("svg", { viewBox: `0 0 ${PANEL_WIDTH} ${height}` }));
+    views = animation.panels.map(({ height }) =>
+      draw("svg", { viewBox: `0 0 ${PANEL_WIDTH} ${height}` }),
+    );
     const panels = animation.panels.map(({ name }, index) =>
-      make("div", { class: "panel", "data-name": name }, views[index]));
+      make("div", { class: "panel", "data-name": name }, views[index]),
+    );
     const [cluster, ...others] = panels;
     dots.setAttribute("viewBox", `0 0 ${PANEL_WIDTH} ${animation.panels[0].height}`);
     cluster.append(dots, targets);
@@ -274,17 +318,28 @@ export function player(animations, options, signal) {
     const left = isSingle && hasFiles ? ["messages", "answers"] : ["messages"];
     const isLeft = (/** @type {HTMLElement} */ panel) => left.includes(panel.dataset.name ?? "");
     element.classList.toggle("single-node", isSingle);
-    columns[0].replaceChildren(cluster, inspector, make("p", { class: "hint" }, hint), ...others.filter(isLeft));
+    columns[0].replaceChildren(
+      cluster,
+      inspector,
+      make("p", { class: "hint" }, hint),
+      ...others.filter(isLeft),
+    );
     columns[1].replaceChildren(...others.filter((panel) => !isLeft(panel)));
     lever.ariaChecked = String(side === 0);
     lever.textContent = sentence(options.labels?.[side] ?? "");
     sequel.textContent = `Now ${options.labels?.[1]} →`;
     /** @param {string} kind @param {string} title @param {number} from */
     const mark = (kind, title, from, to = from) =>
-      make("i", { class: kind, title, style: `left: ${(from / length()) * 100}%; width: ${((to - from) / length()) * 100}%` });
+      make("i", {
+        class: kind,
+        title,
+        style: `left: ${(from / length()) * 100}%; width: ${((to - from) / length()) * 100}%`,
+      });
     marks.replaceChildren(
       ...animation.faults.map(([from, to, kind]) => mark("of-fault", kind, from, to)),
-      ...animation.captions.map((it) => mark(it["is-wrong"] ? "is-wrong" : "", it.text, animation.frames[it.frame].ms)),
+      ...animation.captions.map((it) =>
+        mark(it["is-wrong"] ? "is-wrong" : "", it.text, animation.frames[it.frame].ms),
+      ),
     );
     slider.max = String(length());
     element.dataset.verdict = animation.verdict;
@@ -299,7 +354,8 @@ export function player(animations, options, signal) {
     side = 1 - side;
     // A lesson begins again. So does an animation that has ended, if it has played by itself
     // before.
-    if (ns === undefined) load(start === undefined && !animation["is-lesson"] ? undefined : 0, start !== undefined);
+    if (ns === undefined)
+      load(start === undefined && !animation["is-lesson"] ? undefined : 0, start !== undefined);
     else load(ns, isPlaying);
     options.onSwitch?.(side);
   }

@@ -5,7 +5,8 @@ import { counted, make, moment } from "./dom.js";
 import { knownOf } from "./data.js";
 import { details } from "./details.js";
 import { filter, offAtFirst } from "./filter.js";
-import { copied, coverage, metricsTable, noticed, part, plotImage, runFigures, runHeading, explanation } from "./head.js";
+import { copied, coverage, explanation, metricsTable, noticed, part } from "./head.js";
+import { plotImage, runFigures, runHeading } from "./head.js";
 import { help } from "./help.js";
 import { historyView, keyWord, runBars } from "./history.js";
 import { ZOOM_MIN } from "./layout.js";
@@ -31,7 +32,15 @@ export function runPage(element, page, hooks, signal) {
   // violation.
   const past = new Set([...known.past(opening), ...known.past(focus)]);
   /** @type {import("./layout.js").View} */
-  const view = { at: opening, past, zoom: 1, node: "", off: offAtFirst(known, past), opened: [0, 0], isNarrow: false };
+  const view = {
+    at: opening,
+    past,
+    zoom: 1,
+    node: "",
+    off: offAtFirst(known, past),
+    opened: [0, 0],
+    isNarrow: false,
+  };
 
   const actions = {
     /** @param {number} index */
@@ -59,13 +68,19 @@ export function runPage(element, page, hooks, signal) {
       const command = `${page.run.replay} --report page.html --at ${moment(ns)}s`;
       aside.replaceChildren(
         make("h3", {}, "Events that are left out"),
-        make("p", {}, "A page contains only the events around one moment. This command writes a page around this moment:"),
+        make(
+          "p",
+          {},
+          "A page contains only the events around one moment. " +
+            "This command writes a page around this moment:",
+        ),
         copied(command, "Show these events"),
       );
     },
   };
   const drawing = picture(known, view, actions);
-  const onSeek = (/** @type {number} */ ns) => drawing.reveal(Math.min(events.length - 1, known.after(ns)), true);
+  const onSeek = (/** @type {number} */ ns) =>
+    drawing.reveal(Math.min(events.length - 1, known.after(ns)), true);
   /** @param {number} index */
   const show = (index) => {
     actions.select(index);
@@ -73,7 +88,11 @@ export function runPage(element, page, hooks, signal) {
     middle.scrollIntoView({ block: aside.offsetLeft === middle.offsetLeft ? "start" : "nearest" });
   };
   const steps = explanation(known, show);
-  const aside = make("aside", { class: "details", "aria-label": "The current event", "aria-live": "polite" });
+  const aside = make("aside", {
+    class: "details",
+    "aria-label": "The current event",
+    "aria-live": "polite",
+  });
 
   /** Zooms until the change is visible, or to the limit. @param {number} factor */
   const zoom = (factor) => {
@@ -81,13 +100,20 @@ export function runPage(element, page, hooks, signal) {
     do {
       view.zoom = Math.max(ZOOM_MIN, Math.min(ZOOM_MAX, view.zoom * factor));
       drawing.update(view.at);
-    } while (Math.abs(drawing.height() / before - 1) < VISIBLE && view.zoom > ZOOM_MIN && view.zoom < ZOOM_MAX);
+    } while (
+      Math.abs(drawing.height() / before - 1) < VISIBLE &&
+      view.zoom > ZOOM_MIN &&
+      view.zoom < ZOOM_MAX
+    );
     less.disabled = view.zoom === ZOOM_MIN;
     more.disabled = view.zoom === ZOOM_MAX;
   };
   /** @param {number} step */
   const go = (step) => actions.select(drawing.next(view.at, step));
-  const ends = [() => actions.select(drawing.next(-1, 1)), () => actions.select(drawing.next(events.length, -1))];
+  const ends = [
+    () => actions.select(drawing.next(-1, 1)),
+    () => actions.select(drawing.next(events.length, -1)),
+  ];
   const dialog = help();
   const filters = filter(known, view.off, () => drawing.update(view.at));
   /** @param {boolean} isOpen */
@@ -97,7 +123,11 @@ export function runPage(element, page, hooks, signal) {
   };
   const toggle = make(
     "button",
-    { "aria-expanded": "false", "aria-controls": "filter", click: () => openFilter(filters.hidden) },
+    {
+      "aria-expanded": "false",
+      "aria-controls": "filter",
+      click: () => openFilter(filters.hidden),
+    },
     "Filter",
   );
   const slider = make("input", {
@@ -108,7 +138,8 @@ export function runPage(element, page, hooks, signal) {
     input: () => actions.select(drawing.next(Number(slider.value) - 1, 1)),
   });
   /** @param {string} text @param {string} title @param {() => void} click */
-  const button = (text, title, click) => make("button", { title, "aria-label": title, click }, text);
+  const button = (text, title, click) =>
+    make("button", { title, "aria-label": title, click }, text);
   const less = button("−", "Less detail", () => zoom(1 / ZOOM));
   const more = button("+", "More detail", () => zoom(ZOOM));
   const tools = make(
@@ -164,8 +195,18 @@ export function runPage(element, page, hooks, signal) {
     (event) => {
       const isTyping =
         event.target instanceof Element &&
-        event.target.closest("input:not([type=range], [type=checkbox]), textarea, select, dialog, .history, .player");
-      if (isTyping || event.defaultPrevented || event.ctrlKey || event.metaKey || event.altKey || !keys[event.key]) return;
+        event.target.closest(
+          "input:not([type=range], [type=checkbox]), textarea, select, dialog, .history, .player",
+        );
+      if (
+        isTyping ||
+        event.defaultPrevented ||
+        event.ctrlKey ||
+        event.metaKey ||
+        event.altKey ||
+        !keys[event.key]
+      )
+        return;
       event.preventDefault();
       keys[event.key]();
     },
@@ -188,7 +229,10 @@ export function runPage(element, page, hooks, signal) {
     make("main", {}, steps, middle, aside),
     ...(isOfClients ? [] : [seen]),
     ...noticed(
-      (page.run.notices ?? []).map((it) => `${it.kind} (${it.machines.join(", ")}, ${counted(it.count, "time")}): ${it.reason}`),
+      (page.run.notices ?? []).map(
+        (it) =>
+          `${it.kind} (${it.machines.join(", ")}, ${counted(it.count, "time")}): ${it.reason}`,
+      ),
     ),
     part(
       "The run in numbers",

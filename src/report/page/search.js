@@ -15,10 +15,15 @@ export function eventSearch({ events, detail }, view, select) {
   const find = (isBackwards) => {
     const text = field.value.trim().toLowerCase();
     if (text === "") return;
-    const found = [...events.keys()].filter((index) => `${said(events[index])} ${detail(index)}`.toLowerCase().includes(text));
-    const beyond = isBackwards ? found.findLast((it) => it < view.at) : found.find((it) => it > view.at);
+    const found = [...events.keys()].filter((index) =>
+      `${said(events[index])} ${detail(index)}`.toLowerCase().includes(text),
+    );
+    const beyond = isBackwards
+      ? found.findLast((it) => it < view.at)
+      : found.find((it) => it > view.at);
     const next = beyond ?? found.at(isBackwards ? -1 : 0);
-    count.textContent = next === undefined ? "not on this page" : `${found.indexOf(next) + 1} of ${found.length}`;
+    count.textContent =
+      next === undefined ? "not on this page" : `${found.indexOf(next) + 1} of ${found.length}`;
     if (next !== undefined) select(next);
   };
   const field = make("input", {

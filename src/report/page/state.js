@@ -25,7 +25,9 @@ export function fieldsAfter(changes, event, since = event - 1) {
   const tops = [...new Set([...values.keys()].map(top))];
   const { compare } = new Intl.Collator("en", { numeric: true });
   const rows = [...values].filter(([path, value]) => value !== null || earlier.has(path));
-  rows.sort(([one], [other]) => tops.indexOf(top(one)) - tops.indexOf(top(other)) || compare(one, other));
+  rows.sort(
+    ([one], [other]) => tops.indexOf(top(one)) - tops.indexOf(top(other)) || compare(one, other),
+  );
   return { rows, earlier };
 }
 
@@ -52,7 +54,13 @@ export function stateView({ scene, events, lanes, violation }, view, actions) {
   if (!states || !event) return [];
   if (event.event < states[0].event || event["at-ns"] >= (scene["states-end-ns"] ?? Infinity)) {
     const click = () => actions.missing(event["at-ns"]);
-    return [make("p", {}, make("button", { class: "link", click }, "The state at this moment is left out"))];
+    return [
+      make(
+        "p",
+        {},
+        make("button", { class: "link", click }, "The state at this moment is left out"),
+      ),
+    ];
   }
   const nodes = scene.lanes.filter(({ group }) => !group).map(({ name }) => name);
   const latest = nodes[states.findLast((it) => it.event <= event.event)?.lane ?? 0];
@@ -60,7 +68,12 @@ export function stateView({ scene, events, lanes, violation }, view, actions) {
   const own = states.filter(({ lane }) => lane === lanes.get(node));
   const fields = fieldsAfter(own, event.event);
   /** @param {string} name */
-  const button = (name) => make("button", { "aria-pressed": String(name === node), click: () => actions.node(name) }, name);
+  const button = (name) =>
+    make(
+      "button",
+      { "aria-pressed": String(name === node), click: () => actions.node(name) },
+      name,
+    );
   return [
     make("h4", {}, `The state of ${node}`),
     make("p", { class: "nodes" }, ...nodes.map(button)),

@@ -8,7 +8,8 @@
 const SIDES = ["on", "off"];
 
 /** The name of a user's file may have any character. @param {string} name */
-export const linkTo = (name) => `#${encodeURIComponent(name).replaceAll("%2F", "/").replaceAll("~", "%7E")}`;
+export const linkTo = (name) =>
+  `#${encodeURIComponent(name).replaceAll("%2F", "/").replaceAll("~", "%7E")}`;
 
 /**
  * @param {{ name: string, text?: string, side?: number }} place `text` is left out if the scenario
@@ -17,9 +18,12 @@ export const linkTo = (name) => `#${encodeURIComponent(name).replaceAll("%2F", "
 export async function addressOf({ name, text, side }) {
   const state = side === undefined ? "" : `~${SIDES[side]}`;
   if (text === undefined) return linkTo(name) + state;
-  const packed = new Uint8Array(await passed(text, new CompressionStream("deflate-raw")).arrayBuffer());
+  const packed = new Uint8Array(
+    await passed(text, new CompressionStream("deflate-raw")).arrayBuffer(),
+  );
   const base64 = btoa(Array.from(packed, (byte) => String.fromCharCode(byte)).join(""));
-  return `${linkTo(name)}=${base64.replaceAll("+", "-").replaceAll("/", "_").replaceAll("=", "")}${state}`;
+  const safe = base64.replaceAll("+", "-").replaceAll("/", "_").replaceAll("=", "");
+  return `${linkTo(name)}=${safe}${state}`;
 }
 
 /**
@@ -30,7 +34,10 @@ export async function addressOf({ name, text, side }) {
  */
 export async function placeAt(address) {
   const [place, state] = address.replace(/^#/, "").split("~");
-  const [[escaped, packed], side] = [place.split("="), SIDES.includes(state) ? SIDES.indexOf(state) : undefined];
+  const [[escaped, packed], side] = [
+    place.split("="),
+    SIDES.includes(state) ? SIDES.indexOf(state) : undefined,
+  ];
   const name = decodeURIComponent(escaped);
   if (packed === undefined) return { name, side };
   const binary = atob(packed.replaceAll("-", "+").replaceAll("_", "/"));

@@ -32,7 +32,14 @@ const piece = (id) => /** @type {any} */ (document.getElementById(id));
 /** Lists the lessons: those of the book with their chapters. @param {Lesson[]} lessons */
 export function contents(lessons) {
   for (const { name, part, title, about, chapter } of lessons) {
-    piece(part).append(make("li", {}, make("small", {}, String(chapter ?? "")), make("a", { href: linkTo(name), title: about }, title)));
+    piece(part).append(
+      make(
+        "li",
+        {},
+        make("small", {}, String(chapter ?? "")),
+        make("a", { href: linkTo(name), title: about }, title),
+      ),
+    );
   }
   piece("contents").hidden = lessons.length === 0;
   // A narrow window has no room for them beside the lesson.
@@ -51,13 +58,17 @@ export function introduce(lesson, { lessons: all, program }) {
   for (const link of piece("contents").querySelectorAll("a")) {
     link.ariaCurrent = link.getAttribute("href") === linkTo(lesson?.name ?? "") ? "page" : null;
   }
-  document.title = lesson ? `${lesson.title} · Patterns of Distributed Systems · elara` : `${program} playground`;
+  document.title = lesson
+    ? `${lesson.title} · Patterns of Distributed Systems · elara`
+    : `${program} playground`;
   if (!lesson) return;
   const at = all.indexOf(lesson);
   piece("name").textContent = lesson.title;
   /** @param {string} id @param {string} lead @param {string} text */
   const write = (id, lead, text) => {
-    const parts = text.split(/\*(\w[\w -]*)\*/).flatMap((part, index) => (index % 2 === 1 ? make("em", {}, part) : marked(part)));
+    const parts = text
+      .split(/\*(\w[\w -]*)\*/)
+      .flatMap((part, index) => (index % 2 === 1 ? make("em", {}, part) : marked(part)));
     piece(id).replaceChildren(...(text ? [make("b", {}, lead), ...parts] : []));
   };
   write("problem", "", lesson.intro || lesson.about);
@@ -65,10 +76,22 @@ export function introduce(lesson, { lessons: all, program }) {
   write("naive", `Without ${lesson.subject}: `, lesson.naive);
   write("rule", "The rule: ", lesson.rule);
   const chapter = `Chapter ${lesson.chapter} of Unmesh Joshi, Patterns of Distributed Systems. `;
-  const source = lesson.chapter ? chapter : lesson.publication ? `Source: ${lesson.publication}. ` : "";
+  const source = lesson.chapter
+    ? chapter
+    : lesson.publication
+      ? `Source: ${lesson.publication}. `
+      : "";
   const file = lesson.file ? `The pattern is the file \`${lesson.file}\`. ` : "";
-  write("sources", "", `${source}${file}This run on your machine: \`${program} compare ${lesson.scenario}\``);
-  /** @param {string} id @param {Lesson | undefined} other @param {(title: Node) => (string | Node)[]} content */
+  write(
+    "sources",
+    "",
+    `${source}${file}This run on your machine: \`${program} compare ${lesson.scenario}\``,
+  );
+  /**
+   * @param {string} id
+   * @param {Lesson | undefined} other
+   * @param {(title: Node) => (string | Node)[]} content
+   */
   const link = (id, other, content) => {
     piece(id).replaceChildren(...(other ? content(make("span", {}, other.title)) : []));
     if (other) Object.assign(piece(id), { href: linkTo(other.name), ariaLabel: other.title });

@@ -8,7 +8,10 @@
  * @typedef {{ from: string, to: string, number: number, lost?: boolean, damaged?: boolean, delay?:
  *   string, duplicate?: string }} Message
  */
-/** @typedef {{ at: string, upon?: unknown, for?: string, restart?: unknown, draws?: number, yields?: boolean }} Fault */
+/**
+ * @typedef {{ at: string, upon?: unknown, for?: string, restart?: unknown, draws?: number, yields?:
+ *   boolean }} Fault
+ */
 
 /**
  * A scenario, as elara writes it: with everything that has a default spelled out.
@@ -23,7 +26,10 @@ const set = (path, value) => [`${path}=${JSON.stringify(value)}`];
 
 /** @param {Scenario} scenario @param {string} pattern */
 export function switched({ without }, pattern) {
-  return set("without", without.includes(pattern) ? without.filter((name) => name !== pattern) : [...without, pattern]);
+  return set(
+    "without",
+    without.includes(pattern) ? without.filter((name) => name !== pattern) : [...without, pattern],
+  );
 }
 
 /**
@@ -40,9 +46,14 @@ export function changesAt(scenario, event, nodes) {
   if (sender && receiver) {
     const [from, to] = [party(sender, nodes), party(receiver, nodes)];
     const { number } = event;
-    const others = scenario.network.messages?.filter((one) => one.from !== from || one.to !== to || one.number !== number) ?? [];
-    const fate = (/** @type {object} */ what) => set("network.messages", [...others, { from, to, number, ...what }]);
-    if (event.kind !== "lost") changes.push({ label: "Lose this message", set: fate({ lost: true }) });
+    const others =
+      scenario.network.messages?.filter(
+        (one) => one.from !== from || one.to !== to || one.number !== number,
+      ) ?? [];
+    const fate = (/** @type {object} */ what) =>
+      set("network.messages", [...others, { from, to, number, ...what }]);
+    if (event.kind !== "lost")
+      changes.push({ label: "Lose this message", set: fate({ lost: true }) });
     changes.push({ label: "Deliver it a second late", set: fate({ delay: "1s" }) });
     if (nodes.includes(from) && nodes.includes(to)) {
       const action = { cut: [[from], [to]] };
@@ -62,7 +73,11 @@ function ends({ kind, on, from, to }) {
   return kind === "lost" || kind === "held" ? [on, to] : [];
 }
 
-/** Scenarios call a client "client 3"; pictures have no room for that. @param {string} name @param {string[]} nodes */
+/**
+ * Scenarios call a client "client 3"; pictures have no room for that.
+ * @param {string} name
+ * @param {string[]} nodes
+ */
 const party = (name, nodes) => (nodes.includes(name) ? name : name.replace(/^c/, "client "));
 
 /**
@@ -73,10 +88,19 @@ const party = (name, nodes) => (nodes.includes(name) ? name : name.replace(/^c/,
  */
 export function troubles({ faults, nemesis, network: { messages = [] } }) {
   return [
-    ...faults.map((fault) => ({ text: faultText(fault), omit: set("faults", faults.filter((other) => other !== fault)) })),
+    ...faults.map((fault) => ({
+      text: faultText(fault),
+      omit: set(
+        "faults",
+        faults.filter((other) => other !== fault),
+      ),
+    })),
     ...messages.map((message) => ({
       text: `message ${message.number} from ${message.from} to ${message.to}: ${fateText(message)}`,
-      omit: set("network.messages", messages.filter((other) => other !== message)),
+      omit: set(
+        "network.messages",
+        messages.filter((other) => other !== message),
+      ),
     })),
     ...(nemesis.length > 0 ? [{ text: "more, at random times", omit: set("nemesis", []) }] : []),
   ];
@@ -92,7 +116,13 @@ function faultText({ at, upon, for: span, restart, draws: _draws, yields: _yield
 /** @param {Message} message */
 function fateText({ lost, damaged, delay, duplicate }) {
   if (lost) return "lost";
-  return [damaged && "damaged", delay && `arrives after ${inSeconds(delay)}`, duplicate && "arrives twice"].filter(Boolean).join(", ");
+  return [
+    damaged && "damaged",
+    delay && `arrives after ${inSeconds(delay)}`,
+    duplicate && "arrives twice",
+  ]
+    .filter(Boolean)
+    .join(", ");
 }
 
 /** Nanoseconds and milliseconds by the thousand are for machines. @param {string} time */
@@ -104,7 +134,10 @@ function inSeconds(time) {
 
 /** JSON without its punctuation. @param {unknown} value @returns {string} */
 function plain(value) {
-  if (Array.isArray(value)) return value.map((part) => [part].flat().map(plain).join(" ")).join(" | ");
+  if (Array.isArray(value))
+    return value.map((part) => [part].flat().map(plain).join(" ")).join(" | ");
   if (value === null || typeof value !== "object") return String(value);
-  return Object.entries(value).map(([key, inner]) => `${key} ${plain(inner)}`).join(", ");
+  return Object.entries(value)
+    .map(([key, inner]) => `${key} ${plain(inner)}`)
+    .join(", ");
 }

@@ -29,7 +29,11 @@ export class Editor {
     input.addEventListener("scroll", () => this.place());
   }
 
-  /** Shows a text, unless the visitor is typing. If it is there already, the cursor stays where it is. @param {string} text */
+  /**
+   * Shows a text, unless the visitor is typing. If it is there already, the cursor stays where it
+   * is.
+   * @param {string} text
+   */
   show(text) {
     if (!this.isTyping && this.input.value !== text) this.input.value = text;
     this.blame(null);
@@ -44,7 +48,8 @@ export class Editor {
     this.mark.textContent = `${" ".repeat(mistake.column - 1)}▲ ${mistake.message}`;
     const { scrollTop, clientHeight } = this.input;
     const top = mistake.line * this.lineHeight();
-    if (top < scrollTop || top > scrollTop + clientHeight - 60) this.input.scrollTop = top - clientHeight / 2;
+    if (top < scrollTop || top > scrollTop + clientHeight - 60)
+      this.input.scrollTop = top - clientHeight / 2;
     this.place();
   }
 
@@ -52,7 +57,8 @@ export class Editor {
   place() {
     if (!this.mistake) return;
     const { scrollTop, scrollLeft } = this.input;
-    this.mark.style.transform = `translate(${-scrollLeft}px, ${this.mistake.line * this.lineHeight() - scrollTop}px)`;
+    this.mark.style.transform =
+      `translate(${-scrollLeft}px, ` + `${this.mistake.line * this.lineHeight() - scrollTop}px)`;
   }
 
   lineHeight() {

@@ -36,10 +36,16 @@ export class Engine {
     return signal?.aborted ? new Promise(() => {}) : answer;
   }
 
-  /** Each run has a worker of its own, so that it can be stopped. @param {string} input @param {AbortSignal} [signal] */
+  /**
+   * Each run has a worker of its own, so that it can be stopped.
+   * @param {string} input
+   * @param {AbortSignal} [signal]
+   */
   async askWorker(input, signal) {
     const headers = { "content-type": "application/wasm" };
-    const program = await (this.program ??= WebAssembly.compileStreaming(new Response(unpacked(this.packed), { headers })));
+    const program = await (this.program ??= WebAssembly.compileStreaming(
+      new Response(unpacked(this.packed), { headers }),
+    ));
     signal?.throwIfAborted();
     const worker = new Worker(this.script);
     signal?.addEventListener("abort", () => worker.terminate());
@@ -58,7 +64,9 @@ export class Engine {
 /** @param {string} body @param {AbortSignal} [signal] */
 async function askServer(body, signal) {
   const response = await fetch("run", { method: "POST", body, signal }).catch(() => {
-    throw new Error("The simulator does not answer. Is the playground still running in your terminal?");
+    throw new Error(
+      "The simulator does not answer. Is the playground still running in your terminal?",
+    );
   });
   if (!response.ok) throw new Error(await response.text());
   return response.text();
@@ -70,7 +78,10 @@ function brokenDown(err) {
   const what = panic
     ? `The code of a node panicked (“${panic}”), which ends a run in the browser.`
     : `The browser ended this run: ${err.trim()}.`;
-  return `${what} The program elara would go on and give a verdict: save the scenario and run it there.`;
+  return (
+    `${what} The program elara would go on and give a verdict: ` +
+    `save the scenario and run it there.`
+  );
 }
 
 /** The opposite of `pack` in `page.rs`. @param {string} packed */

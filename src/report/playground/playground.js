@@ -41,7 +41,10 @@ const editor = new Editor(byId("json"), byId("mistake"), (text) => go({ ...curre
  *   scenario?: Scenario }}
  */
 let current = { name: catalog.first };
-/** The patterns that were off since this scenario was chosen: their switches stay where they are. @type {Set<string>} */
+/**
+ * The patterns that were off since this scenario was chosen: their switches stay where they are.
+ * @type {Set<string>}
+ */
 const touched = new Set();
 let running = new AbortController();
 /** @type {import("../page/player.js").Choices} */
@@ -68,7 +71,8 @@ async function go({ name, text, side }, { set = [], keep = true, from = 0 } = {}
   const without = set.findLast((option) => option.startsWith("without="));
   const hasAll = without ? without === "without=[]" : text !== undefined && hasAllPatterns(text);
   const lesson = hasAll ? undefined : lessons.get(name);
-  const prepared = name === catalog.first && text === undefined && set.length === 0 && catalog.prepared;
+  const prepared =
+    name === catalog.first && text === undefined && set.length === 0 && catalog.prepared;
   const want = lesson ? "comparison" : "run";
   const outline = Boolean(prepared) || !byId("details").open;
   const shown = prepared
@@ -83,13 +87,24 @@ async function go({ name, text, side }, { set = [], keep = true, from = 0 } = {}
   if (name !== current.name) touched.clear();
   // The switch may have moved while the simulator ran.
   if (name === current.name && keep) side = current.side;
-  current = { name, text, side: lesson && side, data, runs, scenario: JSON.parse(data.scenario ?? "") };
+  current = {
+    name,
+    text,
+    side: lesson && side,
+    data,
+    runs,
+    scenario: JSON.parse(data.scenario ?? ""),
+  };
   if (!outline) current.shown = shown;
   if (keep) await remember(signal);
   if (signal.aborted) return;
   editor.show(text ?? data.scenario ?? "");
   introduce(lesson, catalog);
-  stage(runs.map(({ animation }) => animation), runs.map(({ run }) => run.digest + text), from);
+  stage(
+    runs.map(({ animation }) => animation),
+    runs.map(({ run }) => run.digest + text),
+    from,
+  );
   controls();
   redraw();
   tell(set.length > 0 ? difference(before, selected()?.run.verdict ?? "") : "");
@@ -99,7 +114,9 @@ async function go({ name, text, side }, { set = [], keep = true, from = 0 } = {}
 /** The scenario of a place, for a request. @param {Place} place */
 function sourceOf({ name, text }) {
   if (text !== undefined) return { name: fileOf(name), text };
-  return name === catalog.first && catalog.own ? { name, text: catalog.own } : { name: lessons.get(name)?.scenario ?? name };
+  return name === catalog.first && catalog.own
+    ? { name, text: catalog.own }
+    : { name: lessons.get(name)?.scenario ?? name };
 }
 
 /** Nothing runs any more, so the page takes changes again. */
@@ -141,7 +158,8 @@ function stage(animations, digests, from) {
     const label = `Back to the ${subject ? "lesson" : "scenario"}`;
     options.exit = make("button", { type: "button", click: startOver }, label);
   }
-  if (animations.length > 1) Object.assign(options, { labels: [`with ${subject}`, `without ${subject}`], side: sideNow() });
+  if (animations.length > 1)
+    Object.assign(options, { labels: [`with ${subject}`, `without ${subject}`], side: sideNow() });
   // The keyboard stays on the button that has made the change, or on the one in its place.
   const focusable = () => [...byId("stage").querySelectorAll(".player, .panels button")];
   const focused = focusable().indexOf(document.activeElement);
@@ -189,12 +207,17 @@ function hasAllPatterns(text) {
 /** What a change has changed. @param {string} before @param {string} now */
 function difference(before, now) {
   /** @type {Record<string, string>} */
-  const words = { ok: "all checks passed", violation: "a check failed", unknown: "the verdict is unknown" };
+  const words = {
+    ok: "all checks passed",
+    violation: "a check failed",
+    unknown: "the verdict is unknown",
+  };
   const [reason] = now === "unknown" ? (selected()?.run["unknown-because"] ?? []) : [];
   const ending = reason ? `: ${reason}.` : ".";
-  const text = before === now
-    ? `In the end ${words[now]}, as before${ending}`
-    : `Before this change ${words[before]}. Now ${words[now]}${ending}`;
+  const text =
+    before === now
+      ? `In the end ${words[now]}, as before${ending}`
+      : `Before this change ${words[before]}. Now ${words[now]}${ending}`;
   return selected()?.run.without.length && now !== "violation"
     ? [`${text} Chance decides too: `, link("look for a seed that fails", hunt)]
     : [text];
@@ -207,15 +230,21 @@ const link = (text, click) => make("button", { type: "button", class: "link", cl
 async function hunt() {
   const first = BigInt(byId("seed").value);
   running.abort();
-  const { signal } = running = new AbortController();
+  const { signal } = (running = new AbortController());
   for (let seed = first + 1n; seed <= first + SEEDS; seed += 1n) {
     tell(`Seed ${seed} …`);
-    const { verdict, error } = await engine.ask({ want: "verdict", ...sourceOf(current), set: [`seed=${seed}`] }, signal);
+    const { verdict, error } = await engine.ask(
+      { want: "verdict", ...sourceOf(current), set: [`seed=${seed}`] },
+      signal,
+    );
     if (error) return refuse(error);
     if (verdict === "violation") return change([`seed=${seed}`]);
   }
   settle();
-  tell(`No claim was violated with any of ${SEEDS} seeds. Perhaps this scenario does not need the pattern.`);
+  tell(
+    `No claim was violated with any of ${SEEDS} seeds. ` +
+      `Perhaps this scenario does not need the pattern.`,
+  );
 }
 
 /** Says why there is no run. The last one stays. @param {string} problem @param {string} [text] */
@@ -244,17 +273,23 @@ function tell(text, wrong = false) {
   byId("notice").classList.toggle("wrong", wrong);
   // It covers a part of the page, so it goes when it has been read, unless it asks for something.
   clearTimeout(notice);
-  if (!wrong && text !== WAITING && !byId("notice").querySelector("button")) notice = setTimeout(() => byId("notice").replaceChildren(), NOTICE_MS);
+  if (!wrong && text !== WAITING && !byId("notice").querySelector("button"))
+    notice = setTimeout(() => byId("notice").replaceChildren(), NOTICE_MS);
 }
 
 /** A name that files can have. @param {string} name */
-const fileOf = (name) => `${name.replace(/\.json$/, "").replace(/[^\w.-]+/g, "-") || "scenario"}.json`;
+const fileOf = (name) =>
+  `${name.replace(/\.json$/, "").replace(/[^\w.-]+/g, "-") || "scenario"}.json`;
 
-/** Puts what is shown into the address, as a step that can be undone. @param {AbortSignal} signal */
+/**
+ * Puts what is shown into the address, as a step that can be undone.
+ * @param {AbortSignal} signal
+ */
 async function remember(signal) {
   const address = await addressOf(current);
   const changes = history.state?.changes ?? 0;
-  if (address !== location.hash && !signal.aborted) history.pushState({ changes: changes + 1 }, "", address);
+  if (address !== location.hash && !signal.aborted)
+    history.pushState({ changes: changes + 1 }, "", address);
 }
 
 /** The page of the run, if the visitor has opened it. */
@@ -263,7 +298,7 @@ async function redraw() {
   const { name, text, data, runs, scenario } = place;
   if (!data || !scenario || !byId("details").open) return byId("page").replaceChildren();
   const want = runs?.length === 2 ? "comparison" : "run";
-  const shown = place.shown ?? await engine.ask({ want, ...sourceOf(place) });
+  const shown = place.shown ?? (await engine.ask({ want, ...sourceOf(place) }));
   if (place !== current) return;
   if (shown.error) return tell(shown.error, true);
   place.shown = shown;
@@ -271,8 +306,11 @@ async function redraw() {
   if (text !== undefined) for (const { run } of shown.runs ?? [shown]) run.replay = replay;
   const nodes = data.scene.lanes.filter((lane) => !lane.group).map((lane) => lane.name);
   /** @param {import("../page/data.js").Event} event */
-  const onEvent = (event) => changesAt(scenario, event, nodes).map(({ label, set = [], action }) =>
-    ({ label, act: () => (action ? onAction(action, event["at-ns"]) : change(set)) }));
+  const onEvent = (event) =>
+    changesAt(scenario, event, nodes).map(({ label, set = [], action }) => ({
+      label,
+      act: () => (action ? onAction(action, event["at-ns"]) : change(set)),
+    }));
   show(byId("page"), shown, { onEvent, hasPlayer: true, side: sideNow() });
 }
 
@@ -286,7 +324,8 @@ function controls() {
   const group = focused?.closest("#patterns, #troubles");
   byId("scenario").value = name;
   // Somebody's own.
-  if (byId("scenario").value !== name && !lessons.has(name)) byId("scenario").append(make("option", { value: name, selected: true }, name));
+  if (byId("scenario").value !== name && !lessons.has(name))
+    byId("scenario").append(make("option", { value: name, selected: true }, name));
   // The picture explains a recorded failure.
   byId("about").textContent = scenario.failure ? "" : scenario.about;
   byId("seed").value = /^  "seed": (\d+)/m.exec(data.scenario ?? "")?.[1] ?? data.run.seed;
@@ -295,10 +334,21 @@ function controls() {
   byId("patterns").replaceChildren(...patterns(scenario));
   byId("troubles").replaceChildren(
     ...troubles(scenario).map(({ text, omit }) =>
-      make("button", { type: "button", class: "trouble", title: "Leave it out", click: () => change(omit) }, text)),
-    make("small", {}, "To add one, click a node, a link, a message or the plug in the animation."));
+      make(
+        "button",
+        { type: "button", class: "trouble", title: "Leave it out", click: () => change(omit) },
+        text,
+      ),
+    ),
+    make("small", {}, "To add one, click a node, a link, a message or the plug in the animation."),
+  );
   const buttons = [...(group?.querySelectorAll("button") ?? [])];
-  if (group) (buttons.find((it) => it.textContent === focused?.textContent) ?? buttons[0] ?? byId("undo")).focus();
+  if (group)
+    (
+      buttons.find((it) => it.textContent === focused?.textContent) ??
+      buttons[0] ??
+      byId("undo")
+    ).focus();
 }
 
 /**
@@ -308,14 +358,24 @@ function controls() {
  * @param {Scenario} scenario
  */
 function patterns(scenario) {
-  const { ablations = [] } = catalog.systems.find(({ name }) => name === scenario.system.kind) ?? {};
+  const { ablations = [] } =
+    catalog.systems.find(({ name }) => name === scenario.system.kind) ?? {};
   const off = ablations.filter(({ pattern }) => scenario.without.includes(pattern));
   off.forEach(({ pattern }) => touched.add(pattern));
   const near = new Set([...touched, ...scenario.ablations.flatMap((pair) => pair.off)]);
-  const toggle = (/** @type {Ablation} */ { pattern, about }) => make("button", {
-    type: "button", class: "switch", role: "switch", "aria-checked": String(!scenario.without.includes(pattern)), title: about,
-    click: () => change(switched(scenario, pattern)),
-  }, pattern);
+  const toggle = (/** @type {Ablation} */ { pattern, about }) =>
+    make(
+      "button",
+      {
+        type: "button",
+        class: "switch",
+        role: "switch",
+        "aria-checked": String(!scenario.without.includes(pattern)),
+        title: about,
+        click: () => change(switched(scenario, pattern)),
+      },
+      pattern,
+    );
   const others = ablations.filter(({ pattern }) => !near.has(pattern)).map(toggle);
   /** @type {HTMLElement} */
   const more = link(`${others.length} more`, () => {
@@ -324,10 +384,14 @@ function patterns(scenario) {
   });
   return [
     ...ablations.filter(({ pattern }) => near.has(pattern)).map(toggle),
-    ...off.map(({ pattern }) => link(`Switch ${pattern} on again`, () => change(switched(scenario, pattern)))),
+    ...off.map(({ pattern }) =>
+      link(`Switch ${pattern} on again`, () => change(switched(scenario, pattern))),
+    ),
     ...(near.size > 0 && others.length > 0 ? [more] : others),
     // The page of a violation says itself what took the place of a pattern.
-    ...(current.data?.scene.off.length ? [] : off.map(({ pattern, about }) => make("p", {}, `Without ${pattern}: ${about}`))),
+    ...(current.data?.scene.off.length
+      ? []
+      : off.map(({ pattern, about }) => make("p", {}, `Without ${pattern}: ${about}`))),
   ];
 }
 
@@ -338,7 +402,9 @@ function patterns(scenario) {
  * @param {string[]} set
  */
 function change(set) {
-  return go(current, { set: [...set, "expect=ok", ...(current.scenario?.failure ? ['about=""'] : [])] });
+  return go(current, {
+    set: [...set, "expect=ok", ...(current.scenario?.failure ? ['about=""'] : [])],
+  });
 }
 
 /** The scenarios, folder by folder. */
@@ -346,10 +412,15 @@ function scenarioOptions() {
   /** @type {Record<string, HTMLElement[]>} */
   const folders = { "": [] };
   for (const { name, about } of catalog.scenarios) {
-    (folders[name.split("/").slice(0, -1).join("/")] ??= []).push(make("option", { value: name, title: about }, name));
+    (folders[name.split("/").slice(0, -1).join("/")] ??= []).push(
+      make("option", { value: name, title: about }, name),
+    );
   }
   const { "": top, ...others } = folders;
-  return [...top, ...Object.entries(others).map(([label, options]) => make("optgroup", { label }, ...options))];
+  return [
+    ...top,
+    ...Object.entries(others).map(([label, options]) => make("optgroup", { label }, ...options)),
+  ];
 }
 
 /** Shows what the address says. */
@@ -360,7 +431,9 @@ async function visit() {
   document.body.classList.remove("changing");
   byId("controls").inert = byId("stage").inert = true;
   const { signal } = (running = new AbortController());
-  const place = await placeAt(location.hash || await addressOf({ name: catalog.first })).catch(() => undefined);
+  const place = await placeAt(location.hash || (await addressOf({ name: catalog.first }))).catch(
+    () => undefined,
+  );
   if (signal.aborted) return;
   if (place && (place.name !== current.name || !current.data)) {
     // The text of a lesson can be read while the simulator runs.
@@ -376,16 +449,28 @@ async function visit() {
 
 function save() {
   const file = fileOf(current.name);
-  const url = URL.createObjectURL(new Blob([selected()?.scenario ?? ""], { type: "application/json" }));
+  const url = URL.createObjectURL(
+    new Blob([selected()?.scenario ?? ""], { type: "application/json" }),
+  );
   make("a", { href: url, download: file }).click();
   tell(`The same run on your machine: ${catalog.program} run ${file}`);
 }
 
 async function share() {
-  const copied = navigator.clipboard?.writeText(location.href).then(() => true, () => false);
-  const place = !engine.packed ? "While this playground runs, a browser on this machine"
-    : location.protocol === "file:" ? "Whoever has this file too" : "Whoever opens it";
-  tell(await copied ? `The address is copied. ${place} sees this run.` : "The link is the address of this page: copy it there.");
+  const copied = navigator.clipboard?.writeText(location.href).then(
+    () => true,
+    () => false,
+  );
+  const place = !engine.packed
+    ? "While this playground runs, a browser on this machine"
+    : location.protocol === "file:"
+      ? "Whoever has this file too"
+      : "Whoever opens it";
+  tell(
+    (await copied)
+      ? `The address is copied. ${place} sees this run.`
+      : "The link is the address of this page: copy it there.",
+  );
 }
 
 /** @param {bigint} by */

@@ -35,7 +35,8 @@ export function run(program, args, input) {
   const known = calls(machine, ["elara", ...args], [stream(encode(input)), out, err]);
   /** @type {WebAssembly.ModuleImports} */
   const imports = {};
-  for (const { name } of WebAssembly.Module.imports(program)) imports[name] = known[name] ?? (() => NOT_SUPPORTED);
+  for (const { name } of WebAssembly.Module.imports(program))
+    imports[name] = known[name] ?? (() => NOT_SUPPORTED);
   const { exports } = new WebAssembly.Instance(program, { wasi_snapshot_preview1: imports });
   machine.memory = /** @type {WebAssembly.Memory} */ (exports.memory);
   let exit = 0;
@@ -82,10 +83,15 @@ function calls(machine, args, standard) {
   // The memory may have grown since the last call.
   const buffer = () => /** @type {WebAssembly.Memory} */ (machine.memory).buffer;
   const view = () => new DataView(buffer());
-  const bytes = (/** @type {number} */ at, /** @type {number} */ length) => new Uint8Array(buffer(), at, length);
-  const put = (/** @type {number} */ at, /** @type {number} */ value) => view().setUint32(at, value, true);
+  const bytes = (/** @type {number} */ at, /** @type {number} */ length) =>
+    new Uint8Array(buffer(), at, length);
+  const put = (/** @type {number} */ at, /** @type {number} */ value) =>
+    view().setUint32(at, value, true);
 
-  /** Hands parts of the memory to `each`, which returns how many bytes it took. @type {(...args: any[]) => number} */
+  /**
+   * Hands parts of the memory to `each`, which returns how many bytes it took.
+   * @type {(...args: any[]) => number}
+   */
   const transfer = (at, count, result, each) => {
     let total = 0;
     for (let part = at; part < at + 8 * count; part += 8) {
@@ -131,7 +137,12 @@ function calls(machine, args, standard) {
     fd_write(fd, vectors, count, written) {
       const file = open.get(fd);
       if (!file) return BAD_DESCRIPTOR;
-      return transfer(vectors, count, written, (/** @type {Uint8Array} */ part) => file.chunks.push(part.slice()) && part.length);
+      return transfer(
+        vectors,
+        count,
+        written,
+        (/** @type {Uint8Array} */ part) => file.chunks.push(part.slice()) && part.length,
+      );
     },
     fd_read(fd, vectors, count, read) {
       const file = open.get(fd);

@@ -49,7 +49,8 @@ field_values! { overview;
     elara_base::primitives::time::WallTime: it => number(it.as_nanos()),
     NodeId: it => overview.name(it).into(),
     RequestId: it => it.to_string().into(),
-    VersionId: VersionId { actor, counter } => json!({ "actor": actor, "counter": number(counter) }),
+    VersionId: VersionId { actor, counter } =>
+        json!({ "actor": actor, "counter": number(counter) }),
     KeyRange: KeyRange { first, last } => json!({ "first": number(first), "last": number(last) }),
     Stamp: it @ Stamp { wall, counter } => json!({
         "wall-ns": wall.value(overview), "counter": number(counter), "text": it.to_string()

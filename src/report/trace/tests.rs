@@ -31,8 +31,10 @@ fn a_line_has_the_names_of_nodes_and_clients_and_the_content_of_a_message() {
     run.recording.texts.insert(1, "Ok(7)".into());
     let lines = json_lines(&run).replace('"', "'");
     let expected = "\
-{'event':1,'at-ns':9,'on':'w1','kind':'sent','from':'w1','to':'c1','message':'reply','number':5,'text':'Ok(7)'}
-{'event':2,'at-ns':9,'cause':1,'on':'c1','kind':'delivered','from':'w1','message':'reply','number':5}
+{'event':1,'at-ns':9,'on':'w1','kind':'sent','from':'w1','to':'c1',\
+    'message':'reply','number':5,'text':'Ok(7)'}
+{'event':2,'at-ns':9,'cause':1,'on':'c1','kind':'delivered','from':'w1',\
+    'message':'reply','number':5}
 ";
     assert_eq!(lines, expected, "\n{lines}");
 }

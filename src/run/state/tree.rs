@@ -162,7 +162,10 @@ mod tests {
         #[test]
         fn the_only_difference_is_found_whatever_the_strings_contain(
             log in prop::collection::vec(
-                (prop::sample::select(&['(', '"', '\'', '\\', ',', '}'][..]), r#"[\]\[{}(),: "'\\é]{0,8}"#),
+                (
+                    prop::sample::select(&['(', '"', '\'', '\\', ',', '}'][..]),
+                    r#"[\]\[{}(),: "'\\é]{0,8}"#,
+                ),
                 9..20,
             ),
             index in 0..9_usize,
@@ -172,11 +175,16 @@ mod tests {
             new.log[index].1.push('x');
             let [was, is] = [&old, &new].map(|replica| format!("{:?}", replica.log[index]));
             let [old, new] = [old, new].map(|replica| format!("{replica:?}"));
-            prop_assert_eq!(differences(&[&old, &new]), [(format!("log[{index}]"), vec![Some(&*was), Some(&*is)])]);
+            prop_assert_eq!(
+                differences(&[&old, &new]),
+                [(format!("log[{index}]"), vec![Some(&*was), Some(&*is)])]
+            );
         }
 
         #[test]
-        fn any_text_is_a_state(texts in prop::array::uniform2(r#"[A ]?[{\[(][\]\[{}(),: "'\\é.]{0,90}"#)) {
+        fn any_text_is_a_state(
+            texts in prop::array::uniform2(r#"[A ]?[{\[(][\]\[{}(),: "'\\é.]{0,90}"#)
+        ) {
             prop_assert!(!fields(&texts[0]).is_empty());
             differences(&[&texts[0], &texts[1]]);
         }

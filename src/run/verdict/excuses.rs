@@ -5,8 +5,8 @@
 //! | the run was stopped | what checkers find at its end, except wrong answers |
 //! | only safety is checked | violations of liveness |
 //! | its time limits or its routing cannot work | missed deadlines |
-//! | a fault has [damaged](super::damage) a node's disk | that it gives up, until it has recovered |
-//! | a server is away for that, or a known failure | missed deadlines and failed clients meanwhile |
+//! | a fault has [damaged](super::damage) a node's disk | that it gives up, until it recovers |
+//! | a server is away for that, or a known failure | missed deadlines, failed clients meanwhile |
 //! | a clock was set back | missed deadlines, until its leases have expired |
 //! | an assumption is broken | later violations of properties that rely on disks |
 

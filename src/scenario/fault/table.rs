@@ -54,7 +54,10 @@ pub const FAULTS: [FaultSpec; 26] = [
             "slow-network",
         ],
         about: "Some links get another delay, loss, duplication, corruption or bandwidth.",
-        example: r#"{ "at": "9s", "link": { "from": "n1", "to": "n2", "loss": 1.0 }, "for": "2s" }"#,
+        example: concat!(
+            r#"{ "at": "9s", "link": { "from": "n1", "to": "n2", "loss": 1.0 }, "#,
+            r#""for": "2s" }"#
+        ),
         has_duration: true,
         default_fault: || {
             let (from, to, change) = (Target::All, Target::All, LinkChange::default());
@@ -65,7 +68,10 @@ pub const FAULTS: [FaultSpec; 26] = [
         name: "drop-message",
         synonyms: &["drop", "lose-message"],
         about: "The n-th message of a type after the start of the fault is lost.",
-        example: r#"{ "at": "4s", "drop-message": { "from": "n1", "to": "n2", "kind": "append", "nth": 3 } }"#,
+        example: concat!(
+            r#"{ "at": "4s", "drop-message": { "from": "n1", "to": "n2", "#,
+            r#""kind": "append", "nth": 3 } }"#
+        ),
         has_duration: false,
         default_fault: || {
             let (from, to) = (Target::All, Target::All);
@@ -108,7 +114,10 @@ pub const FAULTS: [FaultSpec; 26] = [
             "lose-unfsynced-writes",
         ],
         about: "Machines lose power: data, names and lengths that were not synced may be lost.",
-        example: r#"{ "at": "20s", "power-failure": "all", "within": "5ms", "restart": { "uniform": ["0s", "30s"] } }"#,
+        example: concat!(
+            r#"{ "at": "20s", "power-failure": "all", "within": "5ms", "#,
+            r#""restart": { "uniform": ["0s", "30s"] } }"#
+        ),
         has_duration: false,
         default_fault: || {
             let base = PowerFailure::of(Target::All, Duration::ZERO);
@@ -142,7 +151,10 @@ pub const FAULTS: [FaultSpec; 26] = [
         synonyms: &["corrupt-file", "file-corruption", "truncate-file", "corrupt", "delete-file"],
         about: "A file gets flipped bits or zeros, is cut, or is removed; a node that runs loses \
             power first.",
-        example: r#"{ "at": "9s", "damage": { "nodes": "n3", "file": "*", "how": "flip" }, "restart": "1s" }"#,
+        example: concat!(
+            r#"{ "at": "9s", "damage": { "nodes": "n3", "file": "*", "how": "flip" }, "#,
+            r#""restart": "1s" }"#
+        ),
         has_duration: false,
         default_fault: || Fault::Damage(FileDamage::of(Target::All, "*", DamageKind::Flip)),
     },
@@ -218,7 +230,10 @@ pub const FAULTS: [FaultSpec; 26] = [
         name: "slow-cpu",
         synonyms: &["cpu", "slow", "slow-node"],
         about: "Each handler of the node takes this much processor time.",
-        example: r#"{ "at": "7s", "slow-cpu": { "nodes": "leader", "handler": "5ms" }, "for": "3s" }"#,
+        example: concat!(
+            r#"{ "at": "7s", "slow-cpu": { "nodes": "leader", "handler": "5ms" }, "#,
+            r#""for": "3s" }"#
+        ),
         has_duration: true,
         default_fault: || MachineFault::SlowCpu(Duration::ZERO).on(Target::All),
     },
@@ -226,7 +241,10 @@ pub const FAULTS: [FaultSpec; 26] = [
         name: "fault-point",
         synonyms: &["failpoint", "fail-point", "buggify"],
         about: "A fault point fails: a place in the code of the nodes that the system has named.",
-        example: r#"{ "at": "7s", "fault-point": { "nodes": "leader", "name": "flush-fails" }, "for": "3s" }"#,
+        example: concat!(
+            r#"{ "at": "7s", "fault-point": { "nodes": "leader", "name": "flush-fails" }, "#,
+            r#""for": "3s" }"#
+        ),
         has_duration: true,
         default_fault: || MachineFault::Point("").on(Target::All),
     },
@@ -267,7 +285,10 @@ pub const FAULTS: [FaultSpec; 26] = [
         name: "administer",
         synonyms: &["admin", "shell", "command", "compact", "defrag"],
         about: "An administrator runs a command against real servers; it may fail.",
-        example: r#"{ "at": "12s", "administer": "etcdctl --endpoints {server}:2379 defrag", "for": "3s" }"#,
+        example: concat!(
+            r#"{ "at": "12s", "#,
+            r#""administer": "etcdctl --endpoints {server}:2379 defrag", "for": "3s" }"#
+        ),
         has_duration: true,
         default_fault: || Fault::Administer { server: Target::Any, command: String::new() },
     },

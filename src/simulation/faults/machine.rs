@@ -129,7 +129,8 @@ impl Simulation {
         let quiet = Instant::ZERO + self.options.duration;
         let lasts = self.scheduled_fault(fault_id).lasts;
         let ends = lasts.map_or(quiet, |lasts| quiet.min(self.now + lasts));
-        self.next_heal_time(nodes).map_or(ends, |heal| ends.min(heal)) // a heal ends the fault on all nodes
+        // A heal ends the fault on all nodes.
+        self.next_heal_time(nodes).map_or(ends, |heal| ends.min(heal))
     }
 
     /// Changes a clock at the end of the running handler. Timers keep their remaining time, as that

@@ -240,7 +240,8 @@ impl Simulation {
             let is_at_once =
                 after.is_zero() || (is_aimed && self.faults.trigger_node == Some(node));
             if is_at_once && self.faults.trigger_node.is_some() {
-                self.power_off(node, fault_id, None); // power fails between the trigger and the node's next action
+                // Power fails between the trigger and the node's next action.
+                self.power_off(node, fault_id, None);
             } else {
                 self.queue.push(
                     self.now + after,

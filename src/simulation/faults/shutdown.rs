@@ -1,7 +1,7 @@
 //! Graceful stops, and rolling upgrades, which are a series of them.
 //!
 //! ```text
-//!   is asked to stop ---- runs on ----> shuts down, or is killed after the grace ---- restart ----> starts
+//!   is asked to stop -- runs on --> shuts down, or is killed after the grace -- restart --> starts
 //! ```
 //!
 //! A process that is stopping still runs, so other faults may strike it. One that stops the node

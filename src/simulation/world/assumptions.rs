@@ -186,7 +186,10 @@ pub(crate) fn exclusion_reason(relies_on: &[Assumption], fault: &Fault) -> Optio
 }
 
 pub(crate) fn has_lying_sync(fault: &Fault) -> bool {
-    matches!(fault, Fault::Machine { effect: MachineFault::Disk(effect), .. } if effect.has_lying_sync())
+    matches!(
+        fault,
+        Fault::Machine { effect: MachineFault::Disk(effect), .. } if effect.has_lying_sync()
+    )
 }
 
 /// Why a system with these assumptions cannot survive this fault on even one node; `None` if it

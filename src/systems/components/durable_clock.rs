@@ -92,7 +92,8 @@ impl DurableClock {
     /// two clocks can differ: then ignore the message.
     #[must_use]
     pub fn observe(&mut self, seen: HybridTime, machine: &Machine<'_>) -> bool {
-        let limit = cluster_upper_bound(2, machine); // a clock that lost its bound may be this far ahead
+        // A clock that lost its bound may be this far ahead.
+        let limit = cluster_upper_bound(2, machine);
         if seen <= limit {
             self.clock.observe(seen);
         }

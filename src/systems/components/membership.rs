@@ -6,7 +6,8 @@
 //!      |
 //!   Membership --- each node's announcement, spread by gossip      patterns/gossip_dissemination
 //!      |    \
-//!      |     Detector --- detects failed nodes                     patterns/{heartbeat, phi_accrual, swim}
+//!      |     Detector --- detects failed nodes                     patterns/{heartbeat,
+//!      |                                                                    phi_accrual, swim}
 //!      |
 //!   view --------- the members; the oldest one leads               patterns/emergent_leader
 //! ```

@@ -10,9 +10,9 @@
 //! |---|---|
 //! | proposal numbers, prepare and accept requests, P1a, P2c (§2.2) | `patterns::paxos` |
 //! | an acceptor's stable storage (§2.5) | `acceptors` |
-//! | phase 1 "for infinitely many instances" (§3) | `election`: `start_phase_one`, `on_prepare`, `on_promise` |
-//! | the new leader proposes what may be chosen, and fills gaps with no-ops (§3) | `leader`: `become_leader` |
-//! | phase 2, many instances at a time (§3) | `leader`: `propose`, `follower`: `on_accept_request` |
+//! | phase 1 for all instances (§3) | `election`: `start_phase_one`, `on_prepare`, `on_promise` |
+//! | a new leader proposes what may be chosen, no-ops in gaps (§3) | `leader`: `become_leader` |
+//! | phase 2, many instances at once (§3) | `leader`: `propose`, `follower`: `on_accept_request` |
 //! | learning a chosen value (§2.3) | `leader`: `on_accept_response`, `follower`: `learn_through` |
 //!
 //! # The path of a command

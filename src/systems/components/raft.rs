@@ -10,19 +10,19 @@
 //! | figure 2 | here |
 //! |---|---|
 //! | `currentTerm`, `votedFor`, `log[]` | [`Raft`]: `generation`, `voted_for`, `log` |
-//! | `commitIndex`, `lastApplied` | [`Raft`]: `commit`, `delivered` (the host applies the delivered entries) |
+//! | `commitIndex`, `lastApplied` | [`Raft`]: `commit`, `delivered` (the host applies these) |
 //! | `nextIndex[]`, `matchIndex[]` | `progress`: `next`, `matched` |
 //! | `RequestVote`, receiver | `election`: `on_vote_request` |
 //! | `AppendEntries`, receiver | `follower`: `on_append_request` |
-//! | all servers: newer term, become follower | `election`: `enter_generation`, `adopt_generation` |
+//! | all servers: newer term, follow | `election`: `enter_generation`, `adopt_generation` |
 //! | all servers: apply committed entries | `replication`: `deliver_committed` |
 //! | followers: election timeout | `election`: `on_election_timeout` |
 //! | candidates: start election, count votes | `election`: `start_election`, `count_votes` |
 //! | leaders: heartbeats | `leader`: `on_heartbeat_timer`, `replication`: `send_heartbeats` |
 //! | leaders: append the client's command | `leader`: `append` |
-//! | leaders: respond to the client after applying | the host: [`replicated`](crate::components::replicated) |
+//! | leaders: apply, then respond | the host: [`replicated`](crate::components::replicated) |
 //! | leaders: send entries from `nextIndex` on | `replication`: `next_message`, `send_entries` |
-//! | leaders: next and match index after a response | `replication`: `on_append_response`; `progress` |
+//! | leaders: next and match index on response | `replication`: `on_append_response`; `progress` |
 //! | leaders: advance `commitIndex` | `replication`: `advance_commit` |
 //! | `InstallSnapshot` (figure 13) | `snapshots`: `on_snapshot_request` |
 //!
@@ -32,8 +32,8 @@
 //!  host        leader                                      followers
 //!   | propose    |                                             |
 //!   |----------->| append to the log                           |
-//!   |            |---- AppendRequest(previous, entries) ------>| check the previous entry, append, sync
-//!   |            | sync in the background                      |
+//!   |            |---- AppendRequest(previous, entries) ------>| check the previous entry,
+//!   |            | sync in the background                      | append, sync
 //!   |            |<--- AppendResponse(matched) ----------------|
 //!   | Committed  | a majority has it on disk: commit           |
 //!   |<-----------|---- AppendRequest(..., commit) ------------>| Committed

@@ -9,7 +9,7 @@
 //! do no I/O; only this component accesses the disk.
 //!
 //! ```text
-//! <directory>/superblock                     hard state and id of the log, in two alternating slots
+//! <directory>/superblock                     hard state and log id, in two alternating slots
 //! <directory>/00000000000000000001.log ...   segments: a header sector, then records
 //! <directory>/snapshot-00000000000000000042  the state machine through index 42
 //! <directory>/snapshot.partial               the next snapshot while it is written

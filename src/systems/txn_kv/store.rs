@@ -72,7 +72,9 @@ struct Prepared {
 impl_encodable!(struct Prepared { earliest_commit, locked, writes, results, participants });
 
 impl_encodable!(struct VersionedStore<RoutedKey, HybridTime, Value> { versions });
-impl_encodable!(struct Participant<TransactionId, Prepared, HybridTime> { prepared, decided, ended, oldest });
+impl_encodable!(struct Participant<TransactionId, Prepared, HybridTime> {
+    prepared, decided, ended, oldest
+});
 
 /// The state of one group.
 #[derive(Clone)]
@@ -240,7 +242,8 @@ impl Store {
         machine: &mut Machine<'_>,
     ) -> CommandResult {
         if let Some(prepared) = self.transactions.prepared.get(&id) {
-            return CommandResult::Yes(prepared.earliest_commit, prepared.results.clone()); // a retry
+            // A retry.
+            return CommandResult::Yes(prepared.earliest_commit, prepared.results.clone());
         }
         if self.transactions.has_ended(&id) {
             return ALREADY_FINISHED;

@@ -91,7 +91,9 @@ overrides! {
         forbid(BLOCKS).then_some(0)
     }
 
-    fn clock_nanosleep(id: c_int, flags: c_int, time: *const timespec, rest: *mut timespec) -> c_int {
+    fn clock_nanosleep(
+        id: c_int, flags: c_int, time: *const timespec, rest: *mut timespec
+    ) -> c_int {
         forbid(BLOCKS).then_some(0)
     }
 

@@ -118,7 +118,9 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn random_calls_on_files_have_the_results_of_tokio(calls in prop::collection::vec(call(), 1..40)) {
+    fn random_calls_on_files_have_the_results_of_tokio(
+        calls in prop::collection::vec(call(), 1..40)
+    ) {
         let expected = really(async |folder| theirs::suite::results(folder, &calls).await);
         let cluster = scripted(async move |_| {
             assert_eq!(ours::suite::results(Path::new("/"), &calls).await, expected);

@@ -72,7 +72,11 @@ impl System for Unenclosed {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 24, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig {
+        cases: 24,
+        failure_persistence: None,
+        ..ProptestConfig::default()
+    })]
 
     #[test]
     fn timers_fire_at_the_same_times_as_with_a_step_at_each_tick(
@@ -97,7 +101,10 @@ proptest! {
         let (exact, scenario) = (run(&cluster, 1), cluster.scenario());
         let ticking = run_on(&Unenclosed(cluster), &scenario, &RunOptions::default())?;
         prop_assert!(ticking.events >= 1_000 && exact.events < 100);
-        prop_assert_eq!(exact.coverage.values().sum::<u64>(), count + exact.coverage["main.returned"]);
+        prop_assert_eq!(
+            exact.coverage.values().sum::<u64>(),
+            count + exact.coverage["main.returned"]
+        );
         prop_assert_eq!(exact.coverage, ticking.coverage);
     }
 }

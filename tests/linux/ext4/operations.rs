@@ -4,12 +4,17 @@
 //! ```text
 //!   create F   mkdir D   rename A B   link A B   remove F   truncate F LENGTH   allocate F LENGTH
 //!   write F OFFSET LENGTH            fills the range with the number of the operation, from 1
-//!   write-dsync F OFFSET LENGTH      the same with O_DSYNC            rewrite F 0 LENGTH   the same with O_TRUNC
-//!   write-sync F OFFSET LENGTH       the same with O_SYNC             tick                 waits for 20 ms
-//!   chmod F   set-time F   set-xattr F      set that attribute to the number of the operation; F may be a directory
+//!   write-dsync F OFFSET LENGTH      the same with O_DSYNC
+//!   rewrite F 0 LENGTH               the same with O_TRUNC
+//!   write-sync F OFFSET LENGTH       the same with O_SYNC
+//!   tick                             waits for 20 ms
+//!   chmod F   set-time F   set-xattr F      set that attribute to the number of the operation;
+//!                                           F may be a directory
 //!   fsync F   fdatasync F   fsync-directory D   syncfs   wait SECONDS
-//!   write-back F OFFSET LENGTH       sync_file_range                  commit               the fsync of an unrelated new file
-//!   fail   commit-and-fail           the last operation: the disk is cut off, at once or after a commit of the journal
+//!   write-back F OFFSET LENGTH       sync_file_range
+//!   commit                           the fsync of an unrelated new file
+//!   fail   commit-and-fail           the last operation: the disk is cut off,
+//!                                    at once or after a commit of the journal
 //! ```
 //!
 //! `write-back`, `commit` and `commit-and-fail` promise nothing, so the model ignores them. They

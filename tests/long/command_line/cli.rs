@@ -28,7 +28,8 @@ fn people_find_things_by_the_words_they_know() {
 fn without_paired_runs_a_scenario_shows_the_patterns_that_it_needs() {
     let folder = temp_dir::TempDir::new().expect("there is room");
     let path = folder.path().join("small.json");
-    let scenario = r#"{ "elara": 1, "name": "small", "duration": "1s", "without": ["write-ahead-log"],
+    let scenario = r#"{ "elara": 1, "name": "small", "duration": "1s",
+        "without": ["write-ahead-log"],
         "system": { "kind": "lsm-store" }, "cluster": { "nodes": 1 }, "disk": { "sync": "1ms" },
         "workload": { "clients": [{ "count": 2 }], "operations": { "write": 1 }, "think": "10ms" },
         "faults": [{ "at": "500ms", "power-failure": "n1", "restart": "100ms" }] }"#;

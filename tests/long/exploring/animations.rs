@@ -197,7 +197,8 @@ impl Past<'_> {
             return self.events.iter().any(|event| {
                 let Fact::Note(note) = &event.fact else { return false };
                 matches!(note.state, Some(ShownState::Lease { holder: it, .. })
-                    if self.words.node(it) == holder && (event.node == Some(it)) == (clock == "its own clock"))
+                    if self.words.node(it) == holder
+                        && (event.node == Some(it)) == (clock == "its own clock"))
             });
         }
         owns(title.split_once(" owns ").expect("an owner").0)

@@ -69,8 +69,10 @@ impl Node for LongestLogWins {
 
 #[test]
 fn a_view_change_is_shown_with_the_log_that_it_keeps() {
-    let text = r#"{ "elara": 1, "name": "views", "system": { "kind": "own" }, "cluster": { "nodes": 3 },
-        "network": { "delay": "5ms" }, "calm": "0s", "duration": "1s", "checks": { "only": ["leader-completeness"] },
+    let text = r#"{ "elara": 1, "name": "views", "system": { "kind": "own" },
+        "cluster": { "nodes": 3 },
+        "network": { "delay": "5ms" }, "calm": "0s", "duration": "1s",
+        "checks": { "only": ["leader-completeness"] },
         "faults": [{ "at": "0s", "link": { "from": "n3", "to": "n1", "delay": "20ms" } }] }"#;
     let scenario = Scenario::parse("views", text.as_bytes(), &[]).expect("it is right");
     let system = OwnSystem::new(|_| LongestLogWins { has_won: false });

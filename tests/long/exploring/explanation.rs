@@ -352,13 +352,15 @@ impl Node for Remover {
 
 #[test]
 fn a_crash_between_two_changes_of_the_disk_is_explained_as_one() {
-    let text = r#"{ "elara": 1, "name": "remover", "system": { "kind": "own" }, "cluster": { "nodes": 1 },
+    let text = r#"{ "elara": 1, "name": "remover", "system": { "kind": "own" },
+        "cluster": { "nodes": 1 },
         "disk": { "access": "1ms", "sync": "1ms" }, "calm": "0s", "duration": "1s", "quiet": "1s",
         "workload": { "clients": [{ "count": 2 }], "script": [
             { "client": 1, "at": "150ms", "do": "read", "key": 0 },
             { "client": 0, "at": "10ms", "do": "write", "key": 0, "value": 1 },
             { "client": 0, "at": "100ms", "do": "write", "key": 0, "value": 2 }] },
-        "faults": [{ "at": "50ms", "upon": { "disk-operation": 4 }, "crash": "there", "restart": "10ms" }] }"#;
+        "faults": [{ "at": "50ms", "upon": { "disk-operation": 4 }, "crash": "there",
+            "restart": "10ms" }] }"#;
     let scenario = Scenario::parse("remover", text.as_bytes(), &[]).expect("it is right");
     let options = RunOptions { keep_trace: true, ..RunOptions::default() };
     let run = run_on(&OwnSystem::new(|_| Remover), &scenario, &options).expect("it runs");

@@ -66,7 +66,8 @@ fn no_read_of_a_shrunk_run_returns_the_update_that_it_calls_lost() {
                 "cluster": {{ "nodes": 3 }}, "network": {{ "delay": "1ms" }}, "quiet": "2s",
                 "faults": [{{ "at": "1s", "partition": [["n1", "n2"], ["n3"]] }}],
                 "workload": {{ "clients": [{{ "count": 1 }}], "script": [{{ "client": 0,
-                    "at": "1.1s", "to": "n1", "do": "{function}", "key": 0, "value": {value} }}] }} }}"#
+                    "at": "1.1s", "to": "n1", "do": "{function}", "key": 0,
+                    "value": {value} }}] }} }}"#
         );
         let scenario = Scenario::parse("split", text.as_bytes(), &[]).unwrap();
         let shrunk = shrunk(&scenario, "durability", 2_000);

@@ -180,8 +180,10 @@ static LOCKS: Description =
 fn scenario(system: &dyn System, rest: &str) -> Scenario {
     let name = system.description().name;
     let text = format!(
-        r#"{{ "elara": 1, "name": "{name}", "system": {{ "kind": "{name}" }}, "cluster": {{ "nodes": 3 }},
-              "network": {{ "delay": {{ "uniform": ["0.5ms", "2ms"] }}, "loss": 0.001 }}, {rest} }}"#
+        r#"{{ "elara": 1, "name": "{name}", "system": {{ "kind": "{name}" }},
+            "cluster": {{ "nodes": 3 }},
+              "network": {{ "delay": {{ "uniform": ["0.5ms", "2ms"] }}, "loss": 0.001 }},
+              {rest} }}"#
     );
     Scenario::parse_with(&[system.description()], "it.json", text.as_bytes(), &[])
         .unwrap_or_else(|error| panic!("{error}"))
@@ -220,7 +222,8 @@ fn a_request_that_is_never_answered_needs_only_who_blocks_it() {
         &system,
         r#""workload": { "clients": [{ "count": 4 }], "routing": "roaming" },
            "nemesis": [
-             { "partition": "random-sides", "every": { "exponential": "3s" }, "for": { "uniform": ["0.2s", "3s"] } },
+             { "partition": "random-sides", "every": { "exponential": "3s" },
+               "for": { "uniform": ["0.2s", "3s"] } },
              { "crash": "any", "restart": "100ms", "every": { "exponential": "4s" } }
            ],
            "duration": "6s", "quiet": "12s""#,

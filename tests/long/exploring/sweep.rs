@@ -75,7 +75,10 @@ fn scenario() -> Scenario {
     let text = r#"{
         "elara": 1, "name": "counting", "system": { "kind": "counters" },
         "cluster": { "nodes": 3 }, "network": { "delay": { "uniform": ["1ms", "5ms"] } },
-        "workload": { "clients": [{ "count": 4 }], "operations": { "increment": 1 }, "think": "20ms", "timeout": "100ms" },
+        "workload": {
+            "clients": [{ "count": 4 }], "operations": { "increment": 1 }, "think": "20ms",
+            "timeout": "100ms"
+        },
         "faults": [{ "at": "500ms", "power-failure": "all", "restart": "50ms" }],
         "duration": "2s", "quiet": "1s", "coverage": ["counter.restarted", "counter.doubled"]
     }"#;

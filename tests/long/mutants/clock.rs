@@ -118,8 +118,10 @@ impl Node for Clocked {
 
 fn scenario(more: &str) -> Scenario {
     let text = format!(
-        r#"{{ "elara": 1, "name": "clocks", "system": {{ "kind": "own" }}, "cluster": {{ "nodes": 4 }},
-            "network": {{ "delay": {{ "uniform": ["0.5ms", "2ms"] }} }}, "duration": "3s", "quiet": "2s", {more} }}"#
+        r#"{{ "elara": 1, "name": "clocks", "system": {{ "kind": "own" }},
+            "cluster": {{ "nodes": 4 }},
+            "network": {{ "delay": {{ "uniform": ["0.5ms", "2ms"] }} }}, "duration": "3s",
+            "quiet": "2s", {more} }}"#
     );
     Scenario::parse("clocks.json", text.as_bytes(), &[]).unwrap_or_else(|error| panic!("{error}"))
 }
@@ -135,7 +137,8 @@ fn run<N: Node>(
 }
 
 /// Machines start again with clocks that are set anew.
-const RESTARTS: &str = r#""clock": { "offset": { "uniform": ["-50ms", "50ms"] }, "reset-on-boot": true },
+const RESTARTS: &str = r#""clock": { "offset": { "uniform": ["-50ms", "50ms"] },
+  "reset-on-boot": true },
     "nemesis": [{ "power-failure": "any", "every": "200ms", "restart": "1ms" }]"#;
 /// One clock jumps far ahead.
 const WILD: &str = r#""faults": [{ "at": "2s", "clock": { "nodes": "n1", "step": "20s" } }]"#;
@@ -266,7 +269,8 @@ impl Node for Server {
 fn register(wait: Wait, seed: u64) -> RunReport {
     let scenario = scenario(
         r#""clock": { "offset": { "uniform": ["-20ms", "20ms"] } },
-           "workload": { "clients": [{ "count": 6 }], "keys": 1, "think": "5ms", "routing": "roaming" }"#,
+           "workload": { "clients": [{ "count": 6 }], "keys": 1, "think": "5ms",
+               "routing": "roaming" }"#,
     );
     let server = move || Server {
         wait,

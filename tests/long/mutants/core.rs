@@ -139,7 +139,8 @@ impl Careless {
             }
             (Mistake::RenewalWithoutChanges, Message::Update(update)) => {
                 self.update += 1;
-                let is_lost = matches!(&update.content, OwnerUpdate::Changes { changes, .. } if !changes.is_empty());
+                let is_lost = matches!(&update.content,
+                    OwnerUpdate::Changes { changes, .. } if !changes.is_empty());
                 let content = if is_lost && self.update.is_multiple_of(2) {
                     OwnerUpdate::Nothing
                 } else {

@@ -82,8 +82,10 @@ const TROUBLE: &str = r#"{
     "keys": 1, "think": "2ms", "timeout": "300ms"
   },
   "nemesis": [
-    { "power-failure": "leader", "restart": { "uniform": ["1ms", "50ms"] }, "every": { "exponential": "200ms" } },
-    { "partition": { "isolate": "any" }, "every": { "exponential": "200ms" }, "for": { "uniform": ["20ms", "200ms"] } }
+    { "power-failure": "leader", "restart": { "uniform": ["1ms", "50ms"] },
+      "every": { "exponential": "200ms" } },
+    { "partition": { "isolate": "any" }, "every": { "exponential": "200ms" },
+      "for": { "uniform": ["20ms", "200ms"] } }
   ],
   "duration": "3s", "quiet": "4s"
 }"#;

@@ -367,12 +367,16 @@ const TROUBLE: &str = r#"{
   "network": { "delay": { "uniform": ["1ms", "12ms"] }, "loss": 0.02 },
   "disk": { "sync": "0.2ms", "survival": 0, "tearing": 0 },
   "nemesis": [
-    { "power-failure": "any", "restart": { "uniform": ["1ms", "10ms"] }, "every": { "exponential": "100ms" } },
-    { "partition": { "isolate": "any" }, "every": { "exponential": "100ms" }, "for": { "uniform": ["20ms", "200ms"] } },
-    { "partition": "random-sides", "every": { "exponential": "200ms" }, "for": { "uniform": ["20ms", "200ms"] } }
+    { "power-failure": "any", "restart": { "uniform": ["1ms", "10ms"] },
+      "every": { "exponential": "100ms" } },
+    { "partition": { "isolate": "any" }, "every": { "exponential": "100ms" },
+      "for": { "uniform": ["20ms", "200ms"] } },
+    { "partition": "random-sides", "every": { "exponential": "200ms" },
+      "for": { "uniform": ["20ms", "200ms"] } }
   ],
   "duration": "1s", "quiet": "100ms",
-  "checks": { "only": ["election-safety", "log-matching", "leader-completeness", "state-machine-safety", "recovery-equivalence"] }
+  "checks": { "only": ["election-safety", "log-matching", "leader-completeness",
+                       "state-machine-safety", "recovery-equivalence"] }
 }"#;
 
 /// Messages may be on their way for longer than an election.

@@ -10,9 +10,12 @@ fn place(think: &serde_json::Value) -> Place {
     let program =
         runnable(&format!("python3 {}/tests/programs/two_bugs.py", env!("CARGO_MANIFEST_DIR")));
     let scenario = json!({
-        "elara": 1, "name": "two-bugs", "system": { "kind": "program", "options": { "command": program } },
+        "elara": 1, "name": "two-bugs",
+        "system": { "kind": "program", "options": { "command": program } },
         "cluster": { "nodes": 1 },
-        "workload": { "kind": "echo", "clients": [{ "count": 1 }], "operations": { "echo": 1 }, "think": think },
+        "workload": {
+            "kind": "echo", "clients": [{ "count": 1 }], "operations": { "echo": 1 }, "think": think
+        },
         "duration": "1s", "quiet": "0s", "checks": "safety",
     });
     place.write("two.json", &scenario.to_string());

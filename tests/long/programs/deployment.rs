@@ -98,10 +98,12 @@ fn a_kind_starts_after_the_migration_of_the_kind_on_which_it_depends() {
 fn only_the_first_start_of_the_first_server_founds_the_cluster() {
     let run = run_ok(&json!({
         "servers": { "db": {
-            "count": 3, "bootstrap": format!("echo {{name}} founds; {IDLE}"), "run": format!("echo joins; {IDLE}"),
+            "count": 3, "bootstrap": format!("echo {{name}} founds; {IDLE}"),
+            "run": format!("echo joins; {IDLE}"),
             "logs": { "db.founded": "db1 founds", "db.joined": "joins" },
         } },
-        "faults": [{ "at": "1s", "wipe": "db1", "restart": "1s" }, { "at": "3s", "crash": "all", "restart": "1s" }],
+        "faults": [{ "at": "1s", "wipe": "db1", "restart": "1s" },
+            { "at": "3s", "crash": "all", "restart": "1s" }],
     }));
     assert_eq!((run.coverage["db.founded"], run.coverage["db.joined"]), (1, 6));
 }
@@ -130,8 +132,11 @@ fn a_kind_resolves_to_its_servers_and_all_machines_have_the_date() {
     let is_the_day = "test $(date +%F) = 2040-02-29";
     let names = "test $(getent hosts db | wc -l) = 2 && getent hosts 10.0.0.2 | grep db2";
     run_ok(&json!({
-        "date": "2040-02-29", "workload": "commands", "clients": commands(&format!("{is_the_day} && {names}")),
-        "servers": { "db": { "count": 2, "init": is_the_day, "run": format!("{is_the_day} && {IDLE}") } },
+        "date": "2040-02-29", "workload": "commands",
+        "clients": commands(&format!("{is_the_day} && {names}")),
+        "servers": {
+            "db": { "count": 2, "init": is_the_day, "run": format!("{is_the_day} && {IDLE}") }
+        },
     }));
 }
 

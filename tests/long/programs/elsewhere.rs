@@ -77,7 +77,10 @@ fn command(argument: &str) -> String {
 
 fn node() -> Value {
     let system = json!({ "kind": "program", "options": { "command": command("node") } });
-    json!({ "elara": 1, "name": "it", "system": system, "workload": "echo", "cluster": { "nodes": 1 }, "duration": "1s" })
+    json!({
+        "elara": 1, "name": "it", "system": system, "workload": "echo", "cluster": { "nodes": 1 },
+        "duration": "1s",
+    })
 }
 
 /// Records a failure in one checkout, removes that, and returns another one with the record.
@@ -106,7 +109,9 @@ fn a_failure_of_a_node_replays_and_shrinks_in_another_checkout() {
 
 #[test]
 fn a_failure_of_a_server_replays_in_another_checkout() {
-    let server = json!({ "init": command("init"), "run": format!("sleep 1; {}; kill -SEGV $$", command("run")) });
+    let server = json!({
+        "init": command("init"), "run": format!("sleep 1; {}; kill -SEGV $$", command("run")),
+    });
     let clients = json!({ "run": "sleep 2", "count": 1 });
     let scenario = json!({
         "elara": 1, "name": "it", "servers": { "db": server }, "clients": clients,
@@ -144,8 +149,10 @@ fn a_recorded_path_needs_trust_even_if_the_command_has_it() {
 /// A server that runs this command, and a client that waits for it.
 fn server(command: &str) -> String {
     let scenario = json!({
-        "elara": 1, "name": "it", "servers": { "db": { "run": format!("{command} > seen 2>&1; sleep 99") } },
-        "clients": { "run": "echo > mine; sleep 1", "count": 1 }, "workload": "commands", "nemesis": [], "duration": "1s",
+        "elara": 1, "name": "it",
+        "servers": { "db": { "run": format!("{command} > seen 2>&1; sleep 99") } },
+        "clients": { "run": "echo > mine; sleep 1", "count": 1 }, "workload": "commands",
+        "nemesis": [], "duration": "1s",
     });
     scenario.to_string()
 }

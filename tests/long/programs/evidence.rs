@@ -43,7 +43,10 @@ fn no_output_rewrites_the_words_of_a_program() {
         (1, json!({ "check": fails, "recovery": "2s" })),
         (
             1,
-            json!({ "clients": client, "workload": "echo", "forbid": ["unknown-result"], "duration": "200ms" }),
+            json!({
+                "clients": client, "workload": "echo", "forbid": ["unknown-result"],
+                "duration": "200ms",
+            }),
         ),
     ] {
         let folder = folder(&keys);
@@ -114,7 +117,10 @@ fn an_explanation_has_the_first_of_the_new_errors_and_no_line_of_a_healthy_start
     let run = "echo FATAL no IPv6; [ -e old ] && echo journal corrupt && echo load failed; \
                touch old; echo running; sleep 99";
     let faults = ["1s", "1.5s"].map(|at| json!({ "at": at, "crash": "app", "restart": "100ms" }));
-    let keys = json!({ "servers": server(run), "faults": faults, "workload": "commands", "clients": commands("sleep 3; false") });
+    let keys = json!({
+        "servers": server(run), "faults": faults, "workload": "commands",
+        "clients": commands("sleep 3; false"),
+    });
     let explanation = explanation(&folder(&keys), &[]);
     assert_in_order(&explanation, &["app1 crashes", "app1 logs: journal corrupt"]);
     assert_eq!(explanation.matches("app1 logs").count(), 1, "{explanation}");
@@ -132,7 +138,10 @@ fn a_stuck_worker_shows_its_last_line_and_its_wait_and_a_healthy_server_nothing(
     let ask = python("s.sendto(b\"job\", (\"broker1\", 7)); s.recv(9)");
     let worker = format!("sleep 1; {ask}; sleep 1; echo 'ERROR: no more jobs for me'; sleep 99");
     let servers = json!({ "broker": { "run": broker }, "worker": { "run": worker } });
-    let keys = json!({ "servers": servers, "workload": "commands", "clients": commands(&format!("sleep 6; {ask}; false")) });
+    let keys = json!({
+        "servers": servers, "workload": "commands",
+        "clients": commands(&format!("sleep 6; {ask}; false")),
+    });
     let explanation = explanation(&folder(&keys), &[]);
     let last_line = "worker1 logs: ERROR: no more jobs for me";
     assert_in_order(&explanation, &[last_line, "worker1 waits for a timer"]);
@@ -143,9 +152,10 @@ fn a_stuck_worker_shows_its_last_line_and_its_wait_and_a_healthy_server_nothing(
 fn a_failed_test_is_a_step_at_its_time_with_its_name_and_message() {
     needs::tool("pytest-3");
     let faults = json!([{ "at": "1s", "pause": "app", "for": "100ms" }]);
-    let folder = folder(
-        &json!({ "workload": "commands", "clients": commands("pytest-3 -q test_bank.py"), "faults": faults }),
-    );
+    let folder = folder(&json!({
+        "workload": "commands", "clients": commands("pytest-3 -q test_bank.py"),
+        "faults": faults,
+    }));
     folder.write(
         "test_bank.py",
         "import time\ndef test_sum():\n time.sleep(3)\n assert 9 == 10, 'a coin is gone'\n",

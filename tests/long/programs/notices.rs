@@ -74,7 +74,9 @@ fn client(third: &str) -> Value {
     );
     json!({
         "clients": { "run": run, "count": 1 },
-        "workload": { "kind": "lin-kv", "operations": { "read": 1 }, "timeout": "500ms", "retry": "500ms" },
+        "workload": {
+            "kind": "lin-kv", "operations": { "read": 1 }, "timeout": "500ms", "retry": "500ms"
+        },
     })
 }
 

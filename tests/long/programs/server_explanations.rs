@@ -27,7 +27,9 @@ fn report_with<const N: usize>(
     let scenario = json!({
         "elara": 1,
         "name": "lost",
-        "servers": { "store": { "run": format!("{server} {command}"), "logs": { "leader": "I lead" } } },
+        "servers": {
+            "store": { "run": format!("{server} {command}"), "logs": { "leader": "I lead" } }
+        },
         "clients": { "run": format!("{command} {{server}}"), "count": 1 },
         "workload": { "kind": workload, "script": script[..] },
         "faults": [{ "at": "1s", "power-failure": "store1", "restart": "100ms", "loses": loses }],
@@ -75,7 +77,10 @@ fn an_explanation_about_transactions_names_the_lost_append() {
 fn no_sync_is_blamed_for_a_write_that_has_survived() {
     let write = json!({ "client": 0, "do": "write", "key": 1, "value": 7 });
     let script = [write, json!({ "client": 0, "do": "read", "key": 1 })];
-    let harmless = r#"--set 'faults=[{"at":"1s","power-failure":"all","restart":"100ms","loses":{"store1":[]}}]'"#;
+    let harmless = concat!(
+        r#"--set 'faults=[{"at":"1s","power-failure":"all","restart":"100ms","#,
+        r#""loses":{"store1":[]}}]'"#
+    );
     let report = report_with(harmless, "lin-kv", "rm -f store.log;", script);
     assert!(report.contains("c0 writes 7") && !report.contains("synced"), "{report}");
 }

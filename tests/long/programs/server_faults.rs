@@ -12,9 +12,10 @@ fn with(key: &str, value: &Value) -> String {
 }
 
 fn app(run: &str, faults: &Value) -> CrashFolder {
-    folder(
-        &json!({ "servers": { "app": { "run": run, "environment": { "WORD": "hello" } } }, "faults": faults }),
-    )
+    folder(&json!({
+        "servers": { "app": { "run": run, "environment": { "WORD": "hello" } } },
+        "faults": faults,
+    }))
 }
 
 /// A server and a client that execute this code in Python, with a connection `c` between them.
@@ -177,7 +178,10 @@ fn a_reset_reaches_both_ends_and_an_answer_is_a_reply() {
 fn a_crash_within_a_step_sends_nothing_that_was_written_after_it() {
     // The window is full, so the acknowledgement is still in the buffer of the server.
     let folder = conversation(
-        r#"c.sendall(bytes(400000)); time.sleep(0.5); open("log", "wb", 0).write(b"x"); c.send(b"saved")"#,
+        concat!(
+            r#"c.sendall(bytes(400000)); time.sleep(0.5); "#,
+            r#"open("log", "wb", 0).write(b"x"); c.send(b"saved")"#
+        ),
         "time.sleep(1.5); print(c.makefile().read()[400000:])",
     );
     let within = json!({ "at": "0s", "crash": "app", "upon": { "file": "log" } });
@@ -231,7 +235,9 @@ fn only_a_server_that_has_given_up_excuses_a_lack_of_service() {
     ] {
         keys["faults"] =
             json!([{ "at": "1s", "damage": { "nodes": "app1", "file": "data", "how": "remove" } }]);
-        keys["servers"] = json!({ "app": { "count": 3, "init": "echo 1 > data", "run": "test -f data && exec sleep 99" } });
+        keys["servers"] = json!({
+            "app": { "count": 3, "init": "echo 1 > data", "run": "test -f data && exec sleep 99" },
+        });
         let folder = folder(&keys);
         expect(&folder, 3, RUN, &["app1 has given up after the fault `damage`"]);
         folder.expect(1, &with("servers.app.run", &json!("exec sleep 99")));

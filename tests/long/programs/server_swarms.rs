@@ -28,7 +28,10 @@ fn run(scenario: &Scenario, seed: u64) -> RunReport {
 
 #[test]
 fn a_longer_run_has_more_faults_and_some_seeds_kill_all_or_slow_a_link() {
-    let db = json!({ "count": 3, "run": format!("echo {{name}} leads; {IDLE}"), "logs": { "leader": "db1 leads" } });
+    let db = json!({
+        "count": 3, "run": format!("echo {{name}} leads; {IDLE}"),
+        "logs": { "leader": "db1 leads" },
+    });
     let [short, long] = ["10s", "30s"].map(|duration| {
         let scenario = swarm(json!({ "servers": { "db": db }, "duration": duration }));
         let runs = (1..=30).map(|seed| run(&scenario, seed));
@@ -70,7 +73,10 @@ fn a_server_outlives_long_outages_of_its_dependency_and_each_run_replays() {
 
 #[test]
 fn a_seed_draws_only_the_settings_that_are_not_stated() {
-    let open = json!({ "servers": { "db": { "count": 3, "run": IDLE } }, "clients": { "run": "cat" }, "workload": "lin-kv" });
+    let open = json!({
+        "servers": { "db": { "count": 3, "run": IDLE } }, "clients": { "run": "cat" },
+        "workload": "lin-kv",
+    });
     let varying = |keys: Value| {
         let scenario = swarm(keys);
         let drawn =
@@ -87,7 +93,10 @@ fn a_seed_draws_only_the_settings_that_are_not_stated() {
     let stated = json!({
         "servers": open["servers"], "clients": { "run": "cat", "count": 3 }, "duration": "10s",
         "setup-synced": false, "network": { "delay": "1ms" }, "disk": { "sync": "1ms" },
-        "workload": { "kind": "lin-kv", "think": "1s", "keys": 3, "operations": { "read": 1, "write": 1 }, "timeout": "3s" },
+        "workload": {
+            "kind": "lin-kv", "think": "1s", "keys": 3, "operations": { "read": 1, "write": 1 },
+            "timeout": "3s"
+        },
     });
     let mut with_rows = open.clone();
     with_rows["setup"] = "true".into();
@@ -105,7 +114,8 @@ fn a_job_whose_lease_elara_may_have_prolonged_is_not_called_lost() {
     let client = runnable("python3 tests/programs/workloads_client.py {server}");
     for (step, verdict) in [("1h", RunVerdict::Unknown), ("-1h", RunVerdict::Violation)] {
         let keys = json!({
-            "servers": { "db": { "run": store, "ready": { "port": 7000 } } }, "clients": { "run": client },
+            "servers": { "db": { "run": store, "ready": { "port": 7000 } } },
+            "clients": { "run": client },
             "workload": "job-queue", "duration": "2s", "recovery": "2s", "nemesis": [],
             "faults": [{ "at": "1s", "clock": { "nodes": "db", "step": step } }],
         });
@@ -122,7 +132,8 @@ fn young(file_system: &str) -> Value {
     );
     json!({
         "servers": { "db": { "run": run } }, "setup": "sleep 1", "recovery": "2s", "duration": "3s",
-        "nemesis": { "swarm": ["power-failure"] }, "disk": { "survival": 0, "file-system": file_system },
+        "nemesis": { "swarm": ["power-failure"] },
+        "disk": { "survival": 0, "file-system": file_system },
     })
 }
 
@@ -258,9 +269,9 @@ fn an_upgrade_to_a_stated_version_never_goes_back() {
         "versions": { "new": format!("touch migrated; {IDLE}") },
     });
     let are_all_ok = |upgrade: Value| {
-        let scenario = swarm(
-            json!({ "servers": { "db": db }, "duration": "20s", "nemesis": { "swarm": [upgrade] } }),
-        );
+        let scenario = swarm(json!({
+            "servers": { "db": db }, "duration": "20s", "nemesis": { "swarm": [upgrade] },
+        }));
         (1..=5).all(|seed| run(&scenario, seed).verdict == RunVerdict::Ok)
     };
     assert!(are_all_ok(json!({ "upgrade": "any", "version": "new" })));
@@ -269,7 +280,9 @@ fn an_upgrade_to_a_stated_version_never_goes_back() {
 
 #[test]
 fn a_sweep_names_a_command_that_never_succeeds() {
-    let commands = json!({ "swarm": ["pause", { "administer": "echo" }, { "execute": "sleep 99", "on": "any" }] });
+    let commands = json!({
+        "swarm": ["pause", { "administer": "echo" }, { "execute": "sleep 99", "on": "any" }],
+    });
     let place = folder(&json!({ "duration": "3s", "nemesis": commands }));
     let text = crate::common::program::out(&place.elara("sweep s.json --seeds 3 --trust -q"));
     assert!(text.contains("; but `sleep 99` never succeeded"), "{text}");
@@ -295,13 +308,14 @@ fn only_a_stalled_thread_lets_a_kill_lose_what_is_written_behind() {
 #[test]
 fn the_final_reads_ask_every_replica_for_every_key() {
     // Each client stands for its server. That of db3 makes up a value for key 1 in the end.
-    let client = runnable(
+    let client = runnable(concat!(
         r#"python3 -uc 'import time
 began = time.monotonic()
 for line in open(0):
-    is_wrong = "{server}" == "db3" and time.monotonic() > began + 2.5 and "\"key\":1" in line.replace(" ", "")
-    print("{\"value\": %s}" % (7 if is_wrong else "null"))'"#,
-    );
+    is_wrong = "{server}" == "db3" and time.monotonic() > began + 2.5"#,
+        r#" and "\"key\":1" in line.replace(" ", "")
+    print("{\"value\": %s}" % (7 if is_wrong else "null"))'"#
+    ));
     let scenario = swarm(json!({
         "servers": { "db": { "count": 3, "run": IDLE } }, "clients": { "run": client },
         "workload": { "kind": "lin-kv", "operations": { "read": 1 }, "keys": 2, "until": "quiet" },

@@ -176,16 +176,18 @@ fn a_command_that_takes_long_is_no_outage_and_can_be_expected_to_fail() {
         0,
     );
     assert!(!text.contains("clients wait") && !text.contains("××"), "{text}");
-    let failing = json!({ "workload": "commands", "clients": slow("false"), "expect": { "violation": "commands" } });
+    let failing = json!({
+        "workload": "commands", "clients": slow("false"), "expect": { "violation": "commands" },
+    });
     expect(&folder(&failing), 0, &["1.83 s: c0's command fails"]);
 }
 
 #[test]
 fn a_script_cannot_smuggle_a_command_in() {
     let script = json!([{ "client": 0, "at": "0s", "do": "run", "value": "false" }]);
-    let place = folder(
-        &json!({ "clients": commands("true"), "workload": { "kind": "commands", "script": script } }),
-    );
+    let place = folder(&json!({
+        "clients": commands("true"), "workload": { "kind": "commands", "script": script },
+    }));
     expect(&place, 0, &["commands"]);
 }
 
@@ -202,9 +204,10 @@ fn a_killed_server_refuses_connections_and_one_without_power_is_silent() {
         [("crash", "(ConnectionRefusedError)"), ("power-failure", "TimeoutError TimeoutError")]
     {
         let faults = json!([{ "at": "0.4s", fault: "db" }]);
-        let place = folder(
-            &json!({ "workload": "commands", "clients": commands(&runnable("python3 client.py")), "faults": faults }),
-        );
+        let place = folder(&json!({
+            "workload": "commands", "clients": commands(&runnable("python3 client.py")),
+            "faults": faults,
+        }));
         place.write("client.py", client);
         expect(&place, 1, &[errors]);
     }

@@ -12,7 +12,9 @@ fn place() -> Place {
         runnable(&format!("python3 {}/tests/programs/forgetful.py", env!("CARGO_MANIFEST_DIR")));
     let scenario = json!({
         "elara": 1, "name": "forgetful", "duration": "6s", "quiet": "1s",
-        "servers": { "db": { "run": program, "files": { "journal": "" }, "ready": { "port": 7000 } } },
+        "servers": {
+            "db": { "run": program, "files": { "journal": "" }, "ready": { "port": 7000 } }
+        },
         "clients": { "run": format!("{program} {{server}}"), "count": 2 }, "workload": "lin-kv",
         "disk": { "survival": 0.1 },
         "faults": [

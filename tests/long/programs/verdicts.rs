@@ -149,7 +149,8 @@ proptest! {
     fn a_second_bug_of_a_server_never_passes(
         masks in masks(), bug in bugs(), seed in 1..1000, is_sweep: bool,
     ) {
-        let line = if is_sweep { format!("{SWEEP} --seeds 1") } else { format!("{RUN} --seed {seed}") };
+        let line =
+            if is_sweep { format!("{SWEEP} --seeds 1") } else { format!("{RUN} --seed {seed}") };
         let output = servers_with(&masks, Some(bug)).output(&line);
         let may_be_unknown = masks.iter().any(|mask| match bug {
             _ if *mask == Mask::EventLimit => true,
@@ -264,7 +265,8 @@ fn the_results_so_far_are_written_before_an_error() {
     assert!(folder.read("full.json").contains("SIGSEGV"));
     // After the first failure, the programs of the sweep are killed from outside.
     let line = format!(
-        "{SWEEP} --seeds 9999 --keep kept --out killed.json & until ls kept/*.json; do sleep 0.1; done
+        "{SWEEP} --seeds 9999 --keep kept --out killed.json & \
+        until ls kept/*.json; do sleep 0.1; done
         while test -e /proc/$!/cwd; do kill -KILL $(cat /proc/$!/task/*/children); sleep 0.1; done
         wait $!"
     );

@@ -171,8 +171,10 @@ fn a_failure_of_watches_shrinks_to_a_script() {
     let store = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/programs/workloads.py");
     let program = runnable(&format!("python3 {store} watch repeats"));
     let scenario = json!({
-        "elara": 1, "name": "watch", "system": { "kind": "program", "options": { "command": program } },
-        "cluster": { "nodes": 1 }, "workload": { "kind": "watch", "keys": 1 }, "duration": "1s", "quiet": "1s",
+        "elara": 1, "name": "watch",
+        "system": { "kind": "program", "options": { "command": program } },
+        "cluster": { "nodes": 1 }, "workload": { "kind": "watch", "keys": 1 }, "duration": "1s",
+        "quiet": "1s",
     });
     let place = Place::new();
     place.write("watch.json", &scenario.to_string());

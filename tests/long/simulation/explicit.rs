@@ -203,7 +203,8 @@ fn the_faults_of_a_report_are_those_of_the_schedule_with_nothing_left_to_find_ou
         { "at": "2.5s", "partition": { "bridge": "any" }, "for": "300ms" },
         { "at": "3s", "partition": "ring-majority", "for": "300ms" },
         { "at": "3.5s", "partition": { "isolate": "leader" }, "for": "300ms" },
-        { "at": "4s", "link": { "from": "follower", "to": ["any", "n1"], "loss": 0.5 }, "for": "300ms" },
+        { "at": "4s", "link": { "from": "follower", "to": ["any", "n1"], "loss": 0.5 },
+          "for": "300ms" },
         { "at": "4.5s", "pause": "minority", "for": "300ms" },
         { "at": "5s", "crash": "majority", "restart": { "uniform": ["1ms", "500ms"] } }
     ]"#;

@@ -63,7 +63,8 @@ fn the_run_of_the_drawn_schedule_is_the_same_run() {
 #[test]
 fn a_fault_that_is_taken_out_does_not_change_what_the_others_draw() {
     let mut expanded = expand(&troubled(), &common::run(&troubled(), 3, &[]));
-    expanded.faults.retain(|fault| fault.can_be_held_back); // the others are aimed at the leader, whoever that is
+    // The others are aimed at the leader, whoever that is.
+    expanded.faults.retain(|fault| fault.can_be_held_back);
     let met = |scenario: &Scenario| {
         let report = common::run(scenario, 3, &[]);
         let listed = scenario.faults.iter().map(|fault| (fault.at, fault.stream_id));

@@ -45,9 +45,14 @@ fn lost_writes_on_lying_disks_are_reported_but_prove_nothing() {
 }
 
 /// A store on one machine whose disk lies, and then loses power.
-const LYING: &str = r#"{ "elara": 1, "name": "lying", "system": { "kind": "lsm-store" }, "cluster": { "nodes": 1 },
-  "workload": { "clients": [{ "count": 3 }], "operations": { "write": 1, "read": 2 }, "keys": 20, "think": "50ms" },
-  "network": { "delay": "1ms" }, "disk": { "sync": "1ms", "survival": 0 }, "duration": "6s", "quiet": "8s",
+const LYING: &str = r#"{ "elara": 1, "name": "lying", "system": { "kind": "lsm-store" },
+  "cluster": { "nodes": 1 },
+  "workload": {
+    "clients": [{ "count": 3 }], "operations": { "write": 1, "read": 2 }, "keys": 20,
+    "think": "50ms"
+  },
+  "network": { "delay": "1ms" }, "disk": { "sync": "1ms", "survival": 0 }, "duration": "6s",
+  "quiet": "8s",
   "faults": [{ "at": "2s", "disk": { "nodes": "all", "lying-sync": 1.0 }, "for": "1s" },
              { "at": "2.5s", "power-failure": "all", "restart": "1s" }] }"#;
 
@@ -88,10 +93,14 @@ fn one_disk_that_lies_is_enough_to_lose_writes_but_proves_nothing() {
     assert_eq!(report.verdict, RunVerdict::Ok, "{}", common::shown("an honest disk", &report));
 }
 
-const ONE_LYING_DISK: &str = r#"{ "elara": 1, "name": "one-lying-disk", "system": { "kind": "raft-kv" },
-  "cluster": { "nodes": 3 }, "workload": { "clients": [{ "count": 3 }], "operations": { "write": 1 },
-  "keys": 5, "think": "10ms" }, "network": { "delay": "1ms" }, "disk": { "sync": "1ms", "survival": 0 },
-  "duration": "9s", "quiet": "8s", "faults": [{ "at": "2s", "disk": { "nodes": "n1", "lying-sync": 1.0 }, "for": "4s" },
+const ONE_LYING_DISK: &str = r#"{ "elara": 1, "name": "one-lying-disk",
+  "system": { "kind": "raft-kv" },
+  "cluster": { "nodes": 3 },
+  "workload": { "clients": [{ "count": 3 }], "operations": { "write": 1 },
+  "keys": 5, "think": "10ms" }, "network": { "delay": "1ms" },
+  "disk": { "sync": "1ms", "survival": 0 },
+  "duration": "9s", "quiet": "8s",
+  "faults": [{ "at": "2s", "disk": { "nodes": "n1", "lying-sync": 1.0 }, "for": "4s" },
              { "at": "2.5s", "partition": [["n1", "n2"], ["n3"]], "for": "2.5s" },
              { "at": "5s", "power-failure": "n1", "restart": "500ms" },
              { "at": "5s", "power-failure": "n2", "restart": "3s" }] }"#;

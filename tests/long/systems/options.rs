@@ -17,7 +17,8 @@ fn shipped() -> impl Iterator<Item = &'static Description> {
 
 fn scenario(system: &Description, set: &[&str]) -> Scenario {
     let text = format!(
-        r#"{{ "elara": 1, "name": "defaults", "system": {{ "kind": "{}" }}, "cluster": {{ "nodes": 3 }},
+        r#"{{ "elara": 1, "name": "defaults", "system": {{ "kind": "{}" }},
+            "cluster": {{ "nodes": 3 }},
             "workload": {{ "clients": [{{ "count": 2 }}] }}, "duration": "2s" }}"#,
         system.name
     );

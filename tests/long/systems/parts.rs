@@ -157,9 +157,14 @@ static HUB: Description = Description {
 #[test]
 fn a_node_of_two_stores_and_a_gossiping_part_survives_power_failures() {
     let system = OwnSystem::described(&HUB, |_, _| Hub::new());
-    let file = r#"{ "elara": 1, "name": "hub", "system": { "kind": "hub" }, "cluster": { "nodes": 5 },
-        "workload": { "clients": [{ "count": 4 }], "operations": { "write": 2, "read": 2, "increment": 1 }, "keys": 6 },
-        "nemesis": [{ "power-failure": "majority", "every": { "exponential": "4s" }, "restart": "1s" }],
+    let file = r#"{ "elara": 1, "name": "hub", "system": { "kind": "hub" },
+        "cluster": { "nodes": 5 },
+        "workload": {
+            "clients": [{ "count": 4 }], "operations": { "write": 2, "read": 2, "increment": 1 },
+            "keys": 6
+        },
+        "nemesis": [{ "power-failure": "majority", "every": { "exponential": "4s" },
+            "restart": "1s" }],
         "duration": "15s", "checks": "default" }"#;
     let scenario =
         Scenario::parse_with(&[&HUB], "hub.json", file.as_bytes(), &[]).expect("a scenario");

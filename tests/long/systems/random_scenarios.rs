@@ -11,7 +11,8 @@ use proptest::sample::select;
 use crate::sample::{SYSTEMS, command, sample, sample_size, swarm};
 
 /// Each line has a key and its values. A scenario changes about a quarter of these keys.
-const SETTINGS: &str = r#"
+const SETTINGS: &str = concat!(
+    r#"
 cluster.nodes 1 2 3 4 7
 workload.clients [{"count":1}] [{"count":9}] [{"count":2},{"count":1,"routing":"roaming"}]
 workload.routing leader reads-near roaming fixed
@@ -23,7 +24,8 @@ workload.backoff 5ms 200ms 1s
 workload.once true false
 workload.eager true
 workload.until audit quiet
-network.delay 100us 10ms {"uniform":["1ms","40ms"]} {"exponential":"5ms"} {"log-normal":{"median":"2ms","sigma":1}}
+network.delay 100us 10ms {"uniform":["1ms","40ms"]} {"exponential":"5ms"}"#,
+    r#" {"log-normal":{"median":"2ms","sigma":1}}
 network.client-delay 50us 20ms 200ms
 network.ordered true
 network.loss 0 0.01 0.05
@@ -43,8 +45,10 @@ cpu.handler 10us 300us
 tail all core
 quiet 0s 3s 40s
 calm 0s 500ms
-nemesis [] {"swarm":["clog","slow-link"]} {"swarm":["pause","slower","slow-cpu"]} [{"crash":"any","restart":"2s","every":"700ms"}]
-"#;
+nemesis [] {"swarm":["clog","slow-link"]} {"swarm":["pause","slower","slow-cpu"]}"#,
+    r#" [{"crash":"any","restart":"2s","every":"700ms"}]
+"#
+);
 
 /// Faults whose effects outlast them.
 const LAST_FAULTS: [&str; 6] = [

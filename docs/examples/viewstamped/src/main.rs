@@ -25,7 +25,9 @@ mod tests {
         fn replicas_agree(case in cases("docs/examples/viewstamped/scenario.json")) {
             let system = viewstamped()
                 .always("committed-logs-agree", |nodes| {
-                    nodes.pairs().all(|(a, b)| zip(a.committed(), b.committed()).all(|(x, y)| x == y))
+                    nodes.pairs().all(|(a, b)| {
+                        zip(a.committed(), b.committed()).all(|(x, y)| x == y)
+                    })
                 })
                 .eventually("one-view", |nodes| nodes.pairs().all(|(a, b)| a.view == b.view))
                 .sometimes("view-change", |nodes| nodes.iter().any(|replica| replica.view > 0));

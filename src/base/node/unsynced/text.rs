@@ -1,7 +1,8 @@
 //! A loss as text, for scenarios and command lines: a word, a space, and the path.
 //!
 //! ```text
-//!   rename count.new        also create, make-directory, link, exchange, remove, resize, mode, times, xattr
+//!   rename count.new        also create, make-directory, link, exchange, remove, resize,
+//!                           mode, times, xattr
 //!   rename~1 count.new      not the latest such change, but the one before it
 //!   writes db/12.sst        all its unsynced writes
 //!   tail:4096 log           those from this offset on

@@ -2,7 +2,8 @@
 //!
 //! ```text
 //! p1   |- write 1 -|   |- write 2 -|          monotonic writes: 1 is older than 2
-//! p2      |- read: 2 -|   |- read: 1 -|       monotonic reads:  2 is older than 1, so both cannot hold
+//! p2      |- read: 2 -|   |- read: 1 -|       monotonic reads:  2 is older than 1,
+//!                                                               so both cannot hold
 //! ```
 //!
 //! Each session orders the values of a key: a value may not be newer than the value of a later

@@ -3,6 +3,7 @@
 use elara_base::primitives::random::{Purpose, Stream};
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
 
+use super::names::NAMES;
 use super::*;
 use crate::transactions::consistency::CONSISTENCIES;
 use crate::transactions::graph::GraphBuilder;

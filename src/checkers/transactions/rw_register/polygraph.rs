@@ -8,7 +8,8 @@
 //!
 //! ```text
 //!     T1: w a 1; w b 1     T2: w a 2; w b 2     T3: r a 1; r b 2
-//!     if a = 1 is older than 2:  T3 -rw-> T2 -wr-> T3      if it is newer, so is b = 1:  T3 -rw-> T1 -wr-> T3
+//!     if a = 1 is older than 2:     T3 -rw-> T2 -wr-> T3
+//!     if it is newer, so is b = 1:  T3 -rw-> T1 -wr-> T3
 //! ```
 //!
 //! If neither order is possible, the history violates the level. If some constraints remain, a
@@ -18,10 +19,12 @@
 //! that any order could add: no cycle leaves its component, so each is checked alone. Sources: Tan
 //! and others, *Cobra*, OSDI 2020; Huang and others, *`PolySI`*, VLDB 2023.
 
+mod backtracking;
 mod closure;
 mod proof;
 mod serial;
 
+use self::backtracking::Backtracking;
 use self::closure::TransitiveClosure;
 use self::proof::Proof;
 use super::RwRegister;
@@ -71,7 +74,9 @@ pub(in crate::transactions) fn find_version_order(
     consistency: Consistency,
 ) -> Result<(), OrderError> {
     if consistency.isolation < Isolation::Snapshot {
-        return Ok(()); // these levels ignore anti-dependencies, so the versions can have the order of their writers
+        // These levels ignore anti-dependencies, so the versions can have the order of their
+        // writers.
+        return Ok(());
     }
     let mut writes = writes(registers, table);
     let possible = PossibleEdges::new(graph, &writes, |one, next| {
@@ -419,42 +424,5 @@ impl Polygraph<'_> {
             self.edges(older, newer).for_each(|(from, to, _)| closure.add(from, to));
         }
         unreachable!("together they close a cycle")
-    }
-}
-
-/// Tries both orders of the pairs that are still undecided.
-struct Backtracking<'p> {
-    part: &'p Polygraph<'p>,
-    steps_left: usize,
-    failed_attempts: u64,
-    /// The decisions of the first failed attempt, and the pair without a possible order.
-    first_failure: Option<(Vec<Decision>, (u32, u32))>,
-}
-
-impl Backtracking<'_> {
-    /// Whether there is an order; `None` if the budget is spent before that is known.
-    fn run(&mut self, assignment: &Assignment) -> Option<bool> {
-        let Some(&(one, other)) = assignment.constraints.first() else { return Some(true) };
-        if self.part.is_serial(&assignment.edges) {
-            return Some(true);
-        }
-        let nodes = self.part.node_count();
-        // An estimate of the work of one attempt.
-        let steps = 8 * TransitiveClosure::size(nodes)
-            + 16 * (assignment.constraints.len() + assignment.decided.len());
-        for (older, newer) in [(one, other), (other, one)] {
-            self.steps_left = self.steps_left.checked_sub(steps + 256)?;
-            let mut assignment = assignment.clone();
-            assignment.constraints.remove(0);
-            assignment.decided.push(Decision { older, newer, is_guess: true });
-            assignment.edges.extend(self.part.edges(older, newer).map(|(from, to, _)| (from, to)));
-            if let Err(pair) = self.part.prune(&mut assignment) {
-                self.failed_attempts += 1;
-                self.first_failure.get_or_insert((assignment.decided, pair));
-            } else if self.run(&assignment)? {
-                return Some(true);
-            }
-        }
-        Some(false)
     }
 }

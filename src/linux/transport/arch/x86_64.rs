@@ -52,9 +52,11 @@ pub(crate) const FUNCTIONS: &[(&str, usize)] =
 /// 34 clock_gettime:  cmp edi, 7 ; ja slow ; lea eax, [rdi - 2] ; cmp eax, 1 ; jbe slow
 ///                    mov r9d, 8 ; mov eax, 0x21 ; bt eax, edi ; jnc on   ; 0 and 5 are wall clocks
 ///                    mov r9d, 16
-///    on:             call read ; ja slow ; mov [rsi], rax ; mov [rsi + 8], rdx ; xor eax, eax ; ret
+///    on:             call read ; ja slow ; mov [rsi], rax ; mov [rsi + 8], rdx
+///                    xor eax, eax ; ret
 ///    slow:           mov eax, 228 ; syscall ; ret
-/// 70 gettimeofday:   test rdi, rdi ; jz slow ; test rsi, rsi ; jnz slow ; mov r9d, 16 ; call read ; ja slow
+/// 70 gettimeofday:   test rdi, rdi ; jz slow ; test rsi, rsi ; jnz slow ; mov r9d, 16
+///                    call read ; ja slow
 ///                    mov [rdi], rax ; mov eax, edx ; xor edx, edx ; mov ecx, 1000 ; div ecx
 ///                    mov [rdi + 8], rax ; xor eax, eax ; ret
 ///    slow:           mov eax, 96 ; syscall ; ret

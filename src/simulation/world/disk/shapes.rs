@@ -3,7 +3,7 @@
 //! ```text
 //!   nothing    ########|                       the file as it was synced
 //!   a prefix   ########|======                 it ends where a write or a sector has ended
-//!   zeros      ########|======000000000        its length has reached the platter before its last data
+//!   zeros      ########|======000000000        its length reached the platter before its last data
 //!   holes      ########|===000===000===
 //!   all        ########|===============
 //! ```

@@ -95,7 +95,7 @@ pub(super) fn by_link(
 /// sent. `events` is the whole trace.
 ///
 /// With these fates,
-/// [`NetworkOptions::without_randomness`](crate::world::options::NetworkOptions::without_randomness)
+/// [`without_randomness`](crate::world::options::NetworkOptions::without_randomness)
 /// gives the same run. Messages that were lost for a reason other than chance (a cut, a full queue,
 /// a `drop-message` fault) have no fate here, nor do messages that a stalled link held from the
 /// start and delivered later. If a message arrived twice, `delay` is that of the first arrival and

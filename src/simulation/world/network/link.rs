@@ -16,7 +16,7 @@
 //! of a message:
 //!
 //! ```text
-//!     send -> cut? -> queue full? -> bandwidth -> lost? -> damaged? -> stalled? -> delay -> arrives?
+//! send -> cut? -> queue full? -> bandwidth -> lost? -> damaged? -> stalled? -> delay -> arrives?
 //! ```
 //!
 //! The link's epoch increases when all messages in flight are lost: when a cut begins (unless it

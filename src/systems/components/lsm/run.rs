@@ -1,9 +1,10 @@
 //! Sorted runs: files of sorted versions, written once and never changed.
 //!
 //! ```text
-//! | block | crc32c | block | crc32c | ... | index | footer: length and crc32c of the index, magic |
+//! | block | crc32c | block | crc32c | ... | index | footer: the index's length and crc32c, magic |
 //! block: | key length | value length, or all ones for a tombstone | sequence | key | value | ...
-//! index: level, newest sequence, first key, bloom filter, and the end and last version of each block
+//! index: level, newest sequence, first key, bloom filter, and the end and last version
+//!        of each block
 //! ```
 //!
 //! The index stays in memory, so a lookup reads a single block. A block with a wrong checksum is a

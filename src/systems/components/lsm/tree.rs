@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! memtable                       all changes since the last flush; lost in a crash
-//! level 0   [a....z] [c....x]    flushed memtables: their keys overlap, the newest is searched first
+//! level 0   [a....z] [c....x]    flushed memtables: keys overlap, the newest is searched first
 //! level 1   [a..f][g..p][q..z]   merged runs: no key is in two of them
 //! level 2   [a.c][d.f] ...       each level is `growth` times as large as the one above
 //! ```

@@ -301,7 +301,8 @@ fn the_window_limits_the_messages_to_a_slow_follower() {
 #[test]
 fn a_leader_needs_responses_but_no_progress() {
     let mut bench = candidate();
-    bench.receive(1, promise(ballot(1, 0), &[(1, ballot(0, 1), 7)])); // this value is proposed again, and accepted late
+    // This value is proposed again, and accepted late.
+    bench.receive(1, promise(ballot(1, 0), &[(1, ballot(0, 1), 7)]));
     for round in 2..20 {
         bench.wait(Duration::from_millis(60));
         bench.fire(EngineTimer::Heartbeat);

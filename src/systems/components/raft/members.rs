@@ -213,7 +213,8 @@ impl<C: Command> Raft<C> {
             let peers = leader.progress.keys().copied();
             let removed: Vec<NodeId> = peers.filter(|&node| !current.contains(node)).collect();
             for &node in &removed {
-                self.send_append(node, Rc::from([]), ctx); // tells the node that it was removed, so it starts no election
+                // Tells the node that it was removed, so it starts no election.
+                self.send_append(node, Rc::from([]), ctx);
             }
             if let Some(leader) = &mut self.leader {
                 leader.progress.retain(|node, _| !removed.contains(node));

@@ -137,7 +137,8 @@ pub(super) fn start<C: Command>(
     raft.claim_recovered(ctx);
     let last_generation = raft.log.last().generation;
     if raft.generation.observe(last_generation) == GenerationCheck::Newer {
-        raft.voted_for = None; // only `WritePolicy::WriteBack` can lose a generation that the log has
+        // Only `WritePolicy::WriteBack` can lose a generation that the log has.
+        raft.voted_for = None;
     }
     if raft.voted_for == Some(raft.me.id) && last_generation == raft.generation.current() {
         ctx.cover("raft.leader-recovered-as-follower");

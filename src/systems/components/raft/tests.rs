@@ -374,10 +374,12 @@ fn s9_6_of_the_dissertation_only_messages_of_a_leader_prevent_elections() {
     let pre_vote = |generation| {
         RaftMessage::PreVote(VoteRequest { generation: Generation(generation), last: at(0, 0) })
     };
-    let response = |bench: &mut Bench<Node>, from| match &sent(&bench.receive(from, pre_vote(2)))[..]
-    {
-        [(_, RaftMessage::PreVoteResponse(response))] => response.vote,
-        other => panic!("one answer, not {other:?}"),
+    let response = |bench: &mut Bench<Node>, from| {
+        let effects = bench.receive(from, pre_vote(2));
+        match &sent(&effects)[..] {
+            [(_, RaftMessage::PreVoteResponse(response))] => response.vote,
+            other => panic!("one answer, not {other:?}"),
+        }
     };
     assert_eq!(response(&mut bench, 1), Vote::Refused, "the leader was heard 299 ms ago");
     bench.wait(Duration::from_millis(1));

@@ -34,7 +34,10 @@ fn timers_fire_on_a_fast_clock() {
         assert!(timeout(3_000 * MILLISECOND, TcpStream::connect("n2:80")).await.is_err());
         Ok(())
     };
-    let faults = r#"faults=[{"at":"0s","clock":{"nodes":"n1","drift-ppm":70001}},{"at":"0s","power-failure":"n2"}]"#;
+    let faults = concat!(
+        r#"faults=[{"at":"0s","clock":{"nodes":"n1","drift-ppm":70001}},"#,
+        r#"{"at":"0s","power-failure":"n2"}]"#
+    );
     expect_done(&cluster(check).set(faults), 1);
 }
 

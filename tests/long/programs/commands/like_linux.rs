@@ -47,7 +47,8 @@ fn real_files_have_their_modes_also_after_a_change() {
 #[test]
 fn a_read_only_real_file_takes_writes_until_a_program_sets_its_mode() {
     let folder = crate::programs::notices::folder(&serde_json::json!({
-        "clients": { "run": "echo >> a && echo >> a && chmod 400 a && ! echo >> a" }, "workload": "commands",
+        "clients": { "run": "echo >> a && echo >> a && chmod 400 a && ! echo >> a" },
+        "workload": "commands",
     }));
     folder.expect(0, &format!("touch a; chmod 444 a; {}", crate::programs::notices::RUN));
 }

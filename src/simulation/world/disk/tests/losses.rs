@@ -67,9 +67,14 @@ proptest! {
         let file = bench.durable("a", &vec![1; old_len]);
         bench.write(file, start as u64, &vec![2; written]).unwrap();
         bench.lose(&[&format!("bytes:{from}..{} a", from + count), &format!("tail:{tail} a")]);
-        let survives = |at: usize| (start..start + written).contains(&at) && at < tail && !(from..from + count).contains(&at);
+        let survives = |at: usize| {
+            (start..start + written).contains(&at)
+                && at < tail
+                && !(from..from + count).contains(&at)
+        };
         let len = old_len.max((start + written).min(tail));
-        let expected: Vec<u8> = (0..len).map(|at| if survives(at) { 2 } else { u8::from(at < old_len) }).collect();
+        let expected: Vec<u8> =
+            (0..len).map(|at| if survives(at) { 2 } else { u8::from(at < old_len) }).collect();
         prop_assert_eq!(bench.content("a"), expected);
     }
 
@@ -80,7 +85,8 @@ proptest! {
     ) {
         let mut bench = DiskBench::seeded(if is_ext4 { ext4() } else { options() }, seed);
         steps.iter().enumerate().for_each(|(number, step)| apply_step(&mut bench, step, number));
-        let (mut listed, mut lossless, before) = (bench.disk.clone(), bench.disk.clone(), bench.disk.digest());
+        let (mut listed, mut lossless, before) =
+            (bench.disk.clone(), bench.disk.clone(), bench.disk.digest());
         let drawn = bench.disk.power_failure(bench.now);
         prop_assert_eq!(&listed.power_failure_with(bench.now, &drawn.losses), &drawn);
         prop_assert_eq!(listed.digest(), bench.disk.digest());
@@ -89,9 +95,12 @@ proptest! {
     }
 
     #[test]
-    fn every_state_of_ext4_is_one_of_posix(steps in prop::collection::vec(step(), 1..30), seed in any::<u64>()) {
+    fn every_state_of_ext4_is_one_of_posix(
+        steps in prop::collection::vec(step(), 1..30), seed in any::<u64>()
+    ) {
         let posix = DiskOptions { file_system: FileSystem::Posix, ..ext4() };
-        let (mut strict, mut lax) = (DiskBench::seeded(ext4(), seed), DiskBench::seeded(posix, seed));
+        let (mut strict, mut lax) =
+            (DiskBench::seeded(ext4(), seed), DiskBench::seeded(posix, seed));
         for (number, step) in steps.iter().enumerate() {
             apply_step(&mut strict, step, number);
             apply_step(&mut lax, step, number);

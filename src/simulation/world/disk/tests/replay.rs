@@ -41,7 +41,8 @@ pub(super) fn step() -> impl Strategy<Value = Step> {
         2 => (file(), 0..6_000_u64).prop_map(|(f, n)| Step::SetLen(f, n)),
         3 => file().prop_map(Step::Sync),
         2 => file().prop_map(Step::StartSync),
-        1 => (file(), 0..3_000_u64, 1..2_000_u64).prop_map(|(f, at, n)| Step::StartRangeSync(f, at, n)),
+        1 => (file(), 0..3_000_u64, 1..2_000_u64)
+            .prop_map(|(f, at, n)| Step::StartRangeSync(f, at, n)),
         1 => directory.prop_map(Step::SyncDirectory),
         2 => (path(), path()).prop_map(|(from, to)| Step::Rename(from, to)),
         1 => path().prop_map(Step::Remove),

@@ -40,13 +40,18 @@ fn offset() -> impl Strategy<Value = usize> {
 proptest! {
     #[test]
     fn extents_act_as_a_vector_and_edits_are_undone_exactly(
-        edits in prop::collection::vec((offset(), prop_oneof![Just(0), 1..600_usize, 1..70_000_usize]), 1..10),
+        edits in prop::collection::vec(
+            (offset(), prop_oneof![Just(0), 1..600_usize, 1..70_000_usize]),
+            1..10,
+        ),
     ) {
-        let (mut bytes, mut plain, mut stored) = (SparseBytes::default(), Vec::new(), BTreeSet::new());
+        let (mut bytes, mut plain, mut stored) =
+            (SparseBytes::default(), Vec::new(), BTreeSet::new());
         let (mut saved, mut past) = (Vec::new(), Vec::new());
         for (byte, (offset, count)) in (1..).zip(edits) {
             // Only some versions have a clone, so that others are changed in place.
-            let before = (Digest::of(&bytes), plain.clone(), (byte % 3 == 0).then(|| bytes.clone()));
+            let before =
+                (Digest::of(&bytes), plain.clone(), (byte % 3 == 0).then(|| bytes.clone()));
             let edit = if count == 0 {
                 plain.resize(offset, 0);
                 stored.retain(|sector: &Sector| sector.start() < offset);
@@ -59,7 +64,10 @@ proptest! {
             };
             prop_assert!(bytes.to_vec() == plain);
             prop_assert!(bytes.stored_from(Sector(0)).eq(stored.iter().copied()));
-            prop_assert_eq!(bytes.data_len() + bytes.holes().map(|it| it.len()).sum::<usize>(), plain.len());
+            prop_assert_eq!(
+                bytes.data_len() + bytes.holes().map(|it| it.len()).sum::<usize>(),
+                plain.len()
+            );
             prop_assert_eq!(Digest::of(&bytes) == before.0, plain == before.1);
             past.push((edit, before));
         }

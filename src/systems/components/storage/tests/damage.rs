@@ -91,7 +91,8 @@ fn a_damaged_durable_record_is_not_truncated() {
     assert_eq!(opened.condition, StorageCondition::Damaged("a record is damaged that was durable"));
     assert_eq!(opened.hard_state, vote(3));
     assert!(replica.machine.has_covered("storage.damage-found"));
-    replica.damage_record(SEGMENT_1, 1); // flips the same bit back: this repairs the log only if nothing was truncated
+    // Flips the same bit back: this repairs the log only if nothing was truncated.
+    replica.damage_record(SEGMENT_1, 1);
     assert_eq!(replica.restart(UnsyncedFate::Lost).records, records(1..=3));
 }
 

@@ -1,0 +1,126 @@
+//! A counter does not show which additions it has, so a read is compared with the possible sums.
+
+use elara_base::history::Phase;
+use elara_base::primitives::ids::RequestId;
+use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::time::Instant;
+use elara_base::trace::{Event, Interest};
+
+use super::{INTEREST, Read, Reads, Step};
+use crate::{Checker, Patience, Property, Verdict, Violation, When};
+
+/// Checks that in the end a read returns the sum of all acknowledged additions, and of some whose
+/// outcome is unknown.
+#[derive(Debug, Default)]
+pub struct Sum {
+    reads: Reads,
+    /// The additions that have not failed, each with the time of its acknowledgement.
+    additions: SortedMap<RequestId, (i64, Option<Instant>)>,
+}
+
+/// The number of possible sums above which only the least and the greatest are checked.
+const SUMS_MAX: usize = 100_000;
+
+/// Whether some of these numbers add up to `sum`.
+fn is_subset_sum(numbers: &[i128], sum: i128) -> bool {
+    let mut sums = vec![0];
+    for number in numbers {
+        if sums.len() > SUMS_MAX {
+            return true;
+        }
+        sums.extend(sums.clone().iter().map(|sum| sum + number));
+        sums.sort_unstable();
+        sums.dedup();
+    }
+    sums.contains(&sum)
+}
+
+impl Sum {
+    /// A checker that waits this long.
+    #[must_use]
+    pub fn new(patience: Patience) -> Self {
+        Self { reads: Reads { patience, ..Reads::default() }, ..Self::default() }
+    }
+
+    fn check_read(&mut self, read: &Read<'_>, event: &Event) -> Result<(), Violation> {
+        let is_expected = |at| self.reads.should_show(at, read);
+        if !is_expected(Instant::ZERO) {
+            return Ok(());
+        }
+        let is_complete = self.compare(read, event, &is_expected).is_ok();
+        if self.additions.values().any(|(_, at)| at.is_some_and(is_expected)) {
+            self.reads.checked.insert(read.node, is_complete);
+        }
+        if is_complete || !self.reads.must_show(Instant::ZERO, read) {
+            return Ok(());
+        }
+        self.compare(read, event, &|at| self.reads.must_show(at, read))
+    }
+
+    /// Checks a read that must show the additions whose acknowledgements are due.
+    fn compare(
+        &self,
+        read: &Read<'_>,
+        event: &Event,
+        is_due: &dyn Fn(Instant) -> bool,
+    ) -> Result<(), Violation> {
+        let (mut certain, mut optional) = (0, Vec::new());
+        for &(delta, acknowledged) in self.additions.values() {
+            if acknowledged.is_some_and(is_due) {
+                certain += i128::from(delta);
+            } else {
+                optional.push(i128::from(delta));
+            }
+        }
+        let lowest = certain + optional.iter().map(|delta| delta.min(&0)).sum::<i128>();
+        let highest = certain + optional.iter().map(|delta| delta.max(&0)).sum::<i128>();
+        let returned = &read.answer.operation.value;
+        let expected = match returned.as_int().map(i128::from) {
+            Some(sum) if (lowest..=highest).contains(&sum) => {
+                if is_subset_sum(&optional, sum - certain) {
+                    return Ok(());
+                }
+                format!("{certain}, and the additions that may also count cannot make up the rest")
+            }
+            _ if lowest == highest => lowest.to_string(),
+            Some(sum) if sum > highest => format!("at most {highest}"),
+            _ => format!("at least {lowest}"),
+        };
+        let message = format!("{} returns {returned}, but the sum is {expected}", read.subject());
+        Err(Violation::new(event.at, message).because(event).about(read.answer.request))
+    }
+}
+
+impl Checker for Sum {
+    fn property(&self) -> Property {
+        Property::of_answers("sum", When::Eventually)
+    }
+
+    fn interest(&self) -> Interest {
+        INTEREST
+    }
+
+    fn observe(&mut self, event: &Event) -> Result<(), Violation> {
+        match self.reads.observe("add", event) {
+            Some(Step::Update(_, history)) if history.phase == Phase::Fail => {
+                self.additions.remove(&history.request);
+            }
+            Some(Step::Update(delta, history)) => {
+                let acknowledged = (history.phase == Phase::Ok).then_some(event.at);
+                let delta = delta.as_int().unwrap_or_default();
+                self.additions.insert(history.request, (delta, acknowledged));
+            }
+            Some(Step::Read(read)) => return self.check_read(&read, event),
+            None => {}
+        }
+        Ok(())
+    }
+
+    fn is_waiting(&self) -> bool {
+        self.reads.is_behind() || self.reads.is_postponed
+    }
+
+    fn finish(&mut self, _: Instant) -> Verdict {
+        self.reads.verdict(self.additions.values().any(|(_, acknowledged)| acknowledged.is_some()))
+    }
+}

@@ -1,0 +1,52 @@
+//! A cycle's name follows from its edges alone, whichever search has found it.
+
+use super::{Step, has_adjacent};
+use crate::transactions::graph::DependencyKind;
+
+/// The names of cycles: without an order, with the order of a process, with real time.
+pub(super) const NAMES: [[&str; 3]; 5] = [
+    ["G0", "G0-process", "G0-realtime"],
+    ["G1c", "G1c-process", "G1c-realtime"],
+    ["G-single", "G-single-process", "G-single-realtime"],
+    ["G-nonadjacent", "G-nonadjacent-process", "G-nonadjacent-realtime"],
+    ["G2-item", "G2-item-process", "G2-item-realtime"],
+];
+
+pub(super) fn name(steps: &[Step]) -> &'static str {
+    let (kind, order) = name_index(steps);
+    NAMES[kind][order]
+}
+
+/// The name to report if it is unknown which of these cycles exists. A level that forbids this name
+/// forbids them all.
+pub(in crate::transactions) fn common_name<'s>(
+    cycles: impl Iterator<Item = &'s [Step]>,
+) -> &'static str {
+    let indices = cycles.map(name_index);
+    let (kind, order) =
+        indices.fold((0, 0), |(kind, order), other| (kind.max(other.0), order.max(other.1)));
+    NAMES[kind][order]
+}
+
+/// The position of a cycle's name in [`NAMES`].
+fn name_index(steps: &[Step]) -> (usize, usize) {
+    let count = |kind| steps.iter().filter(|step| step.kind == kind).count();
+    let kind = match count(DependencyKind::ReadWrite) {
+        0 if count(DependencyKind::WriteRead) == 0 => 0,
+        0 => 1,
+        1 => 2,
+        _ if !has_adjacent(steps) => 3,
+        _ => 4,
+    };
+    let order = match (count(DependencyKind::RealTime), count(DependencyKind::Process)) {
+        (0, 0) => 0,
+        (0, _) => 1,
+        _ => 2,
+    };
+    (kind, order)
+}
+
+/// The name without its suffix.
+pub(super) fn base_name(name: &'static str) -> &'static str {
+    name.trim_end_matches("-process").trim_end_matches("-realtime")
+}
