@@ -27,7 +27,7 @@ const ENDS_MIN: u32 = 3;
 
 /// Checks that no program ends.
 #[derive(Debug, Default)]
-pub struct Exit {
+pub struct ExitChecker {
     /// The time in which servers must recover; `None` if the programs are nodes.
     recovery: Option<Duration>,
     damaged: DamagedDisks,
@@ -50,7 +50,7 @@ struct Ends {
     row: Option<(u32, Instant, String)>,
 }
 
-impl Exit {
+impl ExitChecker {
     /// The checker for servers that must recover from the faults within this time.
     #[must_use]
     pub fn of_servers(recovery: Duration) -> Self {
@@ -91,7 +91,7 @@ impl Exit {
     }
 }
 
-impl Checker for Exit {
+impl Checker for ExitChecker {
     fn property(&self) -> Property {
         Property {
             name: "exit",

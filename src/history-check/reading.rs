@@ -10,7 +10,7 @@ use elara_workloads::Workload;
 use elara_workloads::level::Level;
 use elara_workloads::transactions::data_type;
 
-use crate::recorded::{HistoryEntry, Reader, RecordedError, Remark};
+use crate::recorded::{HistoryEntry, HistoryReader, RecordedError, Remark};
 use crate::remarks::Remarks;
 use crate::{
     AnomalyReport, CheckReport, Events, Objects, Origin, Recording, models, objects, transactions,
@@ -33,7 +33,7 @@ const GUESSED_FROM: usize = 10_000;
 /// that fits its functions.
 ///
 /// # Errors
-/// The input is not a history, or not one of this model: see [`Reader`]. No model is given, and
+/// The input is not a history, or not one of this model: see [`HistoryReader`]. No model is given, and
 /// several fit or none.
 pub fn read(
     file: &str,
@@ -45,7 +45,7 @@ pub fn read(
     let parse = |remarks: &[Remark]| {
         Remarks::parse(remarks, known).map_err(|(line, why)| error_at(line, why))
     };
-    let mut reader = Reader::new(file, input);
+    let mut reader = HistoryReader::new(file, input);
     let first = if model.is_some() { 1 } else { GUESSED_FROM };
     let first: Vec<HistoryEntry> = reader.by_ref().take(first).collect::<Result<_, _>>()?;
     let declared = parse(reader.remarks())?;

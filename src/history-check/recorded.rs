@@ -145,14 +145,14 @@ enum Syntax {
 /// Reads a history, entry by entry. The first error ends the iteration.
 ///
 /// ```
-/// # use elara_history_check::recorded::Reader;
+/// # use elara_history_check::recorded::HistoryReader;
 /// let text = "{:process 0, :type :invoke, :f :read}\n{:process 0, :type :ok, :f :read, :value 3}";
-/// let entries: Vec<_> = Reader::new("my.edn", text.as_bytes()).collect::<Result<_, _>>()?;
+/// let entries: Vec<_> = HistoryReader::new("my.edn", text.as_bytes()).collect::<Result<_, _>>()?;
 /// assert_eq!(entries[1].value, 3.into());
 /// # Ok::<(), elara_history_check::recorded::RecordedError>(())
 /// ```
 #[derive(Debug)]
-pub struct Reader<R> {
+pub struct HistoryReader<R> {
     file: String,
     bytes: Bytes<R>,
     syntax: Option<Syntax>,
@@ -163,7 +163,7 @@ pub struct Reader<R> {
     is_finished: bool,
 }
 
-impl<R: Read> Reader<R> {
+impl<R: Read> HistoryReader<R> {
     /// Reads `input`. The file name appears in errors; if it ends in `.edn`, ambiguous input is
     /// read as EDN.
     pub fn new(file: &str, input: R) -> Self {
@@ -231,7 +231,7 @@ impl<R: Read> Reader<R> {
     }
 }
 
-impl<R: Read> Iterator for Reader<R> {
+impl<R: Read> Iterator for HistoryReader<R> {
     type Item = Result<HistoryEntry, RecordedError>;
 
     fn next(&mut self) -> Option<Self::Item> {

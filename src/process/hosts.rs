@@ -8,7 +8,7 @@ use elara_base::system::{
     Assumption, Description, OptionKind, OptionSchema, PROGRAM_HOST, SERVERS_HOST, SystemConfig,
 };
 use elara_checkers::Checker;
-use elara_checkers::exit::Exit;
+use elara_checkers::exit::ExitChecker;
 use elara_checkers::histories::availability::EachFunctionSucceeds;
 use elara_tcp::packet::PACKET_NAMES;
 use elara_workloads::commands::COMMANDS;
@@ -59,7 +59,7 @@ impl ProgramHost {
         }
         checkers.push(Box::new(AssertionsHold::default()));
         checkers.push(Box::new(
-            deployment.map_or_else(Exit::default, |it| Exit::of_servers(it.recovery)),
+            deployment.map_or_else(ExitChecker::default, |it| ExitChecker::of_servers(it.recovery)),
         ));
         if has_servers {
             checkers.extend(of_servers(deployment));

@@ -1,4 +1,4 @@
-//! What every scenario states first: the version of its format, and a name that fits on a line.
+//! The first keys of a scenario: the version of its format, and a name that fits on a line.
 
 use crate::FORMAT_VERSION;
 use crate::error::{Decoded, Problem};

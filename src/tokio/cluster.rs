@@ -14,7 +14,7 @@ use elara::system::{
 };
 use elara_base::node::host::{Host, Nodes};
 use elara_base::system::OtherHost;
-use elara_checkers::exit::Exit;
+use elara_checkers::exit::ExitChecker;
 use elara_checkers::invariant::{Invariant, StateFormat, debug_format};
 use elara_tcp::packet::PACKET_NAMES;
 use serde_json::{Value as Json, json};
@@ -377,7 +377,7 @@ impl<S: 'static> System for Cluster<S> {
     fn checkers(&self, config: &SystemConfig) -> Vec<Box<dyn Checker>> {
         let mut checkers = match &self.tracer {
             Some(tracer) => tracer.kernel.checkers(config),
-            None => vec![Box::new(Exit::default()) as _],
+            None => vec![Box::new(ExitChecker::default()) as _],
         };
         if self.has_scripts() || !self.invariants.is_empty() {
             let first = config.node_names().len().saturating_sub(self.other_hosts.len()) as u32;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use clap::{Args, ValueEnum};
 use elara_base::history::Value;
 use elara_history_check::Objects;
-use elara_history_check::recorded::Reader;
+use elara_history_check::recorded::HistoryReader;
 use elara_scenario::parse_duration;
 
 use crate::arguments::{LIMITS, OUTPUT, TextOrJson};
@@ -88,7 +88,7 @@ impl From<ObjectsArgument> for Objects {
 /// A value in the JSON syntax of histories. A plain word is a string.
 fn parse_value(text: &str) -> Result<Value, String> {
     let entry = format!("{{\"process\":0,\"type\":\"invoke\",\"value\":{text}}}");
-    let mut entries = Reader::new("--initial", entry.as_bytes());
+    let mut entries = HistoryReader::new("--initial", entry.as_bytes());
     match entries.next() {
         Some(Ok(entry)) => Ok(entry.value),
         _ if text.starts_with(['[', '{', '"']) => Err("this is not valid JSON".to_owned()),

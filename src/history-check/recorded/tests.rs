@@ -5,7 +5,7 @@ use proptest::prelude::*;
 use super::*;
 
 fn read(text: &str) -> Result<Vec<HistoryEntry>, RecordedError> {
-    Reader::new("h", text.as_bytes()).collect()
+    HistoryReader::new("h", text.as_bytes()).collect()
 }
 
 fn entries(text: &str) -> Vec<HistoryEntry> {
@@ -119,7 +119,7 @@ fn an_error_in_json_names_its_position_in_the_file_and_a_fix() {
     ] {
         refused(&after_an_entry(text), expected);
     }
-    let error = Reader::new("h", &b"{\"f\":\"\xff\"}"[..]).find_map(Result::err);
+    let error = HistoryReader::new("h", &b"{\"f\":\"\xff\"}"[..]).find_map(Result::err);
     assert!(error.is_some_and(|error| {
         error.message.starts_with("the entry that ends here is not in UTF-8")
     }));
@@ -128,14 +128,14 @@ fn an_error_in_json_names_its_position_in_the_file_and_a_fix() {
 #[test]
 fn a_text_without_an_end_does_not_fill_the_memory() {
     let endless = std::io::Read::chain(&b"{\"value\":\""[..], std::io::repeat(b'a'));
-    let error = Reader::new("h", endless).find_map(Result::err).expect("it is refused");
+    let error = HistoryReader::new("h", endless).find_map(Result::err).expect("it is refused");
     assert!(error.to_string().contains("an entry is longer than 1 MiB"), "{error}");
 }
 
 #[test]
 fn entries_of_the_nemesis_are_ignored_and_counted() {
     let text = "{:process :nemesis, :type :info, :f :start}\n{:process 0, :type :invoke, :f :read}";
-    let mut reader = Reader::new("h", text.as_bytes());
+    let mut reader = HistoryReader::new("h", text.as_bytes());
     let entry = reader.next().expect("there is an entry").expect("the entry is valid");
     assert_eq!((entry.line, entry.index), (2, 1), "the ignored entry has an index too");
     assert!(reader.next().is_none());
@@ -161,12 +161,12 @@ fn the_syntax_is_detected_from_the_first_bytes_or_the_name() {
     assert!(entries("\u{feff}[]").is_empty());
     let map = "{,:process 0 :type :invoke :f :read}";
     assert_eq!(entries(map).len(), 1);
-    let empty = |name: &str| Reader::new(name, "{}".as_bytes()).next();
+    let empty = |name: &str| HistoryReader::new(name, "{}".as_bytes()).next();
     for name in ["a.edn", "a.json"] {
         let error = empty(name).expect("there is an entry").expect_err("it has no fields");
         assert!(error.message.contains("no `process`"), "{error}");
     }
-    assert!(Reader::new("a.EDN", "  ; nothing".as_bytes()).next().is_none());
+    assert!(HistoryReader::new("a.EDN", "  ; nothing".as_bytes()).next().is_none());
 }
 
 #[test]
@@ -185,7 +185,7 @@ fn entries_out_of_order_are_refused() {
 
 #[test]
 fn the_first_error_ends_the_iteration() {
-    let mut reader = Reader::new("h", "{\"process\":0}\n{\"process\":0}".as_bytes());
+    let mut reader = HistoryReader::new("h", "{\"process\":0}\n{\"process\":0}".as_bytes());
     assert!(reader.next().is_some_and(|entry| entry.is_err()));
     assert!(reader.next().is_none());
 }
@@ -221,7 +221,7 @@ proptest! {
     fn arbitrary_bytes_do_not_panic(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
         for start in [&b""[..], b"[", b"{:", b"{\"", b"#a"] {
             let bytes = [start, &bytes].concat();
-            let _ = Reader::new("h", bytes.as_slice()).count();
+            let _ = HistoryReader::new("h", bytes.as_slice()).count();
         }
     }
 
@@ -229,7 +229,7 @@ proptest! {
     fn malformed_histories_do_not_panic(pieces in prop::collection::vec(piece(), 0..60)) {
         let text = pieces.concat();
         for start in ["", "{:", "{\""] {
-            let _ = Reader::new("h", format!("{start}{text}").as_bytes()).count();
+            let _ = HistoryReader::new("h", format!("{start}{text}").as_bytes()).count();
         }
     }
 
