@@ -6,7 +6,6 @@ mod closures;
 #[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64")))]
 mod stores;
 mod invariants;
-mod fixes;
 mod losses;
 mod reductions;
 mod states;

@@ -5,6 +5,7 @@ mod causes;
 mod chains;
 mod crash_points;
 mod crash_states;
+mod fixes;
 mod proofs;
 mod properties;
 mod random_shrinks;
