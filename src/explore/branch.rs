@@ -21,6 +21,7 @@ use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::time::Instant;
 use elara_base::trace::{Endpoint, Event, Fact};
 use elara_run::report::{FaultSpan, RunReport};
+use elara_run::systems::System;
 use elara_scenario::Scenario;
 use elara_simulation::world::fault::{
     Fault, MachineFault, Partition, PartitionMode, PartitionShape, PowerFailure, ScheduledFault,
@@ -86,8 +87,11 @@ struct Branch<'a> {
 /// `run` is a run of `scenario` with its trace; it may have other patterns turned off.
 ///
 /// # Errors
-/// A sentence, if the action is impossible at that time: a node that is down cannot crash.
+/// A sentence, if the action is impossible at that time: a node that is down cannot crash. Or if
+/// the past has a quiet phase that a scenario cannot state, so that the branch would differ from
+/// it.
 pub fn branch(
+    system: &dyn System,
     scenario: &Scenario,
     run: &RunReport,
     at: Instant,
@@ -95,6 +99,7 @@ pub fn branch(
 ) -> Result<Scenario, String> {
     assert!(!run.recording.trace.is_empty(), "the run has its trace");
     let mut branch = Branch { scenario: elara_run::expand(scenario, run), run, at };
+    let quiet_phase = Instant::ZERO + branch.scenario.duration;
     if branch.has_quiet_operations() {
         branch.script_past();
     }
@@ -104,6 +109,9 @@ pub fn branch(
     let mut scenario = branch.scenario;
     scenario.faults.extend(faults);
     scenario.validate().map_err(|error| error.problem)?;
+    if quiet_phase < at && !past::is_kept(system, &scenario, run, at)? {
+        return Err(format!("this run's quiet phase cannot be edited; act before {quiet_phase}"));
+    }
     Ok(scenario)
 }
 

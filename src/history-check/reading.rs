@@ -33,8 +33,8 @@ const GUESSED_FROM: usize = 10_000;
 /// that fits its functions.
 ///
 /// # Errors
-/// The input is not a history, or not one of this model: see [`HistoryReader`]. No model is given, and
-/// several fit or none.
+/// The input is not a history, or not one of this model: see [`HistoryReader`]. No model is given,
+/// and several fit or none.
 pub fn read(
     file: &str,
     input: impl Read,

@@ -3,6 +3,7 @@
 
 use elara_base::history::{HistoryEvent, Operation, Phase, Value, functions};
 use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::time::Instant;
 use elara_base::trace::Fact;
 use elara_simulation::client::script::{ScriptedOperation, script_from_trace};
 use elara_simulation::client::workload::ClientGroup;
@@ -11,7 +12,7 @@ use elara_simulation::world::cluster::NodeName;
 use crate::branch::Branch;
 
 impl Branch<'_> {
-    pub(super) fn client_count(&self) -> u32 {
+    fn client_count(&self) -> u32 {
         self.scenario.workload.groups().count() as u32
     }
 
@@ -25,26 +26,58 @@ impl Branch<'_> {
         script.into_iter().map(|entry| entry.operation).collect()
     }
 
-    /// A write like the nearest one. If that has a number, this has a new one.
+    /// A write like the nearest one, with new values: many checkers need them to be unique.
     pub(super) fn next_write(&self) -> Operation {
         let mut writes = self.examples();
-        writes.retain(|operation| !operation.is_read());
-        let highest = writes.iter().filter_map(|write| write.value.as_int()).max().unwrap_or(0);
-        let value = Value::Int((highest / 10 + 1).saturating_mul(10));
-        match (writes.iter().find(|write| write.value.as_int().is_some()), writes.first()) {
-            (Some(write), _) => Operation { value, ..write.clone() },
-            (None, Some(write)) => write.clone(),
-            (None, None) => Operation::new(functions::WRITE, Value::Int(0), value),
-        }
+        writes.retain(|operation| !is_query(operation));
+        let mut last = writes.iter().map(|write| highest(&write.value)).max().unwrap_or(0);
+        let mut new_value = || {
+            last = (last / 10 + 1).saturating_mul(10);
+            Value::Int(last)
+        };
+        let simple = writes.iter().find(|write| write.value.as_int().is_some());
+        let Some(write) = simple.or(writes.first()) else {
+            return Operation::new(functions::WRITE, Value::Int(0), new_value());
+        };
+        let value = match &write.value {
+            Value::Int(_) => new_value(),
+            // The steps of a transaction are lists of a function, a key and a value.
+            Value::List(steps) => Value::list(steps.iter().map(|step| match step.elements() {
+                [function, key, Value::Int(_)] => {
+                    Value::list([function.clone(), key.clone(), new_value()])
+                }
+                _ => step.clone(),
+            })),
+            other => other.clone(),
+        };
+        Operation { value, ..write.clone() }
     }
 
     /// A read that would show the next write.
     pub(super) fn next_read(&self) -> Operation {
         let write = self.next_write();
-        let mut reads = self.examples().into_iter().filter(Operation::is_read);
+        let mut reads = self.examples().into_iter().filter(is_query);
         let read = reads.find(|read| read.key == write.key);
         read.or_else(|| write.final_reads().into_iter().next())
             .unwrap_or_else(|| Operation::new(functions::READ, write.key, Value::Nil))
+    }
+
+    /// The operations of the quiet phase. A write at its start shows whether the system has
+    /// recovered, and a read near its end whether anything is lost.
+    pub(super) fn probes(&self, start: Instant, end: Instant) -> Vec<ScriptedOperation> {
+        if self.client_count() == 0 {
+            return Vec::new();
+        }
+        let read = self.next_read();
+        // Checkers of registers ignore a system's own functions, and would have nothing to check.
+        let has_registers =
+            self.scenario.system.description.standard_functions.contains(&functions::READ);
+        let of_register = (has_registers && !read.is_read() && read.key != Value::Nil)
+            .then(|| (end, Operation::new(functions::READ, read.key.clone(), Value::Nil)));
+        let probes = [(start, self.next_write()), (end, read)].into_iter().chain(of_register);
+        probes
+            .map(|(at, operation)| ScriptedOperation { client: 0, at, to: None, operation })
+            .collect()
     }
 
     /// Replaces the workload by a script of the operations that were invoked before the action.
@@ -84,4 +117,14 @@ impl Branch<'_> {
         };
         (0..).zip(workload.groups()).min_by_key(cost).expect("there is a client").0
     }
+}
+
+/// A system does not say which of its own functions only read. Those have no argument.
+fn is_query(operation: &Operation) -> bool {
+    operation.is_read()
+        || (operation.value == Value::Nil && operation.function != functions::DELETE)
+}
+
+fn highest(value: &Value) -> i64 {
+    value.as_int().or_else(|| value.elements().iter().map(highest).max()).unwrap_or(0)
 }

@@ -2,7 +2,8 @@
 //!
 //! No fault can begin in the quiet phase, so a branch moves that phase behind its horizon. If the
 //! phase had begun, the scenario must now state what it did: it healed all faults, it made clients
-//! retry forever, and it may have made the final reads.
+//! retry forever, and it may have made the final reads. That is not all: the phase may heal only a
+//! majority, and it restarts nodes that have stopped themselves. So such a branch is verified.
 
 use std::mem::{replace, take};
 use std::time::Duration;
@@ -11,8 +12,12 @@ use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_base::primitives::time::Instant;
 use elara_base::trace::Fact;
 use elara_checkers::options::Bounds;
+use elara_run::options::RunOptions;
+use elara_run::report::RunReport;
+use elara_run::run_on;
+use elara_run::systems::System;
+use elara_scenario::Scenario;
 use elara_scenario::expectations::{Checks, Expectation};
-use elara_simulation::client::script::ScriptedOperation;
 use elara_simulation::client::workload::WorkloadEnd;
 use elara_simulation::world::fault::{Fault, ScheduledFault, Target};
 use elara_simulation::world::network::fates::LinkEnd;
@@ -29,6 +34,24 @@ const SERVICE_LEVEL: &str = "service-level";
 /// The checkers of what a scenario expects of its own faults.
 const OF_EXPECTATIONS: [&str; 4] = [SERVICE_LEVEL, "availability", "quiet-minority", "stability"];
 
+/// Whether nodes and clients do the same before `at` in a branch as in the original run.
+pub(super) fn is_kept(
+    system: &dyn System,
+    branch: &Scenario,
+    original: &RunReport,
+    at: Instant,
+) -> Result<bool, String> {
+    let scenario = Scenario { without: original.without.clone(), ..branch.clone() };
+    let options = RunOptions { keep_events: true, ..RunOptions::default() };
+    let run = run_on(system, &scenario, &options).map_err(|error| error.to_string())?;
+    let [old, new] = [original, &run].map(|run| {
+        let past = run.recording.trace.iter().take_while(move |event| event.at < at);
+        past.filter(|event| event.node.is_some() || matches!(event.fact, Fact::History(_)))
+            .map(|event| (event.at, event.node, &event.fact))
+    });
+    Ok(old.eq(new))
+}
+
 impl Branch<'_> {
     pub(super) fn keep_past(&mut self) -> Result<(), String> {
         if self.at.as_nanos() > self.run.virtual_ns + 1 {
@@ -36,7 +59,7 @@ impl Branch<'_> {
         }
         self.remove_later_faults();
         if Instant::ZERO + self.scenario.duration < self.at {
-            self.state_quiet_phase()?;
+            self.state_quiet_phase();
         }
         self.set_horizon();
         self.remove_expectations();
@@ -83,13 +106,8 @@ impl Branch<'_> {
         });
     }
 
-    fn state_quiet_phase(&mut self) -> Result<(), String> {
+    fn state_quiet_phase(&mut self) {
         let began = Instant::ZERO + self.scenario.duration;
-        if self.run.overview.core.is_some() {
-            return Err(format!(
-                "the quiet phase has healed only a majority (`tail`); act before {began}"
-            ));
-        }
         let workload = &mut self.scenario.workload;
         let ends_early = workload.until == WorkloadEnd::Quiet;
         workload.retry_forever_from.get_or_insert(if ends_early {
@@ -101,11 +119,9 @@ impl Branch<'_> {
             let heal = Fault::Heal { target: Target::All };
             self.scenario.faults.push(ScheduledFault::new(began, heal));
         }
-        Ok(())
     }
 
     fn set_horizon(&mut self) {
-        let probe = (self.client_count() > 0).then(|| [self.next_write(), self.next_read()]);
         let scenario = &mut self.scenario;
         let settle = self.run.overview.settle;
         let horizon = (settle / 2).clamp(HORIZON_MIN, HORIZON_MAX);
@@ -114,17 +130,18 @@ impl Branch<'_> {
         let old_end = Instant::ZERO + replace(&mut scenario.duration, end.since(Instant::ZERO));
         // A script often ends with its point, and leaves the checkers of liveness no time.
         let is_cut_short = scenario.workload.script.is_some() || scenario.checks != Checks::Default;
-        if is_cut_short && settle != Bounds::none().settle {
-            scenario.quiet = settle + QUIET_MARGIN;
-        }
+        let needed =
+            (is_cut_short && settle != Bounds::none().settle).then(|| settle + QUIET_MARGIN);
+        scenario.quiet = needed.unwrap_or(scenario.quiet.max(QUIET_MARGIN));
         scenario.calm = scenario.calm.min(scenario.duration);
         scenario.workload.retry_forever_from.take_if(|from| *from >= self.at);
-        if let Some(script) = &mut scenario.workload.script {
-            // A write and a read in the quiet phase show whether the system has recovered.
-            let old_probe = scenario.branches.last().and(Some(old_end)).filter(|at| *at > self.at);
-            script.retain(|entry| entry.at < end && Some(entry.at) != old_probe);
-            let entry = |operation| ScriptedOperation { client: 0, at: end, to: None, operation };
-            script.extend(probe.into_iter().flatten().map(entry));
+        let has_old_probes = !scenario.branches.is_empty();
+        let probes = self
+            .probes(end, Instant::ZERO + self.scenario.length().saturating_sub(QUIET_MARGIN / 2));
+        if let Some(script) = &mut self.scenario.workload.script {
+            let is_old_probe = |at| has_old_probes && at >= old_end && at > self.at;
+            script.retain(|entry| entry.at < end && !is_old_probe(entry.at));
+            script.extend(probes);
         }
     }
 

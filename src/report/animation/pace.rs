@@ -152,6 +152,15 @@ fn part(actions: &[u64], ns: u64) -> usize {
 
 fn verdict(script: &Script<'_>, frame: usize) -> Caption {
     let verdict = match (script.run.verdict, &*script.scene.violation) {
+        (RunVerdict::Ok, _) if script.first_action().is_some() => {
+            match script.run.overview.answer_within {
+                Some(_) => {
+                    "Once any faults are healed, all checks pass. After an action, latency \
+                    is not checked"
+                }
+                None => "Once any faults are healed, all checks pass",
+            }
+        }
         (RunVerdict::Ok, _) => "All checks passed",
         (RunVerdict::Unknown, _) => "The verdict is unknown",
         (RunVerdict::Violation, "") => "A check fails",

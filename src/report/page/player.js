@@ -204,7 +204,8 @@ export function player(animations, options, signal) {
     paintSelection();
     const latest = captionNow();
     const said = animation.captions.filter((it) => it.frame === latest?.frame).slice(-3);
-    const text = said.map((it) => sentence(it.text).replace(/[^?]$/, "$&.")).join(" ");
+    const sentences = said.map(({ text }) => sentence(text).replace(/[^?]$/, "$&."));
+    const text = sentences.join(" ") || "Play or step forward to see what happens.";
     if (caption.textContent !== text) caption.textContent = text;
     caption.classList.toggle(
       "is-wrong",
@@ -350,7 +351,9 @@ export function player(animations, options, signal) {
 
   /** Shows the other animation. */
   function flip() {
-    const ns = at < length() && !animation["is-lesson"] ? converted("ms", "ns", at) : undefined;
+    // The two sides of a lesson have their own steps, until a visitor has changed it.
+    const keepsTime = at < length() && (!animation["is-lesson"] || options.exit);
+    const ns = keepsTime ? converted("ms", "ns", at) : undefined;
     side = 1 - side;
     // A lesson begins again. So does an animation that has ended, if it has played by itself
     // before.

@@ -118,10 +118,15 @@ impl Visit {
         ]
     }
 
+    fn branch(&self, at: Instant, action: &Action) -> Result<Scenario, String> {
+        let system = elara_run::systems::shipped(&self.scenario.system).expect("it is shipped");
+        branch(system, &self.scenario, &self.run, at, action)
+    }
+
     /// Takes an action, by way of a file, and checks the result.
     fn act(&self, at: Instant, action: &Action) -> Self {
         let path = format!("{}, {action:?} at {} ns", self.path, at.as_nanos());
-        let edited = branch(&self.scenario, &self.run, at, action);
+        let edited = self.branch(at, action);
         let file = edited.unwrap_or_else(|why| panic!("{path}: {why}")).to_json();
         let next = Self::of(Scenario::parse(&path, file.as_bytes(), &[]).expect(&path), path);
         let Self { run, animation, path, .. } = &next;
@@ -159,7 +164,8 @@ impl Visit {
         later.any(|event| match (action, &event.fact) {
             (Action::Read(_) | Action::Write(_), Fact::History(line)) => {
                 line.phase == Phase::Invoke
-                    && line.operation.is_read() == matches!(action, Action::Read(_))
+                    && (line.operation.is_read() || line.operation.function == "items")
+                        == matches!(action, Action::Read(_))
                     && event.at < self.run.audit()
             }
             (Action::Crash(_) | Action::PowerOff(_) | Action::PullPlug, Fact::Stopped(_))
@@ -254,5 +260,32 @@ fn healing_one_link_of_a_partition_leaves_the_others_cut() {
     assert!(healed.captions_before(later).contains(&"the link e1\u{2013}w1 is healed"));
     let offers = healed.offers(later).concat();
     assert_eq!(offers.iter().filter(|offer| matches!(offer, Action::Heal(_))).count(), 3 * 2 - 1);
-    assert!(branch(&healed.scenario, &healed.run, later, &heal).is_err());
+    assert!(healed.branch(later, &heal).is_err());
+}
+
+#[test]
+fn a_lost_update_stays_lost_and_a_read_of_the_cart_shows_it() {
+    let file = "scenarios/lessons/version-vector.json";
+    let lesson = Visit::of(common::load(file), file.into());
+    let end = lesson.time(lesson.animation.frames.len() - 1);
+    let read = lesson.act(end, &Action::Read("n1".into()));
+    assert_eq!(read.run.verdict, RunVerdict::Violation);
+    assert!(read.captions_before(Instant::MAX).iter().all(|caption| !caption.contains("nil")));
+}
+
+#[test]
+fn a_transaction_is_sent_with_new_values() {
+    let file = "scenarios/lessons/two-phase-commit.json";
+    let script = r#"[{ "client": 0, "at": "1s", "do": "txn", "value": [["append", 1, 1]] }]"#;
+    let scenario = Visit::with_pattern(file).scenario.set(&format!("workload.script={script}"));
+    let visit = Visit::of(scenario.expect("it is valid"), file.into());
+    visit.act(Instant::from_nanos(1_100_000_000), &Action::Write("n1".into()));
+}
+
+#[test]
+fn an_action_is_refused_if_it_would_change_the_past() {
+    // Its quiet phase restarts a node that has stopped itself.
+    let visit = Visit::with_pattern("scenarios/regressions/syncs-fail-until-the-end-lsm.json");
+    let refusal = visit.branch(Instant::from_nanos(1_058_000_001), &Action::PullPlug).err();
+    assert!(refusal.is_some_and(|reason| reason.contains("act before")));
 }
