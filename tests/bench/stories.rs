@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use elara_explanation::Story;
+use elara_explanation::Explanation;
 use elara_report::page::{self, RunPage};
 use elara_report::scene::Scene;
 use elara_run::options::RunOptions;
@@ -69,7 +69,7 @@ pub fn failing(times: u64) -> u64 {
     assert!(!elara_run::run(&scenario, &options).expect("a run").violations.is_empty(), "it fails");
     let run =
         elara_run::run(&scenario, &RunOptions { keep_events: true, ..options }).expect("a run");
-    assert!(Story::of_first(&scenario, &run).is_some_and(|it| it.first_mistake().is_some()));
+    assert!(Explanation::of_first(&scenario, &run).is_some_and(|it| it.first_mistake().is_some()));
     run.events
 }
 
@@ -78,7 +78,7 @@ pub fn page(times: u64) -> u64 {
     let (scenario, without) = (stretched(times), vec!["majority-quorum".to_owned()]);
     let options = RunOptions { without, keep_trace: true, ..RunOptions::default() };
     let run = elara_run::run(&scenario, &options).expect("a run");
-    let scene = Scene::of(&run, Story::of_first(&scenario, &run).as_ref());
+    let scene = Scene::of(&run, Explanation::of_first(&scenario, &run).as_ref());
     assert!(!page::render(&RunPage { run: &run, scene: &scene, scenario: "" }).is_empty());
     run.events
 }
