@@ -62,7 +62,7 @@ fn stretched(times: u64) -> Scenario {
 }
 
 /// The run that fails, as the command line makes it if it does not expect a failure: once for the
-/// verdict, and once more for the story. Returns its events.
+/// verdict, and once more for the explanation. Returns its events.
 pub fn failing(times: u64) -> u64 {
     let (scenario, without) = (stretched(times), vec!["majority-quorum".to_owned()]);
     let options = RunOptions { without, ..RunOptions::default() };
@@ -73,7 +73,7 @@ pub fn failing(times: u64) -> u64 {
     run.events
 }
 
-/// The run that fails, with its story and its page; returns its events.
+/// The run that fails, with its explanation and its page; returns its events.
 pub fn page(times: u64) -> u64 {
     let (scenario, without) = (stretched(times), vec!["majority-quorum".to_owned()]);
     let options = RunOptions { without, keep_trace: true, ..RunOptions::default() };
