@@ -110,7 +110,7 @@ const KINDS: &[&str] = &[
     "\"pairs\"",
     "[\"east\", \"west\"]",
     "\"stalled\", \"in-flight\"",
-    "\"slowed\"",
+    "\"mode\": { \"delay\"",
     "\"flapping\"",
     "\"kept\"",
     "\"loss\"",

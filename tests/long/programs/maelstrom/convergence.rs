@@ -48,7 +48,7 @@ fn a_lost_message_shrinks_to_one_broadcast_on_two_nodes() {
         "--drawn",
         &drawn,
     ]);
-    let text = elara(&["shrink", &drawn, "--output", &small]);
+    let text = elara(&["shrink", &drawn, "--out", &small]);
     assert!(
         text.contains("read at n1 lacks") && !text.contains("n2") && !text.contains("other value"),
         "{text}"
