@@ -123,6 +123,8 @@ impl Object for WorkloadOptions {
         }
         keys.key("retry-forever-from", "when clients stop giving up; default: the quiet phase")
             .omit_none(&mut self.retry_forever_from, TIME);
+        keys.key("final-reads-at", "when the script replays the final reads of an earlier run")
+            .omit_none(&mut self.final_reads_at, TIME);
         keys.key("limit", "how many operations each client invokes at most; no limit if left out")
             .omit_none(&mut self.limit, NUMBER);
         keys.key(

@@ -60,6 +60,12 @@ impl Simulation {
         }
     }
 
+    pub(super) fn requeue_due_clients(&mut self) {
+        for index in 0..self.clients.len() {
+            self.with_client(index, 0, Client::requeue_if_due);
+        }
+    }
+
     pub(super) fn hurry_clients(&mut self, occasion: Occasion) {
         let are_at_work = self.waiting_for_setup.is_none() && self.phase < SimulationPhase::Quiet;
         if self.options.workload.eager && are_at_work {

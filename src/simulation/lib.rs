@@ -140,6 +140,8 @@ enum QueuedEvent {
     SetupTimeout,
     /// From now on, clients retry each operation until it is answered.
     RetryForever,
+    /// The script replays the final reads of an earlier run.
+    ScriptedFinalReads,
     /// The next phase of the run begins.
     Phase(SimulationPhase),
 }
@@ -325,6 +327,7 @@ impl Simulation {
             QueuedEvent::UpgradeContinues(fault) => self.upgrade_next_node(fault),
             QueuedEvent::Backup(index) => self.make_backup(index),
             QueuedEvent::Bind(first) => self.bind_roles(first),
+            QueuedEvent::ScriptedFinalReads => self.requeue_due_clients(),
             QueuedEvent::RetryForever => {
                 self.clients.iter_mut().for_each(|slot| slot.client.retry_forever());
             }

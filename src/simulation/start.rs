@@ -55,6 +55,9 @@ impl Simulation {
         if let Some(from) = self.options.workload.retry_forever_from {
             self.queue.push(self.now + from.since(Instant::ZERO), QueuedEvent::RetryForever);
         }
+        if let Some(at) = self.options.workload.final_reads_at {
+            self.queue.push(self.now + at.since(Instant::ZERO), QueuedEvent::ScriptedFinalReads);
+        }
         self.plan_last_phases();
     }
 

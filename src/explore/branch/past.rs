@@ -115,6 +115,7 @@ impl Branch<'_> {
         } else {
             began
         });
+        workload.final_reads_at.get_or_insert(self.run.audit());
         if !self.scenario.faults.is_empty() {
             let heal = Fault::Heal { target: Target::All };
             self.scenario.faults.push(ScheduledFault::new(began, heal));
@@ -135,6 +136,7 @@ impl Branch<'_> {
         scenario.quiet = needed.unwrap_or(scenario.quiet.max(QUIET_MARGIN));
         scenario.calm = scenario.calm.min(scenario.duration);
         scenario.workload.retry_forever_from.take_if(|from| *from >= self.at);
+        scenario.workload.final_reads_at.take_if(|at| *at >= self.at);
         let has_old_probes = !scenario.branches.is_empty();
         let probes = self
             .probes(end, Instant::ZERO + self.scenario.length().saturating_sub(QUIET_MARGIN / 2));

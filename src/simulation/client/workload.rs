@@ -56,6 +56,9 @@ pub struct WorkloadOptions {
     pub retry: Duration,
     /// The time from which clients retry as in the quiet phase, if that begins later.
     pub retry_forever_from: Option<Instant>,
+    /// The script's operations at this time replay final reads, which begin after all other events
+    /// of their instant, in the order of the clients.
+    pub final_reads_at: Option<Instant>,
     /// The pause of a client between a refusal and its next attempt.
     pub backoff: Duration,
     /// Whether an update with an unknown outcome is never invoked again. Otherwise clients invoke
@@ -210,6 +213,7 @@ impl Default for WorkloadOptions {
             limit: None,
             until: WorkloadEnd::Audit,
             retry_forever_from: None,
+            final_reads_at: None,
             routing: Routing::Leader,
             script: None,
         }

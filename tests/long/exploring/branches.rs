@@ -13,19 +13,21 @@ use elara_scenario::Scenario;
 
 use crate::common;
 
-const SEQUENCES: u64 = 500;
+const SEQUENCES: usize = 500;
 const ACTIONS_MAX: u64 = 5;
 /// The number of variants of [`Action`].
 const KINDS: usize = 11;
 
 /// The files of all lessons. A pattern without a written one has its counterexample.
 fn lessons() -> Vec<String> {
-    let shipped = common::shipped();
-    let is_lesson = |file: &&String| match file.replace("/without/", "/lessons/") {
-        written if written == **file => file.contains("/lessons/"),
-        written => !shipped.contains(&written),
-    };
-    shipped.iter().filter(is_lesson).cloned().collect()
+    let mut lessons = common::shipped();
+    lessons.retain(|file| file.contains("/lessons/"));
+    for pattern in elara_patterns::PATTERNS {
+        if !lessons.contains(&format!("scenarios/lessons/{}.json", pattern.name)) {
+            lessons.push(format!("scenarios/without/{}.json", pattern.name));
+        }
+    }
+    lessons
 }
 
 /// A run on a visitor's screen.
@@ -190,6 +192,9 @@ fn check_all<T>(cases: impl Iterator<Item = T>, check: impl Fn(T)) {
 fn every_action_works_in_every_lesson() {
     check_all(lessons().iter(), |file| {
         let lesson = Visit::with_pattern(file);
+        // Many animations end after the final reads, which makes their past the hardest to keep.
+        let end = lesson.time(lesson.animation.frames.len() - 1);
+        lesson.act(end, &Action::Read(lesson.scenario.cluster.names[0].clone()));
         let mut latest: Option<Visit> = None;
         for kind in 0..KINDS {
             // A restart, say, is possible only after the action before it.
@@ -224,10 +229,13 @@ fn visit_at_random(lesson: &Visit, seed: u64) {
 
 #[test]
 fn random_sequences_of_actions_keep_the_past_and_break_nothing() {
+    // Some counterexamples have thousands of operations, so the written lessons get most sequences.
+    let count = |file: &String| if file.contains("/lessons/") { 12 } else { 3 };
     let lessons = lessons();
+    assert!(lessons.iter().map(count).sum::<usize>() >= SEQUENCES);
     check_all((0..).zip(&lessons), |(first_seed, file)| {
         let lesson = Visit::with_pattern(file);
-        for seed in (first_seed..SEQUENCES).step_by(lessons.len()) {
+        for seed in (first_seed..).step_by(lessons.len()).take(count(file)) {
             visit_at_random(&lesson, seed);
         }
     });

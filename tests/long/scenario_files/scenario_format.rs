@@ -460,6 +460,7 @@ fn workload() -> BoxedStrategy<WorkloadOptions> {
                 writes_per_key,
                 transaction_length,
                 once,
+                final_reads_at: once.then_some(Instant::ZERO),
                 retry_forever_from: once.then_some(Instant::ZERO),
                 until: if once { WorkloadEnd::Quiet } else { WorkloadEnd::Audit },
                 think,
