@@ -31,8 +31,9 @@ const HORIZON_MAX: Duration = Duration::from_secs(6);
 const QUIET_MARGIN: Duration = Duration::from_secs(1);
 
 const SERVICE_LEVEL: &str = "service-level";
-/// The checkers of what a scenario expects of its own faults.
-const OF_EXPECTATIONS: [&str; 4] = [SERVICE_LEVEL, "availability", "quiet-minority", "stability"];
+/// These check goals that a scenario has set for its own faults only.
+const PERFORMANCE_CHECKERS: [&str; 4] =
+    [SERVICE_LEVEL, "availability", "quiet-minority", "stability"];
 
 /// Whether nodes and clients do the same before `at` in a branch as in the original run.
 pub(super) fn is_kept(
@@ -59,7 +60,7 @@ impl Branch<'_> {
         }
         self.remove_later_faults();
         if Instant::ZERO + self.scenario.duration < self.at {
-            self.state_quiet_phase();
+            self.reproduce_quiet_phase();
         }
         self.set_horizon();
         self.remove_expectations();
@@ -106,7 +107,7 @@ impl Branch<'_> {
         });
     }
 
-    fn state_quiet_phase(&mut self) {
+    fn reproduce_quiet_phase(&mut self) {
         let began = Instant::ZERO + self.scenario.duration;
         let workload = &mut self.scenario.workload;
         let ends_early = workload.until == WorkloadEnd::Quiet;
@@ -129,7 +130,7 @@ impl Branch<'_> {
         let roles = scenario.cluster.roles.iter().map(|role| role.at);
         let end = roles.fold(self.at + horizon, Ord::max);
         let old_end = Instant::ZERO + replace(&mut scenario.duration, end.since(Instant::ZERO));
-        // A script often ends with its point, and leaves the checkers of liveness no time.
+        // Lessons and shrunk scenarios often end too soon for the liveness checkers.
         let is_cut_short = scenario.workload.script.is_some() || scenario.checks != Checks::Default;
         let needed =
             (is_cut_short && settle != Bounds::none().settle).then(|| settle + QUIET_MARGIN);
@@ -157,11 +158,11 @@ impl Branch<'_> {
         scenario.expect = Expectation::Ok;
         scenario.coverage.clear();
         (scenario.watch, scenario.availability) = (None, None);
-        if let Checks::Only(_) = scenario.checks {
-            scenario.checks = Checks::Default;
+        if let Checks::Only(names) = &mut scenario.checks {
+            scenario.checks = Checks::Also(take(names));
         }
         if let Checks::Also(names) = &mut scenario.checks {
-            names.retain(|name| !OF_EXPECTATIONS.contains(&name.as_str()));
+            names.retain(|name| !PERFORMANCE_CHECKERS.contains(&name.as_str()));
             if names.is_empty() {
                 scenario.checks = Checks::Default;
             }

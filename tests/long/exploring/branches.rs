@@ -145,12 +145,8 @@ impl Visit {
         // Without its pattern, a system may do anything, such as keep a client waiting for ever.
         if run.without.is_empty() {
             assert!(next.has_effect(at, action), "{path}: nothing happens");
-            let of_safety = run.violations.iter().find(|found| !found.property.is_liveness());
-            assert_eq!(of_safety.map(|found| &found.message), None, "{path}");
-            // Two lessons have a disk with room for a few writes only, which retries can fill.
-            let doubts = &run.unknown_because;
-            let is_full = doubts.iter().any(|doubt| doubt.ends_with("the disk is full"));
-            assert!(run.verdict == RunVerdict::Ok || is_full, "{path}: {doubts:?}");
+            assert_eq!(run.violations.first().map(|found| &found.message), None, "{path}");
+            assert_eq!(run.verdict, RunVerdict::Ok, "{path}: {:?}", run.unknown_because);
         }
         next
     }
@@ -296,4 +292,14 @@ fn an_action_is_refused_if_it_would_change_the_past() {
     let visit = Visit::with_pattern("scenarios/regressions/syncs-fail-until-the-end-lsm.json");
     let refusal = visit.branch(Instant::from_nanos(1_058_000_001), &Action::PullPlug).err();
     assert!(refusal.is_some_and(|reason| reason.contains("act before")));
+}
+
+#[test]
+fn a_checker_that_the_scenario_names_still_runs_after_an_action() {
+    let file = "scenarios/lessons/replicated-log.json";
+    let checks = r#"checks={ "only": ["sequential-consistency"] }"#;
+    let scenario = Visit::with_pattern(file).scenario.set(checks).expect("it is valid");
+    let visit = Visit::of(scenario, file.into());
+    let crashed = visit.act(visit.time(0), &Action::Crash("n1".into()));
+    assert!(crashed.run.held.iter().any(|checker| checker == "sequential-consistency"));
 }
