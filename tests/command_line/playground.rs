@@ -41,9 +41,12 @@ fn the_plug_can_be_pulled_in_each_lesson_without_faults() {
         files.map(|file| std::fs::read_to_string(file.unwrap().path()).unwrap()).collect();
     lessons.retain(|text| text.parse::<Value>().is_ok_and(|json| json.get("faults").is_none()));
     assert!(lessons.len() > 10);
-    let set = [r#"faults[0]={"at":"1ms","power-failure":"all","restart":"500ms"}"#];
+    let want = json!({ "branch": { "ns": 1_000_000, "action": "pull-plug" } });
     for text in lessons {
-        let request = json!({ "want": "verdict", "name": "lesson", "text": text, "set": set });
+        let request = json!({ "want": want, "name": "lesson", "text": text });
+        let response = expect_response(playground.post(&request), "power-failure");
+        let branch: Value = response.lines().next_back().unwrap().parse().unwrap();
+        let request = json!({ "want": "verdict", "name": "lesson", "text": branch["text"] });
         expect_response(playground.post(&request), r#""digest":"#);
     }
 }
