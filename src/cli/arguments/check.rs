@@ -54,7 +54,7 @@ pub struct CheckArguments {
     pub report: Option<PathBuf>,
     #[command(flatten)]
     pub browser: BrowserArguments,
-    /// How many steps a search may take; a million takes about a second
+    /// How many steps a search may take; a million take 1 to 6 seconds
     #[arg(long, value_name = "STEPS", default_value_t = 4_000_000)]
     #[arg(help_heading = LIMITS)]
     pub budget: u64,

@@ -1,4 +1,4 @@
-// What stands in the address of the page after `#`: a shipped scenario's name, and the scenario
+// The page's URL fragment: a shipped scenario's name, and the scenario
 // itself if it was changed.
 //
 //     #west-coast-partition

@@ -1,4 +1,4 @@
-// What visitors change, as `--set` options. elara itself makes the change and writes the scenario
+// A visitor's edits, as `--set` options. elara itself makes the change and writes the scenario
 // back, so that a change is checked as strictly as a file, and nothing here has to know the format
 // but for the fields that it changes.
 
@@ -33,7 +33,7 @@ export function switched({ without }, pattern) {
 }
 
 /**
- * What can be done about an event: a label, and the options or the action that do it.
+ * The edits offered for an event, each with its label and its `--set` options or its action.
  *
  * @param {Scenario} scenario
  * @param {Event} event

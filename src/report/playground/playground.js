@@ -35,8 +35,8 @@ const editor = new Editor(byId("json"), byId("mistake"), (text) => go({ ...curre
 
 /** @typedef {import("../page/data.js").RunPage} RunPage */
 /**
- * What the visitor sees: the run, which in a lesson is the one without the pattern, and, once
- * the visitor has opened the list of events, the data with those.
+ * The scenario on the screen and its runs. In a lesson, `data` is the run without the pattern.
+ * `shown` also has the events, and is loaded when the visitor opens their list.
  * @type {Place & { data?: RunPage, runs?: RunPage[], shown?: import("../page/data.js").Page,
  *   scenario?: Scenario }}
  */

@@ -1,4 +1,4 @@
-// What the program elara, compiled for wasm32-wasip1, needs of the machine that it runs on:
+// The WASI functions that elara needs when it is compiled for wasm32-wasip1:
 // arguments, a clock, and the standard streams. It has no files.
 //
 // Nothing here can change a run, which depends on its scenario and its seed only. What the program

@@ -1,5 +1,4 @@
-//! What people read after a failure, for every pattern that can be switched off: it is short, and
-//! it has no ids.
+//! The failure report of each ablation is short, and contains no internal ids.
 
 use std::process::Command;
 

@@ -260,8 +260,8 @@ fn cut_down(pattern: &str, (scenario, found): &(&Scenario, Failure)) -> Scenario
     }
 }
 
-/// What clients lose if this checker objects. A late answer, and a rule that is broken inside,
-/// count alike.
+/// The harm to clients if this checker fails. A late answer and a broken internal rule count
+/// alike.
 fn severity(checker: &str) -> Severity {
     elara_checkers::registry::entry(checker)
         .expect("it is built in")
