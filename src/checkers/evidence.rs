@@ -40,7 +40,7 @@ pub struct Violation {
     /// Whether it is only a missed deadline. That goes without saying for a property of
     /// [liveness](crate::Property::is_liveness).
     pub kind: ViolationKind,
-    /// The node whose own failure this is, if a fault has struck its disk before.
+    /// The node whose own failure this is, if a fault has affected its disk before.
     #[doc(hidden)]
     pub damaged: Option<DamagedNode>,
     /// For an invariant or a panic: the inside of the nodes, if the run has recorded states.

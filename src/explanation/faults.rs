@@ -20,18 +20,21 @@ pub fn describe(overview: &Overview, span: &FaultSpan, end: Instant) -> String {
             describe_fault(&span.nodes, Duration::ZERO)
         );
     }
-    let mut struck = span.clone();
-    struck.nodes.retain(|&node| {
+    let mut affected = span.clone();
+    affected.nodes.retain(|&node| {
         let alone = FaultSpan { nodes: vec![node], ..span.clone() };
         why_no_effect(overview, &alone).is_none()
     });
     // The run may end before a delayed power failure reaches all of its nodes.
     let outages = || overview.power_losses.iter().filter(|outage| outage.index == span.index);
     if matches!(span.fault, Fault::PowerFailure(_)) && outages().next().is_some() {
-        struck.nodes.retain(|node| outages().any(|outage| outage.node == *node));
+        affected.nodes.retain(|node| outages().any(|outage| outage.node == *node));
     }
-    let has_ended = span.to < end && is_one_outage(overview, &struck);
-    describe_fault(&struck.nodes, if has_ended { span.to.since(span.from) } else { Duration::ZERO })
+    let has_ended = span.to < end && is_one_outage(overview, &affected);
+    describe_fault(
+        &affected.nodes,
+        if has_ended { span.to.since(span.from) } else { Duration::ZERO },
+    )
 }
 
 /// Whether the span of a fault is the time for which its nodes are down, if it takes any down. It

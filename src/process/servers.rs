@@ -137,7 +137,7 @@ struct Site {
 struct SiteState {
     /// The memory that each machine keeps when its program is killed.
     page_caches: SortedMap<NodeId, PageCache>,
-    /// The servers that have shown their sign of readiness since their last start.
+    /// The servers that have passed their readiness check since their last start.
     ready: SortedSet<NodeId>,
     /// The servers that have ever been ready.
     ever_ready: SortedSet<NodeId>,

@@ -351,7 +351,7 @@ fn outcome(sweep: &SweepReport, style: Style) -> String {
         let unknown = with_thousands_separators(sweep.unknown);
         (
             TextColor::Green,
-            format!("as expected; the nemesis never struck in {unknown} of {total} runs"),
+            format!("as expected; the nemesis injected no fault in {unknown} of {total} runs"),
         )
     } else {
         (TextColor::Green, format!("as expected, all {total} runs"))

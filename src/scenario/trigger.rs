@@ -117,7 +117,7 @@ impl FilterKeys {
                 let hint = "write one of `coverage`, `log`, `message` and `file`; only `file` has \
                     an `operation`";
                 return Err(
-                    Problem::at(json, "the trigger does not name exactly one sign").hint(hint)
+                    Problem::at(json, "the trigger does not name exactly one event").hint(hint)
                 );
             }
         };

@@ -42,8 +42,8 @@ fn a_name_waits_for_its_node_and_keeps_it() {
         let [a, b, c, next] = [0, 1, 2, 3].map(|role| run.overview.roles[role].nodes[0]);
         assert_eq!(a, run.overview.leaders[0].node);
         assert!(a != b && b != c && c != a && next != a);
-        let struck: Vec<_> = run.overview.faults.iter().map(|it| it.nodes[0]).collect();
-        assert_eq!(struck, [b, a, a, next]);
+        let affected: Vec<_> = run.overview.faults.iter().map(|it| it.nodes[0]).collect();
+        assert_eq!(affected, [b, a, a, next]);
         let asked = run.recording.trace.iter().find_map(|event| match event.fact {
             Fact::Sent { from, to, .. } if from.0 == 3 => Some((event.at, to)),
             _ => None,

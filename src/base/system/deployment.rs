@@ -101,7 +101,7 @@ pub struct ServerKind {
     /// A command that prepares a new disk, after the files are written. It has the server's
     /// environment, and no network.
     pub init: Option<String>,
-    /// The sign that a server is ready; `None`: that it has started.
+    /// The condition for a server to be ready; `None`: that it has started.
     pub ready: Option<Readiness>,
     /// The delay after which a server that has ended by itself is started again.
     pub restart: Duration,
@@ -156,7 +156,7 @@ impl ServerKind {
     }
 }
 
-/// The sign that a server is ready.
+/// The condition for a server to be ready.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Readiness {
     /// It listens on this TCP port.

@@ -141,7 +141,7 @@ impl<'a> Selection<'a> {
         }
     }
 
-    /// Picks the operations in flight when a fault struck, and the first that began during it and
+    /// Picks the operations in flight when a fault began, and the first that began during it and
     /// suffered. Of those that update no key of the proof, one is enough.
     fn pick_interrupted(&mut self, began: &Event, span: &FaultSpan, is_prominent: bool) {
         let clients = self.run.overview.clients.len();

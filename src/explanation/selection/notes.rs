@@ -152,7 +152,7 @@ impl<'a> Selection<'a> {
     /// The complaints of all programs until the violation, in order.
     pub(super) fn complaints(&self) -> Vec<LoggedComplaint<'a>> {
         let overview = &self.run.overview;
-        // Without a sign of readiness, the set-up is over before the servers have started.
+        // Without a readiness check, the set-up is over before the servers have started.
         let success = self.index.operations().first().and_then(TracedOperation::succeeded);
         let started = success.map(|answer| answer.at).or(overview.setup_end).unwrap_or_default();
         let healthy_until =

@@ -123,7 +123,7 @@ fn changes(old: &ScheduledFault, new: &ScheduledFault, scenario: &Scenario) -> V
             Fault::Machine { effect: MachineFault::Disk(new), .. },
         ) => {
             let mut pairs = chances(old).into_iter().zip(chances(new));
-            changes.push((pairs.any(|(old, new)| new > old), "strikes every time"));
+            changes.push((pairs.any(|(old, new)| new > old), "happens every time"));
         }
         _ => {}
     }

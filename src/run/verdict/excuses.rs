@@ -55,7 +55,7 @@ impl Circumstances<'_> {
             let node = self.overview.name(node);
             return Some(if has_crashed || has_recovered {
                 Excuse::LeavesOpen(format!(
-                    "{cause} has struck the disk of {node}, which may be why"
+                    "{cause} has affected the disk of {node}, which may be why"
                 ))
             } else {
                 Excuse::Dismisses(format!("{node} may give up after {cause}"))

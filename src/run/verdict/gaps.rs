@@ -9,7 +9,7 @@ use elara_simulation::world::fault::{Fault, Intervention, MachineFault, Schedule
 
 use crate::report::Overview;
 
-const NEVER_STRUCK: &str = "the nemesis never struck";
+const NO_FAULT: &str = "the nemesis injected no fault";
 
 /// Coverage points that were not reached, checkers that could not decide, and faults that missed.
 pub fn of(scenario: &Scenario, outcome: &Outcome, overview: &Overview) -> Vec<String> {
@@ -70,16 +70,14 @@ pub fn why_never_struck(scenario: &Scenario, overview: &Overview) -> String {
         .zip(scenario.faults.iter().chain(&overview.played.faults))
         .find(|(_, it)| it.can_be_held_back && is_harm(&it.fault));
     let Some((index, first)) = first else {
-        return format!(
-            "{NEVER_STRUCK}: no harmful fault was due within `duration`; shorten `every`"
-        );
+        return format!("{NO_FAULT}: no harmful fault was due within `duration`; shorten `every`");
     };
     let reason = if overview.held_back.iter().any(|it| it.index == index) {
         "it would have broken an assumption of the system"
     } else {
         obstacle(index, scenario, overview)
     };
-    format!("{NEVER_STRUCK}; as for its first {}, {reason}", first.fault.kind())
+    format!("{NO_FAULT}; as for its first {}, {reason}", first.fault.kind())
 }
 
 /// The reason why a scheduled fault never took effect.

@@ -22,7 +22,7 @@ pub fn keys(target: &mut Target, intervention: &mut Intervention, keys: &mut Key
     let name = intervention.kind();
     match intervention {
         Intervention::KillProcess(pattern) | Intervention::PauseProcess(pattern) => {
-            keys.key(name, "the servers, on each of which one process is struck")
+            keys.key(name, "the servers, on each of which one process is affected")
                 .required(target, FAULT_TARGET);
             keys.key(
                 "matching",

@@ -75,7 +75,7 @@ impl Object for ServerKind {
             .optional(&mut self.init, COMMAND);
         keys.key(
             "ready",
-            "the sign that it is ready: a `port`, a line of its `log`, or a \
+            "its readiness check: a `port`, a line of its `log`, or a \
             `command` that succeeds",
         )
         .optional(&mut self.ready, READINESS);
@@ -258,7 +258,7 @@ fn read_file(entry: &JsonEntry) -> Decoded<String> {
     }
 }
 
-const SIGNS: [Variant; 3] = [
+const READINESS_CHECKS: [Variant; 3] = [
     Variant::new(
         "port",
         || schema::number("integer", 1, 65_535),
@@ -281,8 +281,8 @@ const SIGNS: [Variant; 3] = [
 ];
 
 const READINESS: Codec<Readiness> = Codec::new(
-    || schema::any_of(SIGNS.map(schema::variant)),
-    |json, _| match variant(json, "the sign of readiness", &SIGNS)? {
+    || schema::any_of(READINESS_CHECKS.map(schema::variant)),
+    |json, _| match variant(json, "the readiness check", &READINESS_CHECKS)? {
         ("port", port) => count(1..=65_535)(port).map(|port| Readiness::Port(port as u16)),
         ("log", pattern) => read_regex(pattern).map(Readiness::Log),
         (_, command) => read_command(command).map(Readiness::Command),

@@ -124,7 +124,7 @@ fn a_fault_that_hits_nothing_says_so() {
         let (folder, mut generator) = (folder(&json!({})), fault.clone());
         (fault["at"], generator["every"]) = (json!("1s"), json!("500ms"));
         expect(&folder, 3, &with("faults", &json!([fault])), &["never took effect", reason]);
-        expect(&folder, 3, &with("nemesis", &json!([generator])), &["never struck", reason]);
+        expect(&folder, 3, &with("nemesis", &json!([generator])), &["injected no fault", reason]);
     }
 }
 
@@ -133,7 +133,7 @@ fn a_sweep_is_unknown_only_if_its_nemesis_never_strikes() {
     for (least, code) in [("0s", 0), ("3s", 3)] {
         let nemesis = json!([{ "pause": "app", "every": { "uniform": [least, "4s"] } }]);
         let folder = folder(&json!({ "nemesis": nemesis, "calm": "0s" }));
-        expect(&folder, code, "ELARA_TRUST=1 elara sweep s.json --seeds 8", &["never struck"]);
+        expect(&folder, code, "ELARA_TRUST=1 elara sweep s.json --seeds 8", &["injected no fault"]);
     }
 }
 

@@ -193,7 +193,7 @@ fn the_commands_of_the_challenges_work() {
         let output = elara.current_dir(folder.path()).output().expect("elara starts");
         // One node cannot be partitioned, and that must be the only doubt.
         let text = String::from_utf8_lossy(&output.stdout);
-        let is_uncut = text.starts_with("Unknown: the nemesis never struck")
+        let is_uncut = text.starts_with("Unknown: the nemesis injected no fault")
             && text.matches("Unknown").count() == 1;
         assert!(output.status.success() || is_uncut, "{command}: {output:?}");
     }
