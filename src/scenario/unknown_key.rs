@@ -38,9 +38,19 @@ pub fn unknown_key(
         return problem.hint(format!("did you mean `{intended}`?"));
     }
     let locations = valid_locations(key, context);
-    // Only the keys that go with `servers` can be unknown where the schema has them.
-    if locations == [TOP_LEVEL] && known().any(|known| known.name == "servers") {
-        return problem.hint("it is only for real servers, in a scenario with the key `servers`");
+    // For these two objects, the schema has the keys of both simulated systems and real servers.
+    let is_in_place = match object_name {
+        "the scenario" => locations == [TOP_LEVEL],
+        "the cluster" => locations == ["`cluster`"],
+        _ => false,
+    };
+    if is_in_place {
+        let has_servers = known().all(|known| known.name != "system");
+        return problem.hint(if has_servers {
+            "it cannot be combined with `servers`, so remove one of the two"
+        } else {
+            "it is only for real servers, in a scenario with the key `servers`"
+        });
     }
     if !locations.is_empty() {
         return problem.hint(format!("it belongs in {}", locations.join(" or in ")));
