@@ -60,7 +60,7 @@ impl Simulation {
         };
         let view = Machine::new(parts).with_version(machine.version);
         run_node_code(node, || self.host.handle(input, view, &mut machine.timers));
-        debug_assert!(self.now <= self.effects.now, "a handler does not end before it begins");
+        assert!(self.now <= self.effects.now, "a handler does not end before it begins");
         machine.busy_until = self.effects.now;
         if is_watched {
             self.after_watched_handler(node);

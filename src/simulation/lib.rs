@@ -289,7 +289,7 @@ impl Simulation {
                 break;
             }
             let Some((at, event)) = self.queue.pop() else { break };
-            debug_assert!(self.now <= at, "time never goes back");
+            assert!(self.now <= at, "time never goes back");
             self.now = at;
             self.events += 1;
             self.dispatch(event);

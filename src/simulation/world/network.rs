@@ -232,7 +232,7 @@ impl Network {
             return Vec::new();
         };
         let (_, effect) = self.faults.remove(index);
-        debug_assert!(!self.has_fault(id), "active faults have distinct ids");
+        assert!(!self.has_fault(id), "active faults have distinct ids");
 
         let mut released = Vec::new();
         for (from, to) in effect.links.iter() {

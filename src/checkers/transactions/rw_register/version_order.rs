@@ -93,7 +93,7 @@ fn infer_in_order(
             frontier.complete(access, &before, writes_follow_reads(isolation));
             continue;
         }
-        debug_assert_eq!(event, table.transactions[access.transaction as usize].invoked);
+        assert_eq!(event, table.transactions[access.transaction as usize].invoked);
         if let Some(write) = access.write {
             pairs.extend(frontier.newest.iter().map(|&older| (older, write, false)));
         }

@@ -84,7 +84,7 @@ impl TransitiveClosure {
 
     /// Adds an edge, which must not close a cycle.
     pub fn add(&mut self, from: u32, to: u32) {
-        debug_assert!(from != to && !self.reaches(to, from), "the graph stays acyclic");
+        assert!(from != to && !self.reaches(to, from), "the graph stays acyclic");
         if self.reaches(from, to) {
             return;
         }
