@@ -138,7 +138,9 @@ fn a_panic_is_reported_with_its_place_and_backtrace() {
 fn the_error_of_a_client_is_shown_though_it_retries() {
     let cluster = service(async |_| pending::<elara_tokio::Result>().await)
         .client(&["read"], async |_, _| Err::<i64, _>("bad checksum\x1b[2J in page 7"));
-    let failure = failure_text(&cluster.traced().nodes(1).set("nemesis=[]").set("duration=1s"));
+    let cluster = cluster.traced().nodes(1).set("nemesis=[]").set("duration=1s");
+    let failure =
+        failure_text(&cluster.set("workload.clients[0].count=1").set("workload.backoff=0.5s"));
     assert!(failure.contains(r"bad checksum\u001b[2J in page 7"), "{failure}");
 }
 
