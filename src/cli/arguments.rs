@@ -196,7 +196,7 @@ pub enum Format {
     Text,
     /// One JSON document.
     Json,
-    /// `JUnit` XML, for CI services.
+    /// JUnit XML, for CI services.
     Junit,
 }
 
@@ -264,7 +264,7 @@ pub struct OutputArguments {
     #[arg(long, value_enum, default_value_t = Format::Text)]
     #[arg(help_heading = OUTPUT)]
     pub format: Format,
-    /// Write every event to this file: as JSON lines (.jsonl), for `ShiViz` (.shiviz) or for
+    /// Write every event to this file: as JSON lines (.jsonl), for ShiViz (.shiviz) or for
     /// Perfetto (.perfetto.json); or the packets of real programs, for Wireshark (.pcap)
     #[arg(long, value_name = "FILE", value_parser = parse_trace_file)]
     #[arg(help_heading = EXPORTS)]
@@ -381,7 +381,7 @@ pub struct ListArguments {
     pub format: TextOrJson,
 }
 
-/// The format of a command that has no `JUnit` output.
+/// The format of a command that has no JUnit output.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub enum TextOrJson {
     /// For people.

@@ -38,8 +38,8 @@ pub enum FaultKind {
     Pause,
     /// The wall clock of a node jumps forward or back.
     Clock,
-    /// Each seed draws its own mix of the other kinds in the list; if there are none, of all of
-    /// them.
+    /// Each seed draws its own mix of the other kinds in the list; if there are none, of a
+    /// swarm's default kinds.
     Swarm,
 }
 

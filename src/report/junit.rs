@@ -1,4 +1,4 @@
-//! The report as `JUnit` XML, which CI services show.
+//! The report as JUnit XML, which CI services show.
 //!
 //! Runs are one suite with a test case for each. A sweep is its own suite: one case for all runs
 //! together, and one for each cause of failures, each reason for an unknown verdict, and each seed

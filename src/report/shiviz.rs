@@ -1,7 +1,7 @@
-//! The trace of a run for [`ShiViz`](https://bestchai.bitbucket.io/shiviz/), which draws the
+//! The trace of a run for [ShiViz](https://bestchai.bitbucket.io/shiviz/), which draws the
 //! happens-before graph.
 //!
-//! The first line is the regular expression by which `ShiViz` reads the rest. The second line, its
+//! The first line is the regular expression by which ShiViz reads the rest. The second line, its
 //! delimiter between runs, is empty. The vector clock of an event merges the clock of the previous
 //! event on its host with that of its cause.
 
@@ -12,7 +12,7 @@ use serde_json::{Map, Value, json};
 
 use crate::trace::{Record, kind};
 
-/// How `ShiViz` reads an event: two lines, the first of which has the clock.
+/// How ShiViz reads an event: two lines, the first of which has the clock.
 const EXPRESSION: &str = r"(?<host>\S*) (?<clock>{.*})\n(?<time>\S*) (?<event>.*)";
 /// The host of faults and phases, which do not happen on a node.
 const WORLD: &str = "world";
@@ -96,7 +96,7 @@ mod tests {
     use super::*;
     use crate::sample;
 
-    /// `ShiViz` requires that the clock of a host counts its events one by one, only refers to
+    /// ShiViz requires that the clock of a host counts its events one by one, only refers to
     /// existing events, and includes their clocks.
     #[test]
     fn vector_clocks_are_consistent() {

@@ -45,11 +45,8 @@ pub fn render(sweep: &SweepReport, style: Style) -> String {
         table("Coverage", &sweep.coverage, &mut page);
     } else {
         chaos::exposure("Faults", &sweep.exposure, &mut page);
-        let coverage_points = sweep.coverage.len();
-        page.field(
-            "Coverage",
-            &format!("{coverage_points} points reached (-v shows in how many runs)"),
-        );
+        let coverage_points = count_of(sweep.coverage.len() as u64, "point");
+        page.field("Coverage", &format!("{coverage_points} reached (-v shows in how many runs)"));
     }
     if !sweep.never_reached.is_empty() {
         let missing = format!("never reached: {}", comma_list(&sweep.never_reached));

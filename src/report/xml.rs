@@ -1,4 +1,4 @@
-//! Escapes texts for XML: for `JUnit` reports and diagrams.
+//! Escapes texts for XML: for JUnit reports and diagrams.
 
 /// Escapes reserved characters, and removes those that XML does not allow.
 #[must_use]

@@ -26,16 +26,16 @@ static KERNEL: ProgramHost = ProgramHost(&SERVICE);
 
 impl<S: 'static> Cluster<S> {
     /// Runs each node as a real process on elara's kernel, so that the service may use any sockets,
-    /// files, threads and statics. That takes 15 to 40 times as long. It needs the feature
-    /// `traced`, and Linux on x86-64 or arm64.
+    /// files, threads and statics. That takes 15 to 40 times as long as turmoil. It needs the
+    /// feature `traced`, and Linux on x86-64 or arm64.
     ///
     /// Each of these processes runs the test again up to this call, so keep the code before it
     /// short, and let it depend on nothing but its source.
     ///
     /// # Panics
     /// If the nodes could not run the test as it is defined: if its functions capture variables, if
-    /// it has invariants, options or other hosts, or if the test has traced another service under
-    /// the same name.
+    /// it has invariants, options, ablations or other hosts, or if the test has traced another
+    /// service under the same name.
     #[track_caller]
     #[allow(clippy::disallowed_methods, reason = "a process learns here that it is a node")]
     pub fn traced(mut self) -> Self {

@@ -245,17 +245,20 @@ fn claims() -> String {
         "# Claims and checkers
 
 A Raft node that wins an election reports this with `ctx.claim(Claim::Role { .. })`. The checker
-`election-safety` compares these *claims*, and fails if two nodes lead the same term.
+`election-safety` compares these *claims*, and fails if two nodes lead the same term. Like the book,
+the claims call a term a *generation*.
 
 Unlike your own invariants, the built-in checkers cannot read a node's fields. They read claims, and
 the history of client operations. [`src/base/claim.rs`](../../src/base/claim.rs) documents each
-claim, and [this example](../examples/replicated-log/src/main.rs) makes those of a replicated log.
+claim, and [this example](../examples/replicated-log/src/main.rs) shows them in a replicated log.
 
-The column *runs* says when a checker is on by default:
+A system's `Description` can name checkers in its fields `promises` and `invariants`. In the table
+below, the column *runs* says when a checker is on by default:
 
-- *always*: for every system.
-- *if promised*: if the system's `Description` lists it in `promises` or `invariants`.
-- *unless others are promised*: if it is listed there, or if the system does not set `promises`.
+- *always*: for every simulated system. For real servers, only `panic` is on by default.
+- *if promised*: only if one of those two fields names the checker.
+- *unless others are promised*: on by default. If the system sets `promises`, the checker runs only
+  if one of the two fields names it.
 - *if the scenario asks*: if the scenario has the key that configures the checker.
 
 A scenario can turn on any other checker with its key `checks`.

@@ -40,7 +40,7 @@ pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     applies_to: AppliesTo::MostSystems,
     interest: Interest::HISTORY,
     source: "Terry et al. 1994, section 3",
-    needs: "the history, in which answers tell the version of the state",
+    needs: "the history, in which responses include the version of the state",
     build: Build::Once(new_checker::<SessionGuarantees>),
 };
 

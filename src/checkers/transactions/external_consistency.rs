@@ -37,7 +37,7 @@ pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     applies_to: AppliesTo::EverySystem,
     interest: Interest::HISTORY,
     source: "Gifford 1981; Corbett et al. 2012, section 4.1.2",
-    needs: "transactions (`txn`) in the history, whose answers tell their timestamps",
+    needs: "transactions (`txn`) in the history, whose responses include their timestamps",
     build: Build::Once(new_checker::<ExternalConsistency>),
 };
 

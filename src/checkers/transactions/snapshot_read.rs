@@ -34,7 +34,7 @@ pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     applies_to: AppliesTo::EverySystem,
     interest: Interest::HISTORY,
     source: "Berenson et al. 1995, section 4.2; Corbett et al. 2012, section 4.1",
-    needs: "transactions (`txn`) in the history, whose answers tell their timestamps; or \
+    needs: "transactions (`txn`) in the history, whose responses include their timestamps; or \
         `balances`",
     build: Build::Once(new_checker::<SnapshotRead>),
 };
