@@ -80,6 +80,11 @@ impl RunState {
         &log.expect("the group has made a claim").1
     }
 
+    /// Whether the final log of any group ends with entries that no node has applied yet.
+    pub fn has_unapplied_entries(&self) -> bool {
+        self.logs.iter().any(|(_, log)| log.final_index() > log.applied.last())
+    }
+
     /// When a node last became leader, in any group.
     pub fn last_election(&self) -> Instant {
         self.logs.iter().filter_map(|(_, log)| log.last_leader_since).max().unwrap_or_default()

@@ -131,12 +131,8 @@ impl Durability {
         });
     }
 
-    fn final_log<'a>(&'a self, entry: &AppliedEntry, run: &'a RunState) -> FinalLog<'a> {
-        FinalLog::new(run.log_of(entry.group), &self.contested, self.last_success)
-    }
-
     fn fate(&self, entry: &AppliedEntry, run: &RunState) -> EntryFate {
-        self.final_log(entry, run).fate(entry)
+        FinalLog::new(run.log_of(entry.group), &self.contested, self.last_success).fate(entry)
     }
 
     fn has_unknown_fate(&self, run: &RunState) -> bool {
@@ -148,11 +144,13 @@ impl Durability {
         })
     }
 
-    /// Whether a write may still be on its way to the log: it was acknowledged recently, and no
-    /// later write, restart or election has come in between.
+    /// Whether a write may still be applied: it was acknowledged recently, and no later write has
+    /// overtaken it. It can survive a restart or an election only as an entry of the final log.
     fn may_yet_be_applied(&self, record: &WriteRecord, end: Instant, run: &RunState) -> bool {
-        let last_change =
-            self.records.newest_applied.max(run.last_election()).max(run.quiet.last_node_back());
+        let mut last_change = self.records.newest_applied;
+        if !run.has_unapplied_entries() {
+            last_change = last_change.max(run.last_election()).max(run.quiet.last_node_back());
+        }
         let is_recent = |acknowledged: Instant| {
             let deadline = run.quiet.deadline(acknowledged, run.options.progress_within);
             last_change < acknowledged && deadline.is_some_and(|deadline| end <= deadline)
@@ -187,7 +185,7 @@ impl Durability {
     /// The violation if the final log of a group ends before its last settled write.
     fn lost_settled_write(&self, end: Instant, run: &RunState) -> Option<Violation> {
         self.records.last_settled().find_map(|(request, entry)| {
-            let last = self.final_log(entry, run).last();
+            let last = run.log_of(entry.group).final_index();
             let message = format!(
                 "acknowledged writes are lost: the final log ends at {last}, but request {request} \
                  was applied at {}",

@@ -307,6 +307,13 @@ impl ReplicatedLog {
         self.nodes.iter().enumerate().map(|(index, node)| (NodeId(index as u32), node))
     }
 
+    /// The last index of the leader's log; without a leader, that of the longest log.
+    pub fn final_index(&self) -> LogIndex {
+        let leader = self.leader();
+        let ends = self.nodes().filter(|(node, _)| leader.is_none_or(|leader| leader == *node));
+        ends.map(|(_, node_log)| node_log.on_disk().last()).max().unwrap_or_default()
+    }
+
     /// Whether nodes have claimed to lead, but none leads now.
     pub(super) fn has_lost_leader(&self) -> bool {
         self.last_leader_generation.is_some() && self.leader().is_none()

@@ -96,13 +96,6 @@ impl<'a> FinalLog<'a> {
         Self { log, contested, leader: log.leader(), may_catch_up }
     }
 
-    /// The last index of the final log; without a leader, that of the longest log.
-    pub fn last(&self) -> LogIndex {
-        let has_final_log = |node: &NodeId| self.leader.is_none_or(|leader| leader == *node);
-        let ends = self.log.nodes().filter(|(node, _)| has_final_log(node));
-        ends.map(|(_, node_log)| node_log.on_disk().last()).max().unwrap_or_default()
-    }
-
     pub fn fate(&self, entry: &AppliedEntry) -> EntryFate {
         if let Some(leader) = self.leader {
             return self.fate_on_node(leader, entry);

@@ -301,3 +301,14 @@ fn a_write_that_is_not_yet_applied_is_not_lost() {
         assert_violation(&later.check(NAME), "no node ever applied it");
     }
 }
+
+#[test]
+fn an_unapplied_write_may_survive_a_failover_in_the_log_of_the_next_leader() {
+    let early = acknowledged().phase("quiet").invoke(8, write(6)).append(0, (2, 1), 12).ok(8, 6);
+    let failover = |script: Script| script.stop(0).leader(1, 2);
+    assert_violation(&failover(early.clone()).check(NAME), "no node ever applied it");
+    let replicated = failover(early.append(1, (2, 1), 12));
+    assert_unknown(&replicated.check(NAME), NOT_YET_APPLIED);
+    assert_ok(&replicated.clone().apply_for(1, 2, 12, 2).check(NAME));
+    assert_violation(&replicated.at(600_000).phase("audit").check(NAME), "no node ever applied it");
+}
