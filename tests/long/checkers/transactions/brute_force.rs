@@ -152,7 +152,7 @@ fn snapshot_isolated(
         })
 }
 
-const BUGS: [Bug; 11] = [
+pub(super) const BUGS: [Bug; 11] = [
     Bug::None,
     Bug::DirtyWrite,
     Bug::AbortedRead,
@@ -166,17 +166,17 @@ const BUGS: [Bug; 11] = [
     Bug::LongFork,
 ];
 
-/// Small histories: of stores with and without bugs, sometimes with one result replaced by another
-/// one.
+/// Small histories of stores with one of `bugs`. In half of them, one result is replaced.
 pub(super) fn histories(
     workload: DataType,
     transactions: u64,
+    bugs: &'static [Bug],
 ) -> impl Strategy<Value = Vec<TransactionEvent>> {
     let index = any::<prop::sample::Index>;
     let lie = proptest::option::weighted(0.5, (index(), index()));
     let count = prop_oneof![1 => 1..transactions, 3 => Just(transactions)];
     let shape = (count, 1..=2u64, 2..=4u64, 2..=12u64, 2..=5u64, any::<(bool, bool)>());
-    (0..BUGS.len(), any::<u64>(), shape, lie).prop_map(move |(bug, seed, shape, lie)| {
+    (0..bugs.len(), any::<u64>(), shape, lie).prop_map(move |(bug, seed, shape, lie)| {
         let (transactions, keys, operations_max, info_one_in, processes, more) = shape;
         let (updates_only, initial) = more;
         let load = Load {
@@ -189,7 +189,7 @@ pub(super) fn histories(
             initial,
             ..Load::new(workload, transactions)
         };
-        let mut history = run(BUGS[bug], load, seed);
+        let mut history = run(bugs[bug], load, seed);
         if let Some((which, by)) = lie {
             replace(&mut history, which, by, workload);
         }
@@ -260,7 +260,7 @@ fn compare(
     judge: impl Fn(&[TransactionEvent], bool, bool) -> bool,
 ) -> [[u32; 2]; 2] {
     let counts = Cell::new([[0; 2]; 2]);
-    let run = runner(cases).run(&histories(workload, transactions), |history| {
+    let run = runner(cases).run(&histories(workload, transactions, &BUGS), |history| {
         let expected = truth(&history);
         let found = accepted(&history, workload, level);
         let mut sum = counts.get();

@@ -11,7 +11,8 @@ use elara_checkers::transactions::{
 };
 use proptest::prelude::*;
 
-use super::brute_force::{Placed, has_unread_writes, histories, placed};
+use super::brute_force::{BUGS, Placed, has_unread_writes, histories, placed};
+use super::store::Bug;
 use crate::checkers::cross_check::sample;
 
 /// The order of transactions: `edges[one][other]`.
@@ -234,8 +235,12 @@ pub fn compare(cases: u32, data_type: DataType, level: &'static Consistency) -> 
     ];
     assert!(defined.iter().any(|name| level.name.ends_with(name)), "{} has no oracle", level.name);
     let (unknown, missed) = (Cell::new(0), Cell::new(0));
-    sample(cases, &histories(data_type, 4), |history| {
-        if level.name.ends_with("read-uncommitted") && shows_rollback(&history) {
+    // Read uncommitted allows most of the bugs, so half of its stores have one that it forbids.
+    let is_weakest = level.name.ends_with("read-uncommitted");
+    let likely: &[Bug] = if is_weakest { &[Bug::DirtyWrite] } else { &BUGS };
+    let inputs = prop_oneof![histories(data_type, 4, &BUGS), histories(data_type, 4, likely)];
+    sample(cases, &inputs, |history| {
+        if is_weakest && shows_rollback(&history) {
             return Ok(None);
         }
         let Some(expected) = satisfies(&history, level.name) else { return Ok(None) };
