@@ -42,6 +42,7 @@ class Watch:
         if self.opened % 4 == 0:
             requests.append({"progress_request": {}})
         self.connection, self.buffer, self.next = send("watch", *requests), b"", start
+        self.is_created = False
 
     def responses(self):
         deadline = time.monotonic() + LISTEN_SECONDS
@@ -73,7 +74,11 @@ class Watch:
                 fields = [int(binascii.a2b_base64(change[name])) for name in ("key", "value") if name in change]
                 self.next = int(change["mod_revision"]) + 1
                 yield [event.get("type", "PUT").lower(), self.next - 1, *fields]
-            if "events" not in response and not response.get("created"):
+            # A requested progress notification is for the whole stream, and can overtake `created`.
+            # Like etcd's own client, we apply it only to a watch that the server has confirmed.
+            if response.get("created"):
+                self.is_created = True
+            elif "events" not in response and self.is_created:
                 yield ["progress", revision(response)]
 
 
