@@ -236,8 +236,10 @@ pub fn compare(cases: u32, data_type: DataType, level: &'static Consistency) -> 
     assert!(defined.iter().any(|name| level.name.ends_with(name)), "{} has no oracle", level.name);
     let (unknown, missed) = (Cell::new(0), Cell::new(0));
     // Read uncommitted allows most of the bugs, so half of its stores have one that it forbids.
+    // Only lists show that bug, because a register does not reveal the order of its writes.
     let is_weakest = level.name.ends_with("read-uncommitted");
-    let likely: &[Bug] = if is_weakest { &[Bug::DirtyWrite] } else { &BUGS };
+    let has_lists = data_type == DataType::ListAppend;
+    let likely: &[Bug] = if is_weakest && has_lists { &[Bug::DirtyWrite] } else { &BUGS };
     let inputs = prop_oneof![histories(data_type, 4, &BUGS), histories(data_type, 4, likely)];
     sample(cases, &inputs, |history| {
         if is_weakest && shows_rollback(&history) {
@@ -258,9 +260,8 @@ pub fn compare(cases: u32, data_type: DataType, level: &'static Consistency) -> 
         }
         let found = verdict == TransactionsVerdict::Ok;
         // Like Elle, the checker tries no orders of the appends that nobody has read.
-        let may_miss = data_type == DataType::ListAppend
-            && level.name.ends_with("snapshot-isolation")
-            && has_unread_writes(&history);
+        let may_miss =
+            has_lists && level.name.ends_with("snapshot-isolation") && has_unread_writes(&history);
         prop_assert!(found == expected || found && may_miss, "wrong: {verdict:?}");
         missed.update(|count| count + u32::from(found != expected));
         Ok(Some(found))
