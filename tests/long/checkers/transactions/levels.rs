@@ -240,7 +240,11 @@ pub fn compare(cases: u32, data_type: DataType, level: &'static Consistency) -> 
     let is_weakest = level.name.ends_with("read-uncommitted");
     let has_lists = data_type == DataType::ListAppend;
     let likely: &[Bug] = if is_weakest && has_lists { &[Bug::DirtyWrite] } else { &BUGS };
-    let inputs = prop_oneof![histories(data_type, 4, &BUGS), histories(data_type, 4, likely)];
+    let revealing = histories(data_type, 4, likely).prop_filter("no write is read", |history| {
+        let mut steps = history.iter().flat_map(|event| &event.operations);
+        steps.any(|step| step.function == MicroFunction::Read && step.value != Value::Nil)
+    });
+    let inputs = prop_oneof![histories(data_type, 4, &BUGS), revealing];
     sample(cases, &inputs, |history| {
         if is_weakest && shows_rollback(&history) {
             return Ok(None);
