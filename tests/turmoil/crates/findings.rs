@@ -15,7 +15,7 @@ fn settings(folders: &[TempDir; 3]) -> [Settings; 3] {
     [0, 1, 2].map(|id| Settings {
         snapshot_every: 4,
         purges_after_snapshot: false,
-        serializes_changes: false,
+        keeps_leader: false,
         ..Settings::new(id as u64, folders[id].path().into(), addresses.into())
     })
 }

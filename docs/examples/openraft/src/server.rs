@@ -5,13 +5,11 @@ use std::fmt;
 use std::io::{self, Cursor};
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::time::Duration;
 
 use elara_tokio::claims;
 use openraft::{ChangeMembers, Config, EmptyNode, Raft, SnapshotPolicy, TokioRuntime};
 use serde::{Deserialize, Serialize};
-use tokio::sync::Mutex;
 use tokio::time::timeout;
 
 use super::net::TcpListener;
@@ -37,7 +35,7 @@ pub struct Settings {
     /// The tests switch these three off, to show why they are needed.
     pub fsyncs: bool,
     pub purges_after_snapshot: bool,
-    pub serializes_changes: bool,
+    pub keeps_leader: bool,
 }
 
 impl Settings {
@@ -50,7 +48,7 @@ impl Settings {
             batch: 16,
             fsyncs: true,
             purges_after_snapshot: true,
-            serializes_changes: true,
+            keeps_leader: true,
         }
     }
 }
@@ -68,6 +66,8 @@ pub enum Response {
     Done,
     /// The request has no effect here. It names the leader, if one is known.
     NotLeader(Option<u64>),
+    /// The change is refused. Stop the leader first, and ask its successor.
+    CannotRemoveLeader,
     /// The request may or may not take effect.
     Unknown,
 }
@@ -76,8 +76,7 @@ pub enum Response {
 pub struct Server {
     pub raft: Raft<Types>,
     pub store: Store,
-    /// Held during a change of the members.
-    change: Option<Arc<Mutex<()>>>,
+    keeps_leader: bool,
 }
 
 impl fmt::Debug for Server {
@@ -108,7 +107,7 @@ impl Server {
             // This fails if the server has voted already, and then another one has done it.
             _ = raft.initialize(all).await;
         }
-        let server = Self { raft, store, change: settings.serializes_changes.then(Arc::default) };
+        let server = Self { raft, store, keeps_leader: settings.keeps_leader };
         tokio::spawn(network::serve(listener, server.clone()));
         Ok(server)
     }
@@ -141,31 +140,23 @@ impl Server {
             }
             Request::Read(_) => return Response::NotLeader(None),
             Request::Write(key, value) => self.raft.client_write((key, value)).await.is_ok(),
-            Request::SetVoters(voters) => self.set_voters(id, voters).await,
+            // In openraft 0.9, a leader that removes itself can panic, or leave the cluster without
+            // a leader for good: see docs/findings.md.
+            Request::SetVoters(voters) if self.keeps_leader && !voters.contains(&id) => {
+                return Response::CannotRemoveLeader;
+            }
+            Request::SetVoters(voters) => self.set_voters(voters).await,
         };
         if is_done { Response::Done } else { Response::Unknown }
     }
 
-    async fn set_voters(&self, id: u64, voters: BTreeSet<u64>) -> bool {
-        let turn = match &self.change {
-            Some(change) => Some(change.lock().await),
-            None => None,
-        };
+    async fn set_voters(&self, voters: BTreeSet<u64>) -> bool {
         let learners = voters.iter().map(|&id| (id, EmptyNode {})).collect();
         for step in [ChangeMembers::AddNodes(learners), ChangeMembers::ReplaceAllVoters(voters)] {
-            // A leader that has removed itself must not begin a change: see docs/findings.md.
-            if turn.is_some() && !self.is_voter(id).await {
-                return false;
-            }
             // A leader that is deposed may never learn the result.
             let change = timeout(CHANGE_TIMEOUT, self.raft.change_membership(step, false));
             let Ok(Ok(_)) = change.await else { return false };
         }
         true
-    }
-
-    async fn is_voter(&self, id: u64) -> bool {
-        let members = self.raft.with_raft_state(|state| state.membership_state.effective().clone());
-        members.await.is_ok_and(|members| members.voter_ids().any(|voter| voter == id))
     }
 }

@@ -15,7 +15,11 @@ const OPENRAFT: Description = Description {
     ablations: &[
         Ablation { name: "fsync", about: "Never syncs.", violates: &["applied-agree", "panic"] },
         Ablation { name: "late-purge", about: "Purges at once.", violates: &["exit", "panic"] },
-        Ablation { name: "one-change", about: "Takes any change.", violates: &["panic"] },
+        Ablation {
+            name: "keep-leader",
+            about: "Lets a leader remove itself.",
+            violates: &["panic", "progress"],
+        },
     ],
     survives: &["crash", "power-failure", "pause", "partition", "link", "slower", "reconfigure"],
     relies_on: &[Assumption::DurableDisks, Assumption::AllNodesReturn],
@@ -42,7 +46,7 @@ async fn start(host: HostContext) -> elara_tokio::Result<Server> {
         batch: host.config().number("batch"),
         fsyncs: !host.config().is_off("fsync"),
         purges_after_snapshot: !host.config().is_off("late-purge"),
-        serializes_changes: !host.config().is_off("one-change"),
+        keeps_leader: !host.config().is_off("keep-leader"),
         ..Settings::new(host.index().into(), ".".into(), addresses)
     };
     let server = Server::start(settings).await?;
@@ -63,6 +67,7 @@ async fn execute(client: ClientContext<Server>, operation: Operation) -> Reply {
         Response::Value(read) => Reply::ok(read.map_or(Value::Nil, Value::Int)),
         Response::Done => Reply::ok(value),
         Response::NotLeader(leader) => Reply::NotLeader(leader.map(|id| NodeId(id as u32))),
+        Response::CannotRemoveLeader => Reply::Fail("the leader cannot remove itself"),
         Response::Unknown => Reply::Unknown("it was not committed here"),
     }
 }
