@@ -6,7 +6,7 @@ use std::path::Path;
 
 use serde_json::json;
 
-use crate::common::program::{out, refused};
+use crate::common::program::{elara, out, refused};
 use crate::common::stderr;
 use crate::common::user::User;
 
@@ -69,4 +69,14 @@ fn a_program_that_only_a_shell_finds_missing_gets_the_advice_too() {
     let run = user.elara(&["run", "missing.json", "--trust"]).output().expect("it starts");
     assert_eq!(run.status.code(), Some(3), "{}", out(&run));
     assert!(out(&run).contains("the scenario needs: make install"), "{}", out(&run));
+}
+
+#[test]
+fn a_key_for_the_other_kind_of_scenario_says_which_kind_it_needs() {
+    for key in ["system.kind=raft-kv", "cluster.nodes=3"] {
+        let output = elara(&["run", "scenarios/servers/redis/safe.json", "--set", key]);
+        refused(&output, "cannot be combined with `servers`");
+    }
+    let output = elara(&["run", "west-coast-partition", "--set", "forbid=[]"]);
+    refused(&output, "only for real servers");
 }

@@ -125,18 +125,6 @@ fn a_file_that_is_no_scenario_is_refused() {
 /// A system may cast a count to 32 bits, which would truncate a larger one. Limits keep all 64
 /// bits.
 #[test]
-fn a_key_for_the_other_kind_of_scenario_says_which_kind_it_needs() {
-    let servers = br#"{ "elara": 1, "name": "s", "servers": { "db": { "run": "true" } },
-        "clients": { "run": "true" }, "workload": "lin-kv" }"#;
-    for key in ["system.kind=raft-kv", "cluster.nodes=3"] {
-        let error = error_of(servers, &[key]);
-        assert!(error.contains("cannot be combined with `servers`"), "{error}");
-    }
-    let error = error_of(BASE.as_bytes(), &["forbid=[]"]);
-    assert!(error.contains("only for real servers"), "{error}");
-}
-
-#[test]
 fn a_count_that_does_not_fit_32_bits_is_refused() {
     let set = |option: &str| error_of(BASE.as_bytes(), &[&format!("system.options.{option}")]);
     assert_eq!(set("window=4294967295"), "nothing is wrong with base");
