@@ -146,6 +146,7 @@ impl Durability {
 
     /// Whether a write may still be applied: it was acknowledged recently, and no later write has
     /// overtaken it. It can survive a restart or an election only as an entry of the final log.
+    /// `Append` does not name its request, so any unapplied entry may be this write.
     fn may_yet_be_applied(&self, record: &WriteRecord, end: Instant, run: &RunState) -> bool {
         let mut last_change = self.records.newest_applied;
         if !run.has_unapplied_entries() {

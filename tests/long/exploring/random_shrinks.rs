@@ -37,7 +37,8 @@ fn flaw(original: &Scenario, Shrunk { scenario, checker, .. }: &Shrunk) -> Optio
     } else if !violated(&patient).contains(checker) {
         Some("it does not fail with the original quiet phase")
     } else if checker == "durability" && violated(&full_length).is_empty() {
-        Some("the lost writes come back in a quiet phase of full length")
+        // Any checker will do: after a split brain, the last leader decides which writes are lost.
+        Some("no check fails with a quiet phase of full length")
     } else {
         (!violated(&correct).is_empty()).then_some("the correct system fails too")
     }
