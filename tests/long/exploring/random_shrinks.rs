@@ -2,7 +2,6 @@
 //! each result is judged by further runs. `ELARA_SHRINKS` sets the size of the sample.
 
 use elara_explore::shrink::{ShrinkOptions, Shrunk, shrink};
-use elara_run::expand;
 use elara_run::systems::shipped;
 use elara_scenario::Scenario;
 use proptest::prelude::*;
@@ -26,19 +25,12 @@ fn shrunk(scenario: &Scenario, checker: &str, runs_max: u64) -> Shrunk {
 /// The reason why a shrunk run is not a valid counterexample, if there is one.
 fn flaw(original: &Scenario, Shrunk { scenario, checker, .. }: &Shrunk) -> Option<&'static str> {
     let record = Scenario::parse("record", scenario.to_json().as_bytes(), &[]).unwrap();
-    // A swarm ends the quiet phase early once the system has recovered.
-    let quiet = expand(original, &common::run(original, original.seed, &[])).quiet;
-    let patient = Scenario { quiet, ..record.clone() };
-    let full_length =
-        Scenario { quiet: original.quiet, checks: original.checks.clone(), ..record.clone() };
+    let patient = Scenario { quiet: original.quiet, ..record.clone() };
     let correct = Scenario { without: Vec::new(), ..record.clone() };
     if !violated(&record).contains(checker) {
         Some("it does not fail")
     } else if !violated(&patient).contains(checker) {
         Some("it does not fail with the original quiet phase")
-    } else if checker == "durability" && violated(&full_length).is_empty() {
-        // Any checker will do: after a split brain, the last leader decides which writes are lost.
-        Some("no check fails with a quiet phase of full length")
     } else {
         (!violated(&correct).is_empty()).then_some("the correct system fails too")
     }
