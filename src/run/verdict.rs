@@ -191,7 +191,7 @@ fn add_other_results(report: &mut RunReport, run: &Circumstances<'_>) {
     if !has_checked {
         report.unknown_because.push("no checker had anything to check".to_owned());
     } else if run.has_nemesis && !outcome.nemesis_took_effect {
-        report.unknown_because.push(gaps::why_never_struck(scenario, overview));
+        report.unknown_because.push(gaps::why_no_fault(scenario, overview));
         report.is_tolerated = true;
     }
 }

@@ -255,7 +255,7 @@ claim, and [this example](../examples/replicated-log/src/main.rs) shows them in 
 A system's `Description` can name checkers in its fields `promises` and `invariants`. In the table
 below, the column *runs* says when a checker is on by default:
 
-- *always*: for every simulated system. For real servers, only `panic` is on by default.
+- *always*: for every simulated system. Of these checkers, real servers get only `panic`.
 - *if promised*: only if one of those two fields names the checker.
 - *unless others are promised*: on by default. If the system sets `promises`, the checker runs only
   if one of the two fields names it.

@@ -64,7 +64,7 @@ pub fn of(scenario: &Scenario, outcome: &Outcome, overview: &Overview) -> Vec<St
 }
 
 /// The reason of a run in which no random fault took effect, with the fate of the first one.
-pub fn why_never_struck(scenario: &Scenario, overview: &Overview) -> String {
+pub fn why_no_fault(scenario: &Scenario, overview: &Overview) -> String {
     let is_harm = |fault: &Fault| !matches!(fault, Fault::Restart { .. } | Fault::Heal { .. });
     let first = (0..)
         .zip(scenario.faults.iter().chain(&overview.played.faults))
