@@ -205,7 +205,7 @@ pub fn shrink(
     let mut failing = None;
     for checker in &checkers {
         let mut runner = CandidateRunner::new(system, checker, options);
-        if let Some(best) = runner.begin_with(&start, &mut original)? {
+        if let Some(best) = runner.begin_with(&start, scenario.quiet, &mut original)? {
             runner.limit_events(original.events);
             let name = file_name(&original);
             let file_name =

@@ -129,10 +129,11 @@ impl<'a> CandidateRunner<'a> {
 
     /// Runs the original scenario, whose failure all candidates must have. `None` if it has none,
     /// if the other program has it too, or if the search must stop. `whole` is its run with all
-    /// checkers.
+    /// checkers. `full_quiet` is the length of its quiet phase, had no swarm ended that early.
     pub fn begin_with(
         &mut self,
         scenario: &Scenario,
+        full_quiet: Duration,
         whole: &mut RunReport,
     ) -> Result<Option<FailingRun>, ShrinkError> {
         let stop = self.options.stop;
@@ -154,8 +155,13 @@ impl<'a> CandidateRunner<'a> {
         let Some(original) = original else { return self.check_errors().map(|()| None) };
         let scenario = &original.scenario;
         self.visibility = original.visibility(&self.checker);
-        self.quiet = scenario.quiet;
         self.original = violation_by(&original.report, &self.checker).cloned();
+        // The original recovered early, but a candidate may need all the time.
+        self.quiet = full_quiet;
+        if !self.fails_with_original_quiet(&original, stop) {
+            // Further operations hide the failure, for example by overwriting a lost write.
+            self.quiet = scenario.quiet;
+        }
         self.needs_ablations =
             !scenario.without.is_empty() && !self.fails_with_patterns(scenario, stop);
         let fails_there = self.fails_in_other_program(scenario);

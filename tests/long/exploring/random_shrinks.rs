@@ -1,7 +1,10 @@
 //! Shrinking keeps a failure real: random failures of systems that lack a pattern are shrunk, and
 //! each result is judged by further runs. `ELARA_SHRINKS` sets the size of the sample.
 
+use std::time::Duration;
+
 use elara_explore::shrink::{ShrinkOptions, Shrunk, shrink};
+use elara_run::expand;
 use elara_run::systems::shipped;
 use elara_scenario::Scenario;
 use proptest::prelude::*;
@@ -22,10 +25,19 @@ fn shrunk(scenario: &Scenario, checker: &str, runs_max: u64) -> Shrunk {
     result.unwrap_or_else(|error| panic!("{error}: {}", scenario.to_json()))
 }
 
+/// The quiet phase with which the original fails: the whole one, even if its swarm ends it early.
+/// The exception is a failure that another checker finds in the longer run instead, as when
+/// replicas have diverged, and the one that has a "lost" write is elected.
+fn original_quiet(original: &Scenario, checker: &String) -> Duration {
+    let played = expand(original, &common::run(original, original.seed, &[]));
+    let later = violated(&Scenario { quiet: original.quiet, ..played.clone() });
+    if later.is_empty() || later.contains(checker) { original.quiet } else { played.quiet }
+}
+
 /// The reason why a shrunk run is not a valid counterexample, if there is one.
 fn flaw(original: &Scenario, Shrunk { scenario, checker, .. }: &Shrunk) -> Option<&'static str> {
     let record = Scenario::parse("record", scenario.to_json().as_bytes(), &[]).unwrap();
-    let patient = Scenario { quiet: original.quiet, ..record.clone() };
+    let patient = Scenario { quiet: original_quiet(original, checker), ..record.clone() };
     let correct = Scenario { without: Vec::new(), ..record.clone() };
     if !violated(&record).contains(checker) {
         Some("it does not fail")
