@@ -21,6 +21,7 @@ use elara_simulation::world::assumptions::Budget;
 use elara_simulation::world::cluster::Cluster;
 use elara_simulation::world::fault::{Fault, MachineFault, Target};
 use elara_simulation::world::nemesis::HealScope;
+use elara_simulation::world::network::RETRANSMISSION;
 use elara_workloads::commands::COMMANDS;
 use elara_workloads::level::{Level, Method};
 
@@ -307,7 +308,11 @@ fn time_bounds(scenario: &Scenario, config: &SystemConfig) -> TimeBounds {
     let delays = scenario.network.regions.iter().filter_map(|region| region.change.delay);
     let delays = delays.chain(scenario.network.client_delay);
     let delays = delays.chain([scenario.network.link.delay]).map(|delay| delay.upper_bound());
-    let delay = delays.max().expect("there is at least the default link");
+    let mut delay = delays.max().expect("there is at least the default link");
+    // On a connection, a lost message is late, and so is every message behind it.
+    if scenario.network.ordered && unlucky_attempts(scenario) > 1 {
+        delay += RETRANSMISSION;
+    }
     let write = scenario.disk.sync.upper_bound() + scenario.disk.access.upper_bound();
     let (nodes, handler) = (scenario.cluster.size(), scenario.cpu.handler);
     // A swarm may shorten the quiet phase. That must not change the times of the run's record.
