@@ -19,6 +19,7 @@ mod operation;
 pub(crate) mod pace;
 mod schedule;
 pub mod script;
+mod timeout;
 pub mod workload;
 
 use std::collections::VecDeque;
@@ -36,6 +37,7 @@ use elara_workloads::generator::Mix;
 use crate::client::pace::ClientPace;
 use crate::client::schedule::Schedule;
 use crate::client::script::ScriptedOperation;
+use crate::client::timeout::TimeoutBackoff;
 use crate::client::workload::{Routing, WorkloadEnd, WorkloadOptions};
 use crate::world::cluster::Cluster;
 
@@ -115,6 +117,7 @@ pub(crate) struct Client {
     to_reinvoke: Option<Operation>,
     /// The first attempt of the latest reinvocation.
     reinvoked_attempt: u64,
+    timeout_backoff: TimeoutBackoff,
     /// The nodes, near ones first.
     nodes: Vec<NodeId>,
     /// The number of near nodes; if no node is near, all count as near.
@@ -235,6 +238,7 @@ impl Client {
             retries_forever: false,
             to_reinvoke: None,
             reinvoked_attempt: 0,
+            timeout_backoff: TimeoutBackoff::default(),
             nodes: cluster.served().collect(),
             near_count: 0,
             leader: None,
@@ -413,7 +417,8 @@ impl Client {
         actions: &mut Vec<Action>,
     ) {
         if token.attempt < self.first_attempt {
-            return; // the operation has ended
+            // The operation has ended.
+            return self.timeout_backoff.on_late_reply(&reply, token.attempt, self.attempt);
         }
         match self.state {
             State::Waiting { request_state: RequestState::OpeningSession, .. }

@@ -11,6 +11,7 @@ use elara_base::primitives::time::Instant;
 
 use crate::client::schedule::Schedule;
 use crate::client::script::{ScriptedOperation, as_scripted};
+use crate::client::timeout::TimeoutBackoff;
 use crate::client::workload::Routing;
 use crate::client::{Action, Client, OperationSource, RequestState, SessionSupport, State};
 
@@ -271,8 +272,8 @@ impl Client {
     /// Sends the current request, with the same id in each attempt.
     fn send_attempt(&mut self, now: Instant, actions: &mut Vec<Action>) {
         self.attempt += 1;
-        let attempt_timeout =
-            if self.may_retry() { self.options.retry } else { self.options.timeout };
+        let timeout = self.timeout_backoff.extend(self.options.timeout);
+        let attempt_timeout = if self.may_retry() { self.options.retry } else { timeout };
         let State::Waiting { operation, invoked_at, request_state } = &self.state else {
             unreachable!("only an operation that was invoked is attempted");
         };
@@ -378,6 +379,9 @@ impl Client {
         let is_final = is_definite || (self.options.once && !operation.is_read());
         if self.retries_forever && !is_final {
             self.to_reinvoke = Some(operation.clone());
+            self.timeout_backoff.on_given_up(self.attempt);
+        } else {
+            self.timeout_backoff = TimeoutBackoff::default();
         }
         let (phase, reason, ended_by) = match completion {
             Completion::Ok { .. } => (Phase::Ok, "", EndedBy::Answer),

@@ -94,6 +94,40 @@ fn a_scripted_session_read_uses_the_version_of_this_run() {
 }
 
 #[test]
+fn only_a_late_answer_doubles_the_timeout_of_an_update_in_the_quiet_phase() {
+    let timeout = Duration::from_millis(100);
+    let workload = WorkloadOptions { timeout, ..WorkloadOptions::of(1, &[("write", 1)]) };
+    let mut client =
+        create_clients(1, &Cluster::of_size(3), &workload, SessionSupport::None, 0).swap_remove(0);
+    client.retry_forever();
+    let invoke = |client: &mut Client, millis, expected_timeout| {
+        let mut actions = Vec::new();
+        client.wake(at(millis), &mut actions);
+        assert_eq!(actions.last(), Some(&Action::Wake(at(millis + expected_timeout))));
+        sent(&actions).token
+    };
+    let actions = &mut Vec::new();
+
+    let first = invoke(&mut client, 0, 100);
+    client.wake(at(100), actions);
+    let second = invoke(&mut client, 110, 100);
+    client.wake(at(210), actions);
+
+    // Both had the same timeout, so they count once.
+    client.on_reply(first, Reply::ok(0), at(211), actions);
+    client.on_reply(second, Reply::ok(0), at(212), actions);
+    let third = invoke(&mut client, 220, 200);
+    client.wake(at(420), actions);
+
+    client.on_reply(third, Reply::NotLeader(None), at(421), actions);
+    let fourth = invoke(&mut client, 430, 200);
+
+    // The next operation begins anew.
+    client.on_reply(fourth, Reply::ok(0), at(600), actions);
+    invoke(&mut client, 700, 100);
+}
+
+#[test]
 fn an_operation_that_every_node_refused_has_failed() {
     let (mut client, mut actions) = invoking();
     refuse_three_times(&mut client, 10, &mut actions);
