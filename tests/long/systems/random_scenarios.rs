@@ -104,3 +104,13 @@ fn no_correct_system_is_accused_and_few_runs_are_unknown_without_a_warning() {
     assert!(unknown < (size / 50).max(4));
     assert!(warned < size / 2, "warnings must not excuse most runs");
 }
+
+#[test]
+fn deadlines_allow_for_the_retransmissions_of_a_lossy_connection() {
+    let set = ["duration=6s", "cluster.nodes=3", "network.ordered=true", "network.loss=0.05"];
+    let scenario = swarm("quorum-kv", &set.map(str::to_owned)).unwrap();
+    for seed in 1..=10 {
+        let run = crate::common::run(&scenario, seed, &[]);
+        assert_eq!(run.verdict, RunVerdict::Ok, "{run}");
+    }
+}
