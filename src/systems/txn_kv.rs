@@ -14,6 +14,7 @@
 //! lock, so there is no deadlock.
 
 pub mod ablations;
+mod admission;
 pub mod command;
 mod coordinator;
 pub mod description;
@@ -48,6 +49,7 @@ use crate::components::raft::messages::RaftMessage;
 use crate::components::raft::options::Rules;
 use crate::components::raft::{Raft, RaftSettings};
 use crate::components::storage::{ReadAttempts, stop_on_failure};
+use crate::txn_kv::admission::Waiter;
 use crate::txn_kv::command::{TransactionId, TxnCommand};
 use crate::txn_kv::ownership::{GroupRanges, Partitioning};
 use crate::txn_kv::store::{CommandResult, Store};
@@ -198,9 +200,6 @@ impl From<(GroupId, GroupTimer)> for Timer {
     }
 }
 
-/// The coordinator that waits for the answer of a group.
-type Waiter = (NodeId, TransactionId);
-
 type TxnGroup = Group<Raft<TxnCommand>, Store, Waiter>;
 
 /// A node of txn-kv.
@@ -221,6 +220,7 @@ pub struct TxnKv {
     /// The ranges that this node serves, as of its last claim.
     claimed_ranges: SortedMap<u64, KeyInterval>,
     commit_waits: ClockBoundWait<(TransactionId, HybridTime)>,
+    tick_due: LocalTime,
 }
 
 type Ctx<'a> = Context<'a, TxnKv>;
@@ -240,6 +240,7 @@ impl TxnKv {
             last_move_requests: SortedMap::new(),
             claimed_ranges: SortedMap::new(),
             commit_waits: ClockBoundWait::default(),
+            tick_due: LocalTime::ZERO,
         }
     }
 
@@ -299,21 +300,27 @@ impl TxnKv {
     ) -> DiskResult {
         let replica = &mut self.groups[group.0 as usize];
         replica.handle(input, ctx)?;
-        for ((coordinator, id), answer) in replica.take_results() {
+        for (Waiter { coordinator, id, .. }, answer) in replica.take_results() {
             ctx.send(coordinator, TxnMessage::Answer(id, group, answer));
         }
         Ok(())
     }
 
-    fn tick(&mut self, ctx: &mut Ctx<'_>) -> DiskResult {
+    fn schedule_tick(&mut self, ctx: &mut Ctx<'_>) {
+        self.tick_due = ctx.now() + self.settings.tick_interval();
         ctx.set_timer(Timer::Tick, self.settings.tick_interval());
+    }
+
+    fn tick(&mut self, ctx: &mut Ctx<'_>) -> DiskResult {
+        let due = self.tick_due;
+        self.schedule_tick(ctx);
         if self.clock.is_none() {
             self.start_clock(ctx)?;
         }
         self.recover_abandoned(ctx);
         self.move_ranges(ctx);
         self.claim_owned(ctx);
-        self.check_deadlines(ctx);
+        self.check_deadlines(due, ctx);
         Ok(())
     }
 }
@@ -344,7 +351,7 @@ impl Node for TxnKv {
             (0..self.settings.groups)
                 .try_for_each(|id| self.handle_group(GroupId(id), start(), ctx))
         });
-        ctx.set_timer(Timer::Tick, self.settings.tick_interval());
+        self.schedule_tick(ctx);
         stop_on_failure(started, ctx.machine());
     }
 
@@ -354,7 +361,7 @@ impl Node for TxnKv {
                 self.handle_group(group, GroupInput::Message(from, message), ctx)
             }
             TxnMessage::Ask(id, group, command) => {
-                self.handle_group(group, GroupInput::Execute(command, (from, id)), ctx)
+                self.admit_command(from, id, group, command, ctx)
             }
             TxnMessage::Answer(id, group, answer) => self.on_response(id, group, answer, ctx),
         };
@@ -374,7 +381,7 @@ impl Node for TxnKv {
     }
 
     fn on_request(&mut self, request: Request, ctx: &mut Ctx<'_>) {
-        let result = self.begin(request, ctx);
+        let result = self.admit_request(request, ctx);
         stop_on_failure(result, ctx.machine());
     }
 

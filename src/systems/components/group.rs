@@ -157,6 +157,11 @@ where
         self.replica.as_mut().map_or_else(Vec::new, |replica| std::mem::take(&mut replica.results))
     }
 
+    /// The waiters of the commands that this node has proposed and not yet applied, oldest first.
+    pub fn waiters(&self) -> impl Iterator<Item = &W> {
+        self.replica.iter().flat_map(|replica| replica.waiting.values())
+    }
+
     /// The node that leads the group, as far as this one knows.
     #[must_use]
     pub fn leader(&self) -> Option<NodeId> {

@@ -6,6 +6,7 @@ use elara_base::node::Reply;
 use elara_base::node::disk::DiskResult;
 use elara_base::node::note::Note;
 use elara_base::primitives::ids::GroupId;
+use elara_base::primitives::time::LocalTime;
 use elara_patterns::hybrid_clock::HybridTime;
 
 use crate::txn_kv::command::{TransactionId, reply_value};
@@ -19,6 +20,11 @@ impl TxnKv {
     pub(super) fn send_requests(&mut self, id: TransactionId, ctx: &mut Ctx<'_>) {
         let Some(transaction) = self.transactions.get_mut(&id) else { return };
         transaction.retry_at = ctx.now() + self.settings.retry_interval();
+        // A vote that comes after the deadline has only locked keys in vain.
+        let remaining = transaction.deadline.since(ctx.now());
+        if transaction.phase == Phase::Prepare && remaining < self.settings.deadline / 2 {
+            return;
+        }
         for &group in transaction.coordinator.missing() {
             if let Some(leader) = self.groups[group.0 as usize].leader() {
                 ctx.send(leader, TxnMessage::Ask(id, group, transaction.command_for(id, group)));
@@ -179,8 +185,10 @@ impl TxnKv {
     }
 
     /// Retries unanswered requests, and ends the transactions whose deadline has passed.
-    pub(super) fn check_deadlines(&mut self, ctx: &mut Ctx<'_>) {
-        let now = ctx.now();
+    ///
+    /// `now` is the time at which the tick was due. If this node was stalled since then, answers
+    /// that arrived in time may still be in its queue.
+    pub(super) fn check_deadlines(&mut self, now: LocalTime, ctx: &mut Ctx<'_>) {
         let due = self.transactions.iter().filter(|(_, txn)| txn.deadline.min(txn.retry_at) <= now);
         let due: Vec<_> = due.map(|(id, txn)| (*id, txn.phase.clone(), txn.deadline)).collect();
         for (id, phase, deadline) in due {
