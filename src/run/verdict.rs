@@ -171,6 +171,13 @@ fn add_other_results(report: &mut RunReport, run: &Circumstances<'_>) {
         }
     }
 
+    // Clients do not wait longer during the faults, so these may have met no acknowledged update.
+    if outcome.has_extended_timeout
+        && let Some(settings) = run.unworkable_settings()
+    {
+        report.unknown_because.push(format!("clients had to extend their timeout: {settings}"));
+    }
+
     let first_level = scenario.levels().into_iter().next();
     let off = first_level.filter(|level| scenario.checks.removes(&level.property));
     report.caveats.extend(

@@ -391,6 +391,10 @@ impl Client {
         self.to_reinvoke.is_some() || matches!(self.state, State::Waiting { .. })
     }
 
+    pub const fn has_extended_timeout(&self) -> bool {
+        self.timeout_backoff.is_active()
+    }
+
     pub fn is_done(&self) -> bool {
         self.state == State::Done
     }

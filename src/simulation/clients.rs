@@ -112,6 +112,8 @@ impl Simulation {
         self.with_client(index, cause, |client, now, actions| {
             client.on_reply(token, reply, now, actions);
         });
+        self.observer.outcome.has_extended_timeout |=
+            self.clients[index].client.has_extended_timeout();
     }
 
     /// Makes the clients that are connected to a node notice that it has stopped. Replies that

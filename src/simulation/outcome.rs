@@ -79,6 +79,8 @@ pub struct Outcome {
     pub played: PlayedSchedule,
     /// The number of the clients' operations that overlapped a fault.
     pub operations_in_faults: u64,
+    /// Whether a client has doubled its timeout in the quiet phase, because an answer came late.
+    pub has_extended_timeout: bool,
     /// The longest step back with which the quiet phase has set a clock right.
     pub clock_setback: Option<(NodeId, Duration)>,
     /// The end of the backlog of the faults, if it is too late to wait for.

@@ -73,13 +73,19 @@ impl Circumstances<'_> {
         self.broken_assumption().filter(|_| is_explained).map(Excuse::Explains)
     }
 
+    /// A clause about the setting with which even a correct system may never answer.
+    pub(super) fn unworkable_settings(&self) -> Option<String> {
+        let Warning { paths, message } = self.cannot_work.as_ref()?;
+        Some(format!("these settings cannot work ({}: {message})", paths[0]))
+    }
+
     /// Why even a correct system could have missed this deadline.
     fn reason_to_be_late(&self, found: &Violation) -> Option<String> {
         if found.kind == ViolationKind::Unserved {
             return self.given_up(found);
         }
-        if let Some(Warning { paths, message }) = &self.cannot_work {
-            return Some(format!("these settings cannot work ({}: {message})", paths[0]));
+        if let Some(settings) = self.unworkable_settings() {
+            return Some(settings);
         }
         let recovery = self.scenario.system.deployment.as_ref()?.recovery;
         self.given_up(found).or_else(|| self.set_back(found, recovery))

@@ -25,6 +25,10 @@ impl TimeoutBackoff {
         timeout.saturating_mul(2_u32.saturating_pow(self.doublings))
     }
 
+    pub const fn is_active(&self) -> bool {
+        self.doublings > 0
+    }
+
     /// The client has given up this attempt, and will invoke the update again.
     pub fn on_given_up(&mut self, attempt: u64) {
         self.since_attempt.get_or_insert(attempt);
