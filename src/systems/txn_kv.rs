@@ -361,7 +361,7 @@ impl Node for TxnKv {
                 self.handle_group(group, GroupInput::Message(from, message), ctx)
             }
             TxnMessage::Ask(id, group, command) => {
-                self.admit_command(from, id, group, command, ctx)
+                self.admit_command((from, id), group, command, ctx)
             }
             TxnMessage::Answer(id, group, answer) => self.on_response(id, group, answer, ctx),
         };

@@ -37,8 +37,7 @@ impl TxnKv {
     /// Proposes a command to a group, or drops it. The coordinator retries until it has a result.
     pub(super) fn admit_command(
         &mut self,
-        coordinator: NodeId,
-        id: TransactionId,
+        (coordinator, id): (NodeId, TransactionId),
         group: GroupId,
         command: TxnCommand,
         ctx: &mut Ctx<'_>,
