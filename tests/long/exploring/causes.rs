@@ -22,8 +22,9 @@ const BUGS: &[(&str, &[&str])] = &[
 fn swept(system: &str, without: &[&str]) -> SweepReport {
     let scenario = common::load(&format!("scenarios/{system}/swarm.json"));
     let without = without.iter().map(|&off| off.to_owned()).collect();
-    let options =
-        SweepOptions { seeds: Seeds { from: 1, to: 30 }, without, ..SweepOptions::default() };
+    // Without versioned values, only one seed in 15 fails.
+    let to = if system == "txn-kv" { 100 } else { 30 };
+    let options = SweepOptions { seeds: Seeds { from: 1, to }, without, ..SweepOptions::default() };
     let system = shipped(&scenario.system).expect("it comes with elara");
     sweep(system, &scenario, &options).expect("it runs")
 }
