@@ -129,11 +129,11 @@ impl<'a> CandidateRunner<'a> {
 
     /// Runs the original scenario, whose failure all candidates must have. `None` if it has none,
     /// if the other program has it too, or if the search must stop. `whole` is its run with all
-    /// checkers. `full_quiet` is the length of its quiet phase, had no swarm ended that early.
+    /// checkers. `stated_quiet` is its `quiet` before a swarm has shortened or prolonged that.
     pub fn begin_with(
         &mut self,
         scenario: &Scenario,
-        full_quiet: Duration,
+        stated_quiet: Duration,
         whole: &mut RunReport,
     ) -> Result<Option<FailingRun>, ShrinkError> {
         let stop = self.options.stop;
@@ -156,8 +156,8 @@ impl<'a> CandidateRunner<'a> {
         let scenario = &original.scenario;
         self.visibility = original.visibility(&self.checker);
         self.original = violation_by(&original.report, &self.checker).cloned();
-        // The original recovered early, but a candidate may need all the time.
-        self.quiet = full_quiet;
+        // Even if the original recovered early, a candidate may need all the time.
+        self.quiet = stated_quiet.max(scenario.quiet);
         if !self.fails_with_original_quiet(&original, stop) {
             // Further operations hide the failure, for example by overwriting a lost write.
             self.quiet = scenario.quiet;
