@@ -192,13 +192,31 @@ struct Gap {
     watch: Rc<ClientCall>,
 }
 
+/// The updates and the revisions of one change that no answer has paired, in the order of events.
+#[derive(Default)]
+struct Unmatched {
+    /// The invocation events of the updates that are pending, or have an unknown outcome.
+    invoked: Vec<u64>,
+    /// The revisions that only watches have shown, each with the first such event.
+    shown: Vec<(i64, u64)>,
+}
+
+impl Unmatched {
+    /// Removes a revision that no update can have made: each needs its own, invoked before it.
+    fn take_phantom(&mut self) -> Option<i64> {
+        let mut updates = self.invoked.iter();
+        let index = (self.shown.iter())
+            .position(|(_, shown)| updates.next().is_none_or(|invoked| invoked > shown))?;
+        Some(self.shown.remove(index).0)
+    }
+}
+
 #[derive(Default)]
 struct Gapless {
     calls: ClientCalls,
     /// The change of each revision, with a call that shows it: its update, once that is answered.
     changes: SortedMap<i64, (Change, Rc<ClientCall>)>,
-    /// For each change, the updates that may have made it, less the revisions that have it.
-    unspent: SortedMap<Change, i64>,
+    unmatched: SortedMap<Change, Unmatched>,
     gaps: Vec<Gap>,
     /// The calls that have shown a higher revision than all before them.
     records: Vec<(i64, Rc<ClientCall>)>,
@@ -207,26 +225,31 @@ struct Gapless {
 
 impl Gapless {
     fn on_update(&mut self, change: Change, call: &Rc<ClientCall>) -> Result<(), Violation> {
-        match (call.ended.phase, call.result().as_int()) {
-            (Phase::Invoke, _) => *self.unspent.entry(change).or_default() += 1,
-            (Phase::Info, _) => {}
-            (Phase::Ok, Some(revision)) => {
-                return self.on_answer(revision, call).and(self.on_change(revision, change, call));
+        let unmatched = self.unmatched.entry(change.clone()).or_default();
+        let revision = match call.ended.phase {
+            Phase::Invoke => {
+                unmatched.invoked.push(call.invoked.event);
+                return Ok(());
             }
-            _ => return self.spend(&change, call),
-        }
-        Ok(())
+            Phase::Info => return Ok(()),
+            Phase::Ok => call.result().as_int(),
+            Phase::Fail => None,
+        };
+        unmatched.invoked.retain(|invoked| *invoked != call.invoked.event);
+        unmatched.shown.retain(|(shown, _)| Some(*shown) != revision);
+        let made = self.check_made(&change, call);
+        let Some(revision) = revision else { return made };
+        self.on_answer(revision, call).and(self.on_change(revision, change, call)).and(made)
     }
 
-    fn spend(&mut self, change: &Change, call: &ClientCall) -> Result<(), Violation> {
-        let unspent = self.unspent.entry(change.clone()).or_default();
-        if *unspent > 0 {
-            *unspent -= 1;
+    fn check_made(&mut self, change: &Change, call: &ClientCall) -> Result<(), Violation> {
+        let Some(phantom) = self.unmatched.get_mut(change).and_then(Unmatched::take_phantom) else {
             return Ok(());
-        }
+        };
         let text =
             format!("{} has more revisions than calls that can have made it", in_words(change));
-        let shown = self.changes.values().rfind(|(other, _)| other == change);
+        let shown = (self.changes.get(&phantom))
+            .or_else(|| self.changes.values().rfind(|(other, _)| other == change));
         Err(call.contradicts(shown.map_or(call, |(_, by)| by), text).with_signature("phantom"))
     }
 
@@ -261,10 +284,14 @@ impl Gapless {
     ) -> Result<(), Violation> {
         let is_update = |call: &ClientCall| !call.ended.operation.is_read();
         let Some((known, shown_by)) = self.changes.get_mut(&revision) else {
-            let spent = self.spend(&change, call);
+            if !is_update(call) {
+                let unmatched = self.unmatched.entry(change.clone()).or_default();
+                unmatched.shown.push((revision, call.end.event));
+            }
+            let made = self.check_made(&change, call);
             self.changes.insert(revision, (change, Rc::clone(call)));
             let mut gaps = self.gaps.iter().filter(|gap| gap.revisions.contains(&revision));
-            return spent.and(gaps.try_for_each(|gap| self.check_gap(gap)));
+            return made.and(gaps.try_for_each(|gap| self.check_gap(gap)));
         };
         if *known != change || is_update(call) && is_update(shown_by) {
             let text = format!(

@@ -107,6 +107,15 @@ fn every_level_of_every_workload_agrees_with_brute_force() {
     assert!(failures.is_empty(), "{}", failures.join("\n\n"));
 }
 
+/// A watch shows a deletion, another deletion is invoked, and then the first one fails.
+#[test]
+fn a_later_update_does_not_explain_what_a_watch_has_shown() {
+    let workload = WORKLOADS.iter().find(|workload| workload.name == "watch").unwrap();
+    let (level, seed) = (workload.default_level().unwrap(), 3_720_960_076_105_922_803);
+    let played = play(workload, &level, 7, Odds { trouble: 3, bug: 2 + seed % 6 }, seed);
+    compare(level, &played, false).unwrap();
+}
+
 /// These histories are too long for brute force.
 #[test]
 fn both_checkers_of_linearizability_agree_on_long_histories() {

@@ -33,10 +33,13 @@ pub fn is_gapless(calls: &[&Call]) -> bool {
     let changes = Vec::from_iter(known_by(usize::MAX));
     let updates =
         only(calls, |call| is_update(call) && !(call.is_ok() && call.result == Value::Nil));
+    // An update that was answered has made its own revision, and no other.
+    let (answered, open) = (only(&updates, Call::is_ok), only(&updates, |call| !call.is_ok()));
     let is_made = |line| {
-        let known = known_by(line);
+        let mut known = known_by(line);
+        known.retain(|entry| !answered.iter().any(|call| shown(call).contains(entry)));
         known.iter().all(|(_, wanted)| {
-            let makers = only(&updates, |call| call.from < line && change(call) == *wanted);
+            let makers = only(&open, |call| call.from < line && change(call) == *wanted);
             known.iter().filter(|(_, other)| other == wanted).count() <= makers.len()
         })
     };
@@ -59,6 +62,6 @@ pub fn is_gapless(calls: &[&Call]) -> bool {
         }),
     };
     all_pairs(&changes, |one, other| one.0 != other.0)
-        && all_pairs(&only(&updates, Call::is_ok), |one, other| one.result != other.result)
+        && all_pairs(&answered, |one, other| one.result != other.result)
         && ok.iter().all(|call| is_made(call.to) && is_right(call))
 }
