@@ -171,7 +171,8 @@ fn add_other_results(report: &mut RunReport, run: &Circumstances<'_>) {
         }
     }
 
-    // Clients do not wait longer during the faults, so these may have met no acknowledged update.
+    // Clients extend their timeout only in the quiet phase. Every update during the faults may
+    // have timed out, and then the run has not tested them.
     if outcome.has_extended_timeout
         && let Some(settings) = run.unworkable_settings()
     {

@@ -192,7 +192,8 @@ struct Gap {
     watch: Rc<ClientCall>,
 }
 
-/// The updates and the revisions of one change that no answer has paired, in the order of events.
+/// The updates of one change whose revision is unknown, and its revisions whose update is unknown.
+/// Both are in the order of the history.
 #[derive(Default)]
 struct Unmatched {
     /// The invocation events of the updates that are pending, or have an unknown outcome.

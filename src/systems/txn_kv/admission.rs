@@ -34,7 +34,7 @@ impl TxnKv {
         self.begin(request, ctx)
     }
 
-    /// Proposes a command to a group, or drops it. The coordinator retries until it has a result.
+    /// Proposes a command to a group, or drops it. The coordinator retries until its deadline.
     pub(super) fn admit_command(
         &mut self,
         (coordinator, id): (NodeId, TransactionId),
@@ -49,7 +49,7 @@ impl TxnKv {
         });
         let has_backlog = (waiters().next())
             .is_some_and(|oldest| now.since(oldest.since) > self.settings.retry_interval());
-        // Other commands end transactions and moves, which keep keys unavailable until then.
+        // Shed only new requests. Keys stay unavailable until transactions and moves finish.
         let is_new_work = matches!(
             command,
             TxnCommand::Read { .. } | TxnCommand::Prepare { .. } | TxnCommand::Place { .. }

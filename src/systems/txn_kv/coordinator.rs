@@ -20,7 +20,8 @@ impl TxnKv {
     pub(super) fn send_requests(&mut self, id: TransactionId, ctx: &mut Ctx<'_>) {
         let Some(transaction) = self.transactions.get_mut(&id) else { return };
         transaction.retry_at = ctx.now() + self.settings.retry_interval();
-        // A vote that comes after the deadline has only locked keys in vain.
+        // Send no prepare close to the deadline: the participant would lock its keys and vote
+        // yes, but the coordinator would time out and abort before the vote arrives.
         let remaining = transaction.deadline.since(ctx.now());
         if transaction.phase == Phase::Prepare && remaining < self.settings.deadline / 2 {
             return;
