@@ -189,6 +189,15 @@ impl QuietPeriod {
             || self.nodes.values().any(|state| !matches!(state, NodeState::Up(_)))
     }
 
+    /// Whether the quiet phase has left a node unavailable. One that stops later does not count.
+    pub(crate) fn is_left_out(&self, node: NodeId) -> bool {
+        match self.nodes.get(&node) {
+            Some(NodeState::Paused) => true,
+            Some(NodeState::Stopped(at)) if Some(*at) <= self.phase_began => true,
+            _ => self.is_cut_off(node),
+        }
+    }
+
     pub(super) fn is_down(&self, node: NodeId) -> bool {
         matches!(self.nodes.get(&node), Some(NodeState::Stopped(_) | NodeState::Paused))
     }

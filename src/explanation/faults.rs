@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::time::Instant;
-use elara_run::report::{FaultSpan, Overview};
+use elara_run::report::{Event, Fact, FaultSpan, Overview, Stop};
 use elara_simulation::world::fault::{Fault, MachineFault};
 
 /// Describes a fault as a clause, with its duration if it ended before `end`.
@@ -35,6 +35,14 @@ pub fn describe(overview: &Overview, span: &FaultSpan, end: Instant) -> String {
         &affected.nodes,
         if has_ended { span.to.since(span.from) } else { Duration::ZERO },
     )
+}
+
+/// Whether this event is the quiet phase switching off a node outside its core.
+pub(crate) fn is_switch_off(overview: &Overview, event: &Event) -> bool {
+    event.fact == Fact::Stopped(Stop::PowerFailure)
+        && overview
+            .switched_off()
+            .any(|down| (Some(down.node), down.from) == (event.node, event.at))
 }
 
 /// Whether the span of a fault is the time for which its nodes are down, if it takes any down. It

@@ -63,6 +63,9 @@ impl Renderer<'_> {
                 subject += "'s command";
                 "fails".into()
             }
+            Fact::Stopped(_) if faults::is_switch_off(&self.run.overview, event) => {
+                format!("{clause} for good, to test that a majority is enough (`tail` is `core`)")
+            }
             Fact::DiskLost { .. } => self.losses(&event.fact),
             Fact::Disk { file, .. } => {
                 match file.get().map(|file| (shown_path(&file.path), &file.new_path)) {

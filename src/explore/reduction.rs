@@ -15,11 +15,12 @@ use elara_explanation::Explanation;
 use elara_explanation::faults::why_no_effect;
 use elara_run::minimize::minimize;
 use elara_run::options::RunOptions;
-use elara_run::report::{FaultSpan, RunReport, ViolationReport};
+use elara_run::report::{Downtime, FaultSpan, RunReport, ViolationReport};
 use elara_run::systems::System;
 use elara_run::{expand, run_valid};
 use elara_scenario::Scenario;
 use elara_simulation::world::fault::{Fault, MachineFault};
+use elara_simulation::world::nemesis::HealScope;
 
 use crate::diagnosis::event_cost;
 use crate::failure::{Failure, violations_by_harm};
@@ -68,9 +69,14 @@ pub(crate) fn only_delays(class: &str) -> bool {
     [NETWORK, PAUSE].contains(&class)
 }
 
+/// The time of the worst violation of a run, in nanoseconds.
+fn violated_at(run: &RunReport) -> u64 {
+    violations_by_harm(run).first().map_or(0, |worst| worst.at_ns)
+}
+
 /// The faults and the repairs that have begun by the worst violation of a run.
 fn spans(run: &RunReport) -> impl Iterator<Item = &FaultSpan> {
-    let end = violations_by_harm(run).first().map_or(0, |worst| worst.at_ns);
+    let end = violated_at(run);
     run.overview.faults.iter().filter(move |span| span.from.as_nanos() <= end)
 }
 
@@ -80,9 +86,20 @@ fn faults(run: &RunReport) -> impl Iterator<Item = &FaultSpan> {
         .filter(|span| !span.fault.is_repair() && why_no_effect(&run.overview, span).is_none())
 }
 
+/// The first node that the quiet phase has switched off by then. All of them go off together, so
+/// they count as one fault.
+fn switch_off(run: &RunReport) -> Option<&Downtime> {
+    run.overview.switched_off().find(|down| down.from.as_nanos() <= violated_at(run))
+}
+
+/// The class of each fault by then, scheduled or not.
+fn classes(run: &RunReport) -> impl Iterator<Item = &'static str> {
+    faults(run).map(|span| class(&span.fault)).chain(switch_off(run).map(|down| down.reason))
+}
+
 /// The classes of the faults before the worst violation of a run.
 pub(crate) fn fault_classes(run: &RunReport) -> SortedSet<String> {
-    faults(run).map(|span| class(&span.fault).to_owned()).collect()
+    classes(run).map(str::to_owned).collect()
 }
 
 impl ReducedRun {
@@ -103,7 +120,7 @@ impl ReducedRun {
             _ if run.overview.has_servers => RERUNS_MIN,
             affordable => affordable.clamp(RERUNS_MIN, RERUNS_MAX),
         };
-        let faults_before = faults(run).count();
+        let faults_before = classes(run).count();
         let best = Self {
             scenario: listed,
             run: run.clone(),
@@ -117,8 +134,11 @@ impl ReducedRun {
         let mut reducer =
             Reducer { system, stop, worst, failure, keeps_stated, tried: SortedSet::new(), best };
         if faults_before > 0 {
+            reducer.heal_all_nodes();
             reducer.remove_classes();
             reducer.remove_single_faults();
+            // A node that a removed fault had kept down may be switched off now.
+            reducer.heal_all_nodes();
         }
         reducer.best.was_stopped = stop();
         (reducer.best.reruns > 0).then_some(reducer.best)
@@ -139,7 +159,7 @@ impl ReducedRun {
         let stopped = if self.was_stopped { "stopped after " } else { "" };
         let cost =
             format!("{stopped}{} of at most {}", count_of(self.reruns, "rerun"), self.reruns_max);
-        match faults(&self.run).count() {
+        match classes(&self.run).count() {
             0 => format!("This is seed {seed} without its {before}: it still fails ({cost})."),
             kept if kept < self.faults_before => {
                 format!(
@@ -161,12 +181,20 @@ struct Reducer<'a> {
     failure: Failure,
     /// Whether the checks rely on the faults that the scenario states, so that these must stay.
     keeps_stated: bool,
-    /// The lists of faults that were run, by the ids of their random streams.
-    tried: SortedSet<Vec<Option<u64>>>,
+    /// The lists of faults that were run, by the ids of their random streams, and whether the
+    /// quiet phase healed only a core.
+    tried: SortedSet<(Vec<Option<u64>>, bool)>,
     best: ReducedRun,
 }
 
 impl Reducer<'_> {
+    /// Tries a quiet phase that switches off no node.
+    fn heal_all_nodes(&mut self) {
+        if switch_off(&self.best.run).is_some() {
+            self.fails(Scenario { tail: Some(HealScope::All), ..self.best.scenario.clone() });
+        }
+    }
+
     /// Tries no faults, and then each class alone, that of the latest fault first.
     fn remove_classes(&mut self) {
         let (scenario, run) = (self.best.scenario.clone(), self.best.run.clone());
@@ -204,11 +232,8 @@ impl Reducer<'_> {
         });
     }
 
-    /// Reruns a scenario with the faults at these positions, and keeps it if it fails alike.
+    /// Reruns a scenario with the faults at these positions.
     fn fails_with(&mut self, scenario: &Scenario, kept: &[u32]) -> bool {
-        if self.best.reruns == self.best.reruns_max || (self.stop)() {
-            return false;
-        }
         let listed = (0..).zip(&scenario.faults).filter(|(position, fault)| {
             kept.contains(position) || self.keeps_stated && !fault.can_be_held_back
         });
@@ -216,8 +241,16 @@ impl Reducer<'_> {
             faults: listed.map(|(_, fault)| fault.clone()).collect(),
             ..scenario.clone()
         };
-        let is_new = candidate.faults != scenario.faults
-            && self.tried.insert(candidate.faults.iter().map(|fault| fault.stream_id).collect());
+        candidate.faults != scenario.faults && self.fails(candidate)
+    }
+
+    /// Runs a candidate, and keeps it if it fails alike.
+    fn fails(&mut self, candidate: Scenario) -> bool {
+        if self.best.reruns == self.best.reruns_max || (self.stop)() {
+            return false;
+        }
+        let ids = candidate.faults.iter().map(|fault| fault.stream_id).collect();
+        let is_new = self.tried.insert((ids, candidate.tail == Some(HealScope::Core)));
         if !is_new || candidate.validate().is_err() {
             return false;
         }
@@ -229,7 +262,7 @@ impl Reducer<'_> {
                 .first()
                 .is_some_and(|worst| worst.is_same_failure(self.worst));
         // A rerun may fail later than the best one, and so after more faults.
-        if is_alike && faults(&run).count() <= faults(&self.best.run).count() {
+        if is_alike && classes(&run).count() <= classes(&self.best.run).count() {
             (self.best.scenario, self.best.run) = (candidate, run);
         }
         is_alike

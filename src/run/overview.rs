@@ -12,7 +12,7 @@ use elara_checkers::registry::{self, PROGRESS};
 use elara_checkers::{CheckerOptions, Evidence, Observation, Property, Verdict, Violation};
 use elara_scenario::Scenario;
 use elara_scenario::book::PATTERNS;
-use elara_simulation::outcome::{FaultSpan, Outcome};
+use elara_simulation::outcome::{Downtime, FaultSpan, Outcome};
 use elara_simulation::world::assumptions::{Assumptions, BrokenAssumption, PastFault};
 
 use crate::checker_selection::patience;
@@ -162,6 +162,19 @@ fn violations(outcome: &Outcome, overview: &Overview) -> Vec<ViolationReport> {
         }
     };
     outcome.violations.iter().cloned().map(to_report).collect()
+}
+
+impl Overview {
+    /// The downtimes of the nodes that the quiet phase has switched off, because they are outside
+    /// its core. These are faults too, though no schedule lists them.
+    #[doc(hidden)]
+    pub fn switched_off(&self) -> impl Iterator<Item = &Downtime> {
+        let quiet = self.phases.iter().find(|phase| phase.name == "quiet").map(|phase| phase.from);
+        self.downtimes.iter().filter(move |down| {
+            let is_outside = self.core.as_ref().is_some_and(|core| !core.contains(&down.node));
+            is_outside && Some(down.from) == quiet && down.reason == "power-failure"
+        })
+    }
 }
 
 /// Shows what each node waits for, to explain why the system makes no progress.

@@ -1,5 +1,7 @@
 //! A sweep finds by experiment which faults its failures need, and tells bugs apart by them.
 
+use std::collections::BTreeMap;
+
 use elara::prelude::*;
 use elara_base::primitives::time::LocalTime;
 use elara_explore::merge::{ShardReport, merge};
@@ -78,4 +80,57 @@ fn merged_shards_have_the_groups_of_the_whole_sweep() {
         let whole = swept(from, None);
         assert_eq!((merged.causes, merged.failures), (whole.causes, whole.failures));
     }
+}
+
+/// Pings the other nodes all the time.
+#[derive(Debug, Default)]
+struct Pinging {
+    heard: BTreeMap<NodeId, LocalTime>,
+    misses_a_peer: bool,
+    ticks: u32,
+}
+
+impl Node for Pinging {
+    type Message = ();
+    type Timer = ();
+
+    fn on_start(&mut self, ctx: &mut Context<'_, Self>) {
+        ctx.set_timer((), TICK);
+    }
+
+    fn on_message(&mut self, from: NodeId, (): (), ctx: &mut Context<'_, Self>) {
+        self.heard.insert(from, ctx.now());
+    }
+
+    fn on_timer(&mut self, (): (), ctx: &mut Context<'_, Self>) {
+        self.ticks += 1;
+        self.misses_a_peer = self.heard.values().any(|at| ctx.now().since(*at) > 10 * TICK);
+        ctx.broadcast(&());
+        ctx.set_timer((), TICK);
+    }
+}
+
+#[test]
+fn a_node_that_the_quiet_phase_switches_off_is_a_fault_that_a_failure_may_need() {
+    let json = r#"{ "elara": 1, "name": "pinging", "system": { "kind": "own" },
+        "cluster": { "nodes": 3 }, "network": { "delay": "1ms" },
+        "workload": { "clients": [] }, "duration": "100ms", "quiet": "500ms", "tail": "core" }"#;
+    let only_group = |holds: fn(&Pinging) -> bool| {
+        let system = OwnSystem::new(|_| Pinging::default())
+            .always("content", move |nodes| nodes.iter().all(holds));
+        let scenario = elara::scenario::parse(&system, json).expect("it is valid");
+        let seeds = Seeds { from: 1, to: 8 };
+        let options = SweepOptions { seeds, reduces: true, ..SweepOptions::default() };
+        let groups = sweep(&system, &scenario, &options).expect("it runs").causes;
+        let [group] = &groups[..] else { panic!("{groups:#?}") };
+        (group.name(), group.explanation.join("\n"))
+    };
+
+    let (name, text) = only_group(|node| !node.misses_a_peer);
+    assert_eq!(name, "content, with power-failure faults");
+    assert!(text.contains("loses power for good"), "{text}");
+
+    let (name, text) = only_group(|node| node.ticks < 30);
+    assert_eq!(name, "content, without faults");
+    assert!(!text.contains("loses power"), "{text}");
 }

@@ -17,7 +17,7 @@
 //! match. A system that fails every write makes no progress.
 
 use elara_base::history::{EndedBy, Fails, HistoryEvent, Operation, Phase};
-use elara_base::primitives::ids::{ClientId, RequestId};
+use elara_base::primitives::ids::{ClientId, NodeId, RequestId};
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::text::Text;
 use elara_base::primitives::time::Instant;
@@ -128,7 +128,12 @@ impl Progress {
         // Only the clocks of real servers are set right at the end of the faults.
         let has_servers = run.options.has_servers;
         let but = if self.has_clock_fault && !has_servers { " but those of clocks" } else { "" };
-        let though = format!("though all faults{but} are over");
+        let nodes = run.options.nodes;
+        let left_out =
+            (0..nodes as u32).filter(|node| run.quiet.is_left_out(NodeId(*node))).count();
+        let is_core = left_out > 0 && 2 * left_out < nodes;
+        let scope = if is_core { " on a majority of the nodes" } else { "" };
+        let though = format!("though all faults{but} are over{scope}");
         let fate = match missed.first_end {
             None => format!("never gets a result, {though}"),
             Some((at, Phase::Ok, _)) => format!(
@@ -332,6 +337,21 @@ mod tests {
         assert_ok(&check(&times_out(Script::new().stop(1).at(100).phase("quiet"))));
         let lossy = CheckerOptions { lossless: false, ..options() };
         assert_ok(&times_out(quiet()).check_with("progress", &lossy));
+    }
+
+    #[test]
+    fn the_faults_of_a_node_that_is_left_out_are_not_called_over() {
+        let is_limited = |script: Script| {
+            let verdict = check(&script.at(110).invoke(1, read()).at(200));
+            let Verdict::Violation(found) = verdict else { panic!("not {verdict:?}") };
+            found.message.contains("on a majority of the nodes")
+        };
+        let stopped = Script::new().stop(1).at(100).phase("quiet");
+        assert!(is_limited(stopped.clone()));
+        assert!(is_limited(Script::new().pause(1).at(100).phase("quiet")));
+        assert!(is_limited(quiet().left_cut_off(1, 0)));
+        assert!(!is_limited(stopped.start(1)));
+        assert!(!is_limited(quiet().at(105).exit(1, "out of memory")));
     }
 
     #[test]

@@ -10,7 +10,7 @@ use elara_run::report::{Event, Fact, FaultSpan, Interest, Stop, TracedOperation,
 use elara_simulation::world::fault::{Fault, MachineFault};
 
 use crate::Relevance::{Context, Essential, Linked, Nearby};
-use crate::faults::why_no_effect;
+use crate::faults::{is_switch_off, why_no_effect};
 use crate::selection::Selection;
 use crate::selection::notes::{LoggedComplaint, note_of};
 use crate::selection::operations::{end_of, keys};
@@ -93,6 +93,7 @@ impl<'a> Selection<'a> {
                 self.pick(first.filter(is_new), relevance);
             }
         }
+        self.pick(events.into_iter().filter(|event| is_switch_off(overview, event)), Essential);
     }
 
     /// Sorts first the faults that destroy a picked node's state during the proof, and then those
