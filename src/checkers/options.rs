@@ -16,6 +16,8 @@ pub struct CheckerOptions {
     /// The bound of `progress`: the time to recover from the faults, and then the same time again
     /// to answer each operation.
     pub progress_within: Duration,
+    /// The time after which a client gives up an update, before any backoff.
+    pub client_timeout: Duration,
     /// Whether clients never retry an update whose outcome is unknown.
     pub once: bool,
     /// Whether the nodes are real servers.
@@ -45,6 +47,7 @@ impl CheckerOptions {
             nodes,
             voters: Some(nodes),
             progress_within: within,
+            client_timeout: within,
             once: false,
             has_servers: false,
             staleness_bound: Duration::from_millis(500),

@@ -214,6 +214,7 @@ pub(super) fn options(scenario: &Scenario, config: &SystemConfig) -> CheckerOpti
         nodes: cluster.size(),
         voters: (!reconfigured).then(|| voters(scenario, config).len()),
         progress_within: within,
+        client_timeout: scenario.workload.timeout,
         has_servers: scenario.system.deployment.is_some(),
         once: scenario.workload.once,
         bounds,

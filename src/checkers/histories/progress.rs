@@ -9,12 +9,17 @@
 //! does not invoke the update again. Then an unanswered update counts only if its request must have
 //! arrived: no link loses messages, and all nodes have been back for L.
 //!
+//! On a lossy network, L allows for lost attempts of the usual length. But a client that has backed
+//! off waits longer for each. If the update is answered in the end, this extra wait does not count.
+//!
 //! In a run without faults and message loss, a timeout in the quiet phase is a violation by itself,
 //! unless the operation was invoked in the first L of the run. The final reads are not checked
 //! here; a run in which they are not answered is *unknown*.
 //!
 //! A `fail` is an answer only if the state can cause it, as for a compare-and-set that does not
 //! match. A system that fails every write makes no progress.
+
+use std::time::Duration;
 
 use elara_base::history::{EndedBy, Fails, HistoryEvent, Operation, Phase};
 use elara_base::primitives::ids::{ClientId, NodeId, RequestId};
@@ -61,6 +66,10 @@ struct PendingOperation {
     operation: Operation,
     /// The end of its first attempt.
     first_end: Option<(Instant, Phase, &'static str)>,
+    /// The time of its latest invocation.
+    invoked: Instant,
+    /// How much longer than the usual timeout its client has waited for reinvocations in vain.
+    extra_wait: Duration,
 }
 
 /// Checks that operations are answered in the quiet phase.
@@ -86,14 +95,23 @@ impl Progress {
                 request,
                 operation: event.operation.clone(),
                 first_end: None,
+                invoked: since,
+                extra_wait: Duration::ZERO,
             };
-            self.pending.entry(event.client).or_default().get_or_insert_with(first);
+            self.pending.entry(event.client).or_default().get_or_insert_with(first).invoked = since;
         }
     }
 
     fn on_completion(&mut self, event: &HistoryEvent, run: &RunState) {
         let pending = self.pending.get_mut(&event.client).and_then(Option::take);
         let Some(mut pending) = pending else { return };
+        if event.ended_by == EndedBy::Timeout
+            && pending.first_end.is_some()
+            && !run.options.lossless
+        {
+            let wait = event.at.since(pending.invoked);
+            pending.extra_wait += wait.saturating_sub(run.options.client_timeout);
+        }
         pending.first_end.get_or_insert((event.at, event.phase, event.reason));
         let within = run.options.progress_within;
         let Some(deadline) = deadline(&pending, run) else { return };
@@ -109,7 +127,7 @@ impl Progress {
             return;
         }
         let is_served = event.phase == Phase::Ok || (is_answer && may_fail(&pending.operation));
-        if is_served && event.at <= deadline {
+        if is_served && event.at <= deadline + pending.extra_wait {
             self.answered += 1;
             return;
         }
@@ -352,6 +370,22 @@ mod tests {
         assert!(is_limited(quiet().left_cut_off(1, 0)));
         assert!(!is_limited(stopped.start(1)));
         assert!(!is_limited(quiet().at(105).exit(1, "out of memory")));
+    }
+
+    #[test]
+    fn the_backoff_of_a_client_on_a_lossy_network_is_not_blamed_on_the_system() {
+        let lossless = CheckerOptions { client_timeout: Duration::from_millis(2), ..options() };
+        let lossy = CheckerOptions { lossless: false, ..lossless.clone() };
+        let times_out = |script: Script, (from, to)| {
+            script.at(from).invoke(1, write(1)).at(to).gives_up(1, Phase::Info, EndedBy::Timeout)
+        };
+        let script = Script::new().fault("crash").at(100).phase("quiet");
+        let script = [(110, 112), (113, 117)].into_iter().fold(script, times_out);
+        let answered = |at| script.clone().invoke(1, write(1)).at(at).ok(1, 1);
+        assert_ok(&answered(122).check_with("progress", &lossy));
+        assert_violation(&answered(123).check_with("progress", &lossy), "ok after 13ms");
+        assert_violation(&answered(122).check_with("progress", &lossless), "ok after 12ms");
+        assert_violation(&script.at(121).check_with("progress", &lossy), "no answer");
     }
 
     #[test]
