@@ -21,6 +21,7 @@ use elara_base::node::unsynced::Loss;
 use elara_base::primitives::distribution::Distribution;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::time::Instant;
+use elara_base::words::format_duration;
 use elara_base::words::losses::loss_clauses;
 use elara_crash_test::diagnosis::{CrashDiagnosis, diagnose};
 use elara_crash_test::finding::{CrashFinding, Mistake};
@@ -315,9 +316,14 @@ impl<'a> LossCause<'a> {
             let outage = listed_outage(all, fault, node).filter(|_| Some((fault, node)) != except);
             let own: Vec<Loss> = own.iter().map(|it| it.loss.clone()).collect();
             let own = outage.into_iter().flat_map(|it| loss_clauses(&all[it].loss.unsynced, &own));
-            clauses.extend(
-                own.map(|clause| format!("at {}, {clause}", self.scenario.cluster.name(node))),
-            );
+            // A node may lose the same thing twice.
+            let is_repeated =
+                self.losses.iter().any(|other| other.node == node && other.fault != fault);
+            let when = outage.filter(|_| is_repeated).map_or_else(String::new, |outage| {
+                format!(" ({})", format_duration(all[outage].at.since(Instant::ZERO)))
+            });
+            let name = self.scenario.cluster.name(node);
+            clauses.extend(own.map(|clause| format!("at {name}{when}, {clause}")));
         }
         let (count, also) = (clauses.len(), if except.is_some() { " also" } else { "" });
         let noun = if count == 1 { "this loss".to_owned() } else { format!("{count} losses") };
