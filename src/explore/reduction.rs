@@ -86,15 +86,16 @@ fn faults(run: &RunReport) -> impl Iterator<Item = &FaultSpan> {
         .filter(|span| !span.fault.is_repair() && why_no_effect(&run.overview, span).is_none())
 }
 
-/// The first node that the quiet phase has switched off by then. All of them go off together, so
-/// they count as one fault.
-fn switch_off(run: &RunReport) -> Option<&Downtime> {
-    run.overview.switched_off().find(|down| down.from.as_nanos() <= violated_at(run))
+/// The nodes that the quiet phase has switched off by then.
+fn switched_off(run: &RunReport) -> impl Iterator<Item = &Downtime> {
+    run.overview.switched_off().filter(|down| down.from.as_nanos() <= violated_at(run))
 }
 
-/// The class of each fault by then, scheduled or not.
+/// The class of each fault by then. The nodes that are switched off count as one fault.
 fn classes(run: &RunReport) -> impl Iterator<Item = &'static str> {
-    faults(run).map(|span| class(&span.fault)).chain(switch_off(run).map(|down| down.reason))
+    faults(run)
+        .map(|span| class(&span.fault))
+        .chain(switched_off(run).take(1).map(|down| down.reason))
 }
 
 /// The classes of the faults before the worst violation of a run.
@@ -137,8 +138,6 @@ impl ReducedRun {
             reducer.heal_all_nodes();
             reducer.remove_classes();
             reducer.remove_single_faults();
-            // A node that a removed fault had kept down may be switched off now.
-            reducer.heal_all_nodes();
         }
         reducer.best.was_stopped = stop();
         (reducer.best.reruns > 0).then_some(reducer.best)
@@ -188,10 +187,13 @@ struct Reducer<'a> {
 }
 
 impl Reducer<'_> {
-    /// Tries a quiet phase that switches off no node.
+    /// Tries a quiet phase that heals all nodes, if the violation came after one that did not.
     fn heal_all_nodes(&mut self) {
-        if switch_off(&self.best.run).is_some() {
-            self.fails(Scenario { tail: Some(HealScope::All), ..self.best.scenario.clone() });
+        let ReducedRun { run, scenario, .. } = &self.best;
+        let mut begun =
+            run.overview.phases.iter().filter(|phase| phase.from.as_nanos() <= violated_at(run));
+        if run.overview.core.is_some() && begun.any(|phase| phase.name == "quiet") {
+            self.fails(Scenario { tail: Some(HealScope::All), ..scenario.clone() });
         }
     }
 
@@ -257,6 +259,11 @@ impl Reducer<'_> {
         let run = run_valid(self.system, &candidate, &RunOptions::default(), self.stop);
         let Some(run) = run.ok().filter(|run| !run.is_partial()) else { return false };
         self.best.reruns += 1;
+        // A node that a removed fault had kept down may be switched off instead: a new fault.
+        let was_off = |node| switched_off(&self.best.run).any(|down| down.node == node);
+        if !switched_off(&run).all(|down| was_off(down.node)) {
+            return false;
+        }
         let is_alike = Failure::of(&run).is_some_and(|failure| failure.cause == self.failure.cause)
             && violations_by_harm(&run)
                 .first()

@@ -134,3 +134,26 @@ fn a_node_that_the_quiet_phase_switches_off_is_a_fault_that_a_failure_may_need()
     assert_eq!(name, "content, without faults");
     assert!(!text.contains("loses power"), "{text}");
 }
+
+#[test]
+fn a_reduced_run_has_no_fault_that_its_seed_lacks() {
+    // The crash is needed, unless the quiet phase switches n1 off in its place.
+    let json = r#"{ "elara": 1, "name": "pinging", "system": { "kind": "own" },
+        "cluster": { "nodes": 3 }, "network": { "delay": "1ms" },
+        "faults": [{ "at": "90ms", "crash": "n1" }],
+        "workload": { "clients": [] }, "duration": "100ms", "quiet": "500ms", "tail": "core" }"#;
+    let system = OwnSystem::new(|_| Pinging::default())
+        .always("content", |nodes| nodes.iter().all(|node| !node.misses_a_peer));
+    let scenario = elara::scenario::parse(&system, json).expect("it is valid");
+    let mut crashes_only = 0;
+    for seed in 1..=24 {
+        let seeds = Seeds { from: seed, to: seed };
+        let options = SweepOptions { seeds, reduces: true, ..SweepOptions::default() };
+        for failure in sweep(&system, &scenario, &options).expect("it runs").failures {
+            let needs = failure.needs.expect("it was reduced");
+            assert!(needs.iter().all(|class| failure.faults.contains(class)), "seed {seed}");
+            crashes_only += usize::from(failure.faults.len() == 1);
+        }
+    }
+    assert!(crashes_only > 0);
+}
