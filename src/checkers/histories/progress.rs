@@ -146,12 +146,7 @@ impl Progress {
         // Only the clocks of real servers are set right at the end of the faults.
         let has_servers = run.options.has_servers;
         let but = if self.has_clock_fault && !has_servers { " but those of clocks" } else { "" };
-        let nodes = run.options.nodes;
-        let left_out =
-            (0..nodes as u32).filter(|node| run.quiet.is_left_out(NodeId(*node))).count();
-        let is_core = left_out > 0 && 2 * left_out < nodes;
-        let scope = if is_core { " on a majority of the nodes" } else { "" };
-        let though = format!("though all faults{but} are over{scope}");
+        let though = format!("though all faults{but} are over");
         let fate = match missed.first_end {
             None => format!("never gets a result, {though}"),
             Some((at, Phase::Ok, _)) => format!(
@@ -161,7 +156,14 @@ impl Progress {
             Some((_, Phase::Fail, reason)) => format!("fails, {though}: {reason}"),
             Some((_, _, reason)) => format!("has an unknown outcome, {though}: {reason}"),
         };
-        Text::from(format!("{client}'s ")).quote(format!("{} {fate}", noun(&missed.operation)))
+        // This depends on the seed. It comes last, so that `known` matches with and without it.
+        let nodes = run.options.nodes;
+        let left_out =
+            (0..nodes as u32).filter(|node| run.quiet.is_left_out(NodeId(*node))).count();
+        let is_core = left_out > 0 && 2 * left_out < nodes;
+        let except = if is_core { "; but a minority stays unavailable" } else { "" };
+        Text::from(format!("{client}'s "))
+            .quote(format!("{} {fate}{except}", noun(&missed.operation)))
     }
 
     fn record_miss(&mut self, client: ClientId, pending: &PendingOperation, outcome: &str) {
@@ -362,7 +364,7 @@ mod tests {
         let is_limited = |script: Script| {
             let verdict = check(&script.at(110).invoke(1, read()).at(200));
             let Verdict::Violation(found) = verdict else { panic!("not {verdict:?}") };
-            found.message.contains("on a majority of the nodes")
+            found.message.contains("a minority stays unavailable")
         };
         let stopped = Script::new().stop(1).at(100).phase("quiet");
         assert!(is_limited(stopped.clone()));
