@@ -190,9 +190,8 @@ impl Reducer<'_> {
     /// Tries a quiet phase that heals all nodes, if the violation came after one that did not.
     fn heal_all_nodes(&mut self) {
         let ReducedRun { run, scenario, .. } = &self.best;
-        let mut begun =
-            run.overview.phases.iter().filter(|phase| phase.from.as_nanos() <= violated_at(run));
-        if run.overview.core.is_some() && begun.any(|phase| phase.name == "quiet") {
+        let quiet = run.overview.quiet_since().filter(|_| run.overview.core.is_some());
+        if quiet.is_some_and(|since| since.as_nanos() <= violated_at(run)) {
             self.fails(Scenario { tail: Some(HealScope::All), ..scenario.clone() });
         }
     }

@@ -165,11 +165,18 @@ fn violations(outcome: &Outcome, overview: &Overview) -> Vec<ViolationReport> {
 }
 
 impl Overview {
+    /// When the quiet phase began; `None` if the run ended earlier.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn quiet_since(&self) -> Option<Instant> {
+        self.phases.iter().find(|phase| phase.name == "quiet").map(|phase| phase.from)
+    }
+
     /// The downtimes of the nodes that the quiet phase has switched off, because they are outside
     /// its core. These are faults too, though no schedule lists them.
     #[doc(hidden)]
     pub fn switched_off(&self) -> impl Iterator<Item = &Downtime> {
-        let quiet = self.phases.iter().find(|phase| phase.name == "quiet").map(|phase| phase.from);
+        let quiet = self.quiet_since();
         self.downtimes.iter().filter(move |down| {
             let is_outside = self.core.as_ref().is_some_and(|core| !core.contains(&down.node));
             is_outside && Some(down.from) == quiet && down.reason == "power-failure"

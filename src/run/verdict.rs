@@ -13,7 +13,6 @@ mod known;
 mod tests;
 
 use elara_base::primitives::sorted::SortedSet;
-use elara_base::primitives::time::Instant;
 use elara_checkers::{Verdict, Violation, ViolationKind, When};
 use elara_scenario::Scenario;
 use elara_scenario::expectations::Expectation;
@@ -214,10 +213,6 @@ impl Circumstances<'_> {
                 let name = ended_by.as_ref()?.name;
                 Some(format!("the run ended at a violation of {name}; others have no verdict"))
             })
-    }
-
-    fn quiet_since(&self) -> Option<Instant> {
-        self.overview.phases.iter().find(|phase| phase.name == "quiet").map(|phase| phase.from)
     }
 
     /// The message of a violation, in a wording that does not depend on whether the trace was kept.

@@ -86,7 +86,7 @@ impl Circumstances<'_> {
 
     /// Whether the run ends without this node, because it has stopped itself after the faults.
     pub(super) fn lost_node(&self, node: NodeId) -> Option<LostNode> {
-        let (quiet, end) = (self.quiet_since()?, self.outcome.end);
+        let (quiet, end) = (self.overview.quiet_since()?, self.outcome.end);
         let exit = self.recent_exit(node, end).filter(|exit| quiet <= exit.from)?;
         let previous = self.stops_of(node).take_while(|stop| *stop != exit).last();
         let previous = previous.filter(|stop| exit.from < stop.to + START_MAX);

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::time::Instant;
 use elara_checkers::{Checker, Property, Rule, Severity, registry};
 use elara_scenario::expectations::Checks;
 use elara_scenario::known::KnownFailure;
