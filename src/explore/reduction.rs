@@ -245,7 +245,7 @@ impl Reducer<'_> {
         candidate.faults != scenario.faults && self.fails(candidate)
     }
 
-    /// Runs a candidate, and keeps it if it fails alike.
+    /// Runs a candidate, and keeps it if it fails in the same way.
     fn fails(&mut self, candidate: Scenario) -> bool {
         if self.best.reruns == self.best.reruns_max || (self.stop)() {
             return false;

@@ -68,7 +68,7 @@ struct PendingOperation {
     first_end: Option<(Instant, Phase, &'static str)>,
     /// The time of its latest invocation.
     invoked: Instant,
-    /// How much longer than the usual timeout its client has waited for reinvocations in vain.
+    /// The total time by which its timed-out retries exceeded the configured client timeout.
     extra_wait: Duration,
 }
 
@@ -360,18 +360,18 @@ mod tests {
     }
 
     #[test]
-    fn the_faults_of_a_node_that_is_left_out_are_not_called_over() {
-        let is_limited = |script: Script| {
+    fn the_message_mentions_a_minority_that_stays_unavailable() {
+        let mentions_minority = |script: Script| {
             let verdict = check(&script.at(110).invoke(1, read()).at(200));
             let Verdict::Violation(found) = verdict else { panic!("not {verdict:?}") };
             found.message.contains("a minority stays unavailable")
         };
         let stopped = Script::new().stop(1).at(100).phase("quiet");
-        assert!(is_limited(stopped.clone()));
-        assert!(is_limited(Script::new().pause(1).at(100).phase("quiet")));
-        assert!(is_limited(quiet().left_cut_off(1, 0)));
-        assert!(!is_limited(stopped.start(1)));
-        assert!(!is_limited(quiet().at(105).exit(1, "out of memory")));
+        assert!(mentions_minority(stopped.clone()));
+        assert!(mentions_minority(Script::new().pause(1).at(100).phase("quiet")));
+        assert!(mentions_minority(quiet().left_cut_off(1, 0)));
+        assert!(!mentions_minority(stopped.start(1)));
+        assert!(!mentions_minority(quiet().at(105).exit(1, "out of memory")));
     }
 
     #[test]
