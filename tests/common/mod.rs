@@ -4,6 +4,7 @@
 pub mod crash_test;
 pub mod judge;
 pub mod needs;
+pub mod pinned;
 pub mod place;
 pub mod playground;
 pub mod program;

@@ -62,3 +62,11 @@ fn another_process_gives_the_same_digest() {
         serde_json::from_slice(&output.stdout).expect("one JSON document");
     assert_eq!(json["digest"], here.as_str());
 }
+
+/// The slow tests write this file, and hold an optimised build to it.
+#[test]
+fn each_kind_of_fault_gives_its_pinned_digest() {
+    let pinned = include_str!("../digests.txt").lines().filter(|line| line.contains(" fault:"));
+    let digests = common::pinned::digests_of_faults();
+    assert_eq!(digests.lines().collect::<Vec<_>>(), pinned.collect::<Vec<_>>());
+}

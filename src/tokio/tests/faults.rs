@@ -204,3 +204,30 @@ fn nothing_after_an_exit_has_an_effect() {
     });
     cluster.set("disk.capacity=1048576").expect_ok(1..=1);
 }
+
+/// If a change of this digest is intended, explain it in the changelog: users' seeds change too.
+#[test]
+fn a_service_with_sockets_files_and_faults_gives_its_pinned_digest() {
+    let cluster = service(async |_| echo().await).nodes(2).script("script", async |_| {
+        for round in 0..20 {
+            let exchange = async {
+                let mut stream = TcpStream::connect(["n1:7", "n2:7"][round % 2]).await?;
+                stream.write_u8(round as u8).await?;
+                stream.read_u8().await
+            };
+            let result = timeout(SECOND, exchange).await;
+            fs::write("last", [u8::from(matches!(result, Ok(Ok(_))))]).await?;
+            sleep(200 * MILLISECOND).await;
+        }
+        Ok(())
+    });
+    let faults = r#"faults=[
+        {"at": "500ms", "crash": "n1", "restart": "300ms"},
+        {"at": "1500ms", "partition": [["n2"], ["script"]], "for": "500ms"},
+        {"at": "2500ms", "pause": "n1", "for": "500ms"},
+        {"at": "3500ms", "power-failure": "n2", "restart": "300ms"}]"#;
+
+    let run = run(&cluster.set(faults), 1);
+    assert!(run.as_expected, "{:?}", run.unknown_because);
+    assert_eq!((run.digest.as_str(), run.events), ("afe2611b6b67df58", 276));
+}

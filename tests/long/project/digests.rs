@@ -20,6 +20,8 @@ fn every_shipped_scenario_runs_as_expected_and_as_ever() {
         assert!(report.as_expected, "{}", common::shown(&file, &report));
         writeln!(digests, "{} {} {file}", report.digest, report.events).expect("a text grows");
     }
+    digests += &common::pinned::digests_of_faults();
+
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(PINNED);
     if std::env::var_os("ELARA_WRITE_DIGESTS").is_some() {
         std::fs::write(&path, &digests).expect("the digests can be written");

@@ -1,0 +1,95 @@
+//! A small run for each kind of fault that Rust nodes support. Their digests are pinned beside
+//! those of the shipped scenarios, which use only some of the kinds.
+
+use std::fmt::Write as _;
+
+use elara::prelude::*;
+use elara::run::{RunOptions, RunReport, run_on};
+use elara_scenario::fault::FAULTS;
+
+use super::FAULTS_OF_SERVERS;
+
+/// Faults whose options change how they run, each with its name in the pinned file.
+const VARIANTS: [(&str, &str); 4] = [
+    ("flapping", r#"{ "at": "5s", "partition": ["east", "west"], "flapping": "1s", "for": "5s" }"#),
+    ("stalled", r#"{ "at": "5s", "partition": ["east", "west"], "mode": "stalled", "for": "2s" }"#),
+    ("again", r#"{ "at": "5s", "power-failure": "n1", "restart": "1s", "again": 1.0 }"#),
+    ("drift", r#"{ "at": "5s", "clock": { "nodes": "n1", "drift-ppm": 900 }, "for": "5s" }"#),
+];
+
+/// One line for each run: its digest, its number of events, and its name.
+pub fn digests_of_faults() -> String {
+    let mut runs = Vec::new();
+    for spec in FAULTS.iter().filter(|spec| !FAULTS_OF_SERVERS.contains(&spec.name)) {
+        let run = match spec.name {
+            "fault-point" => run_flusher(),
+            // These need something to repair.
+            "restart" | "heal" => {
+                run_raft(&format!(r#"{{ "at": "20s", "crash": "n1" }}, {}"#, spec.example), "all")
+            }
+            _ => run_raft(spec.example, "all"),
+        };
+        runs.push((spec.name, run));
+    }
+    runs.extend(VARIANTS.map(|(name, fault)| (name, run_raft(fault, "all"))));
+    runs.push(("core", run_raft(r#"{ "at": "29s", "pause": "n4" }"#, "core")));
+
+    let mut lines = String::new();
+    for (name, run) in runs {
+        // A fault without an effect would pin nothing, and makes the run unknown. So does
+        // `restore`, which breaks an assumption of Raft.
+        let is_checked = run.unknown_because.iter().all(|it| it.starts_with("assumption broken"));
+        assert!(is_checked && !run.fails(), "{}", super::shown(name, &run));
+        writeln!(lines, "{} {} fault:{name}", run.digest, run.events).expect("a string grows");
+    }
+    lines
+}
+
+/// Runs the cluster that the examples of the faults are written for.
+fn run_raft(faults: &str, tail: &str) -> RunReport {
+    let json = format!(
+        r#"{{ "elara": 1, "name": "pinned", "duration": "31s", "quiet": "5s", "tail": "{tail}",
+            "checks": "safety",
+            "system": {{ "kind": "raft-kv", "options": {{
+                "first-leader": "n1", "heartbeat": "200ms", "election-timeout": ["1s", "2s"] }} }},
+            "cluster": {{ "nodes": 5, "regions": {{ "east": ["n1"], "west": ["n2"] }} }},
+            "workload": {{ "clients": [{{ "count": 2 }}], "think": "500ms" }},
+            "faults": [{faults}] }}"#
+    );
+    let scenario = Scenario::parse("pinned.json", json.as_bytes(), &[]);
+    super::run(&scenario.unwrap_or_else(|error| panic!("{error}")), 1, &[])
+}
+
+/// Asks a fault point every 100 ms. No shipped system has one.
+#[derive(Debug)]
+struct Flusher;
+
+impl Node for Flusher {
+    type Message = ();
+    type Timer = ();
+
+    fn on_start(&mut self, ctx: &mut Context<'_, Self>) {
+        self.on_timer((), ctx);
+    }
+
+    fn on_message(&mut self, _: NodeId, (): (), _: &mut Context<'_, Self>) {}
+
+    fn on_timer(&mut self, (): (), ctx: &mut Context<'_, Self>) {
+        if !ctx.fault_point("flush-fails") {
+            ctx.broadcast(&());
+        }
+        ctx.set_timer((), Duration::from_millis(100));
+    }
+}
+
+fn run_flusher() -> RunReport {
+    static FLUSHER: Description =
+        Description { fault_points: &["flush-fails"], ..Description::new("flusher") };
+    let json = r#"{ "elara": 1, "name": "pinned", "system": { "kind": "flusher" },
+        "cluster": { "nodes": 2 }, "workload": { "clients": [] }, "duration": "3s", "faults": [
+        { "at": "1s", "fault-point": { "nodes": "n1", "name": "flush-fails" }, "for": "1s" }] }"#;
+
+    let system = OwnSystem::described(&FLUSHER, |_, _| Flusher).always("runs", |_| true);
+    let scenario = elara::scenario::parse(&system, json).expect("it is valid");
+    run_on(&system, &scenario, &RunOptions::default()).expect("it runs")
+}
