@@ -4,6 +4,7 @@
 
 pub mod digest;
 pub mod distribution;
+pub mod fault_kind;
 pub mod file_system;
 pub mod ids;
 pub mod names;

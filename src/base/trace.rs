@@ -10,6 +10,7 @@ pub mod index;
 mod interest;
 pub mod latest;
 pub mod notice;
+mod stage;
 
 use std::fmt;
 use std::hash::{Hash, Hasher};
@@ -24,6 +25,7 @@ pub use crate::node::intervention::{CommandEnd, InterventionResult};
 use crate::node::note::Note;
 use crate::node::unsynced::DiskLosses;
 use crate::primitives::digest::Digest;
+pub use crate::primitives::fault_kind::FaultKind;
 use crate::primitives::ids::{ClientId, GroupId, NodeId, RequestId};
 use crate::primitives::sorted::SortedMap;
 use crate::primitives::time::Instant;
@@ -31,6 +33,7 @@ use crate::primitives::traced::Traced;
 pub use crate::trace::details::{DamageKind, DamagedFile, LossReason};
 pub use crate::trace::difference::first_difference;
 pub use crate::trace::interest::Interest;
+pub use crate::trace::stage::Stage;
 
 /// One end of a link. Nodes come first, then clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -158,18 +161,18 @@ pub enum Fact {
     FaultBegan {
         /// Its index in the schedule.
         index: u32,
-        /// Its kind, for example `partition`.
-        kind: &'static str,
+        /// Its kind.
+        kind: FaultKind,
     },
     /// A fault ended.
     FaultEnded {
         /// Its index in the schedule.
         index: u32,
         /// Its kind.
-        kind: &'static str,
+        kind: FaultKind,
     },
-    /// A phase of the run began: `calm`, `chaos`, `quiet`, `audit`.
-    PhaseBegan(&'static str),
+    /// A phase of the run began.
+    PhaseBegan(Stage),
     /// A client invoked or completed an operation. It is boxed because facts are moved, and most
     /// are much smaller.
     History(Box<HistoryEvent>),

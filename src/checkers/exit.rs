@@ -11,7 +11,7 @@ use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::text::Text;
 use elara_base::primitives::time::Instant;
-use elara_base::trace::{Event, Fact, Interest, Stop};
+use elara_base::trace::{Event, Fact, Interest, Stage, Stop};
 
 use crate::incidents::DamagedDisks;
 use crate::{Checker, Property, Severity, Verdict, Violation, ViolationKind, When};
@@ -110,7 +110,7 @@ impl Checker for ExitChecker {
     }
 
     fn observe(&mut self, event: &Event) -> Result<(), Violation> {
-        if matches!(event.fact, Fact::PhaseBegan("quiet")) {
+        if matches!(event.fact, Fact::PhaseBegan(Stage::Quiet)) {
             self.quiet_since = Some(event.at);
         }
         if self.recovery.is_some() {

@@ -17,7 +17,7 @@ use elara_base::node::hosted::panic_text;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::text::Text;
 use elara_base::primitives::time::Instant;
-use elara_base::trace::{Event, Fact, Moment};
+use elara_base::trace::{Event, Fact, Moment, Stage};
 use elara_base::words::format_duration;
 
 use crate::checker_set::BuiltInChecker;
@@ -262,7 +262,7 @@ impl BuiltInChecker for InvariantChecker {
         match event.fact {
             _ if self.when != When::Eventually => {}
             Fact::History(_) if !self.is_audit => self.last_operation = Some(event.at),
-            Fact::PhaseBegan("audit") => {
+            Fact::PhaseBegan(Stage::Audit) => {
                 self.check_deadline(event.at, run);
                 self.is_audit = true;
                 self.was_settled = self.false_since.is_none() && is_due(event.at, run);

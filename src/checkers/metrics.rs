@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::{Instant, nanos};
-use elara_base::trace::{Event, Fact, Interest};
+use elara_base::trace::{Event, Fact, Interest, Stage};
 use serde::{Deserialize, Serialize, Serializer};
 
 use crate::metrics::detection::DetectionMeter;
@@ -203,8 +203,8 @@ impl Meter {
     pub(crate) fn observe(&mut self, event: &Event) {
         match &event.fact {
             Fact::History(history) => self.service.observe(history),
-            Fact::PhaseBegan("quiet") => self.service.quiet_phase = Some(event.at),
-            Fact::PhaseBegan("audit") => self.service.on_final_reads(event.at),
+            Fact::PhaseBegan(Stage::Quiet) => self.service.quiet_phase = Some(event.at),
+            Fact::PhaseBegan(Stage::Audit) => self.service.on_final_reads(event.at),
             _ => self.detection.observe(event),
         }
     }

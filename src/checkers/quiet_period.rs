@@ -9,7 +9,7 @@ use std::time::Duration;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_base::primitives::time::Instant;
-use elara_base::trace::{Event, Fact};
+use elara_base::trace::{Event, Fact, Stage};
 
 /// The age from which a state of the quiet phase counts as evidence. A condition that has held for
 /// this long is taken to be stable, and work that has been pending for this long may be stuck.
@@ -110,7 +110,7 @@ impl QuietPeriod {
     /// Observes an event.
     pub fn observe(&mut self, event: &Event) {
         let state = match event.fact {
-            Fact::PhaseBegan("quiet") => {
+            Fact::PhaseBegan(Stage::Quiet) => {
                 (self.began, self.phase_began) = (Some(event.at), Some(event.at));
                 return;
             }
@@ -268,7 +268,7 @@ mod tests {
 
     #[test]
     fn a_partitioned_node_is_live_once_it_reconnects() {
-        let left = Script::new().start(0).start(1).phase("quiet");
+        let left = Script::new().start(0).start(1).quiet_phase();
         let left = left.left_cut_off(1, 0).left_cut_off(1, 1);
         assert_eq!(after(&left).live_since(NodeId(0)), Some(at(0)));
         let once = left.clone().at(40).fault_ends(0);
@@ -286,7 +286,7 @@ mod tests {
         let within = Duration::from_millis(10);
         assert!(!after(&Script::new()).overdue(at(0), within, Instant::MAX));
         assert!(!after(&Script::new()).has_begun());
-        let quiet = after(&Script::new().at(100).phase("chaos").phase("quiet"));
+        let quiet = after(&Script::new().at(100).chaos_phase().quiet_phase());
         assert!(quiet.has_begun());
         assert_eq!(quiet.deadline(at(5), within), Some(at(111)));
         assert_eq!(quiet.deadline(at(150), within), Some(at(160)));

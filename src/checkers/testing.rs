@@ -12,7 +12,7 @@ use elara_base::history::{EndedBy, HistoryEvent, Lateness, Operation, Phase, Val
 use elara_base::primitives::ids::{ClientId, Generation, GroupId, LogIndex, NodeId, RequestId};
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::Instant;
-use elara_base::trace::{Endpoint, Event, Fact, Stop};
+use elara_base::trace::{Endpoint, Event, Fact, FaultKind, Stage, Stop};
 
 use crate::checker_set::BuiltInChecker;
 use crate::metrics::{MeasuredClients, Meter};
@@ -123,8 +123,16 @@ impl Script {
         self.push(Some(node), Fact::DiskSuspect)
     }
 
-    pub fn phase(self, name: &'static str) -> Self {
-        self.push(None, Fact::PhaseBegan(name))
+    pub fn chaos_phase(self) -> Self {
+        self.push(None, Fact::PhaseBegan(Stage::Chaos))
+    }
+
+    pub fn quiet_phase(self) -> Self {
+        self.push(None, Fact::PhaseBegan(Stage::Quiet))
+    }
+
+    pub fn audit_phase(self) -> Self {
+        self.push(None, Fact::PhaseBegan(Stage::Audit))
     }
 
     /// The quiet phase leaves this node partitioned by the fault with this index.
@@ -137,10 +145,10 @@ impl Script {
     }
 
     pub fn fault_ends(self, index: u32) -> Self {
-        self.push(None, Fact::FaultEnded { index, kind: "partition" })
+        self.push(None, Fact::FaultEnded { index, kind: FaultKind::Partition })
     }
 
-    pub fn fault(self, kind: &'static str) -> Self {
+    pub fn fault(self, kind: FaultKind) -> Self {
         self.push(None, Fact::FaultBegan { index: 0, kind })
     }
 

@@ -27,7 +27,7 @@ const RECOVERY: Duration = Duration::from_secs(10);
 
 /// A kind of random faults. Maelstrom has only partitions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, clap::ValueEnum)]
-pub enum FaultKind {
+pub enum NemesisKind {
     /// Nodes cannot reach each other; clients still reach their nodes.
     Partition,
     /// A program is killed and started again; its files stay.
@@ -43,7 +43,7 @@ pub enum FaultKind {
     Swarm,
 }
 
-impl FaultKind {
+impl NemesisKind {
     /// Its name in a swarm.
     const fn in_swarm(self) -> Option<&'static str> {
         match self {
@@ -77,7 +77,7 @@ pub struct Test {
     /// The neighbours that `broadcast` suggests; `None`: a grid.
     pub topology: Option<String>,
     /// The kinds of faults.
-    pub faults: Vec<FaultKind>,
+    pub faults: Vec<NemesisKind>,
     /// The mean duration of a partition, and of the time until the next one.
     pub fault_interval: Duration,
     /// The share of the operations that must succeed.
@@ -154,8 +154,8 @@ impl Test {
         faults.sort_unstable();
         faults.dedup();
         match faults[..] {
-            [FaultKind::Swarm] => json!({ "swarm": USUAL_KINDS }),
-            [.., FaultKind::Swarm] => {
+            [NemesisKind::Swarm] => json!({ "swarm": USUAL_KINDS }),
+            [.., NemesisKind::Swarm] => {
                 json!({ "swarm": faults.iter().filter_map(|it| it.in_swarm()).collect::<Value>() })
             }
             _ => faults.iter().flat_map(|&kind| self.generators(kind)).collect(),
@@ -214,7 +214,7 @@ impl Test {
 
     /// The generators of a kind of faults. The first fault of each comes at once, so that every run
     /// tests it.
-    fn generators(&self, kind: FaultKind) -> Vec<Value> {
+    fn generators(&self, kind: NemesisKind) -> Vec<Value> {
         let interval = self.fault_interval;
         let up_to = |longest| uniform(Duration::ZERO, longest);
         let down = uniform(interval / 100, interval / 10);
@@ -224,24 +224,26 @@ impl Test {
         };
         let step = |step: &str| json!({ "clock": { "nodes": "any", "step": step } });
         match kind {
-            FaultKind::Partition => {
+            NemesisKind::Partition => {
                 vec![in_turn(
                     2 * interval,
                     json!({ "partition": "random-shape", "for": up_to(2 * interval) }),
                 )]
             }
-            FaultKind::Crash => vec![in_turn(interval, json!({ "crash": "any", "restart": down }))],
-            FaultKind::PowerFailure => vec![
+            NemesisKind::Crash => {
+                vec![in_turn(interval, json!({ "crash": "any", "restart": down }))]
+            }
+            NemesisKind::PowerFailure => vec![
                 in_turn(interval, json!({ "power-failure": "any", "restart": down })),
                 json!({ "power-failure": "all", "restart": down, "every": up_to(2 * interval) }),
             ],
-            FaultKind::Pause => {
+            NemesisKind::Pause => {
                 vec![in_turn(interval, json!({ "pause": "any", "for": up_to(interval / 2) }))]
             }
-            FaultKind::Clock => {
+            NemesisKind::Clock => {
                 ["-2s", "-10ms", "3s"].map(|size| in_turn(2 * interval, step(size))).into()
             }
-            FaultKind::Swarm => unreachable!("a swarm draws its own generators"),
+            NemesisKind::Swarm => unreachable!("a swarm draws its own generators"),
         }
     }
 }

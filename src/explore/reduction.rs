@@ -60,7 +60,7 @@ const fn class(fault: &Fault) -> &'static str {
             effect: MachineFault::Pause | MachineFault::Freeze | MachineFault::SlowCpu(_),
             ..
         } => PAUSE,
-        _ => fault.kind(),
+        _ => fault.kind().name(),
     }
 }
 

@@ -17,7 +17,7 @@ use elara_checkers::When;
 use elara_checkers::histories::bounded_staleness::is_bounded_answer;
 use elara_checkers::recorded::Settling;
 use elara_checkers::transactions::txn;
-use elara_run::report::RunReport;
+use elara_run::report::{RunReport, Stage};
 use elara_scenario::workload::{level_name, level_named};
 use elara_workloads::bank::{BANK, ZERO_TOTAL, constant_total};
 use elara_workloads::key_value::REGISTER;
@@ -114,7 +114,7 @@ fn promised_levels(run: &RunReport) -> Vec<(Workload, Level)> {
 /// some never are.
 fn quiet_since(run: &RunReport) -> Option<Instant> {
     let overview = &run.overview;
-    let began = overview.phases.iter().find(|phase| phase.name == QUIET)?.from;
+    let began = overview.phases.iter().find(|phase| phase.stage == Stage::Quiet)?.from;
     // Only a quiet phase that heals a part of the nodes leaves partitions in place.
     let faults = overview.faults.iter().filter(|_| overview.core.is_some()).map(|fault| fault.to);
     Some(overview.downtimes.iter().map(|downtime| downtime.to).chain(faults).fold(began, Ord::max))

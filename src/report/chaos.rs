@@ -22,7 +22,7 @@ pub(crate) fn exposure(name: &str, exposure: &Exposure, page: &mut Page) {
         0 => never.extend(seen.first().map(|_| "an operation during a fault")),
         count => parts.push(format!("{} overlapped a fault", count_of(count, "operation"))),
     }
-    if exposure.faults.get("power-failure") > Some(&0) && exposure.lossy_power_failures == 0 {
+    if exposure.lacks_losses() {
         never.push("a loss of unsynced data");
     }
     let failing: Vec<_> =

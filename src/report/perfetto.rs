@@ -136,14 +136,14 @@ impl TraceWriter<'_> {
         let overview = &self.run.overview;
         for phase in &overview.phases {
             let (from, to) = (phase.from.as_nanos(), phase.to.as_nanos());
-            let slice = Slice { from, to, name: phase.name.into(), args: json!({}) };
+            let slice = Slice { from, to, name: phase.stage.name().into(), args: json!({}) };
             self.add_async(WORLD_PID, "phase", &slice);
         }
         for fault in &overview.faults {
             let nodes: Vec<String> = fault.nodes.iter().map(|it| overview.name(*it)).collect();
             let args = json!({ "nodes": nodes, "sides": overview.sides.get(&fault.index) });
             let (from, to) = (fault.from.as_nanos(), fault.to.as_nanos());
-            let slice = Slice { from, to, name: fault.fault.kind().into(), args };
+            let slice = Slice { from, to, name: fault.fault.kind().to_string(), args };
             self.add_async(WORLD_PID, "fault", &slice);
         }
         for downtime in &overview.downtimes {

@@ -16,7 +16,7 @@ use elara_run::options::RunOptions;
 use elara_run::report::{
     DiskStatistics, Downtime, Event, Exposure, Fact, FaultSpan, Latency, LeaderSpan, MessageCounts,
     Metrics, OperationCounts, Overview, Ratio, RunPhase, RunReport, RunVerdict, ServiceMetrics,
-    Severity, TimeSpan, TimelineStep, ViolationReport,
+    Severity, Stage, TimeSpan, TimelineStep, ViolationReport,
 };
 use elara_run::run;
 use elara_scenario::Scenario;
@@ -198,9 +198,9 @@ fn overview() -> Overview {
         from: at(from),
         to: at(to),
     };
-    let phase = |name, from, to, [ok, fail, info]: [u64; 3]| {
+    let phase = |stage, from, to, [ok, fail, info]: [u64; 3]| {
         let operations = OperationCounts { ok, fail, info };
-        RunPhase { name, from: at(from), to: at(to), operations }
+        RunPhase { stage, from: at(from), to: at(to), operations }
     };
     let cut = Fault::Partition(Partition {
         shape: PartitionShape::Sides(vec![Target::Region(0), Target::Region(1)]),
@@ -244,9 +244,9 @@ fn overview() -> Overview {
             regions: vec![region("east", &[0, 1]), region("west", &[2])],
         },
         phases: vec![
-            phase("calm", 0, 10, [1_087, 3, 0]),
-            phase("chaos", 10, 70, [5_013, 117, 6]),
-            phase("quiet", 70, 90, [2_400, 0, 0]),
+            phase(Stage::Calm, 0, 10, [1_087, 3, 0]),
+            phase(Stage::Chaos, 10, 70, [5_013, 117, 6]),
+            phase(Stage::Quiet, 70, 90, [2_400, 0, 0]),
         ],
         faults: vec![fault(cut, &[0, 1, 2], &[2], 10, 70), fault(power, &[1], &[], 40, 40)],
         downtimes: vec![

@@ -167,11 +167,11 @@ fn fields(event: &Event, run: &RunReport) -> Fields {
         Fact::Claimed(claim) => claims::fields(*claim, &run.overview),
         Fact::Covered(point) => vec![("point", json!(point))],
         Fact::FaultBegan { index, kind } | Fact::FaultEnded { index, kind } => {
-            vec![("fault", json!(kind)), ("index", json!(index))]
+            vec![("fault", json!(kind.name())), ("index", json!(index))]
         }
         Fact::Backlog { until } => vec![("until-ns", json!(until.as_nanos()))],
         Fact::LeftCutOff { index } => vec![("index", json!(index))],
-        Fact::PhaseBegan(phase) => vec![("phase", json!(phase))],
+        Fact::PhaseBegan(phase) => vec![("phase", json!(phase.name()))],
         Fact::History(history) => operation_fields(history),
         Fact::Incident(it) => vec![("incident", json!(it.kind)), ("text", json!(it.text))],
         Fact::Note(note) => {

@@ -1,6 +1,7 @@
 //! All that a system has been through in some runs. An *ok* is worth only as much as that.
 
 use elara_base::primitives::sorted::SortedMap;
+use elara_base::trace::FaultKind;
 use elara_simulation::outcome::Outcome;
 use serde::{Deserialize, Serialize};
 
@@ -25,13 +26,13 @@ pub struct Exposure {
 }
 
 impl Exposure {
-    pub(crate) fn of(overview: &Overview, possible: &[&str], outcome: &Outcome) -> Self {
+    pub(crate) fn of(overview: &Overview, possible: &[FaultKind], outcome: &Outcome) -> Self {
         let mut faults = SortedMap::new();
         let begun = overview.faults.iter().map(|span| (span.fault.kind(), 1));
         for (kind, count) in possible.iter().map(|kind| (*kind, 0)).chain(begun) {
             // The first two undo faults, and a swizzle consists of others.
-            if !["restart", "heal", "swizzle"].contains(&kind) {
-                *faults.entry(kind.to_owned()).or_default() += count;
+            if !matches!(kind, FaultKind::Restart | FaultKind::Heal | FaultKind::Swizzle) {
+                *faults.entry(kind.to_string()).or_default() += count;
             }
         }
         let mut leaders = SortedMap::new();
@@ -54,6 +55,13 @@ impl Exposure {
     #[doc(hidden)]
     pub fn lacks_failover(&self) -> bool {
         self.leader_changes == Some(0) && !self.faults.is_empty()
+    }
+
+    /// Whether power failed, but no disk ever lost anything.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn lacks_losses(&self) -> bool {
+        self.faults.get(FaultKind::PowerFailure.name()) > Some(&0) && self.lossy_power_failures == 0
     }
 
     /// The commands that have run, but never succeeded.

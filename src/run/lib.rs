@@ -45,7 +45,7 @@ use elara_base::node::Detached;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::time::Instant;
 use elara_base::system::deployment;
-use elara_base::trace::Endpoint;
+use elara_base::trace::{Endpoint, FaultKind};
 use elara_base::words::Words;
 use elara_checkers::PANIC;
 use elara_scenario::{Scenario, ScenarioError};
@@ -319,7 +319,7 @@ fn simulate<T>(
     system.check_options(&config).map_err(RunError::of_machine)?;
     // Only `administer` commands can be checked here: the others may run a program that exists only
     // on a server's simulated disk.
-    for (_, command) in commands.iter().filter(|(kind, _)| *kind == "administer") {
+    for (_, command) in commands.iter().filter(|(kind, _)| *kind == FaultKind::Administer) {
         system.check_command(command).map_err(RunError::of_machine)?;
     }
     let first_disks = scenario.system.deployment.as_ref().map(programs::first_disks);

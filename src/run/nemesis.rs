@@ -6,6 +6,7 @@ mod environment;
 
 use std::time::Duration;
 
+use elara_base::trace::FaultKind;
 use elara_scenario::expectations::Checks;
 use elara_scenario::nemesis::swarm_kinds;
 use elara_scenario::{Scenario, duration_text, name_hint};
@@ -28,7 +29,7 @@ pub(super) struct Experiment {
     /// The choices of the swarm, for the report.
     pub lines: Vec<String>,
     /// The kinds of faults that the nemesis has in any seed.
-    pub possible_kinds: Vec<&'static str>,
+    pub possible_kinds: Vec<FaultKind>,
 }
 
 fn scope_of(scenario: &Scenario) -> SwarmScope {
@@ -157,7 +158,7 @@ fn swarm_of(scenario: &Scenario, entries: &[SwarmEntry], seed: u64) -> Result<Sw
             SwarmEntry::Stated(fault) => scope.stated.push(fault.clone()),
         }
     }
-    if scope.servers.is_some() && kinds.contains(&"reconfigure") {
+    if scope.servers.is_some() && kinds.contains(&FaultKind::Reconfigure.name()) {
         return Err(RunError::new(
             "elara does not know how these servers change their members; replace \"reconfigure\" \
              in the swarm by { \"administer\": COMMAND }",

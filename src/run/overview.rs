@@ -8,6 +8,7 @@ use elara_base::book::lesson::Lesson;
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::text::Text;
 use elara_base::primitives::time::Instant;
+use elara_base::trace::{FaultKind, Stage};
 use elara_checkers::registry::{self, PROGRESS};
 use elara_checkers::{CheckerOptions, Evidence, Observation, Property, Verdict, Violation};
 use elara_scenario::Scenario;
@@ -35,7 +36,7 @@ pub(super) struct RunContext<'a> {
     /// The choices of a swarm, in lines.
     pub drawn: Vec<String>,
     /// The kinds of faults that the nemesis has in any seed; none without a nemesis.
-    pub possible_kinds: Vec<&'static str>,
+    pub possible_kinds: Vec<FaultKind>,
     pub assumptions: Assumptions,
     /// A setting with which even a correct system may never answer.
     pub cannot_work: Option<Warning>,
@@ -131,10 +132,10 @@ fn symptoms(outcome: &Outcome, overview: &Overview) -> Vec<NodeSymptoms> {
     named.collect()
 }
 
-fn count_by_name(names: impl Iterator<Item = &'static str>) -> SortedMap<String, u64> {
+fn count_by_name(kinds: impl Iterator<Item = FaultKind>) -> SortedMap<String, u64> {
     let mut counts = SortedMap::new();
-    for name in names {
-        *counts.entry(name.to_owned()).or_default() += 1;
+    for kind in kinds {
+        *counts.entry(kind.to_string()).or_default() += 1;
     }
     counts
 }
@@ -169,7 +170,7 @@ impl Overview {
     #[must_use]
     #[doc(hidden)]
     pub fn quiet_since(&self) -> Option<Instant> {
-        self.phases.iter().find(|phase| phase.name == "quiet").map(|phase| phase.from)
+        self.phases.iter().find(|phase| phase.stage == Stage::Quiet).map(|phase| phase.from)
     }
 
     /// The downtimes of the nodes that the quiet phase has switched off, because they are outside

@@ -34,8 +34,8 @@ use elara_base::system::Description;
 pub use elara_base::trace::index::{EntryOrigin, TraceIndex, TracedOperation};
 pub use elara_base::trace::latest::latest_claims;
 pub use elara_base::trace::{
-    CommandEnd, Endpoint, Event, Fact, Interest, InterventionResult, LossReason, Stop,
-    first_difference,
+    CommandEnd, Endpoint, Event, Fact, FaultKind, Interest, InterventionResult, LossReason, Stage,
+    Stop, first_difference,
 };
 pub use elara_base::words::Words;
 use elara_checkers::CheckerOptions;
@@ -366,7 +366,7 @@ impl RunReport {
     /// The beginning of the audit; `Instant::MAX` if the run did not reach it.
     #[must_use]
     pub fn audit(&self) -> Instant {
-        let audit = self.overview.phases.iter().find(|phase| phase.name == "audit");
+        let audit = self.overview.phases.iter().find(|phase| phase.stage == Stage::Audit);
         audit.map_or(Instant::MAX, |audit| audit.from)
     }
 

@@ -28,8 +28,6 @@ use crate::keys::{KeySchema, Keys, ObjectSchema};
 use crate::losses::LOSES;
 use crate::maintenance::{administer_keys, damage_keys, grace_key, upgrade_keys};
 use crate::named::Named;
-use crate::nemesis;
-use crate::partition;
 use crate::schema::{self, reference};
 use crate::suggest::KnownName;
 use crate::systems::distinct_nodes;
@@ -37,6 +35,7 @@ use crate::target::{self, FAULT_TARGET};
 use crate::trigger::{self, TRIGGER};
 use crate::values::{duration, duration_text, list_of, one_of};
 use crate::write::one_line;
+use crate::{nemesis, partition};
 
 /// A kind of fault: its syntax and its effect.
 #[derive(Clone, Copy, Debug)]
@@ -72,7 +71,7 @@ impl Named for Swizzle {
 
 /// The keys of each kind of fault. The first one is its name.
 pub(super) fn fault_keys(fault: &mut Fault, keys: &mut Keys<'_>) {
-    let name = fault.kind();
+    let name = fault.kind().name();
     match fault {
         Fault::Partition(partition) => partition::keys(partition, keys),
         Fault::Link(link) => {
@@ -297,6 +296,6 @@ const AT: Codec<Instant> = Codec {
 };
 
 pub(super) fn spec_of(fault: &Fault) -> &'static FaultSpec {
-    let spec = FAULTS.iter().find(|spec| spec.name == fault.kind());
+    let spec = FAULTS.iter().find(|spec| spec.name == fault.kind().name());
     spec.expect("every kind of fault is in the table")
 }

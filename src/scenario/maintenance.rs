@@ -3,25 +3,25 @@
 
 use std::time::Duration;
 
+use elara_base::primitives::fault_kind::FaultKind;
 use elara_base::primitives::names::{INITIAL_VERSION, interned};
 use elara_base::primitives::sorted::SortedSet;
 use elara_base::system::deployment::ServerKind;
 use elara_simulation::world::fault::{DamageKind, Fault, FileDamage, Target, Upgrade};
 use serde_json::json;
 
-use crate::Scenario;
 use crate::codec::{Codec, POSITIVE_DURATION, SIZE, word};
 use crate::distribution::DISTRIBUTION;
 use crate::error::{Decoded, Problem};
 use crate::json::Json;
 use crate::keys::{Context, Keys};
 use crate::named::{Named, write_named};
-use crate::schema;
 use crate::servers::{COMMAND, check_command_text};
 use crate::suggest::{KnownName, name_hint};
 use crate::systems::ShellCommand;
 use crate::target::{FAULT_TARGET, TARGET};
 use crate::values::text;
+use crate::{Scenario, schema};
 
 /// The maximal length of a pattern of paths, in bytes.
 const PATTERN_MAX: usize = 1_000;
@@ -37,7 +37,7 @@ impl Scenario {
         let of_faults = self
             .commands_of_faults()
             .into_iter()
-            .map(|(option, it)| ShellCommand { option, text: it.into() });
+            .map(|(kind, it)| ShellCommand { option: kind.name(), text: it.into() });
         let of_inputs = self.inputs.iter().flat_map(ShellCommand::of_inputs);
         let edits = self.stated_faults().filter_map(|fault| self.edit_of_files(fault));
         self.system.commands().into_iter().chain(of_faults).chain(edits).chain(of_inputs).collect()
@@ -52,7 +52,8 @@ impl Scenario {
         let FileDamage { kind, offset, bytes, .. } = damage;
         let edit =
             json!({ "files": paths, "how": write_named(kind), "offset": offset, "bytes": bytes });
-        (!paths.is_empty()).then(|| ShellCommand { option: fault.kind(), text: edit.to_string() })
+        (!paths.is_empty())
+            .then(|| ShellCommand { option: fault.kind().name(), text: edit.to_string() })
     }
 
     /// The faults at stated times, and those of the nemesis.
@@ -64,7 +65,7 @@ impl Scenario {
     /// The different commands of its faults, also of the random ones, each after its kind of fault.
     #[must_use]
     #[doc(hidden)]
-    pub fn commands_of_faults(&self) -> SortedSet<(&'static str, &str)> {
+    pub fn commands_of_faults(&self) -> SortedSet<(FaultKind, &str)> {
         self.stated_faults().filter_map(|fault| Some((fault.kind(), fault.command()?))).collect()
     }
 }

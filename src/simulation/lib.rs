@@ -67,7 +67,7 @@ use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::queue::EventQueue;
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::Instant;
-use elara_base::trace::{Endpoint, Fact};
+use elara_base::trace::{Endpoint, Fact, Stage};
 use elara_checkers::Checkers;
 pub use elara_checkers::PANIC;
 use slab::Slab;
@@ -373,11 +373,11 @@ impl Simulation {
         match phase {
             SimulationPhase::Calm => {}
             SimulationPhase::Chaos => {
-                self.record(0, None, Fact::PhaseBegan("chaos"));
+                self.record(0, None, Fact::PhaseBegan(Stage::Chaos));
                 self.clients.iter_mut().for_each(|slot| slot.client.end_warm_up(self.now));
             }
             SimulationPhase::Quiet => {
-                self.cause = self.record(0, None, Fact::PhaseBegan("quiet"));
+                self.cause = self.record(0, None, Fact::PhaseBegan(Stage::Quiet));
                 self.begin_quiet_phase();
                 self.record_backlog();
                 self.begin_check();
@@ -390,7 +390,7 @@ impl Simulation {
                 self.cause = 0;
             }
             SimulationPhase::Audit => {
-                self.record(0, None, Fact::PhaseBegan("audit"));
+                self.record(0, None, Fact::PhaseBegan(Stage::Audit));
                 let end = self.now.max(self.faults.backlog_end) + self.options.audit_max;
                 self.queue.push(end, QueuedEvent::Phase(SimulationPhase::End));
                 self.end_schedules();

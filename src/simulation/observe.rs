@@ -12,7 +12,7 @@ use elara_base::primitives::text::Text;
 use elara_base::primitives::time::Instant;
 use elara_base::system::deployment::Deployment;
 use elara_base::trace::notice::NoticeReader;
-use elara_base::trace::{Endpoint, Event, Fact, FactOrigin, Interest, Moment, Stop, Trace};
+use elara_base::trace::{Endpoint, Event, Fact, FactOrigin, Interest, Moment, Stage, Stop, Trace};
 use elara_base::words::Words;
 use elara_checkers::invariant::{Inspection, StateDump};
 use elara_checkers::metrics::Meter;
@@ -154,7 +154,7 @@ impl Observer {
     fn summarize(&mut self, event: &Event) {
         match &event.fact {
             Fact::History(history) => self.count_operation(history),
-            Fact::PhaseBegan(name) => self.begin_phase(name, event.at),
+            Fact::PhaseBegan(stage) => self.begin_phase(*stage, event.at),
             Fact::Claimed(Claim::Role { generation, role, .. }) => {
                 let node = event.node.expect("only nodes make claims");
                 self.end_leadership(node, Some(event.group), event.at);
@@ -192,10 +192,10 @@ impl Observer {
         }
     }
 
-    fn begin_phase(&mut self, name: &'static str, from: Instant) {
+    fn begin_phase(&mut self, stage: Stage, from: Instant) {
         self.end_phase(from);
         let operations = OperationCounts::default();
-        self.outcome.phases.push(RunPhase { name, from, to: Instant::MAX, operations });
+        self.outcome.phases.push(RunPhase { stage, from, to: Instant::MAX, operations });
     }
 
     fn end_phase(&mut self, at: Instant) {
@@ -268,7 +268,7 @@ impl Observer {
     /// retried during the audit.
     fn is_final_read(&self, client: usize, operation: &Operation) -> bool {
         let invoked_in_audit =
-            |phase: &RunPhase| phase.name == "audit" && self.invoked_at[client] >= phase.from;
+            |phase: &RunPhase| phase.stage == Stage::Audit && self.invoked_at[client] >= phase.from;
         self.outcome.phases.last().is_some_and(invoked_in_audit)
             && operation.final_reads().contains(operation)
     }

@@ -9,7 +9,7 @@ use elara_base::primitives::notice::NoticeKind;
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_base::primitives::text::Text;
 use elara_base::primitives::time::Instant;
-use elara_base::trace::{Endpoint, Event};
+use elara_base::trace::{Endpoint, Event, FaultKind, Stage};
 use elara_checkers::metrics::Metrics;
 pub use elara_checkers::metrics::leadership::LeaderSpan;
 use elara_checkers::{Figure, Property, Verdict, Violation};
@@ -273,8 +273,8 @@ pub struct TimelineStep {
 /// One phase of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RunPhase {
-    /// Its name: `calm`, `chaos`, `quiet`, `audit`.
-    pub name: &'static str,
+    /// Which phase it is.
+    pub stage: Stage,
     /// When it began.
     pub from: Instant,
     /// When it ended.
@@ -359,7 +359,7 @@ pub struct MissedFault {
     /// Its index in the schedule.
     pub index: u32,
     /// Its kind.
-    pub kind: &'static str,
+    pub kind: FaultKind,
 }
 
 /// A random fault that was held back, because it would have violated an assumption of the system.
@@ -368,7 +368,7 @@ pub struct HeldBackFault {
     /// Its index in the schedule.
     pub index: u32,
     /// Its kind.
-    pub kind: &'static str,
+    pub kind: FaultKind,
     /// When it was due.
     pub at: Instant,
     /// The assumption that it would have violated, for the report.

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use elara_base::primitives::time::Instant;
-use elara_base::trace::Fact;
+use elara_base::trace::{Fact, Stage};
 
 use crate::faults::ScheduleIndex;
 use crate::observe::timeline_step;
@@ -20,7 +20,7 @@ const fn is_armed_at_start(fault: &ScheduledFault) -> bool {
 
 impl Simulation {
     pub(super) fn begin(&mut self) {
-        self.record(0, None, Fact::PhaseBegan("calm"));
+        self.record(0, None, Fact::PhaseBegan(Stage::Calm));
         for index in 0..self.options.faults.len() {
             if is_armed_at_start(&self.options.faults[index]) {
                 self.on_fault_due(index as ScheduleIndex);

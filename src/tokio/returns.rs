@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 
 use elara::checker::{Checker, Event, Fact, Instant, Interest, Property, Verdict, Violation, When};
 use elara_base::primitives::ids::NodeId;
+use elara_base::trace::Stage;
 
 /// The coverage point at which a script or the start of a service has returned.
 pub(crate) const RETURNED: &str = "main.returned";
@@ -46,7 +47,7 @@ impl Checker for MainReturns {
 
     fn observe(&mut self, event: &Event) -> Result<(), Violation> {
         match (&event.fact, event.node) {
-            (Fact::PhaseBegan("audit"), _) => self.is_complete = true,
+            (Fact::PhaseBegan(Stage::Audit), _) => self.is_complete = true,
             (Fact::Started { .. }, Some(node)) if node.0 < self.watched => {
                 self.starting.insert(node);
             }

@@ -65,7 +65,7 @@ fn the_fault_examples_of_the_reference_are_read() {
         // Only a system of your own has fault points.
         let scenario = Scenario::parse_with(&[&OWN], "s.json", text("points").as_bytes(), &[]);
         let scenario = scenario.unwrap_or_else(|error| panic!("{}: {error}", form.name));
-        assert_eq!(scenario.faults[0].fault.kind(), form.name);
+        assert_eq!(scenario.faults[0].fault.kind().name(), form.name);
         let value = serde_json::from_str(&text("raft-kv")).expect("it is JSON");
         assert_eq!(complaint(schema(), &value), None, "{}", form.name);
     }

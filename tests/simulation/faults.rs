@@ -13,7 +13,7 @@ use elara_base::primitives::distribution::Distribution;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::random::Probability;
 use elara_base::primitives::time::Instant;
-use elara_base::trace::{Fact, Stop};
+use elara_base::trace::{Fact, FaultKind, Stop};
 use elara_simulation::Simulation;
 use elara_simulation::options::RecordingLevel;
 use elara_simulation::outcome::{MissedFault, Outcome};
@@ -289,7 +289,7 @@ fn a_fault_that_looks_for_its_target_gives_up_when_the_quiet_tail_begins() {
         .quiet(millis(100))
         .simulate();
     assert_eq!(outcome.faults, []);
-    let missed = |place| MissedFault { index: place, kind: "crash" };
+    let missed = |place| MissedFault { index: place, kind: FaultKind::Crash };
     assert_eq!(outcome.missed, [missed(0), missed(1)]);
 }
 

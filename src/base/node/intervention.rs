@@ -3,6 +3,8 @@
 //! The event loop gives the node an [`InterventionOrder`] ahead of all its other inputs. The node
 //! answers with an [`InterventionResult`], at once or when a command has ended.
 
+use crate::primitives::fault_kind::FaultKind;
+
 /// A fault within a machine that runs programs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Intervention {
@@ -19,15 +21,15 @@ pub enum Intervention {
 }
 
 impl Intervention {
-    /// Its name in a scenario.
+    /// Its kind.
     #[must_use]
-    pub const fn kind(self) -> &'static str {
+    pub const fn kind(self) -> FaultKind {
         match self {
-            Self::KillProcess(_) => "kill-process",
-            Self::PauseProcess(_) => "pause-process",
-            Self::PauseThread(_) => "pause-thread",
-            Self::ResetConnections(_) => "reset-connections",
-            Self::Execute(_) => "execute",
+            Self::KillProcess(_) => FaultKind::KillProcess,
+            Self::PauseProcess(_) => FaultKind::PauseProcess,
+            Self::PauseThread(_) => FaultKind::PauseThread,
+            Self::ResetConnections(_) => FaultKind::ResetConnections,
+            Self::Execute(_) => FaultKind::Execute,
         }
     }
 

@@ -319,7 +319,7 @@ mod tests {
 
     #[test]
     fn every_notification_once_and_in_order_is_complete() {
-        let script = changed().notified(5, 2).notified(5, 4).at(100).phase("quiet");
+        let script = changed().notified(5, 2).notified(5, 4).at(100).quiet_phase();
         assert_ok(&check(&script.clone().at(200)));
         let resumed = script.stop(2).start(2).watches(5, 5).changes(0, 5, 7).notified(5, 7);
         assert_ok(&check(&resumed.at(200)));
@@ -399,7 +399,7 @@ mod tests {
 
     #[test]
     fn a_missing_last_notification_is_a_violation() {
-        let script = changed().notified(5, 2).at(100).phase("quiet");
+        let script = changed().notified(5, 2).at(100).quiet_phase();
         let verdict = check(&script.clone().at(111));
         assert_violation(
             &verdict,

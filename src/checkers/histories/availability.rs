@@ -9,7 +9,7 @@ use elara_base::history::{EndedBy, Fails, FunctionName, HistoryEvent, Phase};
 use elara_base::primitives::ids::RequestId;
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_base::primitives::time::Instant;
-use elara_base::trace::{Event, Fact, Interest};
+use elara_base::trace::{Event, Fact, Interest, Stage};
 use elara_base::words::{count_of, with_thousands_separators};
 
 use crate::checker_set::BuiltInChecker;
@@ -48,7 +48,7 @@ struct Availability {
 impl BuiltInChecker for Availability {
     fn observe(&mut self, event: &Event, _: &RunState) -> Result<(), Violation> {
         match &event.fact {
-            Fact::PhaseBegan("audit") => self.final_reads_began = true,
+            Fact::PhaseBegan(Stage::Audit) => self.final_reads_began = true,
             Fact::History(history) if history.phase == Phase::Invoke => {
                 self.pending.extend((!self.final_reads_began).then_some(history.request));
             }
@@ -191,13 +191,13 @@ impl Checker for EachFunctionSucceeds {
 
 #[cfg(test)]
 mod tests {
-    use elara_base::history::Operation;
-    use elara_base::history::functions;
+    use elara_base::history::{Operation, functions};
     use elara_base::primitives::random::Probability;
 
     use super::*;
     use crate::CheckerOptions;
     use crate::testing::{Script, assert_ok, assert_unknown, assert_violation, read, write};
+    use elara_base::trace::FaultKind;
 
     fn availability(script: &Script, per_million: u64) -> Verdict {
         let availability = Some(Probability::per_million(per_million));
@@ -226,7 +226,7 @@ mod tests {
 
     #[test]
     fn final_reads_do_not_count() {
-        let script = Script::new().invoke(1, write(1)).info(1).phase("audit");
+        let script = Script::new().invoke(1, write(1)).info(1).audit_phase();
         assert_violation(&availability(&script.invoke(2, read()).ok(2, 1), 500_000), "1 of 1");
     }
 
@@ -238,7 +238,7 @@ mod tests {
         assert_ok(&each_function(&late.invoke(2, write(2)).ok(2, 2)));
         assert_unknown(&each_function(&fails(Script::new())), "bad luck");
         assert_unknown(
-            &each_function(&fails(Script::new().fault("partition").at(9_000))),
+            &each_function(&fails(Script::new().fault(FaultKind::Partition).at(9_000))),
             "bad luck",
         );
     }

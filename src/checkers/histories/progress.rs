@@ -26,7 +26,7 @@ use elara_base::primitives::ids::{ClientId, NodeId, RequestId};
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::text::Text;
 use elara_base::primitives::time::Instant;
-use elara_base::trace::{Event, Fact, Interest};
+use elara_base::trace::{Event, Fact, FaultKind, Interest, Stage};
 use elara_base::words::format_duration;
 use elara_base::words::operations::noun;
 
@@ -203,8 +203,8 @@ fn may_fail(operation: &Operation) -> bool {
 impl BuiltInChecker for Progress {
     fn observe(&mut self, event: &Event, run: &RunState) -> Result<(), Violation> {
         match &event.fact {
-            Fact::FaultBegan { kind: "clock", .. } => self.has_clock_fault = true,
-            Fact::PhaseBegan("audit") => self.final_reads_began = true,
+            Fact::FaultBegan { kind: FaultKind::Clock, .. } => self.has_clock_fault = true,
+            Fact::PhaseBegan(Stage::Audit) => self.final_reads_began = true,
             Fact::History(history) if history.phase == Phase::Invoke => self.on_invoke(history),
             Fact::History(history) => self.on_completion(history, run),
             _ => {}
@@ -266,7 +266,7 @@ mod tests {
 
     /// The quiet phase starts at 100 ms, so the system must have recovered at 110 ms.
     fn quiet() -> Script {
-        Script::new().at(100).phase("quiet")
+        Script::new().at(100).quiet_phase()
     }
 
     #[test]
@@ -283,7 +283,7 @@ mod tests {
     #[test]
     fn the_time_limit_starts_after_recovery() {
         for pending in
-            [Script::new().invoke(1, read()).at(100).phase("quiet"), quiet().invoke(1, read())]
+            [Script::new().invoke(1, read()).at(100).quiet_phase(), quiet().invoke(1, read())]
         {
             assert_ok(&check(&pending.clone().at(120).ok(1, 5)));
             assert_violation(&check(&pending.clone().at(121).ok(1, 5)), "1 of 1 operations");
@@ -316,7 +316,7 @@ mod tests {
             (Phase::Fail, EndedBy::Refusal),
         ];
         for (phase, ended_by) in ends {
-            let script = Script::new().fault("crash").at(100).phase("quiet");
+            let script = Script::new().fault(FaultKind::Crash).at(100).quiet_phase();
             let script = script.at(110).invoke(1, write(1)).gives_up(1, phase, ended_by);
             let again = script.clone().at(115).invoke(1, write(1));
             assert_ok(&check(&again.clone().at(120).ok(1, 1)));
@@ -328,7 +328,7 @@ mod tests {
     #[test]
     fn updates_that_are_invoked_only_once_may_stay_unanswered() {
         let once = CheckerOptions { once: true, ..options() };
-        let script = Script::new().fault("crash").at(100).phase("quiet").at(110);
+        let script = Script::new().fault(FaultKind::Crash).at(100).quiet_phase().at(110);
         let lost = |operation| {
             let script = script.clone().invoke(1, operation);
             script.gives_up(1, Phase::Info, EndedBy::Timeout).at(130)
@@ -354,7 +354,7 @@ mod tests {
             script.invoke(1, write(1)).ok(1, 1)
         };
         assert_violation(&check(&times_out(quiet())), "info after 1ms");
-        assert_ok(&check(&times_out(Script::new().stop(1).at(100).phase("quiet"))));
+        assert_ok(&check(&times_out(Script::new().stop(1).at(100).quiet_phase())));
         let lossy = CheckerOptions { lossless: false, ..options() };
         assert_ok(&times_out(quiet()).check_with("progress", &lossy));
     }
@@ -366,9 +366,9 @@ mod tests {
             let Verdict::Violation(found) = verdict else { panic!("not {verdict:?}") };
             found.message.contains("a minority stays unavailable")
         };
-        let stopped = Script::new().stop(1).at(100).phase("quiet");
+        let stopped = Script::new().stop(1).at(100).quiet_phase();
         assert!(mentions_minority(stopped.clone()));
-        assert!(mentions_minority(Script::new().pause(1).at(100).phase("quiet")));
+        assert!(mentions_minority(Script::new().pause(1).at(100).quiet_phase()));
         assert!(mentions_minority(quiet().left_cut_off(1, 0)));
         assert!(!mentions_minority(stopped.start(1)));
         assert!(!mentions_minority(quiet().at(105).exit(1, "out of memory")));
@@ -381,7 +381,7 @@ mod tests {
         let times_out = |script: Script, (from, to)| {
             script.at(from).invoke(1, write(1)).at(to).gives_up(1, Phase::Info, EndedBy::Timeout)
         };
-        let script = Script::new().fault("crash").at(100).phase("quiet");
+        let script = Script::new().fault(FaultKind::Crash).at(100).quiet_phase();
         let script = [(110, 112), (113, 117)].into_iter().fold(script, times_out);
         let answered = |at| script.clone().invoke(1, write(1)).at(at).ok(1, 1);
         assert_ok(&answered(122).check_with("progress", &lossy));
@@ -401,8 +401,8 @@ mod tests {
 
     #[test]
     fn operations_before_the_quiet_phase_and_final_reads_are_not_checked() {
-        let script = Script::new().invoke(1, read()).info(1).at(100).phase("quiet");
-        let script = script.phase("audit").invoke(1, read()).at(200);
+        let script = Script::new().invoke(1, read()).info(1).at(100).quiet_phase();
+        let script = script.audit_phase().invoke(1, read()).at(200);
         assert_unknown(&check(&script), "no operation was sent");
     }
 }

@@ -188,16 +188,16 @@ mod tests {
     #[test]
     fn fast_and_frequent_answers_are_as_promised() {
         let script = served().at(110).invoke(1, read()).at(120).ok(1, 5);
-        assert_ok(&check(&script.at_once().phase("quiet")));
+        assert_ok(&check(&script.at_once().quiet_phase()));
     }
 
     #[test]
     fn too_many_slow_answers_are_a_violation() {
         let script = served().at(110).invoke(1, read()).at(120).ok(1, 5);
         let one_slow = script.at(121).invoke(1, read()).at(132).ok(1, 5);
-        assert_ok(&check(&one_slow.clone().at(140).phase("quiet")));
+        assert_ok(&check(&one_slow.clone().at(140).quiet_phase()));
         let two_slow =
-            one_slow.at(133).invoke(1, write(1)).at(145).ok(1, 5).at_once().phase("quiet");
+            one_slow.at(133).invoke(1, write(1)).at(145).ok(1, 5).at_once().quiet_phase();
         assert_violation(
             &check(&two_slow),
             "1 of 3 operations were answered within 10ms; the target is 50.0 %",
@@ -207,7 +207,7 @@ mod tests {
 
     #[test]
     fn too_few_answers_are_a_violation() {
-        let script = served().at(110).invoke(1, read()).at(120).ok(1, 5).at(150).phase("quiet");
+        let script = served().at(110).invoke(1, read()).at(120).ok(1, 5).at(150).quiet_phase();
         assert_violation(&check(&script), "1 operations were answered in 50 ms, not 50 per second");
     }
 
@@ -218,7 +218,7 @@ mod tests {
             |script: Script, n: u64| script.at(101 + n).invoke(1, read()).at(102 + n).ok(1, 5);
         let script = (0..20).fold(served(), |script, n| fast(script, 2 * n)).at(150);
         let script = script.invoke(1, read()).at(170).info(1).invoke(11, read());
-        script.at(140 + millis).ok(11, 5).at_once().phase("quiet")
+        script.at(140 + millis).ok(11, 5).at_once().quiet_phase()
     }
 
     #[test]
@@ -240,7 +240,7 @@ mod tests {
 
     #[test]
     fn the_quiet_phase_is_not_checked() {
-        let script = served().phase("quiet").at(110).invoke(1, read()).at(200).ok(1, 5);
+        let script = served().quiet_phase().at(110).invoke(1, read()).at(200).ok(1, 5);
         assert_unknown(&check(&script), "no operation was invoked after the first answer");
     }
 }

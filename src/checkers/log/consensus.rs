@@ -209,7 +209,7 @@ mod tests {
 
     #[test]
     fn the_last_proposal_of_a_deposed_leader_may_stay_open() {
-        let set = Script::new().start(0).start(1).leader(0, 1).proposes(0, 1, 7).phase("quiet");
+        let set = Script::new().start(0).start(1).leader(0, 1).proposes(0, 1, 7).quiet_phase();
         assert_violation(&check(&set.clone().at(60_000).start(2)), "has not learned");
         assert_unknown(&check(&set.leader(1, 2).at(60_000).start(2)), "no node ever learned");
     }
@@ -217,7 +217,7 @@ mod tests {
     #[test]
     fn one_proposed_value_per_instance_is_consensus() {
         let script = chosen().learns(0, 3, 11).learns(2, 3, 11).stop(2).start(2).learns(2, 3, 11);
-        let script = script.proposes(0, 4, 10).learns(0, 4, 10).at(100).phase("quiet").at(200);
+        let script = script.proposes(0, 4, 10).learns(0, 4, 10).at(100).quiet_phase().at(200);
         assert_ok(&check(&script));
     }
 
@@ -249,7 +249,7 @@ mod tests {
 
     #[test]
     fn a_proposer_that_never_learns_the_chosen_value_is_a_violation() {
-        let script = chosen().at(100).phase("quiet");
+        let script = chosen().at(100).quiet_phase();
         let verdict = check(&script.clone().at(111));
         assert_violation(&verdict, "node#0 has not learned the value chosen for instance 3");
         assert_violation(&verdict, "node#0 proposes a value");
@@ -263,14 +263,14 @@ mod tests {
     #[test]
     fn a_proposer_that_installed_the_state_need_not_learn_the_chosen_value() {
         let caught_up = |through| chosen().claim(0, Agreement::CaughtUp { through });
-        assert_ok(&check(&caught_up(3).at(100).phase("quiet").at(200)));
-        let short = check(&caught_up(2).at(100).phase("quiet").at(200));
+        assert_ok(&check(&caught_up(3).at(100).quiet_phase().at(200)));
+        let short = check(&caught_up(2).at(100).quiet_phase().at(200));
         assert_violation(&short, "node#0 has not learned the value chosen for instance 3");
     }
 
     #[test]
     fn a_partitioned_proposer_has_time_to_learn_after_it_reconnects() {
-        let left = chosen().at(100).phase("quiet").left_cut_off(0, 0);
+        let left = chosen().at(100).quiet_phase().left_cut_off(0, 0);
         assert_ok(&check(&left.clone().at(200)));
         let back = left.at(150).fault_ends(0);
         assert_ok(&check(&back.clone().at(160)));
@@ -279,10 +279,10 @@ mod tests {
 
     #[test]
     fn a_stopped_proposer_need_not_learn_the_chosen_value() {
-        assert_ok(&check(&chosen().stop(0).at(100).phase("quiet").at(200)));
-        assert_ok(&check(&chosen().stop(0).start(0).at(100).phase("quiet").at(200)));
+        assert_ok(&check(&chosen().stop(0).at(100).quiet_phase().at(200)));
+        assert_ok(&check(&chosen().stop(0).start(0).at(100).quiet_phase().at(200)));
         let both = Script::new().start(0).at_once().proposes(0, 3, 10).start(1).learns(1, 3, 10);
-        assert_violation(&check(&both.at(100).phase("quiet").at(200)), "node#0 has not learned");
+        assert_violation(&check(&both.at(100).quiet_phase().at(200)), "node#0 has not learned");
     }
 
     #[test]

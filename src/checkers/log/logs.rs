@@ -9,7 +9,7 @@ use elara_base::claim::{Claim, Role};
 use elara_base::primitives::ids::{Generation, LogIndex, NodeId, RequestId};
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::Instant;
-use elara_base::trace::{Event, Fact, Moment, Stop};
+use elara_base::trace::{Event, Fact, Moment, Stage, Stop};
 
 use crate::log::window::{IndexWindow, SLACK};
 
@@ -223,7 +223,7 @@ pub(crate) struct ReplicatedLog {
 
 impl ReplicatedLog {
     pub fn observe(&mut self, event: &Event) {
-        self.in_quiet_phase |= event.fact == Fact::PhaseBegan("quiet");
+        self.in_quiet_phase |= event.fact == Fact::PhaseBegan(Stage::Quiet);
         let Some(node) = event.node else { return };
         self.add_node(node);
         let node_log = &mut self.nodes[node.index()];

@@ -156,7 +156,7 @@ mod tests {
 
     #[test]
     fn a_growing_prefix_has_no_dirty_read() {
-        let script = shown().shown(1, (1, 11), 1).at(100).phase("quiet");
+        let script = shown().shown(1, (1, 11), 1).at(100).quiet_phase();
         assert_ok(&check(&script.clone().shown(1, (2, 12), 2)));
         assert_ok(&check(&script.shown(1, (1, 11), 1).shown(2, (1, 11), 2).shown(2, (3, 13), 3)));
     }
@@ -171,14 +171,14 @@ mod tests {
 
     #[test]
     fn a_shorter_prefix_after_the_faults_is_a_violation() {
-        let late = shown().at(100).phase("quiet").at(111).shown(1, (1, 11), 1);
+        let late = shown().at(100).quiet_phase().at(111).shown(1, (1, 11), 1);
         assert_violation(&check(&late), "the committed prefix ends at index 1 now");
         assert_violation(&check(&late), "node#0 shows a reader index 2");
     }
 
     #[test]
     fn a_mark_that_falls_back_after_new_entries_is_a_violation() {
-        let script = shown().at(100).phase("quiet").at(150).shown(1, (3, 13), 3);
+        let script = shown().at(100).quiet_phase().at(150).shown(1, (3, 13), 3);
         assert_violation(
             &check(&script.clone().at(161).shown(0, (2, 12), 2)),
             "ends at index 2 now",
@@ -188,7 +188,7 @@ mod tests {
 
     #[test]
     fn showing_an_entry_again_does_not_extend_the_time_limit() {
-        let again = shown().at(100).phase("quiet").at(109).shown(0, (2, 12), 2);
+        let again = shown().at(100).quiet_phase().at(109).shown(0, (2, 12), 2);
         assert_ok(&check(&again.clone().at(110).shown(1, (1, 11), 1)));
         assert_violation(&check(&again.at(111).shown(1, (1, 11), 1)), "ends at index 1 now");
     }
@@ -204,14 +204,14 @@ mod tests {
 
     #[test]
     fn a_mark_may_lag_until_the_system_had_time_to_settle() {
-        let lagging = shown().at(90).shown(1, (1, 11), 1).phase("quiet");
+        let lagging = shown().at(90).shown(1, (1, 11), 1).quiet_phase();
         let script = lagging.at(101).shown(1, (1, 11), 1).at(120).shown(1, (2, 12), 2);
         assert_ok(&check(&script));
     }
 
     #[test]
     fn a_partitioned_node_may_lag_until_it_had_time_to_catch_up() {
-        let left = shown().at(100).phase("quiet").left_cut_off(1, 0);
+        let left = shown().at(100).quiet_phase().left_cut_off(1, 0);
         let behind = left.clone().at(140).shown(1, (1, 11), 1).at(150).fault_ends(0);
         assert_ok(&check(&behind.clone().shown(0, (2, 12), 2).at(160).shown(1, (1, 11), 1)));
         assert_violation(&check(&behind.at(161).shown(1, (1, 11), 1)), "ends at index 1 now");
@@ -221,10 +221,10 @@ mod tests {
     #[test]
     fn entries_that_are_not_read_again_are_unknown() {
         assert_unknown(
-            &check(&shown().at(100).phase("quiet")),
+            &check(&shown().at(100).quiet_phase()),
             "index 2 was shown, but after the faults no reader",
         );
-        let script = shown().at(100).phase("quiet").shown(1, (1, 11), 1);
+        let script = shown().at(100).quiet_phase().shown(1, (1, 11), 1);
         assert_unknown(&check(&script), "index 2 was shown");
         assert_unknown(
             &Script::new().check_with(NAME, &CheckerOptions::new(3)),

@@ -17,7 +17,7 @@ use elara_base::history::{EndedBy, HistoryEvent, Operation, Phase, functions};
 use elara_base::primitives::ids::{ClientId, Generation, GroupId, NodeId, RequestId};
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::Instant;
-use elara_base::trace::{Endpoint, Event, Fact, Interest, Moment};
+use elara_base::trace::{Endpoint, Event, Fact, FaultKind, Interest, Moment};
 
 use crate::checker_set::BuiltInChecker;
 use crate::options::ScenarioKey;
@@ -167,8 +167,8 @@ impl BuiltInChecker for QuietMinority {
     fn observe(&mut self, event: &Event, run: &RunState) -> Result<(), Violation> {
         let Some(watch) = &run.options.watch else { return Ok(()) };
         match event.fact {
-            Fact::FaultBegan { kind: "partition", .. } => self.active_partitions += 1,
-            Fact::FaultEnded { kind: "partition", .. } => {
+            Fact::FaultBegan { kind: FaultKind::Partition, .. } => self.active_partitions += 1,
+            Fact::FaultEnded { kind: FaultKind::Partition, .. } => {
                 self.active_partitions -= 1;
                 if self.active_partitions == 0 {
                     let pending = std::mem::take(&mut self.pending);
@@ -279,7 +279,7 @@ mod tests {
     }
 
     fn begin() -> Script {
-        Script::new().fault("partition")
+        Script::new().fault(FaultKind::Partition)
     }
 
     fn end(script: Script) -> Script {

@@ -235,7 +235,7 @@ mod tests {
     fn a_node_that_gives_up_recovering_durable_entries_is_a_violation() {
         let fails = stopped().exit(0, "the disk failed");
         assert_unknown(&fails.check(NAME), "no node with durable entries");
-        let quiet = stopped().phase("quiet");
+        let quiet = stopped().quiet_phase();
         let gives_up = quiet.append(0, (1, 1), 11).exit(0, "a record is missing");
         let says = "node#0 gives up recovering its log, which was durable through index 2";
         assert_violation(&gives_up.check(NAME), says);

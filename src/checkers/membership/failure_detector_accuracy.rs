@@ -171,7 +171,7 @@ mod tests {
 
     /// Node 0 watches node 1. The quiet phase starts at 100 ms.
     fn quiet(opinion: Opinion) -> Script {
-        Script::new().start(0).start(1).thinks(0, 1, opinion).at(100).phase("quiet")
+        Script::new().start(0).start(1).thinks(0, 1, opinion).at(100).quiet_phase()
     }
 
     #[test]
@@ -188,7 +188,7 @@ mod tests {
     #[test]
     fn a_node_that_watches_all_is_checked_by_its_later_claims() {
         let watching = Script::new().start(0).start(1).claim(0, Membership::WatchesAll);
-        let watching = watching.at(100).phase("quiet");
+        let watching = watching.at(100).quiet_phase();
         assert_ok(&check(&watching.clone().at(200)));
         assert_violation(&check(&watching.thinks(0, 1, Suspects).at(200)), "for longer than 10ms");
     }
@@ -224,7 +224,7 @@ mod tests {
         assert_ok(&check(&mistake(mistake(quiet(Trusts).at(120)).at(60_120)).at(61_000)));
         assert_ok(&check(&mistake(mistake(quiet(Trusts).at(104)).at(110)).at(200)));
         assert_violation(&check(&mistake(mistake(quiet(Trusts).at(110)).at(130))), "2 times");
-        let first = Script::new().start(0).start(1).at(100).phase("quiet").at(120);
+        let first = Script::new().start(0).start(1).at(100).quiet_phase().at(120);
         assert_violation(&check(&mistake(mistake(first))), "2 times");
         let repeated = quiet(Trusts).at(120).thinks(0, 1, Suspects).thinks(0, 1, Suspects);
         assert_ok(&check(&repeated.thinks(0, 1, Trusts).at(200)));

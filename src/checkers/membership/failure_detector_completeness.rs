@@ -137,7 +137,7 @@ mod tests {
     /// Nodes 0 and 1 watch node 2, which has stopped. The quiet phase starts at 100 ms.
     fn stopped() -> Script {
         let script = Script::new().start(0).start(1).start(2);
-        script.thinks(0, 2, Trusts).thinks(1, 2, Trusts).stop(2).at(100).phase("quiet")
+        script.thinks(0, 2, Trusts).thinks(1, 2, Trusts).stop(2).at(100).quiet_phase()
     }
 
     #[test]
@@ -152,7 +152,7 @@ mod tests {
     #[test]
     fn a_node_that_watches_all_must_suspect_a_stopped_node() {
         let script = Script::new().start(0).start(1).claim(0, Membership::WatchesAll).stop(1);
-        let script = script.at(100).phase("quiet");
+        let script = script.at(100).quiet_phase();
         assert_violation(&check(&script.clone().at(200)), "node#0 trusts node#1");
         assert_ok(&check(&script.thinks(0, 1, Suspects).at(200)));
     }
@@ -207,7 +207,7 @@ mod tests {
     fn live_nodes_need_not_be_suspected() {
         assert_unknown(&check(&stopped().start(2).at(200)), "no live node watched a stopped one");
         let live =
-            Script::new().start(0).start(1).thinks(0, 1, Trusts).at(100).phase("quiet").at(200);
+            Script::new().start(0).start(1).thinks(0, 1, Trusts).at(100).quiet_phase().at(200);
         assert_unknown(&check(&live), "no live node watched a stopped one");
         let before = Script::new().start(0).start(1).thinks(0, 1, Trusts).stop(1).at(50);
         assert_unknown(

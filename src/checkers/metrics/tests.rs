@@ -3,6 +3,7 @@
 use elara_base::claim::membership::Opinion::{Suspects, Trusts};
 use elara_base::history::{Operation, Value, functions};
 use elara_base::primitives::ids::{Generation, GroupId, NodeId};
+use elara_base::trace::FaultKind;
 use proptest::collection::vec;
 use proptest::prelude::*;
 
@@ -64,7 +65,7 @@ fn neither_idle_clients_nor_failing_cas_nor_final_reads_are_an_outage() {
     let cas = Operation::new(functions::CAS, 1, Value::list([2.into(), 3.into()]));
     let refused = (0..50).fold(started(), |script, _| script.invoke(1, cas.clone()).fail(1));
     for script in [started().at(500), refused] {
-        let script = call(script, read(), 1).phase("audit").invoke(1, read());
+        let script = call(script, read(), 1).audit_phase().invoke(1, read());
         let service = measure(&script).service;
         assert_eq!(service.longest_outage.unwrap().length_ns, MILLION);
         assert_eq!(service.availability, Ratio::of(1, 1));
@@ -98,7 +99,8 @@ fn at_a_fixed_rate_an_abandoned_operation_lasts_until_the_next_answer() {
 
 #[test]
 fn an_operation_that_overlaps_a_fault_counts_as_during_it() {
-    let script = call(started(), read(), 1).invoke(1, read()).fault("partition").fault_ends(0);
+    let script =
+        call(started(), read(), 1).invoke(1, read()).fault(FaultKind::Partition).fault_ends(0);
     let service = measure(&script.ok(1, 1).at(200).invoke(1, read()).at(207).ok(1, 1)).service;
     assert_eq!(service.latency_before_faults_ns.max, MILLION);
     assert_eq!(service.latency_during_faults_ns.max, 3 * MILLION);

@@ -251,7 +251,7 @@ mod tests {
     }
 
     fn quiet(script: Script) -> Script {
-        script.at(100).phase("quiet").at(200)
+        script.at(100).quiet_phase().at(200)
     }
 
     #[test]
@@ -334,11 +334,11 @@ mod tests {
 
     #[test]
     fn ownership_has_time_to_settle() {
-        let script = shared().at(100).phase("quiet").at(150).disowns(0, (0, 9));
+        let script = shared().at(100).quiet_phase().at(150).disowns(0, (0, 9));
         assert_unknown(&check(&script.clone().at(160)), UNSETTLED);
         assert_violation(&check(&script.clone().at(161)), "nobody owns key 0");
         assert_ok(&check(&script.at(160).owns(2, (0, 9), 2).at(300)));
-        let stops = shared().at(100).phase("quiet").at(150).stop(0);
+        let stops = shared().at(100).quiet_phase().at(150).stop(0);
         assert_unknown(&check(&stops.clone().at(160)), UNSETTLED);
         assert_violation(&check(&stops.stop(2).at(161)), "nobody owns key 0");
         assert_unknown(&check(&shared().disowns(0, (0, 9)).at(200)), UNSETTLED);
@@ -346,7 +346,7 @@ mod tests {
 
     #[test]
     fn a_partitioned_owner_has_time_to_settle_after_it_reconnects() {
-        let left = shared().owns(2, (0, 49), 2).at(100).phase("quiet").left_cut_off(0, 0);
+        let left = shared().owns(2, (0, 49), 2).at(100).quiet_phase().left_cut_off(0, 0);
         assert_ok(&check(&left.clone().at(200)));
         let back = left.at(150).fault_ends(0);
         assert_unknown(&check(&back.clone().at(160)), UNSETTLED);

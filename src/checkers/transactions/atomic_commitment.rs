@@ -249,6 +249,7 @@ mod tests {
     use super::*;
     use crate::CheckerOptions;
     use crate::testing::{Script, assert_ok, assert_unknown, assert_violation, settling};
+    use elara_base::trace::FaultKind;
 
     const NAME: &str = "atomic-commitment";
 
@@ -286,7 +287,7 @@ mod tests {
 
     #[test]
     fn a_transaction_with_all_votes_may_commit_everywhere() {
-        assert_ok(&check(&committed().decides(7, 1, Commit).at(100).phase("quiet").at(200)));
+        assert_ok(&check(&committed().decides(7, 1, Commit).at(100).quiet_phase().at(200)));
         let refused = Script::new().began(8, 2).votes(8, 1, Yes).votes(8, 2, No);
         assert_ok(&check(&refused.decides(8, 0, Abort).decides(8, 1, Abort)));
         assert_ok(&check(&Script::new().began(8, 2).votes(8, 1, Yes).decides(8, 0, Abort)));
@@ -294,7 +295,8 @@ mod tests {
 
     #[test]
     fn two_different_outcomes_are_a_violation() {
-        let verdict = check(&prepared().fault("crash").decides(7, 1, Commit).decides(7, 2, Abort));
+        let verdict =
+            check(&prepared().fault(FaultKind::Crash).decides(7, 1, Commit).decides(7, 2, Abort));
         assert_violation(&verdict, "transaction 0x0000000000000007 is decided Commit and Abort");
         assert_violation(
             &verdict,
@@ -304,7 +306,7 @@ mod tests {
 
     #[test]
     fn a_reversed_decision_is_a_violation() {
-        let script = Script::new().began(7, 1).votes(7, 1, Yes).fault("crash");
+        let script = Script::new().began(7, 1).votes(7, 1, Yes).fault(FaultKind::Crash);
         let verdict = check(&script.decides(7, 1, Abort).decides(7, 1, Commit));
         assert_violation(
             &verdict,
@@ -346,7 +348,8 @@ mod tests {
         let verdict = check(&prepared().decides(7, 0, Abort));
         assert_violation(&verdict, "aborted although all voted Yes and nothing failed");
         assert_violation(&verdict, "node#2 votes yes");
-        for failed in [prepared().fault("crash"), prepared().stop(2), prepared().pause(1)] {
+        for failed in [prepared().fault(FaultKind::Crash), prepared().stop(2), prepared().pause(1)]
+        {
             assert_ok(&check(&failed.decides(7, 0, Abort)));
         }
         let lossy = CheckerOptions { lossless: false, ..settling() };
@@ -357,7 +360,7 @@ mod tests {
 
     #[test]
     fn a_participant_that_stays_in_doubt_is_a_violation() {
-        let script = prepared().decides(7, 0, Commit).decides(7, 1, Commit).at(100).phase("quiet");
+        let script = prepared().decides(7, 0, Commit).decides(7, 1, Commit).at(100).quiet_phase();
         let verdict = check(&script.clone().at(111));
         assert_violation(
             &verdict,
@@ -368,10 +371,10 @@ mod tests {
         assert_ok(&check(&script.clone().stop(2).at(200)));
         assert_ok(&check(&script.clone().stop(0).at(200)));
         assert_ok(&check(&script.stop(2).at(195).start(2).at(205)));
-        let late = committed().at(100).phase("quiet").at(150).began(8, 1).votes(8, 1, Yes);
+        let late = committed().at(100).quiet_phase().at(150).began(8, 1).votes(8, 1, Yes);
         assert_ok(&check(&late.clone().at(161)));
         assert_violation(&check(&late.at(162)), "has not decided transaction 0x0000000000000008");
-        let no = committed().began(8, 1).votes(8, 1, No).at(100).phase("quiet").at(200);
+        let no = committed().began(8, 1).votes(8, 1, No).at(100).quiet_phase().at(200);
         assert_ok(&check(&no));
     }
 

@@ -213,7 +213,7 @@ mod tests {
     /// Nodes 0 and 1 differ on object 7 when the quiet phase begins.
     fn differing() -> Script {
         let script = Script::new().start(0).start(1).start(2);
-        script.holds_of(0, 7, 1).holds_of(1, 7, 2).at(100).phase("quiet")
+        script.holds_of(0, 7, 1).holds_of(1, 7, 2).at(100).quiet_phase()
     }
 
     #[test]

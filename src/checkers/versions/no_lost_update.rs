@@ -287,7 +287,7 @@ mod tests {
         let script = Script::new().invoke(1, write()).invoke(2, write());
         let script = script.writes(7, (1, 1), 1).ok(1, 1).writes(7, (2, 1), 2).ok(2, 1);
         let script = script.invoke(1, write()).supersedes(7, (1, 2), (1, 1));
-        script.writes(7, (1, 2), 3).ok(1, 1).at(100).phase("quiet").at(200)
+        script.writes(7, (1, 2), 3).ok(1, 1).at(100).quiet_phase().at(200)
     }
 
     #[test]
@@ -344,7 +344,7 @@ mod tests {
         let acknowledged = Script::new().invoke(1, write()).writes(7, (1, 1), 1).ok(1, 1);
         let early = "no read was answered long enough after an acknowledged write";
         assert_unknown(&check(&acknowledged.clone().at(90).finds(2, &[])), early);
-        let quiet = acknowledged.at(100).phase("quiet");
+        let quiet = acknowledged.at(100).quiet_phase();
         assert_unknown(&check(&quiet.clone().at(110).finds(2, &[])), early);
         assert_violation(&check(&quiet.clone().at(111).finds(2, &[])), "is lost");
         let left = quiet.left_cut_off(0, 0);
@@ -357,9 +357,9 @@ mod tests {
     #[test]
     fn unacknowledged_writes_may_be_missing() {
         let unknown = Script::new().invoke(1, write()).writes(7, (1, 1), 1);
-        let script = unknown.clone().info(1).at(100).phase("quiet").at(200).finds(2, &[]);
+        let script = unknown.clone().info(1).at(100).quiet_phase().at(200).finds(2, &[]);
         assert_unknown(&check(&script), "no read was answered");
-        let other = unknown.ok(1, 1).at(100).phase("quiet").at(200);
+        let other = unknown.ok(1, 1).at(100).quiet_phase().at(200);
         let other =
             other.claim(0, Versioning::Answered { object: 8, request: request(2), siblings: 0 });
         assert_unknown(&check(&other), "no read was answered");
@@ -369,7 +369,7 @@ mod tests {
     fn a_newer_acknowledged_version_covers_an_older_one() {
         let script = Script::new().invoke(1, write()).invoke(2, write()).writes(7, (1, 1), 1);
         let script = script.supersedes(7, (2, 1), (1, 1)).writes(7, (2, 1), 2).ok(2, 1).ok(1, 1);
-        let script = script.at(100).phase("quiet").at(200);
+        let script = script.at(100).quiet_phase().at(200);
         assert_ok(&check(&script.clone().finds(3, &[(2, 1)])));
         assert_violation(&check(&script.finds(3, &[(1, 1)])), "request s1.2 was acknowledged");
     }

@@ -9,7 +9,7 @@ use elara_base::command_line::quoted;
 use elara_run::report::{Event, Fact, RunReport};
 use elara_scenario::{duration_text, parse_duration};
 
-use crate::maelstrom::{FaultKind, Test};
+use crate::maelstrom::{NemesisKind, Test};
 
 #[derive(Args, Debug)]
 #[command(next_help_heading = "A program as a node, with the options of `maelstrom test`")]
@@ -57,7 +57,7 @@ pub struct ProgramArguments {
     topology: Option<String>,
     /// The faults, separated by commas [default: none]
     #[arg(long, value_name = "FAULTS", value_enum, value_delimiter = ',', requires = "program")]
-    nemesis: Vec<FaultKind>,
+    nemesis: Vec<NemesisKind>,
     /// The mean time between the beginning and the end of a partition, and until the next one
     /// [default: 10]
     #[arg(long, value_name = "SECONDS", requires = "program", value_parser = parse_seconds)]

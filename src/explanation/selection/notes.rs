@@ -8,8 +8,8 @@ use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_base::primitives::time::Instant;
 use elara_base::words::log_lines::{Gravity, gravity, masked, message};
 use elara_run::report::{
-    Claim, Event, Evidence, Fact, Interest, Membership, Note, NoteKind, Observation, Ownership,
-    Severity, TracedOperation, ViolationKind, ViolationReport,
+    Claim, Event, Evidence, Fact, FaultKind, Interest, Membership, Note, NoteKind, Observation,
+    Ownership, Severity, TracedOperation, ViolationKind, ViolationReport,
 };
 use elara_workloads::proof::HistoryProof;
 
@@ -58,7 +58,12 @@ impl<'a> Selection<'a> {
             notes = last.map(|(last, _)| last).into_iter().collect();
         }
         let is_decision = |note: &Note| match note.kind {
-            NoteKind::Members => self.run.faults.contains_key("reconfigure"),
+            NoteKind::Members => self
+                .run
+                .overview
+                .faults
+                .iter()
+                .any(|span| span.fault.kind() == FaultKind::Reconfigure),
             NoteKind::Routine | NoteKind::Log | NoteKind::Knows(_) => false,
             _ => true,
         };

@@ -7,6 +7,7 @@ use elara_base::node::unsynced::AddedSync;
 use elara_base::primitives::digest::Digest;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::sorted::SortedMap;
+use elara_base::trace::Stage;
 use elara_crash_test::subject::{Complaint, StateVerdict, Tested};
 use elara_run::options::RunOptions;
 use elara_run::report::{NodePowerLoss, RunReport, ViolationReport};
@@ -159,7 +160,7 @@ fn doubt_about_recovery(run: &RunReport) -> Option<String> {
     if let Some(down) = overview.downtimes.iter().find(|it| it.to.as_nanos() == run.virtual_ns) {
         return Some(format!("{} is down at the end", overview.name(down.node)));
     }
-    let mut healed = overview.phases.iter().skip_while(|phase| phase.name != "quiet");
+    let mut healed = overview.phases.iter().skip_while(|phase| phase.stage != Stage::Quiet);
     let has_served = healed.any(|phase| phase.operations.ok > 0);
     (!has_served && !run.unknown_because.is_empty())
         .then(|| "no operation succeeded after the restart".to_owned())

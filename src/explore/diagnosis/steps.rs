@@ -8,7 +8,7 @@ use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::{Instant, nanos};
 use elara_base::trace::index::TracedOperation;
-use elara_base::trace::{Endpoint, Event, Fact};
+use elara_base::trace::{Endpoint, Event, Fact, Stage};
 use elara_base::words::{Words, operations};
 use elara_crash_test::step::{DiskStep, DiskStepKind};
 use elara_explanation::servers::sent_answer;
@@ -51,7 +51,9 @@ pub(crate) fn of_run(run: &RunReport) -> Vec<(StepMoment, DiskStep)> {
     let answers = answers(&words, has_servers);
     let mut nodes: SortedMap<NodeId, NodeCounts<'_>> = SortedMap::new();
     let mut steps = Vec::new();
-    for event in run.recording.trace.iter().take_while(|it| it.fact != Fact::PhaseBegan("quiet")) {
+    for event in
+        run.recording.trace.iter().take_while(|it| it.fact != Fact::PhaseBegan(Stage::Quiet))
+    {
         let Some(node) = event.node else { continue };
         let counts = nodes.entry(node).or_default();
         if matches!(event.fact, Fact::Claimed(Claim::Vote { .. })) {

@@ -9,7 +9,7 @@ use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::text::Text;
 use elara_base::primitives::time::{Instant, LocalTime};
 use elara_base::system::deployment::{CHECK, CommandLine};
-use elara_base::trace::{Event, Fact, Interest};
+use elara_base::trace::{Event, Fact, Interest, Stage};
 use elara_base::words::format_duration;
 use elara_checkers::{Checker, Property, Severity, Verdict, Violation, ViolationKind, When};
 use elara_linux::{StartError, TimeAccount};
@@ -145,7 +145,7 @@ impl Checker for CheckSucceeds {
 
     fn observe(&mut self, event: &Event) -> Result<(), Violation> {
         match &event.fact {
-            Fact::PhaseBegan("quiet") => self.began_at = event.at,
+            Fact::PhaseBegan(Stage::Quiet) => self.began_at = event.at,
             Fact::Covered(SUCCEEDED) => self.has_succeeded = true,
             Fact::Incident(it) if it.kind == IncidentKind::Check => {
                 let time = format_duration(event.at.since(self.began_at));

@@ -7,7 +7,7 @@ use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::sorted::SortedSet;
 use elara_base::words::join_list;
 use elara_run::report::{
-    Claim, Event, Fact, LossReason, Membership, Ownership, Role, RoleEvent, StateView,
+    Claim, Event, Fact, FaultKind, LossReason, Membership, Ownership, Role, RoleEvent, StateView,
 };
 
 use crate::animation::Script;
@@ -66,7 +66,7 @@ fn topic(script: &Script<'_>, event: &Event) -> Option<Topic> {
     let shows_owners = views.contains(&StateView::Owners);
     Some(match &event.fact {
         Fact::FaultBegan { .. }
-        | Fact::FaultEnded { kind: "partition", .. }
+        | Fact::FaultEnded { kind: FaultKind::Partition, .. }
         | Fact::Started { incarnation: 2.. }
         | Fact::Resumed => Topic::Faults,
         // Only a scenario loses a message in the middle of its flight.
@@ -91,7 +91,7 @@ fn text(script: &Script<'_>, event: &Event) -> Option<String> {
     let overview = &script.run.overview;
     match event.fact {
         // The events of nodes and links say what these did.
-        Fact::FaultBegan { kind: "restart" | "heal", .. } => None,
+        Fact::FaultBegan { kind: FaultKind::Restart | FaultKind::Heal, .. } => None,
         Fact::FaultBegan { index, .. } => {
             let span = overview.faults.iter().find(|span| span.index == index)?;
             let nodes: Vec<NodeId> = overview.cluster.nodes().collect();

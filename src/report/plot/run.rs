@@ -132,7 +132,7 @@ fn shade_faults(run: &RunReport, panel: &Panel, plot: &mut Plot) {
             right.max(left + 2),
             panel.height
         ));
-        let (position, kind) = ((left + 4, panel.top + 12), fault.fault.kind());
+        let (position, kind) = ((left + 4, panel.top + 12), fault.fault.kind().name());
         let needed = area(position, 11, Anchor::Start, kind);
         if needed[2] <= RIGHT && plot.canvas.is_free(needed) {
             plot.canvas.label(position, "small dim", kind);

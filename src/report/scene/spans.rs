@@ -79,7 +79,7 @@ pub(super) fn faults(run: &RunReport) -> Vec<SceneFault> {
     let overview = &run.overview;
     let faults = overview.faults.iter().map(|span| SceneFault {
         index: span.index,
-        kind: span.fault.kind(),
+        kind: span.fault.kind().name(),
         text: overview.sides.get(&span.index).cloned().unwrap_or_else(|| {
             span.nodes.iter().map(|node| overview.name(*node)).collect::<Vec<_>>().join(", ")
         }),

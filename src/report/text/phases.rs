@@ -21,7 +21,7 @@ pub(super) fn render(run: &RunReport, style: Style, text: &mut String) {
             nanos @ ..1_000_000_000 => span(nanos),
             _ => format!("{}s", precise(at).trim_end_matches(['s', '0']).trim_end_matches('.')),
         });
-        let head = format!("{} {from} to {to}", phase.name);
+        let head = format!("{} {from} to {to}", phase.stage);
         let counts = phase.operations;
         let outcome =
             if counts.total() == 0 { String::new() } else { operations::outcome_counts(counts) };

@@ -7,8 +7,8 @@ use elara_base::primitives::time::{Instant, WallTime};
 use elara_base::trace::{DamageKind, DamagedFile};
 use elara_run::report::{
     Agreement, ChannelFrame, Claim, CommitVote, Decision, Delivery, DiskAction, DiskError,
-    Endpoint, Incident, IncidentKind, KeyRange, LossReason, Membership, Note, Opinion, Ownership,
-    Role, RoleEvent, Stamp, Traced, VersionId, Versioning,
+    Endpoint, FaultKind, Incident, IncidentKind, KeyRange, LossReason, Membership, Note, Opinion,
+    Ownership, Role, RoleEvent, Stage, Stamp, Traced, VersionId, Versioning,
 };
 
 use super::*;
@@ -100,11 +100,11 @@ fn next_fact(fact: &Fact) -> Option<Fact> {
             details: Traced::default(),
         },
         Fact::DiskLost { .. } => Fact::Covered("raft.elected"),
-        Fact::Covered(_) => Fact::FaultBegan { index: 0, kind },
-        Fact::FaultBegan { .. } => Fact::FaultEnded { index: 0, kind },
+        Fact::Covered(_) => Fact::FaultBegan { index: 0, kind: FaultKind::Crash },
+        Fact::FaultBegan { .. } => Fact::FaultEnded { index: 0, kind: FaultKind::Crash },
         Fact::FaultEnded { .. } => Fact::LeftCutOff { index: 0 },
         Fact::LeftCutOff { .. } => Fact::Backlog { until: Instant::ZERO },
-        Fact::Backlog { .. } => Fact::PhaseBegan("calm"),
+        Fact::Backlog { .. } => Fact::PhaseBegan(Stage::Calm),
         Fact::PhaseBegan(_) => Fact::History(Box::new(HistoryEvent {
             at: Instant::ZERO,
             process: 0,

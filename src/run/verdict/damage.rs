@@ -35,7 +35,7 @@ impl Circumstances<'_> {
     pub(super) fn damage(&self, node: NodeId, at: Instant) -> Option<Damage> {
         let faults = self.faults_of(node).filter(|span| harms_disk(&span.fault)).map(|span| {
             let is_latent = !matches!(span.fault, Fault::Wipe { .. } | Fault::Restore { .. });
-            (span.from, span.fault.kind(), is_latent)
+            (span.from, span.fault.kind().name(), is_latent)
         });
         let losses = self.outcome.silent_losses.iter().filter(|loss| loss.node == node);
         let all = faults.chain(losses.map(|loss| (loss.at, "lying-sync", true)));

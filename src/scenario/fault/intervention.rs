@@ -19,7 +19,7 @@ const INTERNED_COMMAND: Codec<&'static str> = Codec::new(
 );
 
 pub fn keys(target: &mut Target, intervention: &mut Intervention, keys: &mut Keys<'_>) {
-    let name = intervention.kind();
+    let name = intervention.kind().name();
     match intervention {
         Intervention::KillProcess(pattern) | Intervention::PauseProcess(pattern) => {
             keys.key(name, "the servers, on each of which one process is affected")

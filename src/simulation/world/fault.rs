@@ -17,7 +17,7 @@ use elara_base::primitives::distribution::Distribution;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::random::Probability;
 use elara_base::primitives::time::Instant;
-pub use elara_base::trace::DamageKind;
+pub use elara_base::trace::{DamageKind, FaultKind};
 
 pub use crate::world::fault::disk::DiskFault;
 pub use crate::world::fault::maintenance::{DEFAULT_GRACE, FileDamage, Upgrade};
@@ -154,26 +154,26 @@ pub enum Fault {
 }
 
 impl Fault {
-    /// The name of this kind of fault in a scenario.
+    /// Its kind.
     #[must_use]
-    pub const fn kind(&self) -> &'static str {
+    pub const fn kind(&self) -> FaultKind {
         match self {
-            Self::Partition(_) => "partition",
-            Self::Link(_) => "link",
-            Self::DropMessage(_) => "drop-message",
-            Self::Crash { .. } => "crash",
-            Self::PowerFailure(_) => "power-failure",
-            Self::Restart { .. } => "restart",
-            Self::Wipe { .. } => "wipe",
-            Self::Stop { .. } => "stop",
-            Self::Upgrade(_) => "upgrade",
-            Self::Restore { .. } => "restore",
-            Self::Damage(_) => "damage",
-            Self::Administer { .. } => "administer",
+            Self::Partition(_) => FaultKind::Partition,
+            Self::Link(_) => FaultKind::Link,
+            Self::DropMessage(_) => FaultKind::DropMessage,
+            Self::Crash { .. } => FaultKind::Crash,
+            Self::PowerFailure(_) => FaultKind::PowerFailure,
+            Self::Restart { .. } => FaultKind::Restart,
+            Self::Wipe { .. } => FaultKind::Wipe,
+            Self::Stop { .. } => FaultKind::Stop,
+            Self::Upgrade(_) => FaultKind::Upgrade,
+            Self::Restore { .. } => FaultKind::Restore,
+            Self::Damage(_) => FaultKind::Damage,
+            Self::Administer { .. } => FaultKind::Administer,
             Self::Machine { effect, .. } => effect.kind(),
-            Self::Swizzle { .. } => "swizzle",
-            Self::Reconfigure { .. } => "reconfigure",
-            Self::Heal { .. } => "heal",
+            Self::Swizzle { .. } => FaultKind::Swizzle,
+            Self::Reconfigure { .. } => FaultKind::Reconfigure,
+            Self::Heal { .. } => FaultKind::Heal,
         }
     }
 
@@ -246,15 +246,15 @@ impl MachineFault {
         Fault::Machine { target, effect: self }
     }
 
-    const fn kind(&self) -> &'static str {
+    const fn kind(&self) -> FaultKind {
         match self {
-            Self::Pause => "pause",
-            Self::Freeze => "freeze",
+            Self::Pause => FaultKind::Pause,
+            Self::Freeze => FaultKind::Freeze,
             Self::Kernel(intervention) => intervention.kind(),
-            Self::SlowCpu(_) => "slow-cpu",
-            Self::Point(_) => "fault-point",
-            Self::Disk(_) => "disk",
-            Self::Clock(_) => "clock",
+            Self::SlowCpu(_) => FaultKind::SlowCpu,
+            Self::Point(_) => FaultKind::FaultPoint,
+            Self::Disk(_) => FaultKind::Disk,
+            Self::Clock(_) => FaultKind::Clock,
         }
     }
 }

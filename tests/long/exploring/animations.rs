@@ -9,8 +9,8 @@ use elara_report::animation::Animation;
 use elara_report::scene::Scene;
 use elara_run::options::RunOptions;
 use elara_run::report::{
-    Agreement, Claim, Event, Fact, Membership, Opinion, Ownership, Role, RunReport, RunVerdict,
-    ShownState, Words,
+    Agreement, Claim, Event, Fact, FaultKind, Membership, Opinion, Ownership, Role, RunReport,
+    RunVerdict, ShownState, Words,
 };
 use elara_run::run;
 use elara_scenario::Scenario;
@@ -47,8 +47,8 @@ impl Past<'_> {
         if let Some(link) = title.strip_prefix("the link between ") {
             let faults = |began| {
                 self.events.iter().filter(move |it| match it.fact {
-                    Fact::FaultBegan { kind, .. } => began && kind == "partition",
-                    Fact::FaultEnded { kind, .. } => !began && kind == "partition",
+                    Fact::FaultBegan { kind, .. } => began && kind == FaultKind::Partition,
+                    Fact::FaultEnded { kind, .. } => !began && kind == FaultKind::Partition,
                     _ => false,
                 })
             };

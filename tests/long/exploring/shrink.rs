@@ -167,7 +167,7 @@ fn replays(system: &dyn System, shrunk: &Shrunk) {
 #[test]
 fn exactly_what_a_planted_failure_needs_is_left() {
     let shrunk = shrunk(&recipe(), &busy());
-    let kinds: Vec<&str> = shrunk.scenario.faults.iter().map(|it| it.fault.kind()).collect();
+    let kinds: Vec<&str> = shrunk.scenario.faults.iter().map(|it| it.fault.kind().name()).collect();
     assert!(matches!(kinds[..], ["crash", "pause"] | ["pause", "crash"]), "{kinds:?}");
     let script = shrunk.scenario.workload.script.as_ref().expect("it is explicit");
     let mut asked: Vec<String> = script

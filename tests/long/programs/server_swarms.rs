@@ -239,7 +239,7 @@ fn a_swarm_strikes_while_its_commands_run() {
         let is_interrupted = |seed: &u64| {
             let faults = replayed(&scenario, *seed).overview.faults;
             let (commands, strikes): (Vec<_>, Vec<_>) =
-                faults.iter().partition(|span| command.get(span.fault.kind()).is_some());
+                faults.iter().partition(|span| command.get(span.fault.kind().name()).is_some());
             commands
                 .iter()
                 .any(|run| strikes.iter().any(|strike| (run.from..=run.to).contains(&strike.from)))

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use elara_base::primitives::random::Probability;
 use elara_base::primitives::time::Instant;
+use elara_base::trace::Stage;
 use elara_run::options::RunOptions;
 use elara_run::report::{Event, Fact, RunReport, RunVerdict};
 use elara_scenario::Scenario;
@@ -49,7 +50,7 @@ fn scripted(scenario: &Scenario, run: &RunReport) -> Scenario {
 }
 
 fn before_the_audit(run: &RunReport) -> &[Event] {
-    let is_audit = |event: &Event| event.fact == Fact::PhaseBegan("audit");
+    let is_audit = |event: &Event| event.fact == Fact::PhaseBegan(Stage::Audit);
     let end = run.recording.trace.iter().position(is_audit).expect("the run comes to its audit");
     &run.recording.trace[..end]
 }

@@ -8,6 +8,7 @@ use elara_base::primitives::distribution::Distribution;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::random::Probability;
 use elara_base::primitives::time::Instant;
+use elara_base::trace::FaultKind;
 use elara_run::expand;
 use elara_run::options::RunOptions;
 use elara_run::report::{Overview, RunVerdict};
@@ -72,10 +73,10 @@ fn a_fault_that_is_taken_out_does_not_change_what_the_others_draw() {
     };
     let (all, before) = met(&expanded);
     let pauses = |spans: &[elara_run::report::FaultSpan]| -> Vec<_> {
-        let pauses = spans.iter().filter(|span| span.fault.kind() == "pause");
+        let pauses = spans.iter().filter(|span| span.fault.kind() == FaultKind::Pause);
         pauses.map(|span| (span.from, span.nodes.clone())).collect()
     };
-    expanded.faults.retain(|fault| fault.fault.kind() != "crash");
+    expanded.faults.retain(|fault| fault.fault.kind() != FaultKind::Crash);
     let (some, after) = met(&expanded);
     assert!(some.len() < all.len() && some.iter().all(|one| all.contains(one)));
     // Whom a pause meets is drawn by its own number; it may miss a node that is down.

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use elara_base::primitives::time::Instant;
+use elara_base::trace::{FaultKind, Stage};
 use elara_explore::failure::Failure;
 use elara_run::expand;
 use elara_run::report::{RunReport, RunVerdict};
@@ -91,7 +92,8 @@ fn a_swarm_of_one_kind_draws_no_other_and_switches_no_node_off() {
         let scenario = cheap("raft-kv", &[&format!(r#"nemesis={{"swarm":["{kind}"]}}"#)]);
         for seed in 1..=20 {
             let drawn = as_run(&scenario, seed);
-            let mut kinds: BTreeSet<_> = drawn.faults.iter().map(|it| it.fault.kind()).collect();
+            let mut kinds: BTreeSet<_> =
+                drawn.faults.iter().map(|it| it.fault.kind().name()).collect();
             kinds.remove("restart");
             assert_eq!(kinds, [kind].into(), "seed {seed}");
             let stops_nodes = ["crash", "power-failure"].contains(&kind);
@@ -176,7 +178,7 @@ fn a_swarm_leaves_out_what_the_system_cannot_bear() {
     let scenario =
         cheap("paxos-kv", &[r#"nemesis={"swarm":["reconfigure","wipe","restore","stop"]}"#]);
     let mut faults = (1..=20).flat_map(|seed| as_run(&scenario, seed).faults);
-    assert!(faults.all(|it| it.fault.kind() == "stop"));
+    assert!(faults.all(|it| it.fault.kind() == FaultKind::Stop));
 }
 
 #[test]
@@ -283,7 +285,7 @@ fn eager_clients_invoke_at_a_fault_and_at_its_end() {
             &[],
         );
         let chaos =
-            run.overview.phases.iter().find(|it| it.name == "chaos").expect("it has a fault");
+            run.overview.phases.iter().find(|it| it.stage == Stage::Chaos).expect("it has a fault");
         (chaos.operations.total(), run.exposure.operations_in_faults)
     };
     assert_eq!(operations("workload.eager=false"), (0, 0));

@@ -6,6 +6,7 @@ use std::time::Duration;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::random::Probability;
 use elara_base::primitives::time::Instant;
+use elara_base::trace::FaultKind;
 use elara_run::report::{RunReport, RunVerdict};
 use elara_scenario::Scenario;
 use elara_scenario::expectations::Checks;
@@ -110,7 +111,7 @@ const ONE_LYING_DISK: &str = r#"{ "elara": 1, "name": "one-lying-disk",
 fn a_lying_disk_may_be_replaced() {
     let mut scenario = lying(&[1]);
     let wipe = Fault::Wipe { target: Target::Node(NodeId(1)), restart: None };
-    scenario.faults.retain(|scheduled| scheduled.fault.kind() == "disk");
+    scenario.faults.retain(|scheduled| scheduled.fault.kind() == FaultKind::Disk);
     scenario.faults.push(ScheduledFault::new(Instant::ZERO + Duration::from_secs(6), wipe));
     for report in runs(&scenario) {
         assert_eq!(report.verdict, RunVerdict::Ok, "{}", common::shown("replaced", &report));
@@ -121,7 +122,7 @@ fn a_lying_disk_may_be_replaced() {
 #[test]
 fn disks_that_lie_harm_nobody_while_the_power_is_on() {
     let mut scenario = lying(&[0, 1, 2, 3, 4]);
-    scenario.faults.retain(|scheduled| scheduled.fault.kind() == "disk");
+    scenario.faults.retain(|scheduled| scheduled.fault.kind() == FaultKind::Disk);
     for report in runs(&scenario) {
         assert_eq!(report.verdict, RunVerdict::Ok, "{}", common::shown("lying", &report));
     }

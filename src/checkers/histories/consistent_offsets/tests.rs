@@ -55,7 +55,7 @@ fn a_poll_from_the_beginning_may_miss_a_first_event_that_was_acknowledged_during
 
 #[test]
 fn a_log_that_ends_before_an_acknowledged_event_is_a_violation_when_all_is_quiet() {
-    let quiet = sent().polls(3, 0, &[(4, 70)]).at(100).phase("quiet");
+    let quiet = sent().polls(3, 0, &[(4, 70)]).at(100).quiet_phase();
     assert_ok(&check(&quiet.clone().at(105).polls(3, 5, &[])));
     let verdict = check(&quiet.at(115).polls(3, 5, &[]));
     assert_violation(&verdict, "and does not get 80 at offset 6");
@@ -143,7 +143,7 @@ fn the_offsets_of_one_producer_increase() {
 
 #[test]
 fn a_consumer_may_miss_only_what_another_poll_returns() {
-    let quiet = sent().consumes([0, 0], [&[(4, 70)], &[]]).at(100).phase("quiet").at(115);
+    let quiet = sent().consumes([0, 0], [&[(4, 70)], &[]]).at(100).quiet_phase().at(115);
     let stalled = quiet.clone().consumes([5, 0], [&[], &[]]);
     let text = "80 was acknowledged at offset 6 of log 0, and no poll ever returns it";
     assert_violation(&check(&stalled), text);

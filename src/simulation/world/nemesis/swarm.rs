@@ -49,6 +49,7 @@ use elara_base::primitives::random::{Purpose, Stream};
 use elara_base::primitives::role::Role;
 use elara_base::system::deployment::Deployment;
 use elara_base::system::{Description, OptionKind};
+use elara_base::trace::FaultKind;
 
 use crate::world::cluster::{Cluster, Region};
 use crate::world::fault::{Fault, MachineFault, ScheduledFault, Trigger};
@@ -351,7 +352,7 @@ impl Swarm {
     }
 
     /// The [kinds](Fault::kind) that this or another seed may have in its schedule.
-    pub fn possible_kinds(&self) -> impl Iterator<Item = &'static str> {
+    pub fn possible_kinds(&self) -> impl Iterator<Item = FaultKind> {
         self.choices.iter().map(|choice| choice.family)
     }
 

@@ -1,6 +1,7 @@
 //! The kinds of faults that can happen in one scenario, with their weights and their traits.
 
 use elara_base::system::deployment::ASSUMPTIONS;
+use elara_base::trace::FaultKind;
 
 use crate::world::assumptions::exclusion_reason;
 use crate::world::fault::{Fault, Intervention, MachineFault, ScheduledFault, Target};
@@ -22,7 +23,7 @@ pub struct FaultChoice {
     /// Its name in scenarios and reports.
     pub name: &'static str,
     /// The [name](Fault::kind) of its faults in a schedule.
-    pub family: &'static str,
+    pub family: FaultKind,
     pub weight: u64,
     pub count: VictimCount,
     pub is_partition: bool,
@@ -100,12 +101,13 @@ impl FaultChoice {
             } else {
                 VictimCount::SelfSelected
             };
-            (kind(index), fault.kind(), CUSTOM_WEIGHT, count)
+            (kind(index), fault.kind().name(), CUSTOM_WEIGHT, count)
         });
 
         let nodes = scope.cluster.exposed();
         builtin.chain(points).chain(stated).filter_map(move |(kind, name, weight, count)| {
-            let (family, is_partition, keeps_in_flight) = Default::default();
+            // Drawing an example does not depend on these, so the example can set them.
+            let (family, is_partition, keeps_in_flight) = (FaultKind::Heal, false, None);
             let choice = Self { kind, name, family, weight, count, is_partition, keeps_in_flight };
             let mut sampler = FaultSampler::new(scope, 0, nodes.get(..1)?, millis(1));
             let example = choice.draw(&mut sampler).into_iter().next()?.fault;
@@ -115,7 +117,7 @@ impl FaultChoice {
     }
 
     fn is_called(&self, name: &str) -> bool {
-        self.name == name || self.family == name
+        self.name == name || self.family.name() == name
     }
 
     /// Its index among the faults that the scenario states.

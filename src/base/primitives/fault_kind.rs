@@ -1,0 +1,108 @@
+//! The kinds of faults. They are hashed by name, so a new one changes no digest.
+
+use std::fmt;
+use std::hash::{Hash, Hasher};
+
+/// The kind of a fault: the key that introduces it in a scenario.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum FaultKind {
+    /// Links between groups of nodes are cut, stalled or slowed.
+    Partition,
+    /// The properties of some links change.
+    Link,
+    /// One message is lost.
+    DropMessage,
+    /// A process crashes.
+    Crash,
+    /// A process is asked to stop.
+    Stop,
+    /// Nodes restart in another version, one after the other.
+    Upgrade,
+    /// A machine loses power.
+    PowerFailure,
+    /// A disk is replaced by an empty one.
+    Wipe,
+    /// A disk is replaced by an older copy of itself.
+    Restore,
+    /// A file is damaged.
+    Damage,
+    /// All processes of a node are suspended.
+    Pause,
+    /// A whole machine is suspended.
+    Freeze,
+    /// One process of a server is killed.
+    KillProcess,
+    /// One process of a server is suspended.
+    PauseProcess,
+    /// One thread of a server is suspended.
+    PauseThread,
+    /// The TCP connections of a node are reset.
+    ResetConnections,
+    /// A command runs on a server's machine.
+    Execute,
+    /// Half of the nodes fail one after the other. The trace shows the single faults instead.
+    Swizzle,
+    /// Handlers take more processor time.
+    SlowCpu,
+    /// A fault point in the code of a node fires.
+    FaultPoint,
+    /// A disk misbehaves.
+    Disk,
+    /// A clock misbehaves.
+    Clock,
+    /// An administrator changes the members.
+    Reconfigure,
+    /// An administrator runs a command against the servers.
+    Administer,
+    /// A stopped node starts.
+    Restart,
+    /// Faults end.
+    Heal,
+}
+
+impl FaultKind {
+    /// Its name in scenarios, reports and traces.
+    #[must_use]
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Partition => "partition",
+            Self::Link => "link",
+            Self::DropMessage => "drop-message",
+            Self::Crash => "crash",
+            Self::Stop => "stop",
+            Self::Upgrade => "upgrade",
+            Self::PowerFailure => "power-failure",
+            Self::Wipe => "wipe",
+            Self::Restore => "restore",
+            Self::Damage => "damage",
+            Self::Pause => "pause",
+            Self::Freeze => "freeze",
+            Self::KillProcess => "kill-process",
+            Self::PauseProcess => "pause-process",
+            Self::PauseThread => "pause-thread",
+            Self::ResetConnections => "reset-connections",
+            Self::Execute => "execute",
+            Self::Swizzle => "swizzle",
+            Self::SlowCpu => "slow-cpu",
+            Self::FaultPoint => "fault-point",
+            Self::Disk => "disk",
+            Self::Clock => "clock",
+            Self::Reconfigure => "reconfigure",
+            Self::Administer => "administer",
+            Self::Restart => "restart",
+            Self::Heal => "heal",
+        }
+    }
+}
+
+impl fmt::Display for FaultKind {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.name())
+    }
+}
+
+impl Hash for FaultKind {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.name().hash(state);
+    }
+}
