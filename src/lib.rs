@@ -158,8 +158,8 @@ pub mod checker {
     pub use elara_base::primitives::time::Instant;
     pub use elara_base::trace::{Endpoint, Event, Fact, FaultKind, Interest, Moment, Stage, Stop};
     pub use elara_checkers::{
-        Actor, Checker, Evidence, Property, QuietPeriod, Rule, Severity, Verdict, Violation,
-        ViolationKind, When,
+        Actor, Category, Checker, Evidence, Property, QuietPeriod, Rule, Severity, Verdict,
+        Violation, ViolationKind, When,
     };
 }
 

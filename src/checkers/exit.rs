@@ -14,7 +14,7 @@ use elara_base::primitives::time::Instant;
 use elara_base::trace::{Event, Fact, Interest, Stage, Stop};
 
 use crate::incidents::DamagedDisks;
-use crate::{Checker, Property, Severity, Verdict, Violation, ViolationKind, When};
+use crate::{Category, Checker, Property, Severity, Verdict, Violation, ViolationKind, When};
 
 /// A server that ends within this time has not got beyond its start.
 pub const START_MAX: Duration = Duration::from_secs(5);
@@ -102,6 +102,7 @@ impl Checker for ExitChecker {
             relies_on_disks: false,
             needs_final_reads: false,
             is_required: true,
+            category: Category::Correctness,
         }
     }
 

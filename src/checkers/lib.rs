@@ -46,7 +46,7 @@ use elara_base::trace::{Event, Interest};
 pub use evidence::{Actor, DamagedNode, Evidence, Observation, Violation, ViolationKind};
 pub use options::{Bounds, CheckerOptions, PartitionedMinority, ScenarioKey, ServiceLevel};
 pub use patience::{CONVERGES_WITHIN, Patience};
-pub use property::{Property, Severity, When};
+pub use property::{Category, Property, Severity, When};
 pub use quiet_period::{QuietPeriod, STEADY};
 pub use registry::{PANIC, RegistryEntry, checkers};
 pub use rule::Rule;

@@ -22,6 +22,8 @@ pub struct Property {
     /// Whether a run is *unknown* if there was nothing to check. A property also becomes required
     /// if a system promises it, or a scenario asks for it.
     pub is_required: bool,
+    /// What a violation says about the system.
+    pub category: Category,
 }
 
 /// Properties are compared by name, which is unique within a run.
@@ -58,6 +60,20 @@ pub enum Severity {
     InternalRule,
 }
 
+/// What the violation of a property says about a system.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Category {
+    /// The system has a bug, whatever the faults and delays were.
+    #[default]
+    Correctness,
+    /// The system has a bug, but many bugs break this rule, and each only in some runs. The rule
+    /// explains a failure well, but sweeps do not tell bugs apart by it.
+    Incidental,
+    /// The system missed a goal that the scenario has set for its own faults and delays. A run with
+    /// other faults or delays is not held to it.
+    Performance,
+}
+
 impl Property {
     /// An internal rule that relies on disks. It is required, unless it must hold only sometimes.
     #[must_use]
@@ -70,6 +86,7 @@ impl Property {
             relies_on_disks: true,
             needs_final_reads: false,
             is_required: !matches!(when, When::Sometimes),
+            category: Category::Correctness,
         }
     }
 

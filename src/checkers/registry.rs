@@ -5,8 +5,8 @@ use elara_base::trace::Interest;
 use crate::checker_set::BuiltInChecker;
 use crate::options::ScenarioKey;
 use crate::{
-    CheckerOptions, Property, Severity, When, delivery, histories, log, membership, ownership,
-    transactions, versions,
+    Category, CheckerOptions, Property, Severity, When, delivery, histories, log, membership,
+    ownership, transactions, versions,
 };
 
 /// The property that a panic in a node violates. The simulation detects that, in every run.
@@ -18,11 +18,6 @@ pub const ELECTION_SAFETY: Property = log::election_safety::ENTRY.property;
 
 /// A node has applied the writes that a read must show.
 pub const FRESH_READS: Property = log::fresh_reads::ENTRY.property;
-
-/// The rules that one bug breaks in some runs and not in others, or that many bugs break. They
-/// explain a failure well, but do not tell bugs apart.
-pub const INCIDENTAL: [Property; 3] =
-    [log::majority_election::ENTRY.property, log::binding_votes::ENTRY.property, FRESH_READS];
 
 /// The systems that a checker applies to by default.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -88,6 +83,7 @@ const PANICS: RegistryEntry = RegistryEntry {
         relies_on_disks: false,
         needs_final_reads: false,
         is_required: false,
+        category: Category::Correctness,
     },
     applies_to: AppliesTo::EverySystem,
     interest: Interest::NONE,
@@ -122,6 +118,12 @@ pub(super) fn new_checker<C: BuiltInChecker + Default + 'static>(
 #[must_use]
 pub fn entry(name: &str) -> Option<&'static RegistryEntry> {
     checkers().find(|entry| entry.property.name == name)
+}
+
+/// Whether this is the name of a built-in checker of a [performance](Category::Performance) goal.
+#[must_use]
+pub fn checks_performance(name: &str) -> bool {
+    entry(name).is_some_and(|entry| entry.property.category == Category::Performance)
 }
 
 /// The names of all checkers.

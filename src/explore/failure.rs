@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use elara_base::primitives::sorted::SortedSet;
-use elara_checkers::registry::INCIDENTAL;
+use elara_checkers::Category;
 use elara_run::expand;
 use elara_run::inputs::record_inputs;
 use elara_run::report::{EarlyStop, Expectation, RunReport, Severity, StopCause, ViolationReport};
@@ -104,7 +104,8 @@ impl Failure {
 pub(super) fn first_broken(run: &RunReport) -> Option<&ViolationReport> {
     let violations = violations_by_harm(run).into_iter();
     violations.min_by_key(|it| {
-        (it.severity() != Severity::InternalRule, INCIDENTAL.contains(&it.property), it.at_ns)
+        let is_incidental = it.property.category == Category::Incidental;
+        (it.severity() != Severity::InternalRule, is_incidental, it.at_ns)
     })
 }
 

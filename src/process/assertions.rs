@@ -9,7 +9,7 @@ use elara_base::primitives::names::interned;
 use elara_base::primitives::time::Instant;
 use elara_base::trace::{Event, Fact, Interest};
 use elara_checkers::incidents::{DamagedDisks, violation};
-use elara_checkers::{Checker, Property, Severity, Verdict, Violation, When};
+use elara_checkers::{Category, Checker, Property, Severity, Verdict, Violation, When};
 use serde_json::Value as Json;
 
 use crate::lines::LineBuffer;
@@ -127,6 +127,7 @@ impl Checker for AssertionsHold {
             relies_on_disks: true,
             needs_final_reads: false,
             is_required: false,
+            category: Category::Correctness,
         }
     }
 

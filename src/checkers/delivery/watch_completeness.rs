@@ -23,7 +23,7 @@ use crate::checker_set::BuiltInChecker;
 use crate::recent::CAPACITY;
 use crate::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use crate::run_state::RunState;
-use crate::{Evidence, Property, Severity, Verdict, Violation, ViolationKind, When};
+use crate::{Category, Evidence, Property, Severity, Verdict, Violation, ViolationKind, When};
 
 pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     property: Property {
@@ -35,6 +35,7 @@ pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
         relies_on_disks: true,
         needs_final_reads: false,
         is_required: false,
+        category: Category::Correctness,
     },
     applies_to: AppliesTo::EverySystem,
     interest: Interest::PROTOCOL_CLAIMS.and(Interest::FAULTS),

@@ -16,7 +16,7 @@ use crate::checker_set::BuiltInChecker;
 use crate::options::ScenarioKey;
 use crate::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use crate::run_state::RunState;
-use crate::{Checker, Property, QuietPeriod, Severity, Verdict, Violation, When};
+use crate::{Category, Checker, Property, QuietPeriod, Severity, Verdict, Violation, When};
 
 pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     property: Property {
@@ -27,6 +27,7 @@ pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
         relies_on_disks: true,
         needs_final_reads: false,
         is_required: false,
+        category: Category::Performance,
     },
     applies_to: AppliesTo::ScenariosWithKey(ScenarioKey::Availability),
     interest: Interest::HISTORY.and(Interest::FAULTS),
@@ -156,6 +157,7 @@ impl Checker for EachFunctionSucceeds {
             relies_on_disks: true,
             needs_final_reads: false,
             is_required: true,
+            category: Category::Correctness,
         }
     }
 

@@ -26,7 +26,7 @@ use crate::histories::ordering::{Call, Recording};
 use crate::models::{Effect, KeyValue, SequentialSpecification};
 use crate::recorded::{HistoryChecker, HistoryVerdict, Losses, SearchOptions};
 use crate::registry::{AppliesTo, Build, RegistryEntry};
-use crate::{Property, Severity, When};
+use crate::{Category, Property, Severity, When};
 
 pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     property: Property {
@@ -38,6 +38,7 @@ pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
         relies_on_disks: true,
         needs_final_reads: false,
         is_required: false,
+        category: Category::Correctness,
     },
     applies_to: AppliesTo::SystemsThatPromiseIt,
     interest: Losses::INTEREST,

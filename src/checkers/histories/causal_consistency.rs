@@ -29,7 +29,7 @@ use crate::histories::ordering::{Call, Failures, Recording};
 use crate::models::{Effect, KeyValue, SequentialSpecification};
 use crate::recorded::{Counterexample, HistoryChecker, HistoryVerdict, Losses};
 use crate::registry::{AppliesTo, Build, RegistryEntry};
-use crate::{Evidence, Property, Severity, Violation, When};
+use crate::{Category, Evidence, Property, Severity, Violation, When};
 
 pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     property: Property {
@@ -40,6 +40,7 @@ pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
         relies_on_disks: true,
         needs_final_reads: false,
         is_required: false,
+        category: Category::Correctness,
     },
     applies_to: AppliesTo::SystemsThatPromiseIt,
     interest: Losses::INTEREST,

@@ -35,7 +35,7 @@ use crate::histories::consistent_offsets::event_log::{EventLog, contradiction, h
 use crate::recorded::{HistoryVerdict, replay};
 use crate::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use crate::run_state::RunState;
-use crate::{Patience, Property, Severity, Verdict, Violation, When};
+use crate::{Category, Patience, Property, Severity, Verdict, Violation, When};
 
 pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     property: Property {
@@ -47,6 +47,7 @@ pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
         relies_on_disks: true,
         needs_final_reads: false,
         is_required: false,
+        category: Category::Correctness,
     },
     applies_to: AppliesTo::SystemsThatPromiseIt,
     interest: Interest::HISTORY.and(Interest::FAULTS),

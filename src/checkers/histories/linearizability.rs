@@ -43,7 +43,7 @@ use elara_base::trace::Interest;
 
 use crate::models::KeyValue;
 use crate::registry::{AppliesTo, Build, RegistryEntry};
-use crate::{Property, Severity, When};
+use crate::{Category, Property, Severity, When};
 
 pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     property: Property {
@@ -55,6 +55,7 @@ pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
         relies_on_disks: true,
         needs_final_reads: true,
         is_required: false,
+        category: Category::Correctness,
     },
     applies_to: AppliesTo::MostSystems,
     interest: Interest::HISTORY,

@@ -33,7 +33,7 @@ use elara_base::words::operations::noun;
 use crate::checker_set::BuiltInChecker;
 use crate::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use crate::run_state::RunState;
-use crate::{Evidence, Property, STEADY, Severity, Verdict, Violation, When};
+use crate::{Category, Evidence, Property, STEADY, Severity, Verdict, Violation, When};
 
 pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     property: Property {
@@ -44,6 +44,7 @@ pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
         relies_on_disks: true,
         needs_final_reads: false,
         is_required: false,
+        category: Category::Correctness,
     },
     applies_to: AppliesTo::MostSystems,
     interest: Interest::HISTORY.and(Interest::FAULTS),

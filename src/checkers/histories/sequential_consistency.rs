@@ -25,7 +25,7 @@ use crate::histories::ordering::{Call, Failures, LongestOrder, ProgramOrder, Rec
 use crate::models::{KeyValue, SequentialSpecification};
 use crate::recorded::{Counterexample, HistoryChecker, HistoryVerdict, Losses, SearchOptions};
 use crate::registry::{AppliesTo, Build, RegistryEntry};
-use crate::{Property, Severity, Violation, When};
+use crate::{Category, Property, Severity, Violation, When};
 
 pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     property: Property {
@@ -37,6 +37,7 @@ pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
         relies_on_disks: true,
         needs_final_reads: true,
         is_required: false,
+        category: Category::Correctness,
     },
     applies_to: AppliesTo::SystemsThatPromiseIt,
     interest: Losses::INTEREST,

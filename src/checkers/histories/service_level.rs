@@ -26,7 +26,7 @@ use crate::metrics::{TimeSpan, is_answer};
 use crate::options::{ScenarioKey, ServiceLevel};
 use crate::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use crate::run_state::RunState;
-use crate::{Evidence, Property, Severity, Verdict, Violation, When};
+use crate::{Category, Evidence, Property, Severity, Verdict, Violation, When};
 
 pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     property: Property {
@@ -37,6 +37,7 @@ pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
         relies_on_disks: false,
         needs_final_reads: false,
         is_required: false,
+        category: Category::Performance,
     },
     applies_to: AppliesTo::ScenariosWithKey(ScenarioKey::ServiceLevel),
     interest: Interest::HISTORY.and(Interest::FAULTS),

@@ -25,7 +25,7 @@ use crate::histories::is_read;
 use crate::models::Effect;
 use crate::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use crate::run_state::RunState;
-use crate::{Evidence, Property, Severity, Verdict, Violation, When};
+use crate::{Category, Evidence, Property, Severity, Verdict, Violation, When};
 
 pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     property: Property {
@@ -36,6 +36,7 @@ pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
         relies_on_disks: true,
         needs_final_reads: false,
         is_required: false,
+        category: Category::Correctness,
     },
     applies_to: AppliesTo::MostSystems,
     interest: Interest::HISTORY,

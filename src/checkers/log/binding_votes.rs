@@ -14,12 +14,13 @@ use elara_base::trace::{Event, Fact, Interest, Moment};
 use crate::checker_set::BuiltInChecker;
 use crate::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use crate::run_state::RunState;
-use crate::{Evidence, Property, Verdict, Violation, When};
+use crate::{Category, Evidence, Property, Verdict, Violation, When};
 
 pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     property: Property {
         about: "A node votes once per generation, and accepts nothing older than it has promised.",
         is_required: false,
+        category: Category::Incidental,
         ..Property::new("binding-votes", When::Always)
     },
     applies_to: AppliesTo::SystemsThatPromiseIt,

@@ -29,7 +29,7 @@ use crate::log::durability::final_log::{AppliedEntry, ContestedIndices, EntryFat
 use crate::log::durability::records::{WriteRecord, WriteRecords};
 use crate::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use crate::run_state::RunState;
-use crate::{Evidence, Observation, Property, Severity, Verdict, Violation, When};
+use crate::{Category, Evidence, Observation, Property, Severity, Verdict, Violation, When};
 
 pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     property: Property {
@@ -40,6 +40,7 @@ pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
         relies_on_disks: true,
         needs_final_reads: true,
         is_required: false,
+        category: Category::Correctness,
     },
     applies_to: AppliesTo::EverySystem,
     interest: Interest::APPLIED.and(Interest::HISTORY),

@@ -14,13 +14,14 @@ use elara_base::trace::{Event, Fact, Interest};
 use crate::checker_set::BuiltInChecker;
 use crate::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use crate::run_state::RunState;
-use crate::{Property, Verdict, Violation, When};
+use crate::{Category, Property, Verdict, Violation, When};
 
 pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     property: Property {
         about: "A read is answered from a log that is applied through each acknowledged write to \
             its key.",
         is_required: false,
+        category: Category::Incidental,
         ..Property::new("fresh-reads", When::Always)
     },
     applies_to: AppliesTo::SystemsThatPromiseIt,

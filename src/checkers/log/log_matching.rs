@@ -17,7 +17,7 @@ use crate::log::logs::{LogEntry, ReplicatedLog};
 use crate::log::window::IndexWindow;
 use crate::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use crate::run_state::RunState;
-use crate::{Evidence, Property, Severity, Verdict, Violation, When};
+use crate::{Category, Evidence, Property, Severity, Verdict, Violation, When};
 
 pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     property: Property {
@@ -29,6 +29,7 @@ pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
         relies_on_disks: true,
         needs_final_reads: false,
         is_required: false,
+        category: Category::Correctness,
     },
     applies_to: AppliesTo::SystemsThatPromiseIt,
     interest: Interest::ENTRIES,

@@ -18,12 +18,13 @@ use crate::checker_set::BuiltInChecker;
 use crate::recent::Recent;
 use crate::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use crate::run_state::RunState;
-use crate::{Evidence, Property, Verdict, Violation, When};
+use crate::{Category, Evidence, Property, Verdict, Violation, When};
 
 pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     property: Property {
         about: "A node leads only after a majority has voted for it.",
         is_required: false,
+        category: Category::Incidental,
         ..Property::new("majority-election", When::Always)
     },
     applies_to: AppliesTo::SystemsThatPromiseIt,

@@ -23,7 +23,9 @@ use crate::checker_set::BuiltInChecker;
 use crate::options::ScenarioKey;
 use crate::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use crate::run_state::RunState;
-use crate::{Evidence, PartitionedMinority, Property, Severity, Verdict, Violation, When};
+use crate::{
+    Category, Evidence, PartitionedMinority, Property, Severity, Verdict, Violation, When,
+};
 
 pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     property: Property {
@@ -35,6 +37,7 @@ pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
         relies_on_disks: false,
         needs_final_reads: false,
         is_required: false,
+        category: Category::Performance,
     },
     applies_to: AppliesTo::ScenariosWithKey(ScenarioKey::Watch),
     interest: Interest::ELECTIONS

@@ -14,7 +14,7 @@ use crate::checker_set::BuiltInChecker;
 use crate::options::ScenarioKey;
 use crate::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use crate::run_state::RunState;
-use crate::{Evidence, Property, Severity, Verdict, Violation, When};
+use crate::{Category, Evidence, Property, Severity, Verdict, Violation, When};
 
 pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     property: Property {
@@ -25,6 +25,7 @@ pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
         relies_on_disks: false,
         needs_final_reads: false,
         is_required: false,
+        category: Category::Performance,
     },
     applies_to: AppliesTo::ScenariosWithKey(ScenarioKey::Watch),
     interest: Interest::ELECTIONS.and(Interest::FAULTS),

@@ -24,7 +24,7 @@ use crate::checker_set::BuiltInChecker;
 use crate::membership::opinions::{HeldOpinion, Opinions, Pair};
 use crate::registry::{AppliesTo, Build, RegistryEntry};
 use crate::run_state::RunState;
-use crate::{Bounds, Evidence, Property, Severity, Verdict, Violation, When};
+use crate::{Bounds, Category, Evidence, Property, Severity, Verdict, Violation, When};
 
 pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     property: Property {
@@ -36,6 +36,7 @@ pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
         relies_on_disks: false,
         needs_final_reads: false,
         is_required: false,
+        category: Category::Correctness,
     },
     applies_to: AppliesTo::EverySystem,
     interest: Interest::PROTOCOL_CLAIMS.and(Interest::FAULTS),

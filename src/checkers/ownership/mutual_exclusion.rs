@@ -21,7 +21,7 @@ use crate::checker_set::BuiltInChecker;
 use crate::recent::Recent;
 use crate::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use crate::run_state::RunState;
-use crate::{Evidence, Property, Severity, Verdict, Violation, When};
+use crate::{Category, Evidence, Property, Severity, Verdict, Violation, When};
 
 pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     property: Property {
@@ -33,6 +33,7 @@ pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
         relies_on_disks: true,
         needs_final_reads: false,
         is_required: false,
+        category: Category::Correctness,
     },
     applies_to: AppliesTo::EverySystem,
     interest: Interest::PROTOCOL_CLAIMS,

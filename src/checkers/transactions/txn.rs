@@ -13,7 +13,7 @@ use crate::transactions::{
     Anomaly, CONSISTENCIES, Consistency, DataType, MicroFunction, MicroOperation, TransactionEvent,
     TransactionsVerdict, check,
 };
-use crate::{Checker, Property, Severity, Verdict, Violation, When};
+use crate::{Category, Checker, Property, Severity, Verdict, Violation, When};
 
 const INITIAL_ZERO: &str =
     "no transaction wrote 0, so it counts as the initial value and is shown as nil";
@@ -27,6 +27,7 @@ const fn property(level: &Consistency) -> Property {
         relies_on_disks: true,
         needs_final_reads: false,
         is_required: false,
+        category: Category::Correctness,
     }
 }
 

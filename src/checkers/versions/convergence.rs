@@ -26,7 +26,7 @@ use crate::checker_set::BuiltInChecker;
 use crate::quiet_period::QuietPeriod;
 use crate::registry::{AppliesTo, Build, RegistryEntry, new_checker};
 use crate::run_state::RunState;
-use crate::{Evidence, Property, Severity, Verdict, Violation, When};
+use crate::{Category, Evidence, Property, Severity, Verdict, Violation, When};
 
 pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
     property: Property {
@@ -38,6 +38,7 @@ pub(crate) const ENTRY: RegistryEntry = RegistryEntry {
         relies_on_disks: false,
         needs_final_reads: false,
         is_required: false,
+        category: Category::Correctness,
     },
     applies_to: AppliesTo::EverySystem,
     interest: Interest::PROTOCOL_CLAIMS.and(Interest::FAULTS).and(Interest::HISTORY),

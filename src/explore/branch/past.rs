@@ -12,6 +12,7 @@ use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_base::primitives::time::Instant;
 use elara_base::trace::Fact;
 use elara_checkers::options::Bounds;
+use elara_checkers::registry::checks_performance;
 use elara_run::options::RunOptions;
 use elara_run::report::RunReport;
 use elara_run::run_on;
@@ -31,9 +32,6 @@ const HORIZON_MAX: Duration = Duration::from_secs(6);
 const QUIET_MARGIN: Duration = Duration::from_secs(1);
 
 const SERVICE_LEVEL: &str = "service-level";
-/// These check goals that a scenario has set for its own faults only.
-const PERFORMANCE_CHECKERS: [&str; 4] =
-    [SERVICE_LEVEL, "availability", "quiet-minority", "stability"];
 
 /// Whether nodes and clients do the same before `at` in a branch as in the original run.
 pub(super) fn is_kept(
@@ -162,7 +160,7 @@ impl Branch<'_> {
             scenario.checks = Checks::Also(take(names));
         }
         if let Checks::Also(names) = &mut scenario.checks {
-            names.retain(|name| !PERFORMANCE_CHECKERS.contains(&name.as_str()));
+            names.retain(|name| !checks_performance(name));
             if names.is_empty() {
                 scenario.checks = Checks::Default;
             }

@@ -11,6 +11,7 @@ use std::time::Duration;
 use elara_base::primitives::distribution::Distribution;
 use elara_base::primitives::random::{Probability, Purpose, Stream};
 use elara_base::primitives::time::Instant;
+use elara_checkers::registry::checks_performance;
 use elara_run::options::RunOptions;
 use elara_run::run_valid;
 use elara_run::systems::System;
@@ -23,8 +24,6 @@ use crate::shrink::explicit::fix_stream_ids;
 use crate::shrink::for_single_run;
 use crate::shrink::times::{event_times, map_times};
 
-/// The checkers whose bounds hold only for the stated faults and delays.
-const TIMED_CHECKERS: [&str; 4] = ["availability", "quiet-minority", "service-level", "stability"];
 /// A shrunk run ends at its violation, which may now come this much later.
 const SLACK: Duration = Duration::from_secs(2);
 /// One in this many variations only moves a fault.
@@ -56,7 +55,7 @@ impl<'a> Neighbourhood<'a> {
         let mut centre = for_single_run(record);
         fix_stream_ids(&mut centre);
         let has_script = system.description().other_hosts.iter().any(|host| host.is_script);
-        let is_rigid = has_script || TIMED_CHECKERS.contains(&checker);
+        let is_rigid = has_script || checks_performance(checker);
         let has_bounds = centre.watch.is_some()
             || centre.service_level.is_some()
             || centre.availability.is_some();

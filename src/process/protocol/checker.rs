@@ -10,7 +10,7 @@ use elara_base::primitives::time::Instant;
 use elara_base::trace::{Event, Fact, Interest};
 use elara_base::words::format_duration;
 use elara_checkers::{
-    Checker, Evidence, Property, QuietPeriod, Severity, Verdict, Violation, When,
+    Category, Checker, Evidence, Property, QuietPeriod, Severity, Verdict, Violation, When,
 };
 
 /// The coverage points from which the checker learns what happens outside of the network.
@@ -57,6 +57,7 @@ impl Checker for WellFormed {
             relies_on_disks: false,
             needs_final_reads: false,
             is_required: true,
+            category: Category::Correctness,
         }
     }
 

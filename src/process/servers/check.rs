@@ -11,7 +11,9 @@ use elara_base::primitives::time::{Instant, LocalTime};
 use elara_base::system::deployment::{CHECK, CommandLine};
 use elara_base::trace::{Event, Fact, Interest, Stage};
 use elara_base::words::format_duration;
-use elara_checkers::{Checker, Property, Severity, Verdict, Violation, ViolationKind, When};
+use elara_checkers::{
+    Category, Checker, Property, Severity, Verdict, Violation, ViolationKind, When,
+};
 use elara_linux::{StartError, TimeAccount};
 
 use crate::guest::{Activity, Guest, GuestContext};
@@ -136,6 +138,7 @@ impl Checker for CheckSucceeds {
             relies_on_disks: true,
             needs_final_reads: false,
             is_required: true,
+            category: Category::Correctness,
         }
     }
 

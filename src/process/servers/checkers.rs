@@ -9,7 +9,9 @@ use elara_base::system::deployment::Deployment;
 use elara_base::trace::{Event, Fact, Interest};
 use elara_base::words::log_lines::masked;
 use elara_checkers::incidents::{DamagedDisks, violation};
-use elara_checkers::{Checker, Property, Severity, Verdict, Violation, ViolationKind, When};
+use elara_checkers::{
+    Category, Checker, Property, Severity, Verdict, Violation, ViolationKind, When,
+};
 
 use crate::servers::check::CheckSucceeds;
 use crate::servers::forbid::Forbidden;
@@ -58,6 +60,7 @@ impl Checker for CommandsSucceed {
             relies_on_disks: true,
             needs_final_reads: false,
             is_required: true,
+            category: Category::Correctness,
         }
     }
 
@@ -126,6 +129,7 @@ impl Checker for CleanLogs {
             relies_on_disks: false,
             needs_final_reads: false,
             is_required: true,
+            category: Category::Correctness,
         }
     }
 

@@ -14,7 +14,9 @@ use elara_base::trace::{Event, Fact, Interest};
 use elara_base::words::log_lines::masked;
 use elara_base::words::{format_duration, operations};
 use elara_checkers::incidents::{DamagedDisks, violation};
-use elara_checkers::{Checker, Property, Severity, Verdict, Violation, ViolationKind, When};
+use elara_checkers::{
+    Category, Checker, Property, Severity, Verdict, Violation, ViolationKind, When,
+};
 
 /// Checks that nothing happens after the set-up that the scenario forbids.
 #[derive(Debug, Default)]
@@ -103,6 +105,7 @@ impl Checker for Forbidden {
             relies_on_disks: false,
             needs_final_reads: false,
             is_required: true,
+            category: Category::Correctness,
         }
     }
 
