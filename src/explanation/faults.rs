@@ -48,7 +48,7 @@ pub(crate) fn is_switch_off(overview: &Overview, event: &Event) -> bool {
 /// Whether the span of a fault is the time for which its nodes are down, if it takes any down. It
 /// may also include repeated failures, or end because another fault keeps them down.
 fn is_one_outage(overview: &Overview, span: &FaultSpan) -> bool {
-    let stops = span.stops_nodes() || matches!(span.fault, Fault::Stop { .. } | Fault::Damage(_));
+    let stops = span.fault.traits().halts_nodes();
     let is_down_once = |node: &NodeId| {
         let own = overview.downtimes.iter().filter(|downtime| downtime.node == *node);
         let mut own = own.filter(|downtime| downtime.from < span.to && span.from < downtime.to);

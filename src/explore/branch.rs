@@ -24,8 +24,8 @@ use elara_run::report::{FaultSpan, RunReport};
 use elara_run::systems::System;
 use elara_scenario::Scenario;
 use elara_simulation::world::fault::{
-    Fault, MachineFault, Partition, PartitionMode, PartitionShape, PowerFailure, ScheduledFault,
-    Target,
+    Fault, MachineFault, Partition, PartitionMode, PartitionShape, PowerFailure, ProcessEffect,
+    ScheduledFault, Target,
 };
 use elara_simulation::world::network::fates::{ExplicitFate, LinkEnd, MessageFate};
 use serde::{Deserialize, Serialize};
@@ -216,9 +216,7 @@ impl<'a> Branch<'a> {
     fn resume(&mut self, node: NodeId) -> Vec<ScheduledFault> {
         let mut faults = Vec::new();
         for span in self.active_faults().into_iter().filter(|span| span.nodes.contains(&node)) {
-            if let Fault::Machine { effect: MachineFault::Pause | MachineFault::Freeze, .. } =
-                span.fault
-            {
+            if span.fault.traits().process == ProcessEffect::Paused {
                 let others = span.nodes.iter().copied().filter(|other| *other != node);
                 let paused = others.filter(|other| self.status(*other) == NodeStatus::Paused);
                 let rest = paused.map(|other| MachineFault::Pause.on(Target::Node(other)));

@@ -19,7 +19,7 @@ use elara_run::report::{Downtime, FaultSpan, RunReport, ViolationReport};
 use elara_run::systems::System;
 use elara_run::{expand, run_valid};
 use elara_scenario::Scenario;
-use elara_simulation::world::fault::{Fault, MachineFault};
+use elara_simulation::world::fault::Fault;
 use elara_simulation::world::nemesis::HealScope;
 
 use crate::diagnosis::event_cost;
@@ -52,16 +52,8 @@ pub struct ReducedRun {
 }
 
 /// The class of a fault. Faults of one class can often stand in for each other.
-const fn class(fault: &Fault) -> &'static str {
-    match fault {
-        Fault::Partition(_) | Fault::Link(_) | Fault::DropMessage(_) => NETWORK,
-        Fault::Crash { .. } | Fault::Stop { .. } | Fault::Upgrade(_) => "restart",
-        Fault::Machine {
-            effect: MachineFault::Pause | MachineFault::Freeze | MachineFault::SlowCpu(_),
-            ..
-        } => PAUSE,
-        _ => fault.kind().name(),
-    }
+fn class(fault: &Fault) -> &'static str {
+    fault.traits().class.name()
 }
 
 /// Whether the faults of a class only lose or delay what chance may lose or delay too.

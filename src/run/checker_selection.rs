@@ -19,7 +19,7 @@ use elara_scenario::{Scenario, name_hint};
 use elara_simulation::client::workload::WorkloadEnd;
 use elara_simulation::world::assumptions::Budget;
 use elara_simulation::world::cluster::Cluster;
-use elara_simulation::world::fault::{Fault, MachineFault, Target};
+use elara_simulation::world::fault::{Fault, FaultRole, MachineFault, Target};
 use elara_simulation::world::nemesis::HealScope;
 use elara_simulation::world::network::RETRANSMISSION;
 use elara_workloads::commands::COMMANDS;
@@ -199,8 +199,10 @@ pub(super) fn patience(scenario: &Scenario) -> Duration {
 pub(super) fn options(scenario: &Scenario, config: &SystemConfig) -> CheckerOptions {
     let cluster = &scenario.cluster;
     let within = progress_within(scenario, config);
-    let reconfigured =
-        scenario.faults.iter().any(|fault| matches!(fault.fault, Fault::Reconfigure { .. }));
+    let reconfigured = scenario
+        .faults
+        .iter()
+        .any(|fault| fault.fault.traits().role == FaultRole::MembershipChange);
     let mut bounds = match scenario.budget {
         // A failure detector must cope with a lossy network by itself.
         Budget::Assumptions => {

@@ -34,7 +34,7 @@ use crate::faults::trigger::ArmedFault;
 pub(crate) use crate::faults::trigger::NodeEvent;
 use crate::outcome::{FaultSpan, HeldBackFault, MissedFault, NodePowerLoss};
 use crate::world::assumptions::SilentLoss;
-use crate::world::fault::{Fault, FileDamage, MachineFault, ScheduledFault, Target, Trigger};
+use crate::world::fault::{Fault, FaultEnd, FileDamage, ScheduledFault, Target, Trigger};
 use crate::world::nemesis::swarm::RoundScheduler;
 use crate::world::network::effect::LinkEffect;
 use crate::{QueuedEvent, Simulation, SimulationPhase};
@@ -207,14 +207,14 @@ impl Simulation {
         self.count_command(fault_id, 0);
         self.apply_fault(fault_id, &fault, &nodes);
         self.cause = outer_cause;
-        if is_instantaneous(&fault) {
+        if fault.traits().ends == FaultEnd::AtOnce {
             self.end_span(fault_id);
         }
         true
     }
 
     fn apply_fault(&mut self, fault_id: FaultId, fault: &Fault, nodes: &[NodeId]) {
-        if always_takes_effect(fault) {
+        if !fault.traits().may_miss {
             self.faults.mark_effective(fault_id);
         }
         let index = self.faults.injected[fault_id as usize].index;
@@ -331,7 +331,7 @@ impl Simulation {
                 || (0..)
                     .zip(&self.faults.injected)
                     .any(|(id, injected)| injected.index == index && self.network.has_dropped(id));
-            (!only_undoes_faults(&scheduled.fault)).then_some((index, scheduled, took_effect))
+            (!scheduled.fault.is_repair()).then_some((index, scheduled, took_effect))
         })
     }
 
@@ -367,45 +367,4 @@ impl Simulation {
             self.observer.checkers.meter().service.on_fault_start(self.now);
         }
     }
-}
-
-const fn is_instantaneous(fault: &Fault) -> bool {
-    matches!(fault, Fault::Restart { .. } | Fault::Reconfigure { .. } | Fault::Heal { .. })
-}
-
-const fn stops_nodes(fault: &Fault) -> bool {
-    matches!(
-        fault,
-        Fault::Crash { .. }
-            | Fault::PowerFailure(_)
-            | Fault::Wipe { .. }
-            | Fault::Stop { .. }
-            | Fault::Upgrade(_)
-            | Fault::Restore { .. }
-            | Fault::Damage(_)
-    )
-}
-
-/// Whether a fault affects each of its targets, whatever the node's state. The other faults call
-/// `mark_effective`; for `DropMessage`, the network records whether a message was dropped.
-const fn always_takes_effect(fault: &Fault) -> bool {
-    !matches!(
-        fault,
-        Fault::Partition(_)
-            | Fault::Link(_)
-            | Fault::DropMessage(_)
-            | Fault::Crash { .. }
-            | Fault::Stop { .. }
-            | Fault::Damage(_)
-            | Fault::Administer { .. }
-            | Fault::PowerFailure(_)
-            | Fault::Machine {
-                effect: MachineFault::Kernel(_) | MachineFault::Pause | MachineFault::Freeze,
-                ..
-            }
-    )
-}
-
-const fn only_undoes_faults(fault: &Fault) -> bool {
-    matches!(fault, Fault::Restart { .. } | Fault::Heal { .. })
 }

@@ -10,7 +10,7 @@ use crate::Simulation;
 use crate::options::SimulationOptions;
 use crate::outcome::{Downtime, Outcome};
 use crate::world::cluster::Cluster;
-use crate::world::fault::{Fault, MachineFault, ScheduledFault};
+use crate::world::fault::{FaultEnd, ProcessEffect, ScheduledFault};
 
 pub(super) fn new_meter(SimulationOptions { workload, cluster, .. }: &SimulationOptions) -> Meter {
     let sizes = workload.clients.iter().map(|group| group.count);
@@ -24,15 +24,7 @@ pub(super) fn new_meter(SimulationOptions { workload, cluster, .. }: &Simulation
 
 /// Whether only a `heal` or the quiet phase ends it.
 fn is_endless(scheduled: &ScheduledFault) -> bool {
-    scheduled.lasts.is_none()
-        && scheduled.fault.clone().restart_mut().is_none_or(|delay| delay.is_none())
-}
-
-/// Whether it halts a part of a node, without which that may or may not be able to lead.
-fn halts_a_part(fault: &Fault) -> bool {
-    let Fault::Machine { effect, .. } = fault else { return false };
-    matches!(effect, MachineFault::Kernel(intervention) if intervention.is_pause())
-        || matches!(effect, MachineFault::Disk(disk) if disk.stalled == Some(true))
+    scheduled.lasts.is_none() && scheduled.fault.traits().ends == FaultEnd::WhenUndone
 }
 
 /// The nodes among which this leader needs a majority.
@@ -66,7 +58,7 @@ fn term(span: LeaderSpan, outcome: &Outcome, cluster: &Cluster) -> LeaderTerm {
             None => {
                 node == leader
                     && is_replaced
-                    && halts_a_part(&fault.fault)
+                    && fault.fault.traits().process == ProcessEffect::PartlyHalted
                     && fault.nodes.contains(&leader)
             }
         };

@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::world::assumptions::SilentLoss;
 use crate::world::disk::{DiskStatistics, PowerLoss};
-use crate::world::fault::{Fault, MachineFault, ScheduledFault};
+use crate::world::fault::{Fault, ScheduledFault};
 use crate::world::network::NetworkStatistics;
 use crate::world::network::link_set::LinkSet;
 
@@ -316,26 +316,6 @@ impl FaultSpan {
         starts
             .take_while(|from| *from < self.to)
             .map(move |from| (from, self.to.min(from + length)))
-    }
-
-    /// Whether the fault leaves wall clocks with another time.
-    #[must_use]
-    pub const fn moves_clocks(&self) -> bool {
-        let Fault::Machine { effect: MachineFault::Clock(effect), .. } = &self.fault else {
-            return false;
-        };
-        effect.step.is_some() || effect.drift_ppm.is_some()
-    }
-
-    /// Whether the fault stops or pauses nodes.
-    #[must_use]
-    pub const fn stops_nodes(&self) -> bool {
-        matches!(
-            self.fault,
-            Fault::Crash { .. }
-                | Fault::PowerFailure(_)
-                | Fault::Machine { effect: MachineFault::Pause | MachineFault::Freeze, .. }
-        )
     }
 }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use elara_base::words::losses::shown_path;
 use elara_run::report::{Event, Fact, FaultSpan, Interest, Stop, TracedOperation, Value};
-use elara_simulation::world::fault::{Fault, MachineFault};
+use elara_simulation::world::fault::{FaultClass, FaultRole, ProcessEffect};
 
 use crate::Relevance::{Context, Essential, Linked, Nearby};
 use crate::faults::{is_switch_off, why_no_effect};
@@ -26,12 +26,10 @@ const DISKS_MAX: usize = 3;
 const COMPLAINTS_MAX: usize = 20;
 
 /// Whether a fault can take away what a node knows.
-const fn destroys_state(span: &FaultSpan) -> bool {
-    match &span.fault {
-        Fault::Machine { effect, .. } => matches!(effect, MachineFault::Kernel(_)),
-        Fault::Partition(_) | Fault::Link(_) | Fault::DropMessage(_) => false,
-        _ => true,
-    }
+fn destroys_state(span: &FaultSpan) -> bool {
+    let traits = span.fault.traits();
+    matches!(traits.process, ProcessEffect::Stopped | ProcessEffect::Disrupted)
+        || traits.role == FaultRole::MembershipChange
 }
 
 const fn is_loss(event: &Event) -> bool {
@@ -130,7 +128,7 @@ impl<'a> Selection<'a> {
         }
         self.pick(losses.first().copied(), Linked);
         self.pick(losses.into_iter().take(DISKS_MAX), Nearby);
-        if matches!(span.fault, Fault::Machine { effect: MachineFault::Disk(_), .. }) {
+        if span.fault.traits().class == FaultClass::Disk {
             let hit = later
                 .iter()
                 .copied()

@@ -8,9 +8,10 @@ use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_base::primitives::time::Instant;
 use elara_base::words::log_lines::{Gravity, gravity, masked, message};
 use elara_run::report::{
-    Claim, Event, Evidence, Fact, FaultKind, Interest, Membership, Note, NoteKind, Observation,
-    Ownership, Severity, TracedOperation, ViolationKind, ViolationReport,
+    Claim, Event, Evidence, Fact, Interest, Membership, Note, NoteKind, Observation, Ownership,
+    Severity, TracedOperation, ViolationKind, ViolationReport,
 };
+use elara_simulation::world::fault::FaultRole;
 use elara_workloads::proof::HistoryProof;
 
 use crate::Relevance::{self, Context, Essential, Linked};
@@ -63,7 +64,7 @@ impl<'a> Selection<'a> {
                 .overview
                 .faults
                 .iter()
-                .any(|span| span.fault.kind() == FaultKind::Reconfigure),
+                .any(|span| span.fault.traits().role == FaultRole::MembershipChange),
             NoteKind::Routine | NoteKind::Log | NoteKind::Knows(_) => false,
             _ => true,
         };

@@ -84,7 +84,7 @@ pub(super) fn faults(run: &RunReport) -> Vec<SceneFault> {
             span.nodes.iter().map(|node| overview.name(*node)).collect::<Vec<_>>().join(", ")
         }),
         sides: overview.nodes_by_side(span),
-        stops_nodes: span.stops_nodes(),
+        stops_nodes: span.fault.traits().halts_nodes(),
         from_ns: span.from.as_nanos(),
         to_ns: span.to.as_nanos(),
     });

@@ -10,8 +10,7 @@ use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::time::Instant;
 use elara_checkers::exit::START_MAX;
 use elara_simulation::outcome::{Downtime, FaultSpan};
-use elara_simulation::world::assumptions::harms_disk;
-use elara_simulation::world::fault::{Fault, MachineFault};
+use elara_simulation::world::fault::{ClockEffect, DataEffect, FaultClass};
 
 use crate::verdict::Circumstances;
 
@@ -33,8 +32,9 @@ pub struct LostNode {
 impl Circumstances<'_> {
     /// The damage that best explains a failure of this node at this time.
     pub(super) fn damage(&self, node: NodeId, at: Instant) -> Option<Damage> {
-        let faults = self.faults_of(node).filter(|span| harms_disk(&span.fault)).map(|span| {
-            let is_latent = !matches!(span.fault, Fault::Wipe { .. } | Fault::Restore { .. });
+        let harms_data = |span: &&FaultSpan| span.fault.traits().data != DataEffect::Kept;
+        let faults = self.faults_of(node).filter(harms_data).map(|span| {
+            let is_latent = span.fault.traits().data == DataEffect::Corrupted;
             (span.from, span.fault.kind().name(), is_latent)
         });
         let losses = self.outcome.silent_losses.iter().filter(|loss| loss.node == node);
@@ -50,7 +50,11 @@ impl Circumstances<'_> {
 
     /// Whether one life of the node has had the recovery time without faults, between these times.
     fn has_recovered(&self, node: NodeId, since: Instant, until: Instant) -> bool {
-        let faults = self.overview.faults.iter().filter(|span| !span.moves_clocks());
+        let faults = self
+            .overview
+            .faults
+            .iter()
+            .filter(|span| span.fault.traits().clock != ClockEffect::Moved);
         let mut obstacles: Vec<_> = faults.map(|span| (span.from, span.to, false)).collect();
         obstacles.extend(self.stops_of(node).map(|stop| (stop.from, stop.to, true)));
         obstacles.push((until, until, true));
@@ -98,10 +102,9 @@ impl Circumstances<'_> {
         } else {
             exit.to == end
         };
-        let has_faulty_disk = self.faults_of(node).any(|span| {
-            matches!(span.fault, Fault::Machine { effect: MachineFault::Disk(_), .. })
-                && exit.from <= span.to
-        });
+        let has_faulty_disk = self
+            .faults_of(node)
+            .any(|span| span.fault.traits().class == FaultClass::Disk && exit.from <= span.to);
         let damage = self.damage(node, exit.from);
         let is_unexplained = previous.is_some() && damage.is_none() && !has_faulty_disk;
         let verb = if previous.is_some() { "cannot start again" } else { "has stopped for good" };

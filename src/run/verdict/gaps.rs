@@ -65,10 +65,9 @@ pub fn of(scenario: &Scenario, outcome: &Outcome, overview: &Overview) -> Vec<St
 
 /// The reason of a run in which no random fault took effect, with the fate of the first one.
 pub fn why_no_fault(scenario: &Scenario, overview: &Overview) -> String {
-    let is_harm = |fault: &Fault| !matches!(fault, Fault::Restart { .. } | Fault::Heal { .. });
     let first = (0..)
         .zip(scenario.faults.iter().chain(&overview.played.faults))
-        .find(|(_, it)| it.can_be_held_back && is_harm(&it.fault));
+        .find(|(_, it)| it.can_be_held_back && !it.fault.is_repair());
     let Some((index, first)) = first else {
         return format!("{NO_FAULT}: no harmful fault was due within `duration`; shorten `every`");
     };

@@ -6,7 +6,6 @@ use std::time::Duration;
 use elara_base::primitives::time::Instant;
 use elara_base::trace::Fact;
 
-use crate::world::fault::{Fault, MachineFault};
 use crate::world::network::effect::Impairment;
 use crate::{QueuedEvent, Simulation};
 
@@ -79,11 +78,7 @@ impl Simulation {
     }
 
     fn end_of_slowed_work(&self) -> Option<Instant> {
-        let slowing = self.faults.spans.iter().filter(|span| match &span.fault {
-            Fault::Machine { effect: MachineFault::SlowCpu(_), .. } => true,
-            Fault::Machine { effect: MachineFault::Disk(disk), .. } => disk.slower.is_some(),
-            _ => false,
-        });
+        let slowing = self.faults.spans.iter().filter(|span| span.fault.traits().leaves_backlog);
         let machines =
             slowing.flat_map(|span| &span.nodes).map(|node| &self.machines[node.index()]);
         let running = machines.filter(|machine| machine.is_up);

@@ -6,9 +6,7 @@ use elara_base::primitives::time::Instant;
 use crate::Simulation;
 use crate::faults::ScheduleIndex;
 use crate::outcome::HeldBackFault;
-use crate::world::assumptions::{
-    Assumptions, PastFault, damages_or_reconfigures, exclusion_reason,
-};
+use crate::world::assumptions::{Assumptions, PastFault, exclusion_reason};
 use crate::world::fault::{Fault, ScheduledFault};
 
 impl Simulation {
@@ -21,7 +19,7 @@ impl Simulation {
         }
         let reason = match exclusion_reason(assumptions.relies_on, fault) {
             Some(reason) => Some(reason.to_owned()),
-            None if damages_or_reconfigures(fault) => {
+            None if fault.traits().threatens_majority() => {
                 self.broken_assumption(assumptions, fault, nodes)
             }
             None => None,

@@ -3,8 +3,8 @@
 use elara_base::primitives::ids::NodeId;
 
 use crate::Simulation;
-use crate::faults::{FaultId, stops_nodes};
-use crate::world::fault::{Fault, MachineFault};
+use crate::faults::FaultId;
+use crate::world::fault::ProcessEffect;
 
 impl Simulation {
     /// Ends all faults and starts all nodes that are down.
@@ -19,14 +19,8 @@ impl Simulation {
     /// All faults, those that stop or pause nodes last: a node that resumes must find its disk and
     /// network healed.
     pub(super) fn healing_order(&self) -> Vec<FaultId> {
-        let stops_or_pauses = |&fault_id: &FaultId| {
-            let fault = &self.scheduled_fault(fault_id).fault;
-            stops_nodes(fault)
-                || matches!(
-                    fault,
-                    Fault::Machine { effect: MachineFault::Pause | MachineFault::Freeze, .. }
-                )
-        };
+        let stops_or_pauses =
+            |&fault_id: &FaultId| self.scheduled_fault(fault_id).fault.traits().halts_nodes();
         let (last, first): (Vec<FaultId>, Vec<FaultId>) =
             (0..self.faults.injected.len() as u32).partition(stops_or_pauses);
         [first, last].concat()
@@ -40,7 +34,9 @@ impl Simulation {
             if !fault.nodes.iter().any(|node| nodes.contains(node)) {
                 continue;
             }
-            if stops_nodes(&self.options.faults[fault.index as usize].fault) {
+            if self.options.faults[fault.index as usize].fault.traits().process
+                == ProcessEffect::Stopped
+            {
                 fault.nodes.retain(|node| !nodes.contains(node));
                 if !fault.nodes.is_empty() {
                     continue;

@@ -11,7 +11,7 @@ use elara_base::trace::Fact;
 
 use crate::faults::FaultId;
 use crate::world::clock::Clocks;
-use crate::world::fault::{Fault, MachineFault, ScheduledFault};
+use crate::world::fault::{ClockEffect, Fault, MachineFault, ScheduledFault};
 use crate::{QueuedEvent, Simulation};
 
 impl Simulation {
@@ -89,11 +89,9 @@ impl Simulation {
     /// Sets the wall clocks right that faults have moved, as NTP does.
     pub(super) fn correct_clocks(&mut self) {
         for node in self.options.cluster.nodes() {
-            let last = self
-                .faults
-                .spans
-                .iter()
-                .rposition(|span| span.moves_clocks() && span.nodes.contains(&node));
+            let last = self.faults.spans.iter().rposition(|span| {
+                span.fault.traits().clock == ClockEffect::Moved && span.nodes.contains(&node)
+            });
             let Some(last) = last else { continue };
             let mut step = 0;
             self.change_clock(node, |clocks, at| step = clocks.correct(node, at));

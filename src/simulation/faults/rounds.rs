@@ -11,7 +11,7 @@ use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::time::Instant;
 use elara_checkers::STEADY;
 
-use crate::faults::{ScheduleIndex, only_undoes_faults};
+use crate::faults::ScheduleIndex;
 use crate::options::ADMINISTRATORS_MAX;
 use crate::outcome::{Downtime, LeaderSpan};
 use crate::world::fault::{Fault, ScheduledFault};
@@ -70,8 +70,7 @@ impl Simulation {
         }
 
         // The span of a dropped message does not say when it was dropped.
-        let harms =
-            |fault: &Fault| !only_undoes_faults(fault) && !matches!(fault, Fault::DropMessage(_));
+        let harms = |fault: &Fault| !fault.is_repair() && !matches!(fault, Fault::DropMessage(_));
         let mut spans = self.faults.spans.iter().rev();
         if spans.any(|span| invoked < span.to && harms(&span.fault))
             && client < self.options.workload.groups().count()

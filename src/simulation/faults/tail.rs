@@ -17,10 +17,9 @@ use elara_base::system::Assumption;
 use elara_base::trace::{Fact, Stop};
 
 use crate::Simulation;
-use crate::faults::{FaultState, stops_nodes};
+use crate::faults::FaultState;
 use crate::outcome::FaultSpan;
-use crate::world::assumptions::{damages_or_reconfigures, has_lying_sync};
-use crate::world::fault::{Fault, MachineFault, Partition, PartitionMode, PartitionShape};
+use crate::world::fault::{Fault, ProcessEffect};
 use crate::world::nemesis::HealScope;
 
 /// The id of the random stream that picks the core. It cannot collide with the index of a
@@ -62,8 +61,10 @@ impl Simulation {
     /// of clients that can ask no other. `None`: all nodes must be healed.
     fn pick_core(&self, stream: &mut Stream) -> Option<Vec<NodeId>> {
         let spans = &self.faults.spans;
-        let needs_all_nodes =
-            |span: &FaultSpan| damages_or_reconfigures(&span.fault) || has_lying_sync(&span.fault);
+        let needs_all_nodes = |span: &FaultSpan| {
+            let traits = span.fault.traits();
+            traits.threatens_majority() || traits.has_lying_sync
+        };
         if self.options.tail == HealScope::All || spans.iter().any(needs_all_nodes) {
             return None;
         }
@@ -104,12 +105,14 @@ impl Simulation {
             if fault.state == FaultState::Ended {
                 continue;
             }
-            let scheduled = &self.options.faults[fault.index as usize].fault;
-            if stops_nodes(scheduled) {
+
+            let traits = self.options.faults[fault.index as usize].fault.traits();
+            if traits.process == ProcessEffect::Stopped {
                 fault.nodes.retain(|node| !core.contains(node));
             }
             let affects_core = fault.nodes.iter().any(|node| core.contains(node));
-            if affects_core || fault.nodes.is_empty() || !makes_unavailable(scheduled) {
+            let makes_unavailable = traits.halts_nodes() || traits.isolates;
+            if affects_core || fault.nodes.is_empty() || !makes_unavailable {
                 self.end_fault(fault_id);
             }
         }
@@ -134,20 +137,5 @@ impl Simulation {
         if !self.stop_node(node, Stop::PowerFailure, None) {
             self.keep_down(node, None);
         }
-    }
-}
-
-const fn makes_unavailable(fault: &Fault) -> bool {
-    match fault {
-        Fault::Partition(Partition {
-            shape: PartitionShape::Isolate(_),
-            mode,
-            flapping: None,
-            ..
-        }) => {
-            matches!(mode, PartitionMode::Cut | PartitionMode::Stalled)
-        }
-        Fault::Machine { effect: MachineFault::Pause | MachineFault::Freeze, .. } => true,
-        fault => stops_nodes(fault),
     }
 }

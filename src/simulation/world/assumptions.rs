@@ -28,7 +28,7 @@ use elara_base::primitives::sorted::SortedSet;
 use elara_base::primitives::time::Instant;
 use elara_base::system::Assumption;
 
-use crate::world::fault::{Fault, MachineFault};
+use crate::world::fault::{ClockEffect, DataEffect, Fault, FaultRole, MachineFault, RepairDelay};
 
 const CLOCK_BOUND_EXCEEDED: &str = "the error of a clock may exceed its stated bound, but the \
     system relies on the error bounds of its clocks";
@@ -119,10 +119,11 @@ impl Assumptions {
             if let Some(reason) = unsurvivable_reason(self.relies_on, current.fault) {
                 return Some(BrokenAssumption { at: current.from, reason: reason.to_owned() });
             }
-            if !damages_or_reconfigures(current.fault) {
+            let traits = current.fault.traits();
+            if !traits.threatens_majority() {
                 continue;
             }
-            if matches!(current.fault, Fault::Reconfigure { .. }) {
+            if traits.role == FaultRole::MembershipChange {
                 voter_sets.push(current.nodes.iter().copied().collect());
             } else {
                 damages.push(*current);
@@ -153,7 +154,7 @@ impl Assumptions {
     /// up for the repair time without other faults.
     fn is_repaired(&self, damage: &PastFault<'_>, faults: &[PastFault<'_>]) -> bool {
         let Some(now) = faults.last().map(|last| last.from) else { return false };
-        if !matches!(damage.fault, Fault::Wipe { .. } | Fault::Restore { .. }) || damage.to > now {
+        if !damage.fault.traits().data.replaces_disk() || damage.to > now {
             return false;
         }
         let mut fault_free_since = damage.to;
@@ -167,85 +168,47 @@ impl Assumptions {
     }
 }
 
-/// Whether this fault can leave a set of voters without a majority of intact disks.
-pub(crate) fn damages_or_reconfigures(fault: &Fault) -> bool {
-    matches!(fault, Fault::Reconfigure { .. }) || !silent_damage(fault).is_empty()
-}
-
-/// Whether this fault may take durable data from a disk. A disk that lies about syncs does so only
-/// in a [`SilentLoss`].
-#[must_use]
-pub fn harms_disk(fault: &Fault) -> bool {
-    !silent_damage(fault).is_empty()
-}
-
 /// Why the nemesis must never inject this fault into a system with these assumptions; `None` if it
 /// may.
 pub(crate) fn exclusion_reason(relies_on: &[Assumption], fault: &Fault) -> Option<&'static str> {
-    if has_lying_sync(fault) { Some(LYING_DISK) } else { unsurvivable_reason(relies_on, fault) }
-}
-
-pub(crate) fn has_lying_sync(fault: &Fault) -> bool {
-    matches!(
-        fault,
-        Fault::Machine { effect: MachineFault::Disk(effect), .. } if effect.has_lying_sync()
-    )
+    if fault.traits().has_lying_sync {
+        return Some(LYING_DISK);
+    }
+    unsurvivable_reason(relies_on, fault)
 }
 
 /// Why a system with these assumptions cannot survive this fault on even one node; `None` if it
 /// can.
 fn unsurvivable_reason(relies_on: &[Assumption], fault: &Fault) -> Option<&'static str> {
-    relies_on.iter().find_map(|assumption| match (assumption, fault) {
-        (Assumption::FixedMembers, Fault::Reconfigure { .. }) => {
+    use Assumption::{
+        BoundedClockError, DurableDisks, FixedMembers, NoRestoredDisks, NoWipedDisks,
+    };
+
+    let traits = fault.traits();
+    relies_on.iter().find_map(|assumption| match (assumption, traits.data) {
+        (FixedMembers, _) if traits.role == FaultRole::MembershipChange => {
             Some("a reconfiguration was due, but the system relies on fixed members")
         }
-        (Assumption::NoWipedDisks | Assumption::DurableDisks, Fault::Wipe { .. }) => Some(
+        (NoWipedDisks | DurableDisks, DataEffect::Emptied) => Some(
             "a disk was replaced by an empty one, but the system relies on the data on its disks",
         ),
-        (
-            Assumption::NoWipedDisks | Assumption::NoRestoredDisks | Assumption::DurableDisks,
-            Fault::Restore { .. },
-        ) => Some(
+        (NoWipedDisks | NoRestoredDisks | DurableDisks, DataEffect::Reverted) => Some(
             "a disk was replaced by an older copy, but the system relies on the data on its disks",
         ),
-        (Assumption::DurableDisks, fault) if !silent_damage(fault).is_empty() => {
+        (DurableDisks, DataEffect::Corrupted) => {
             Some("a disk may have lost or changed durable data, and the system relies on all disks")
         }
-        (Assumption::BoundedClockError, Fault::Machine { effect: MachineFault::Clock(_), .. }) => {
-            Some(CLOCK_BOUND_EXCEEDED)
-        }
+        (BoundedClockError, _) if traits.clock != ClockEffect::None => Some(CLOCK_BOUND_EXCEEDED),
         _ => None,
     })
 }
 
 /// The time until which a fault may prevent the repair of other nodes.
 fn blocks_repair_until(past: &PastFault<'_>) -> Instant {
-    match past.fault {
-        Fault::Machine { effect, .. } => match effect {
-            // A node that gets a disk error may stop, for an unknown time.
-            MachineFault::Disk(effect) if effect.reports_errors() => Instant::MAX,
-            MachineFault::Disk(effect) if effect.slower.is_some() || effect.stalled.is_some() => {
-                past.to
-            }
-            MachineFault::Disk(_) | MachineFault::Clock(_) => Instant::ZERO,
-            _ => past.to,
-        },
-        Fault::DropMessage(_)
-        | Fault::Restart { .. }
-        | Fault::Reconfigure { .. }
-        | Fault::Heal { .. } => Instant::ZERO,
-        Fault::Partition(_)
-        | Fault::Link(_)
-        | Fault::Crash { .. }
-        | Fault::PowerFailure(_)
-        | Fault::Wipe { .. }
-        | Fault::Stop { .. }
-        | Fault::Upgrade(_)
-        | Fault::Restore { .. }
-        | Fault::Administer { .. }
-        | Fault::Swizzle { .. } => past.to,
-        // A node may refuse to start with a damaged file.
-        Fault::Damage(_) => Instant::MAX,
+    match past.fault.traits().blocks_repair {
+        RepairDelay::None => Instant::ZERO,
+        RepairDelay::WhileActive => past.to,
+        RepairDelay::Unbounded => Instant::MAX,
     }
 }
 
@@ -266,16 +229,13 @@ fn describe_damage(
     )
 }
 
-/// The names of the ways in which a fault silently loses or changes durable data.
+/// The names of the ways in which a fault that harms data does so.
 fn silent_damage(fault: &Fault) -> Vec<&'static str> {
     match fault {
-        Fault::Wipe { .. } => vec!["wipe"],
-        Fault::Restore { .. } => vec!["restore"],
-        Fault::Damage(_) => vec!["damage"],
         Fault::Machine { effect: MachineFault::Disk(effect), .. } => {
             effect.silent_damage().collect()
         }
-        _ => Vec::new(),
+        _ => vec![fault.kind().name()],
     }
 }
 

@@ -6,6 +6,7 @@
 mod disk;
 mod maintenance;
 mod target;
+mod traits;
 mod trigger;
 
 use std::time::Duration;
@@ -22,6 +23,10 @@ pub use elara_base::trace::{DamageKind, FaultKind};
 pub use crate::world::fault::disk::DiskFault;
 pub use crate::world::fault::maintenance::{DEFAULT_GRACE, FileDamage, Upgrade};
 pub use crate::world::fault::target::Target;
+pub use crate::world::fault::traits::{
+    ClockEffect, DataEffect, FaultClass, FaultEnd, FaultRole, FaultTraits, ProcessEffect,
+    RepairDelay,
+};
 pub(crate) use crate::world::fault::trigger::HELLO;
 pub use crate::world::fault::trigger::{EventFilter, Trigger};
 
@@ -180,8 +185,8 @@ impl Fault {
     /// Whether it only ends other faults.
     #[must_use]
     #[doc(hidden)]
-    pub const fn is_repair(&self) -> bool {
-        matches!(self, Self::Restart { .. } | Self::Heal { .. })
+    pub fn is_repair(&self) -> bool {
+        self.traits().role == FaultRole::Repair
     }
 
     /// The delay until its nodes restart, if it stops them.
@@ -194,7 +199,16 @@ impl Fault {
             | Self::Restore { restart, .. }
             | Self::Damage(FileDamage { restart, .. })
             | Self::PowerFailure(PowerFailure { restart, .. }) => Some(restart),
-            _ => None,
+            Self::Partition(_)
+            | Self::Link(_)
+            | Self::DropMessage(_)
+            | Self::Upgrade(_)
+            | Self::Machine { .. }
+            | Self::Swizzle { .. }
+            | Self::Administer { .. }
+            | Self::Reconfigure { .. }
+            | Self::Restart { .. }
+            | Self::Heal { .. } => None,
         }
     }
 
@@ -213,8 +227,8 @@ impl Fault {
 
     /// Whether an administrator carries it out.
     #[must_use]
-    pub const fn needs_administrator(&self) -> bool {
-        matches!(self, Self::Reconfigure { .. } | Self::Administer { .. })
+    pub fn needs_administrator(&self) -> bool {
+        matches!(self.traits().role, FaultRole::Command | FaultRole::MembershipChange)
     }
 }
 

@@ -174,7 +174,7 @@ impl Fault {
     /// Narrows the target `all` to the servers that are not spared, if the fault harms its nodes.
     pub fn spare(&mut self, cluster: &Cluster) {
         if !cluster.spared.is_empty()
-            && !matches!(self, Self::Restart { .. } | Self::Heal { .. })
+            && !self.is_repair()
             && let [target] = &mut self.targets_mut()[..]
         {
             target.replace(&Target::All, &cluster.exposed());

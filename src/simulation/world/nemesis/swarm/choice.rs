@@ -4,7 +4,9 @@ use elara_base::system::deployment::ASSUMPTIONS;
 use elara_base::trace::FaultKind;
 
 use crate::world::assumptions::exclusion_reason;
-use crate::world::fault::{Fault, Intervention, MachineFault, ScheduledFault, Target};
+use crate::world::fault::{
+    Fault, Intervention, MachineFault, ProcessEffect, ScheduledFault, Target,
+};
 use crate::world::nemesis::swarm::kinds::{KINDS, SwarmKind, VictimCount};
 use crate::world::nemesis::swarm::sampler::{FaultSampler, instantaneous, millis};
 use crate::world::nemesis::swarm::{DEFAULT_KINDS, IN_FLIGHT, SwarmScope, USUAL_KINDS};
@@ -140,11 +142,7 @@ impl FaultChoice {
                 if self.count == VictimCount::One {
                     *fault.targets_mut()[0] = sampler.target();
                 }
-                let is_pause = matches!(
-                    fault,
-                    Fault::Machine { effect: MachineFault::Kernel(intervention), .. }
-                        if intervention.is_pause()
-                );
+                let is_pause = fault.traits().process == ProcessEffect::PartlyHalted;
                 if is_pause { sampler.lasting(fault) } else { instantaneous(fault) }
             }
         };
