@@ -156,7 +156,10 @@ pub mod claim {
 pub mod checker {
     pub use elara_base::primitives::text::Text;
     pub use elara_base::primitives::time::Instant;
-    pub use elara_base::trace::{Endpoint, Event, Fact, FaultKind, Interest, Moment, Stage, Stop};
+    pub use elara_base::trace::{
+        Absence, Downtime, Endpoint, Event, Fact, FaultKind, FaultPeriod, Health, Interest,
+        LinkSet, Moment, Stage, Stop,
+    };
     pub use elara_checkers::{
         Actor, Category, Checker, Evidence, Property, QuietPeriod, Rule, Severity, Verdict,
         Violation, ViolationKind, When,

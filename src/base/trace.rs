@@ -6,14 +6,17 @@
 mod details;
 mod difference;
 pub mod excerpt;
+mod health;
 pub mod index;
 mod interest;
 pub mod latest;
+mod link_set;
 pub mod notice;
 mod stage;
 
 use std::fmt;
 use std::hash::{Hash, Hasher};
+use std::sync::Arc;
 
 use crate::claim::Claim;
 use crate::history::HistoryEvent;
@@ -32,7 +35,9 @@ use crate::primitives::time::Instant;
 use crate::primitives::traced::Traced;
 pub use crate::trace::details::{DamageKind, DamagedFile, LossReason};
 pub use crate::trace::difference::first_difference;
+pub use crate::trace::health::{Absence, Downtime, FaultPeriod, Health};
 pub use crate::trace::interest::Interest;
+pub use crate::trace::link_set::LinkSet;
 pub use crate::trace::stage::Stage;
 
 /// One end of a link. Nodes come first, then clients.
@@ -164,7 +169,7 @@ pub enum Fact {
         /// Its kind.
         kind: FaultKind,
     },
-    /// A fault ended.
+    /// The effect of a fault ended: its nodes run again, its message was dropped, or it was undone.
     FaultEnded {
         /// Its index in the schedule.
         index: u32,
@@ -192,12 +197,9 @@ pub enum Fact {
         /// The peer.
         peer: NodeId,
     },
-    /// The quiet phase leaves this node partitioned: the others must work without it. See
-    /// `HealScope::Core` in `elara_simulation::world::nemesis`.
-    LeftCutOff {
-        /// The index of the partition in the schedule. The node is back when this fault ends.
-        index: u32,
-    },
+    /// The quiet phase healed only these nodes, which are a majority. The system must work without
+    /// the others, which may stay down, paused or cut off.
+    CoreHealed(Arc<[NodeId]>),
     /// A real program showed a sign of a bug.
     #[doc(hidden)]
     Incident(Box<Incident>),
@@ -233,6 +235,16 @@ pub enum Fact {
         /// When its last message arrives, or its last work ends.
         until: Instant,
     },
+    /// A fault that had ended took effect again: a flapping partition cut its links, power failed
+    /// again, or a rolling upgrade took its next node.
+    FaultResumed {
+        /// Its index in the schedule.
+        index: u32,
+        /// Its kind.
+        kind: FaultKind,
+    },
+    /// From now on, exactly these links pass no message: they are cut, stalled, or lose everything.
+    Severed(Arc<LinkSet>),
 }
 
 impl Fact {

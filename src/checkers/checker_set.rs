@@ -295,8 +295,9 @@ impl Checkers {
         mut on_violation: impl FnMut(Property, Violation, Novelty),
     ) {
         let Self { run, active, by_class, triage, .. } = self;
+        // The meter needs the health of the cluster even if no checker does.
         let changes_state =
-            !active.is_empty() && class.intersects(Interest::CLAIMS.and(Interest::FAULTS));
+            class == Interest::FAULTS || (!active.is_empty() && class.intersects(Interest::CLAIMS));
         if changes_state {
             run.select_group(event);
         }
@@ -313,7 +314,7 @@ impl Checkers {
             run.observe(event);
         }
         if class.intersects(Meter::INTEREST) {
-            run.meter.observe(event);
+            run.meter.observe(event, run.quiet.health());
         }
     }
 

@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::{Instant, nanos};
-use elara_base::trace::{Event, Fact, Interest, Stage};
+use elara_base::trace::{Event, Fact, Health, Interest, Stage};
 use serde::{Deserialize, Serialize, Serializer};
 
 use crate::metrics::detection::DetectionMeter;
@@ -200,21 +200,25 @@ impl Meter {
         Self { service: ServiceMeter::new(clients), detection: DetectionMeter::default() }
     }
 
-    pub(crate) fn observe(&mut self, event: &Event) {
+    /// Observes an event, which `health` includes already.
+    pub(crate) fn observe(&mut self, event: &Event, health: &Health) {
         match &event.fact {
             Fact::History(history) => self.service.observe(history),
             Fact::PhaseBegan(Stage::Quiet) => self.service.quiet_phase = Some(event.at),
             Fact::PhaseBegan(Stage::Audit) => self.service.on_final_reads(event.at),
+            Fact::FaultBegan { .. } | Fact::FaultResumed { .. } | Fact::FaultEnded { .. } => {
+                self.service.on_fault_change(event.at, health);
+            }
             _ => self.detection.observe(event),
         }
     }
 
     /// The metrics of a run that is over.
     #[must_use]
-    pub fn finish(self, end: Instant, totals: &RunTotals) -> Metrics {
+    pub fn finish(self, end: Instant, totals: &RunTotals, health: &Health) -> Metrics {
         let invocations = self.service.invocations();
         let (mut service, mut groups) = self.service.finish(end);
-        let (leaderless_ns, mut failover) = leadership::measure(&totals.terms, end);
+        let (leaderless_ns, mut failover) = leadership::measure(&totals.terms, health, end);
         let services = groups.values_mut().chain([&mut service]);
         let outages = services
             .flat_map(|clients| [&mut clients.longest_outage, &mut clients.longest_write_outage]);

@@ -22,7 +22,7 @@ pub struct Property {
     /// Whether a run is *unknown* if there was nothing to check. A property also becomes required
     /// if a system promises it, or a scenario asks for it.
     pub is_required: bool,
-    /// What a violation says about the system.
+    /// The meaning of a violation for the system.
     pub category: Category,
 }
 
@@ -60,7 +60,7 @@ pub enum Severity {
     InternalRule,
 }
 
-/// What the violation of a property says about a system.
+/// The meaning of a violation for a system.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Category {
     /// The system has a bug, whatever the faults and delays were.

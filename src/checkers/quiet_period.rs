@@ -4,23 +4,19 @@
 //! began, the backlog of the faults ended, or a node involved started, resumed or reconnected. The
 //! action is *overdue* if it has not happened when the limit has passed.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use elara_base::primitives::ids::NodeId;
-use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_base::primitives::time::Instant;
-use elara_base::trace::{Event, Fact, Stage};
+use elara_base::trace::{Event, Fact, Health};
 
 /// The age from which a state of the quiet phase counts as evidence. A condition that has held for
 /// this long is taken to be stable, and work that has been pending for this long may be stuck.
 pub const STEADY: Duration = Duration::from_millis(500);
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum NodeState {
-    Up(Instant),
-    Paused,
-    Stopped(Instant),
-}
+/// The time at which [`Health`] gives the state after the latest event.
+const NOW: Instant = Instant::MAX;
 
 /// Tracks which nodes are live, and when the quiet phase began, in which no new faults start.
 /// [Checkers](super::Checker) of liveness need both.
@@ -90,143 +86,122 @@ enum NodeState {
 /// [`Interest::FAULTS`](elara_base::trace::Interest::FAULTS).
 #[derive(Clone, Debug, Default)]
 pub struct QuietPeriod {
-    /// When the quiet phase began, or the later end of the backlog that the faults have left.
-    began: Option<Instant>,
-    /// The same without the backlog.
-    pub(crate) phase_began: Option<Instant>,
-    nodes: SortedMap<NodeId, NodeState>,
-    /// The nodes that are still partitioned in the quiet phase, each with the index of a fault that
-    /// partitions it.
-    cut_off: SortedSet<(NodeId, u32)>,
-    /// When the partition of a node ended.
-    reconnected: SortedMap<NodeId, Instant>,
-    last_node_back: Instant,
-    /// The indices of the faults that have begun and not ended.
-    active_faults: SortedSet<u32>,
-    last_fault_end: Instant,
+    health: Health,
+    /// The end of the backlog that the faults have left, if they have left one.
+    backlog_end: Option<Instant>,
 }
 
 impl QuietPeriod {
     /// Observes an event.
     pub fn observe(&mut self, event: &Event) {
-        let state = match event.fact {
-            Fact::PhaseBegan(Stage::Quiet) => {
-                (self.began, self.phase_began) = (Some(event.at), Some(event.at));
-                return;
-            }
-            Fact::Backlog { until } => {
-                (self.began, self.last_fault_end) = (Some(until), until);
-                return;
-            }
-            Fact::LeftCutOff { index } => {
-                self.cut_off.extend(event.node.map(|node| (node, index)));
-                return;
-            }
-            Fact::FaultBegan { index, .. } => {
-                self.active_faults.insert(index);
-                return;
-            }
-            Fact::FaultEnded { index, .. } => {
-                self.active_faults.remove(&index);
-                self.last_fault_end = self.last_fault_end.max(event.at);
-                let ended = self.cut_off.iter().filter(|(_, fault)| *fault == index);
-                let count_before = self.cut_off.len();
-                self.reconnected.extend(ended.map(|&(node, _)| (node, event.at)));
-                self.cut_off.retain(|(_, fault)| *fault != index);
-                if self.cut_off.len() < count_before {
-                    self.last_node_back = event.at;
-                }
-                return;
-            }
-            Fact::Started { .. } | Fact::Resumed => NodeState::Up(event.at),
-            Fact::Paused => NodeState::Paused,
-            Fact::Stopped(_) => NodeState::Stopped(event.at),
-            _ => return,
-        };
-        if let NodeState::Up(since) = state {
-            self.last_node_back = since;
+        self.health.observe(event);
+        if let Fact::Backlog { until } = event.fact {
+            self.backlog_end = Some(until);
         }
-        self.nodes.insert(event.node.expect("only nodes start and stop"), state);
+    }
+
+    /// The condition of the cluster so far, in all phases.
+    #[must_use]
+    pub const fn health(&self) -> &Health {
+        &self.health
     }
 
     /// Whether the quiet phase has begun.
     #[must_use]
     pub const fn has_begun(&self) -> bool {
-        self.began.is_some()
+        self.phase_began().is_some()
     }
 
-    /// Since when no fault has been active, in any phase; `None` during a fault.
+    /// When the quiet phase began, whatever backlog the faults have left.
+    pub(crate) const fn phase_began(&self) -> Option<Instant> {
+        self.health.quiet_since()
+    }
+
+    /// Since when no fault has been active, in any phase; `None` during a fault. If the faults have
+    /// left a backlog, this is its end, which may be in the future.
     #[must_use]
     pub fn fault_free_since(&self) -> Option<Instant> {
-        self.active_faults.is_empty().then_some(self.last_fault_end)
+        let since = self.health.fault_free_since(NOW)?;
+        Some(since.max(self.backlog_end.unwrap_or_default()))
+    }
+
+    /// The longest part of a period without a fault, and without the backlog of faults.
+    #[must_use]
+    pub fn longest_without_faults(&self, period: Range<Instant>) -> Duration {
+        let length = |part: Range<Instant>| {
+            let reaches_quiet_phase = self.phase_began().is_some_and(|began| began < part.end);
+            match self.backlog_end {
+                Some(backlog_end) if reaches_quiet_phase => {
+                    part.end.since(part.start.max(backlog_end))
+                }
+                _ => part.end.since(part.start),
+            }
+        };
+        let parts = self.health.fault_free_periods(period, |_| true);
+        parts.into_iter().map(length).max().unwrap_or_default()
     }
 
     /// All nodes that have ever started, in order.
     pub fn nodes(&self) -> impl Iterator<Item = NodeId> {
-        self.nodes.keys().copied()
+        self.health.nodes()
     }
 
     /// Since when a node has been running and reachable; `None` if it is down, paused or still
     /// partitioned.
     #[must_use]
     pub fn live_since(&self, node: NodeId) -> Option<Instant> {
-        let since = self.running_since(node)?;
-        Some(self.reconnected.get(&node).map_or(since, |&reconnected| since.max(reconnected)))
+        self.health.live_since(node)
     }
 
     /// Like [`live_since`](Self::live_since), but a reconnection does not reset the time.
     pub(super) fn running_since(&self, node: NodeId) -> Option<Instant> {
-        match self.nodes.get(&node) {
-            Some(&NodeState::Up(since)) if !self.is_cut_off(node) => Some(since),
-            _ => None,
+        if self.is_cut_off(node) {
+            return None;
         }
+        self.health.up_since(node)
     }
 
     /// Whether any node is stopped, paused or still partitioned.
     #[must_use]
     pub fn is_any_node_away(&self) -> bool {
-        !self.cut_off.is_empty()
-            || self.nodes.values().any(|state| !matches!(state, NodeState::Up(_)))
+        self.health.is_any_node_away()
     }
 
     /// Whether the quiet phase has left a node unavailable. One that stops later does not count.
     pub(crate) fn is_left_out(&self, node: NodeId) -> bool {
-        match self.nodes.get(&node) {
-            Some(NodeState::Paused) => true,
-            Some(NodeState::Stopped(at)) if Some(*at) <= self.phase_began => true,
-            _ => self.is_cut_off(node),
-        }
+        let downtime = self.health.downtime_at(node, NOW);
+        downtime.is_some_and(|down| down.is_pause() || Some(down.from) <= self.phase_began())
+            || self.is_cut_off(node)
     }
 
     pub(super) fn is_down(&self, node: NodeId) -> bool {
-        matches!(self.nodes.get(&node), Some(NodeState::Stopped(_) | NodeState::Paused))
+        self.health.absence(node, NOW).is_some()
     }
 
     /// Whether the quiet phase left a node partitioned, and it still is.
     pub(super) fn is_cut_off(&self, node: NodeId) -> bool {
-        self.cut_off.range((node, 0)..=(node, u32::MAX)).next().is_some()
+        self.health.is_cut_off_from_core(node)
     }
 
     /// The last time at which any node started, resumed or reconnected. Such a node may have data
     /// that the others lack.
     #[must_use]
     pub const fn last_node_back(&self) -> Instant {
-        self.last_node_back
+        self.health.last_node_back()
     }
 
     /// Since when a node has been stopped; `None` if it is not.
     #[must_use]
     pub fn stopped_since(&self, node: NodeId) -> Option<Instant> {
-        match self.nodes.get(&node) {
-            Some(&NodeState::Stopped(since)) => Some(since),
-            _ => None,
-        }
+        let downtime = self.health.downtime_at(node, NOW)?;
+        (!downtime.is_pause()).then_some(downtime.from)
     }
 
     /// The deadline of an action that has been due since `since`; `None` before the quiet phase.
     #[must_use]
     pub fn deadline(&self, since: Instant, within: Duration) -> Option<Instant> {
-        self.began.map(|began| began.max(since) + within)
+        let began = self.backlog_end.or(self.phase_began())?;
+        Some(began.max(since) + within)
     }
 
     /// Whether an action that has been due since `since` has missed its deadline at `now`.

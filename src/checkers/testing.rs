@@ -3,6 +3,8 @@
 
 pub(crate) mod random;
 
+use std::sync::Arc;
+
 use std::time::Duration;
 
 use elara_base::claim::membership::{Membership, Opinion};
@@ -12,12 +14,15 @@ use elara_base::history::{EndedBy, HistoryEvent, Lateness, Operation, Phase, Val
 use elara_base::primitives::ids::{ClientId, Generation, GroupId, LogIndex, NodeId, RequestId};
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::Instant;
-use elara_base::trace::{Endpoint, Event, Fact, FaultKind, Stage, Stop};
+use elara_base::trace::{Endpoint, Event, Fact, FaultKind, Health, LinkSet, Stage, Stop};
 
 use crate::checker_set::BuiltInChecker;
 use crate::metrics::{MeasuredClients, Meter};
 use crate::run_state::RunState;
 use crate::{Bounds, CheckerOptions, Checkers, Verdict};
+
+/// The number of nodes and clients that the network of a script has room for.
+const ENDPOINTS: u32 = 10;
 
 /// A trace under construction. Log entries are written `(index, generation)`.
 #[derive(Clone, Debug, Default)]
@@ -27,6 +32,8 @@ pub(crate) struct Script {
     /// The pending operation of each process, with its request.
     pending: SortedMap<u64, (RequestId, Operation)>,
     sequence: u64,
+    /// The isolated nodes, each with the index of its partition.
+    isolated: Vec<(u32, u32)>,
 }
 
 /// The request of the `sequence`-th operation that a script invokes.
@@ -135,17 +142,48 @@ impl Script {
         self.push(None, Fact::PhaseBegan(Stage::Audit))
     }
 
-    /// The quiet phase leaves this node partitioned by the fault with this index.
-    pub fn left_cut_off(self, node: u32, index: u32) -> Self {
-        self.push(Some(node), Fact::LeftCutOff { index })
+    /// The quiet phase leaves this node isolated by the partition with this index.
+    pub fn left_cut_off(mut self, node: u32, index: u32) -> Self {
+        // A node that has had no event is unknown to the checkers.
+        if self.events.iter().collect::<Health>().nodes().all(|known| known != NodeId(node)) {
+            self = self.start(node).at_once();
+        }
+        let core = (0..ENDPOINTS).filter(|other| *other != node).map(NodeId).collect();
+        self.push(None, Fact::CoreHealed(core)).at_once().isolate(node, index)
+    }
+
+    /// The partition with this index isolates a node.
+    pub fn isolate(mut self, node: u32, index: u32) -> Self {
+        self.isolated.push((node, index));
+        self.sever_isolated()
+    }
+
+    fn sever_isolated(self) -> Self {
+        let all: Vec<Endpoint> = (0..ENDPOINTS).map(Endpoint).collect();
+        let mut links = LinkSet::empty(all.len());
+        for &(node, _) in &self.isolated {
+            links.insert_between(&[Endpoint(node)], &all);
+        }
+        self.push(None, Fact::Severed(Arc::new(links)))
+    }
+
+    /// Exactly these links pass no message from now on.
+    pub fn sever(self, pairs: &[(u32, u32)]) -> Self {
+        let mut links = LinkSet::empty(ENDPOINTS as usize);
+        for &(from, to) in pairs {
+            links.insert(Endpoint(from), Endpoint(to));
+        }
+        self.push(None, Fact::Severed(Arc::new(links)))
     }
 
     pub fn backlog_until(self, millis: u64) -> Self {
         self.push(None, Fact::Backlog { until: Instant::from_nanos(millis * 1_000_000) })
     }
 
-    pub fn fault_ends(self, index: u32) -> Self {
-        self.push(None, Fact::FaultEnded { index, kind: FaultKind::Partition })
+    pub fn fault_ends(mut self, index: u32) -> Self {
+        self.isolated.retain(|&(_, partition)| partition != index);
+        let ended = self.push(None, Fact::FaultEnded { index, kind: FaultKind::Partition });
+        ended.at_once().sever_isolated()
     }
 
     pub fn fault(self, kind: FaultKind) -> Self {

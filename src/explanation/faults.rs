@@ -6,8 +6,9 @@ use std::time::Duration;
 
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::time::Instant;
-use elara_run::report::{Event, Fact, FaultSpan, Overview, Stop};
-use elara_simulation::world::fault::{Fault, MachineFault};
+use elara_base::words::format_duration;
+use elara_run::report::{Absence, Fact, FaultOrigin, FaultSpan, Overview, Stop};
+use elara_simulation::world::fault::Fault;
 
 /// Describes a fault as a clause, with its duration if it ended before `end`.
 #[must_use]
@@ -20,11 +21,14 @@ pub fn describe(overview: &Overview, span: &FaultSpan, end: Instant) -> String {
             describe_fault(&span.nodes, Duration::ZERO)
         );
     }
+
     let mut affected = span.clone();
-    affected.nodes.retain(|&node| {
-        let alone = FaultSpan { nodes: vec![node], ..span.clone() };
-        why_no_effect(overview, &alone).is_none()
-    });
+    affected.nodes.retain(|node| !span.unaffected.contains(node));
+    if span.origin == FaultOrigin::QuietPhase {
+        let outage = describe_fault(&affected.nodes, Duration::ZERO);
+        return format!("{outage} for good, to test that a majority is enough (`tail` is `core`)");
+    }
+
     // The run may end before a delayed power failure reaches all of its nodes.
     let outages = || overview.power_losses.iter().filter(|outage| outage.index == span.index);
     if matches!(span.fault, Fault::PowerFailure(_)) && outages().next().is_some() {
@@ -37,12 +41,33 @@ pub fn describe(overview: &Overview, span: &FaultSpan, end: Instant) -> String {
     )
 }
 
-/// Whether this event is the quiet phase switching off a node outside its core.
-pub(crate) fn is_switch_off(overview: &Overview, event: &Event) -> bool {
-    event.fact == Fact::Stopped(Stop::PowerFailure)
-        && overview
-            .switched_off()
-            .any(|down| (Some(down.node), down.from) == (event.node, event.at))
+/// Describes a power failure that repeats, with the time that the node stayed down if that ended
+/// before `end`. `None` unless the node lost power in this way at this time.
+#[must_use]
+pub fn describe_repeat(
+    overview: &Overview,
+    (node, at): (NodeId, Instant),
+    end: Instant,
+) -> Option<String> {
+    if !is_repeat(overview, node, at) {
+        return None;
+    }
+
+    let stops = overview.words().predicate(&Fact::Stopped(Stop::PowerFailure));
+    let text = format!("{} {stops} again", overview.name(node));
+    match overview.health.downtime_at(node, at) {
+        Some(downtime) if downtime.to < end => {
+            Some(format!("{text} for {}", format_duration(downtime.to.since(at))))
+        }
+        _ => Some(text),
+    }
+}
+
+/// Whether a power failure that has hit this node before hits it again at this time.
+#[must_use]
+pub fn is_repeat(overview: &Overview, node: NodeId, at: Instant) -> bool {
+    let mut outages = overview.power_losses.iter();
+    outages.any(|outage| outage.is_repeat && (outage.node, outage.at) == (node, at))
 }
 
 /// Whether the span of a fault is the time for which its nodes are down, if it takes any down. It
@@ -50,7 +75,7 @@ pub(crate) fn is_switch_off(overview: &Overview, event: &Event) -> bool {
 fn is_one_outage(overview: &Overview, span: &FaultSpan) -> bool {
     let stops = span.fault.traits().halts_nodes();
     let is_down_once = |node: &NodeId| {
-        let own = overview.downtimes.iter().filter(|downtime| downtime.node == *node);
+        let own = overview.health.downtimes_of(*node);
         let mut own = own.filter(|downtime| downtime.from < span.to && span.from < downtime.to);
         own.next().is_none_or(|downtime| downtime.to <= span.to) && own.next().is_none()
     };
@@ -61,78 +86,15 @@ fn is_one_outage(overview: &Overview, span: &FaultSpan) -> bool {
 /// without power cannot lose it, and a running node cannot start.
 #[must_use]
 pub fn why_no_effect(overview: &Overview, span: &FaultSpan) -> Option<&'static str> {
-    // Downtimes are in the order of their ends.
-    let open =
-        &overview.downtimes[overview.downtimes.partition_point(|down| down.to < span.from)..];
-    let last_downtime = |node| {
-        let next = open.iter().find(|down| down.node == node && down.reason != "pause");
-        next.filter(|down| down.from < span.from)
-    };
-    let (at, starts) = (span.from, matches!(span.fault, Fault::Restart { .. }));
-    // A restart ends a downtime at the same instant, so for a restart the end of the downtime
-    // counts as down.
-    let is_down = |node: &NodeId| {
-        last_downtime(*node).is_some_and(|downtime| at < downtime.to || starts && at == downtime.to)
-    };
-    match span.fault {
-        Fault::Crash { .. }
-        | Fault::Stop { .. }
-        | Fault::Machine { effect: MachineFault::Pause | MachineFault::Freeze, .. } => {
-            span.nodes.iter().all(is_down).then_some("down already")
-        }
-        // It has an effect if it takes the cache of a node that has crashed, or makes an outage
-        // longer.
-        Fault::PowerFailure(_) => {
-            let has_struck =
-                || overview.power_losses.iter().any(|outage| outage.index == span.index);
-            (span.nodes.iter().all(is_down) && !has_struck()).then_some("down already")
-        }
-        Fault::Restart { .. } => (!span.nodes.iter().any(is_down)).then_some("running already"),
-        _ => None,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use elara_run::report::Downtime;
-    use elara_simulation::world::cluster::Cluster;
-    use elara_simulation::world::fault::{PowerFailure, Target};
-
-    use super::*;
-
-    /// Describes a fault of a node that is down from 1 s to 2 s.
-    fn at(millis: u64, fault: Fault) -> String {
-        let instant = |millis: u64| Instant::from_nanos(millis * 1_000_000);
-        let (node, reason) = (NodeId(0), "crash");
-        let downtime =
-            Downtime { node, reason, exit_reason: "", from: instant(1_000), to: instant(2_000) };
-        let cluster = Cluster::of_size(1);
-        let overview = Overview { cluster, downtimes: vec![downtime], ..Overview::default() };
-        let (from, to) = (instant(millis), Instant::MAX);
-        let span = FaultSpan {
-            index: 0,
-            fault,
-            nodes: vec![node],
-            cut_off: Vec::new(),
-            severed: None,
-            from,
-            to,
-        };
-        describe(&overview, &span, instant(9_000))
+    if span.unaffected.is_empty() || span.nodes.iter().any(|it| !span.unaffected.contains(it)) {
+        return None;
     }
 
-    #[test]
-    fn faults_without_effect_are_marked() {
-        let crash = |millis| at(millis, Fault::Crash { target: Target::All, restart: None });
-        let start = |millis| at(millis, Fault::Restart { target: Target::All });
-        for text in [crash(1_000), crash(2_000), start(1_500), start(2_000)] {
-            assert!(!text.contains("without effect"), "{text}");
-        }
-        assert!(crash(1_500).ends_with("(without effect: down already)"), "{}", crash(1_500));
-        let outage =
-            |millis| at(millis, Fault::PowerFailure(PowerFailure::of(Target::All, Duration::ZERO)));
-        assert!(outage(1_500).ends_with("(without effect: down already)"), "{}", outage(1_500));
-        assert!(!outage(2_000).contains("without effect"), "{}", outage(2_000));
-        assert!(start(2_001).ends_with("(without effect: running already)"), "{}", start(2_001));
-    }
+    let is_down =
+        |node: &NodeId| matches!(overview.health.absence(*node, span.from), Some(Absence::Down(_)));
+    Some(match span.fault {
+        Fault::Restart { .. } => "running already",
+        Fault::Stop { .. } if !span.nodes.iter().all(is_down) => "stopping already",
+        _ => "down already",
+    })
 }

@@ -63,8 +63,12 @@ impl Renderer<'_> {
                 subject += "'s command";
                 "fails".into()
             }
-            Fact::Stopped(_) if faults::is_switch_off(&self.run.overview, event) => {
-                format!("{clause} for good, to test that a majority is enough (`tail` is `core`)")
+            Fact::Stopped(Stop::PowerFailure) => {
+                let outage = (event.node.expect("only nodes stop"), event.at);
+                match faults::describe_repeat(&self.run.overview, outage, self.end) {
+                    Some(clause) => return Sentence { clause, ..Sentence::default() },
+                    None => clause,
+                }
             }
             Fact::DiskLost { .. } => self.losses(&event.fact),
             Fact::Disk { file, .. } => {

@@ -58,16 +58,7 @@ impl HandMade {
         let index = self.run.overview.faults.len() as u32;
         let began = self.event(0, 0, Fact::FaultBegan { index, kind: fault.kind() });
         let nodes = nodes.iter().map(|node| NodeId(node - 1)).collect();
-        let (from, to, cut_off) = (began.at, Instant::MAX, Vec::new());
-        self.run.overview.faults.push(FaultSpan {
-            index,
-            fault,
-            nodes,
-            cut_off,
-            severed: None,
-            from,
-            to,
-        });
+        self.run.overview.faults.push(FaultSpan::new(index, fault, nodes, began.at));
         began.number
     }
 

@@ -19,7 +19,7 @@ use std::time::Duration;
 use elara_base::primitives::distribution::Distribution;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::time::Instant;
-use elara_base::trace::{Endpoint, Event, Fact};
+use elara_base::trace::{Absence, Endpoint, Event, Fact, Stop};
 use elara_run::report::{FaultSpan, RunReport};
 use elara_run::systems::System;
 use elara_scenario::Scenario;
@@ -68,13 +68,6 @@ pub enum Action {
     },
 }
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum NodeStatus {
-    Running,
-    Paused,
-    Down,
-}
-
 /// The scenario of a branch, while it is edited.
 struct Branch<'a> {
     scenario: Scenario,
@@ -118,17 +111,21 @@ pub fn branch(
 impl<'a> Branch<'a> {
     /// Edits the scenario for an action, and returns the faults to add.
     fn take(&mut self, action: &Action) -> Result<Vec<ScheduledFault>, String> {
-        use NodeStatus::{Down, Paused, Running};
-        let target = |name, allowed| self.node_if(name, allowed).map(Target::Node);
+        let is_running = |absence: Option<Absence>| absence.is_none();
+        let is_paused = |absence| absence == Some(Absence::Paused);
+        let is_down = |absence| matches!(absence, Some(Absence::Down(_)));
+        let has_process = |absence| !is_down(absence);
+        let target = |name, is_allowed| self.node_if(name, is_allowed).map(Target::Node);
+
         let fault = match action {
             Action::Crash(name) => {
-                Fault::Crash { target: target(name, &[Running, Paused])?, restart: None }
+                Fault::Crash { target: target(name, &has_process)?, restart: None }
             }
-            Action::PowerOff(name) => power_failure(target(name, &[Running, Paused])?, None),
-            Action::Restart(name) => Fault::Restart { target: target(name, &[Down])? },
-            Action::Pause(name) => MachineFault::Pause.on(target(name, &[Running])?),
+            Action::PowerOff(name) => power_failure(target(name, &has_process)?, None),
+            Action::Restart(name) => Fault::Restart { target: target(name, &is_down)? },
+            Action::Pause(name) => MachineFault::Pause.on(target(name, &is_running)?),
             Action::PullPlug => {
-                if self.scenario.cluster.nodes().all(|node| self.status(node) == Down) {
+                if self.scenario.cluster.nodes().all(|node| is_down(self.absence(node))) {
                     return Err("all nodes are down".into());
                 }
                 let [min, max] = POWER_RETURNS;
@@ -137,15 +134,10 @@ impl<'a> Branch<'a> {
             Action::Cut(sides) => {
                 let side =
                     |nodes: Vec<_>| Target::List(nodes.into_iter().map(Target::Node).collect());
-                Fault::Partition(Partition {
-                    shape: PartitionShape::Sides(self.sides(sides)?.map(side).into()),
-                    mode: PartitionMode::Cut,
-                    flapping: None,
-                    keeps_in_flight: false,
-                })
+                cut(PartitionShape::Sides(self.sides(sides)?.map(side).into()))
             }
             Action::Heal(sides) => return self.heal(&self.sides(sides)?),
-            Action::Resume(name) => return Ok(self.resume(self.node_if(name, &[Paused])?)),
+            Action::Resume(name) => return Ok(self.resume(self.node_if(name, &is_paused)?)),
             Action::Read(name) | Action::Write(name) => {
                 let is_read = matches!(action, Action::Read(_));
                 let operation = if is_read { self.next_read() } else { self.next_write() };
@@ -166,13 +158,17 @@ impl<'a> Branch<'a> {
         node.ok_or_else(|| format!("there is no node `{name}`"))
     }
 
-    fn node_if(&self, name: &str, allowed: &[NodeStatus]) -> Result<NodeId, String> {
+    fn node_if(
+        &self,
+        name: &str,
+        is_allowed: &dyn Fn(Option<Absence>) -> bool,
+    ) -> Result<NodeId, String> {
         let node = self.node(name)?;
-        match self.status(node) {
-            status if allowed.contains(&status) => Ok(node),
-            NodeStatus::Running => Err(format!("{name} is running")),
-            NodeStatus::Paused => Err(format!("{name} is paused")),
-            NodeStatus::Down => Err(format!("{name} is down")),
+        match self.absence(node) {
+            absence if is_allowed(absence) => Ok(node),
+            None => Err(format!("{name} is running")),
+            Some(Absence::Paused) => Err(format!("{name} is paused")),
+            Some(Absence::Down(_)) => Err(format!("{name} is down")),
         }
     }
 
@@ -188,19 +184,17 @@ impl<'a> Branch<'a> {
         &trace[..trace.partition_point(|event| event.at < self.at)]
     }
 
-    fn status(&self, node: NodeId) -> NodeStatus {
-        let mut events = self.past().iter().rev().filter(|event| event.node == Some(node));
-        let status = events.find_map(|event| match event.fact {
-            Fact::Started { .. } | Fact::Resumed => Some(NodeStatus::Running),
-            Fact::Paused => Some(NodeStatus::Paused),
-            Fact::Stopped(_) => Some(NodeStatus::Down),
-            _ => None,
-        });
-        status.unwrap_or(NodeStatus::Down)
+    /// Why a node does not run at the end of the past; `None` if it runs.
+    fn absence(&self, node: NodeId) -> Option<Absence> {
+        match self.at.as_nanos().checked_sub(1) {
+            Some(last) => self.run.overview.health.absence(node, Instant::from_nanos(last)),
+            // No machine has been switched on yet.
+            None => Some(Absence::Down(Stop::PowerFailure)),
+        }
     }
 
     fn active_faults(&self) -> Vec<&'a FaultSpan> {
-        let spans = self.run.overview.faults.iter();
+        let spans = self.run.overview.scheduled_faults();
         spans.filter(|span| span.from < self.at && self.at <= span.to).collect()
     }
 
@@ -218,7 +212,7 @@ impl<'a> Branch<'a> {
         for span in self.active_faults().into_iter().filter(|span| span.nodes.contains(&node)) {
             if span.fault.traits().process == ProcessEffect::Paused {
                 let others = span.nodes.iter().copied().filter(|other| *other != node);
-                let paused = others.filter(|other| self.status(*other) == NodeStatus::Paused);
+                let paused = others.filter(|other| self.absence(*other) == Some(Absence::Paused));
                 let rest = paused.map(|other| MachineFault::Pause.on(Target::Node(other)));
                 faults.extend(self.replace(span, rest.collect()));
             }
@@ -226,27 +220,36 @@ impl<'a> Branch<'a> {
         faults
     }
 
-    /// Ends each partition that cuts one of these links, and cuts its other links again.
+    /// Ends each fault that severs one of these links, and cuts its other links again.
     fn heal(&mut self, [one, other]: &[Vec<NodeId>; 2]) -> Result<Vec<ScheduledFault>, String> {
         let crosses = |from, to| one.contains(&from) && other.contains(&to);
-        let nodes: Vec<NodeId> = self.scenario.cluster.nodes().collect();
         let mut faults: Option<Vec<_>> = None;
         for span in self.active_faults() {
-            let Fault::Partition(partition) = &span.fault else { continue };
-            let links = self.run.overview.cut_pairs(span, &nodes).into_iter();
+            let links = span.fault.severed_links(&self.scenario.cluster);
+            let pairs = links.iter().map(|(from, to)| (NodeId(from.0), NodeId(to.0)));
             let (healed, still_cut): (Vec<_>, Vec<_>) =
-                links.partition(|&(from, to)| crosses(from, to) || crosses(to, from));
+                pairs.partition(|&(from, to)| crosses(from, to) || crosses(to, from));
             if healed.is_empty() {
                 continue;
             }
-            let one_way = |(from, to)| PartitionShape::OneWay(Target::Node(from), Target::Node(to));
-            let shapes = match partition.shape {
-                _ if still_cut.is_empty() => Vec::new(),
-                PartitionShape::OneWay(..) => still_cut.into_iter().map(one_way).collect(),
-                _ => vec![PartitionShape::Pairs(still_cut)],
+
+            let (mut both_ways, one_way): (Vec<_>, Vec<_>) = still_cut
+                .into_iter()
+                .partition(|&(from, to)| links.contains(to.into(), from.into()));
+            both_ways.retain(|(from, to)| from < to);
+            let mut shapes: Vec<PartitionShape> = one_way
+                .into_iter()
+                .map(|(from, to)| PartitionShape::OneWay(Target::Node(from), Target::Node(to)))
+                .collect();
+            if !both_ways.is_empty() {
+                shapes.push(PartitionShape::Pairs(both_ways));
+            }
+
+            let cut_again = |shape| match &span.fault {
+                Fault::Partition(partition) => Fault::Partition(Partition { shape, ..*partition }),
+                _ => cut(shape),
             };
-            let cut = |shape| Fault::Partition(Partition { shape, ..*partition });
-            let rest = shapes.into_iter().map(cut).collect();
+            let rest = shapes.into_iter().map(cut_again).collect();
             faults.get_or_insert_default().extend(self.replace(span, rest));
         }
         faults.ok_or_else(|| "no link between these nodes is cut".into())
@@ -273,6 +276,11 @@ impl<'a> Branch<'a> {
         fates.push(MessageFate { from, to, number, fate });
         Ok(())
     }
+}
+
+const fn cut(shape: PartitionShape) -> Fault {
+    let mode = PartitionMode::Cut;
+    Fault::Partition(Partition { shape, mode, flapping: None, keeps_in_flight: false })
 }
 
 fn power_failure(target: Target, restart: Option<Distribution>) -> Fault {

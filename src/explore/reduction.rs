@@ -9,13 +9,14 @@
 //! remain are enough, but need not be necessary. [`shrink`](crate::shrink) also removes operations
 //! and nodes, and takes a hundred times as many runs.
 
+use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::sorted::SortedSet;
 use elara_base::words::count_of;
 use elara_explanation::Explanation;
 use elara_explanation::faults::why_no_effect;
 use elara_run::minimize::minimize;
 use elara_run::options::RunOptions;
-use elara_run::report::{Downtime, FaultSpan, RunReport, ViolationReport};
+use elara_run::report::{FaultOrigin, FaultSpan, RunReport, ViolationReport};
 use elara_run::systems::System;
 use elara_run::{expand, run_valid};
 use elara_scenario::Scenario;
@@ -79,15 +80,13 @@ fn faults(run: &RunReport) -> impl Iterator<Item = &FaultSpan> {
 }
 
 /// The nodes that the quiet phase has switched off by then.
-fn switched_off(run: &RunReport) -> impl Iterator<Item = &Downtime> {
-    run.overview.switched_off().filter(|down| down.from.as_nanos() <= violated_at(run))
+fn switched_off(run: &RunReport) -> impl Iterator<Item = &NodeId> {
+    spans(run).filter(|span| span.origin == FaultOrigin::QuietPhase).flat_map(|span| &span.nodes)
 }
 
-/// The class of each fault by then. The nodes that are switched off count as one fault.
+/// The class of each fault by then.
 fn classes(run: &RunReport) -> impl Iterator<Item = &'static str> {
-    faults(run)
-        .map(|span| class(&span.fault))
-        .chain(switched_off(run).take(1).map(|down| down.reason))
+    faults(run).map(|span| class(&span.fault))
 }
 
 /// The classes of the faults before the worst violation of a run.
@@ -182,7 +181,8 @@ impl Reducer<'_> {
     /// Tries a quiet phase that heals all nodes, if the violation came after one that did not.
     fn heal_all_nodes(&mut self) {
         let ReducedRun { run, scenario, .. } = &self.best;
-        let quiet = run.overview.quiet_since().filter(|_| run.overview.core.is_some());
+        let quiet =
+            run.overview.health.quiet_since().filter(|_| run.overview.health.core().is_some());
         if quiet.is_some_and(|since| since.as_nanos() <= violated_at(run)) {
             self.fails(Scenario { tail: Some(HealScope::All), ..scenario.clone() });
         }
@@ -251,8 +251,8 @@ impl Reducer<'_> {
         let Some(run) = run.ok().filter(|run| !run.is_partial()) else { return false };
         self.best.reruns += 1;
         // A node that a removed fault had kept down may be switched off instead: a new fault.
-        let was_off = |node| switched_off(&self.best.run).any(|down| down.node == node);
-        if !switched_off(&run).all(|down| was_off(down.node)) {
+        let was_off = |node| switched_off(&self.best.run).any(|off| off == node);
+        if !switched_off(&run).all(was_off) {
             return false;
         }
         let is_alike = Failure::of(&run).is_some_and(|failure| failure.cause == self.failure.cause)

@@ -17,7 +17,7 @@ use elara_checkers::When;
 use elara_checkers::histories::bounded_staleness::is_bounded_answer;
 use elara_checkers::recorded::Settling;
 use elara_checkers::transactions::txn;
-use elara_run::report::{RunReport, Stage};
+use elara_run::report::RunReport;
 use elara_scenario::workload::{level_name, level_named};
 use elara_workloads::bank::{BANK, ZERO_TOTAL, constant_total};
 use elara_workloads::key_value::REGISTER;
@@ -113,11 +113,10 @@ fn promised_levels(run: &RunReport) -> Vec<(Workload, Level)> {
 /// The moment of the quiet phase from which all nodes run and are connected; the end of the run if
 /// some never are.
 fn quiet_since(run: &RunReport) -> Option<Instant> {
-    let overview = &run.overview;
-    let began = overview.phases.iter().find(|phase| phase.stage == Stage::Quiet)?.from;
-    // Only a quiet phase that heals a part of the nodes leaves partitions in place.
-    let faults = overview.faults.iter().filter(|_| overview.core.is_some()).map(|fault| fault.to);
-    Some(overview.downtimes.iter().map(|downtime| downtime.to).chain(faults).fold(began, Ord::max))
+    let health = &run.overview.health;
+    let downtimes = health.downtimes().iter().map(|downtime| downtime.to);
+    let cuts = health.cuts().map(|(period, _)| period.end);
+    Some(downtimes.chain(cuts).fold(health.quiet_since()?, Ord::max))
 }
 
 /// The content of the remarks of a history.

@@ -41,7 +41,7 @@ use crate::animation::flights::Flight;
 use crate::animation::narration::Narration;
 pub use crate::animation::pace::AnimationFrame;
 use crate::diagram::canvas::Canvas;
-use crate::scene::{Absence, Harm, Scene, SceneRole, StateChange, states};
+use crate::scene::{Harm, Scene, SceneAbsence, SceneRole, StateChange, states};
 
 /// The width of each panel, and the height of its title, in pixels.
 const WIDTH: i32 = 400;
@@ -75,7 +75,7 @@ pub struct Animation {
     states_end_ns: Option<u64>,
     /// The roles of the nodes, the times when they do not run, and the times when links are cut.
     roles: Vec<SceneRole>,
-    absences: Vec<Absence>,
+    absences: Vec<SceneAbsence>,
     cuts: Vec<CutLinks>,
 }
 
@@ -287,11 +287,11 @@ impl Panel {
 }
 
 fn cut_links(run: &RunReport) -> Vec<CutLinks> {
-    let nodes: Vec<_> = run.overview.cluster.nodes().take(cluster::NODES_MAX).collect();
-    let cuts = run.overview.faults.iter().map(|span| {
-        let pairs = run.overview.cut_pairs(span, &nodes).into_iter();
-        let links = pairs.map(|(from, to)| [from.index(), to.index()]).collect();
-        CutLinks { links, from_ns: span.from.as_nanos(), to_ns: span.to.as_nanos() }
+    let cuts = run.overview.health.cuts().map(|(period, severed)| {
+        let shown = run.overview.cluster.size().min(cluster::NODES_MAX);
+        let links = severed.iter().map(|(from, to)| [from.0 as usize, to.0 as usize]);
+        let links = links.filter(|ends| ends.iter().all(|end| *end < shown)).collect();
+        CutLinks { links, from_ns: period.start.as_nanos(), to_ns: period.end.as_nanos() }
     });
     cuts.filter(|cut| !cut.links.is_empty()).collect()
 }

@@ -66,7 +66,7 @@ pub fn held_back(run: &RunReport, width: usize) -> Vec<String> {
 
 /// The nodes that the quiet phase healed, if it did not heal all.
 pub fn healed_nodes(run: &RunReport) -> Option<String> {
-    let core = run.overview.core.as_ref()?;
+    let core = run.overview.health.core()?;
     let names: Vec<String> = core.iter().map(|&node| run.overview.name(node)).collect();
     Some(format!("only {} were healed", names.join(" ")))
 }

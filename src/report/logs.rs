@@ -7,7 +7,7 @@ use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::Instant;
 use elara_base::words::Words;
 use elara_explanation::faults;
-use elara_run::report::{Endpoint, Event, Fact, FaultSpan, IncidentKind, NoteKind, RunReport};
+use elara_run::report::{Endpoint, Event, Fact, FaultEnd, IncidentKind, NoteKind, RunReport};
 
 /// It has another ending than the logs of machines, so that `*.log` names no line twice.
 const MERGED: &str = "merged.txt";
@@ -27,9 +27,10 @@ pub fn render(run: &RunReport) -> Vec<(String, String)> {
                 let span = spans.next().expect("each fault that begins has a span");
                 Some((span, faults::describe(&run.overview, span, Instant::MAX)))
             }
-            Fact::FaultEnded { index, .. } => {
-                let is_it = |span: &&FaultSpan| span.index == index && span.to == event.at;
-                let span = run.overview.faults.iter().find(is_it);
+            // If a fault ends by itself, the lines of its machines show that.
+            Fact::FaultEnded { index, .. } | Fact::FaultResumed { index, .. } => {
+                let span = run.overview.faults.iter().find(|span| span.index == index);
+                let span = span.filter(|span| span.fault.traits().ends == FaultEnd::WhenUndone);
                 span.map(|span| (span, words.sentence(event).to_string()))
             }
             _ => None,
@@ -43,8 +44,9 @@ pub fn render(run: &RunReport) -> Vec<(String, String)> {
             merged += &line;
         };
         if let Some((span, text)) = fault {
-            // A fault of the network concerns both sides.
-            let is_concerned = |node: &_| span.nodes.contains(node) || !span.cut_off.is_empty();
+            // A cut concerns both sides.
+            let is_cut = span.fault.traits().severs_links();
+            let is_concerned = |node: &_| is_cut || span.nodes.contains(node);
             let nodes = run.overview.cluster.nodes().filter(is_concerned).map(Endpoint::from);
             add(&nodes.collect::<Vec<_>>(), (String::new(), format!("* {text}")));
         } else if let Some(line) = line(run, &words, event) {

@@ -139,17 +139,17 @@ impl TraceWriter<'_> {
             let slice = Slice { from, to, name: phase.stage.name().into(), args: json!({}) };
             self.add_async(WORLD_PID, "phase", &slice);
         }
-        for fault in &overview.faults {
+        for (fault, period) in overview.fault_periods() {
             let nodes: Vec<String> = fault.nodes.iter().map(|it| overview.name(*it)).collect();
             let args = json!({ "nodes": nodes, "sides": overview.sides.get(&fault.index) });
-            let (from, to) = (fault.from.as_nanos(), fault.to.as_nanos());
+            let (from, to) = (period.start.as_nanos(), period.end.as_nanos());
             let slice = Slice { from, to, name: fault.fault.kind().to_string(), args };
             self.add_async(WORLD_PID, "fault", &slice);
         }
-        for downtime in &overview.downtimes {
+        for downtime in overview.health.downtimes() {
             let (from, to) = (downtime.from.as_nanos(), downtime.to.as_nanos());
-            let args = json!({ "reason": downtime.exit_reason });
-            let slice = Slice { from, to, name: downtime.reason.into(), args };
+            let args = json!({ "reason": downtime.reason.exit_reason().unwrap_or_default() });
+            let slice = Slice { from, to, name: downtime.reason.name().into(), args };
             self.add_async(FIRST_NODE_PID + downtime.node.0, "absence", &slice);
         }
         for found in &self.run.violations {

@@ -14,9 +14,10 @@ use elara_explore::seeds::Seeds;
 use elara_explore::summary::{CheckerRuns, Stopped, SweepReport, UnknownReason};
 use elara_run::options::RunOptions;
 use elara_run::report::{
-    DiskStatistics, Downtime, Event, Exposure, Fact, FaultSpan, Latency, LeaderSpan, MessageCounts,
-    Metrics, OperationCounts, Overview, Ratio, RunPhase, RunReport, RunVerdict, ServiceMetrics,
-    Severity, Stage, TimeSpan, TimelineStep, ViolationReport,
+    DiskStatistics, Endpoint, Event, Exposure, Fact, FaultKind, FaultSpan, Health, Latency,
+    LeaderSpan, LinkSet, MessageCounts, Metrics, OperationCounts, Overview, Ratio, RunPhase,
+    RunReport, RunVerdict, ServiceMetrics, Severity, Stage, Stop, TimeSpan, TimelineStep,
+    ViolationReport,
 };
 use elara_run::run;
 use elara_scenario::Scenario;
@@ -190,6 +191,33 @@ fn metrics() -> Metrics {
     }
 }
 
+/// The West is cut off for a minute, e2 loses power, and at last w1 stops itself.
+fn health() -> Health {
+    let mut cut = LinkSet::empty(3);
+    cut.insert_between(&[Endpoint(0), Endpoint(1)], &[Endpoint(2)]);
+    let (partition, power) = (FaultKind::Partition, FaultKind::PowerFailure);
+    let facts = [
+        (10, None, Fact::FaultBegan { index: 0, kind: partition }),
+        (10, None, Fact::Severed(cut.into())),
+        (40, None, Fact::FaultBegan { index: 1, kind: power }),
+        (40, Some(1), Fact::Stopped(Stop::PowerFailure)),
+        (40, None, Fact::FaultEnded { index: 1, kind: power }),
+        (45, Some(1), Fact::Started { incarnation: 2 }),
+        (70, None, Fact::FaultEnded { index: 0, kind: partition }),
+        (70, None, Fact::Severed(LinkSet::empty(3).into())),
+        (70, None, Fact::PhaseBegan(Stage::Quiet)),
+        (80, Some(2), Fact::Stopped(Stop::Exit("the disk failed"))),
+    ];
+
+    let mut health = Health::default();
+    for (seconds, node, fact) in facts {
+        let (node, group) = (node.map(NodeId), GroupId::default());
+        health.observe(&Event { at: at(seconds), number: 0, cause: 0, node, group, fact });
+    }
+    health.finish(at(90));
+    health
+}
+
 fn overview() -> Overview {
     let leader = |node, generation, from, to| LeaderSpan {
         group: GroupId::default(),
@@ -209,18 +237,9 @@ fn overview() -> Overview {
         keeps_in_flight: false,
     });
     let power = Fault::PowerFailure(PowerFailure::of(Target::Node(NodeId(1)), Duration::ZERO));
-    let absence = |node, reason, exit_reason, from, to| {
-        let (node, from, to) = (NodeId(node), at(from), at(to));
-        Downtime { node, reason, exit_reason, from, to }
-    };
-    let fault = |fault, nodes: &[u32], cut_off: &[u32], from, to| FaultSpan {
-        index: 0,
-        fault,
-        nodes: nodes.iter().map(|&node| NodeId(node)).collect(),
-        severed: None,
-        cut_off: cut_off.iter().map(|&node| NodeId(node)).collect(),
-        from: at(from),
-        to: at(to),
+    let fault = |index, fault, nodes: &[u32], from, to| {
+        let nodes = nodes.iter().map(|&node| NodeId(node)).collect();
+        FaultSpan { to: at(to), ..FaultSpan::new(index, fault, nodes, at(from)) }
     };
     let region = |name: &str, nodes: &[u32]| Region {
         name: name.into(),
@@ -248,11 +267,8 @@ fn overview() -> Overview {
             phase(Stage::Chaos, 10, 70, [5_013, 117, 6]),
             phase(Stage::Quiet, 70, 90, [2_400, 0, 0]),
         ],
-        faults: vec![fault(cut, &[0, 1, 2], &[2], 10, 70), fault(power, &[1], &[], 40, 40)],
-        downtimes: vec![
-            absence(1, "power-failure", "", 40, 45),
-            absence(2, "exit", "the disk failed", 80, 90),
-        ],
+        faults: vec![fault(0, cut, &[0, 1, 2], 10, 70), fault(1, power, &[1], 40, 40)],
+        health: health(),
         leaders: vec![leader(0, 1, 1, 90), leader(2, 2, 12, 70)],
         groups: vec!["east".into(), "west".into()],
         clients: vec![0, 0, 1],

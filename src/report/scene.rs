@@ -23,7 +23,7 @@ pub use crate::scene::events::{Rank, SceneEvent};
 pub(crate) use crate::scene::operations::harms;
 pub use crate::scene::operations::{Activity, Harm, Proof, SceneOperation};
 pub(crate) use crate::scene::spans::COLOURS;
-pub use crate::scene::spans::{Absence, SceneFault, SceneRole};
+pub use crate::scene::spans::{SceneAbsence, SceneFault, SceneRole};
 pub use crate::scene::states::StateChange;
 use crate::scene::window::Window;
 use crate::text::expectation;
@@ -66,7 +66,7 @@ pub struct Scene {
     /// The faults, as they happened.
     pub faults: Vec<SceneFault>,
     /// The times when nodes did not run.
-    pub absences: Vec<Absence>,
+    pub absences: Vec<SceneAbsence>,
     /// The views of the animation. Without any, it chooses one.
     #[serde(skip)]
     pub views: Vec<StateView>,

@@ -8,11 +8,12 @@
 //! the nodes to which something happened.
 
 use std::ops::Range;
+use std::rc::Rc;
 
 use elara_base::primitives::ids::{GroupId, NodeId};
-use elara_base::primitives::sorted::SortedSet;
+use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_base::primitives::time::Instant;
-use elara_run::report::{LeaderSpan, Overview, TimelineStep};
+use elara_run::report::{LeaderSpan, LinkSet, Overview, TimelineStep};
 
 use crate::text::{ColorMode, Style, TextColor, count_of, span};
 
@@ -35,14 +36,15 @@ pub fn render(overview: &Overview, length_ns: u64, style: Style) -> String {
     }
     let colors = style.colors;
     let groups: Vec<String> = overview.groups.iter().map(|name| format!("ok {name}")).collect();
-    let nodes = shown_nodes(overview);
+    let cuts = cuts(overview);
+    let nodes = shown_nodes(overview, &cuts);
     let labels = nodes.iter().map(|node| &overview.cluster.names[node.index()]).chain(&groups);
     let longest = labels.map(|name| name.chars().count()).max().unwrap_or(0);
     let name_width = longest.clamp(NAME_WIDTHS.0, NAME_WIDTHS.1);
     // Each label has the same, even number of columns.
     let columns = (style.width - name_width - 3) as u64 / (2 * TICKS) * (2 * TICKS);
     let has_groups = overview.leaders.windows(2).any(|pair| pair[0].group != pair[1].group);
-    let chart = Chart { overview, length_ns, colors, name_width, columns, has_groups };
+    let chart = Chart { overview, cuts, length_ns, colors, name_width, columns, has_groups };
     let mut text = colors.paint(TextColor::Bold, "Timeline");
     text.push('\n');
     text += &chart.axis();
@@ -73,13 +75,30 @@ pub fn render(overview: &Overview, length_ns: u64, style: Style) -> String {
     text + "\n"
 }
 
-fn shown_nodes(overview: &Overview) -> Vec<NodeId> {
+/// A period in which the same links were severed, and the members that this cut off.
+type Cut = (Range<Instant>, Rc<[NodeId]>);
+
+fn cuts(overview: &Overview) -> Vec<Cut> {
+    let members: Vec<NodeId> = overview.cluster.members().collect();
+    // A flapping partition has the same links many times.
+    let mut known: SortedMap<&LinkSet, Rc<[NodeId]>> = SortedMap::new();
+    let mut cuts = Vec::new();
+    for (period, links) in overview.health.cuts() {
+        let cut_off = known.entry(links).or_insert_with(|| {
+            members.iter().copied().filter(|node| links.cuts_off(*node, &members)).collect()
+        });
+        cuts.push((period, Rc::clone(cut_off)));
+    }
+    cuts
+}
+
+fn shown_nodes(overview: &Overview, cuts: &[Cut]) -> Vec<NodeId> {
     if overview.cluster.size() <= NODES_MAX {
         return overview.cluster.nodes().collect();
     }
-    let down = overview.downtimes.iter().map(|downtime| downtime.node);
+    let down = overview.health.downtimes().iter().map(|downtime| downtime.node);
     let leading = overview.leaders.iter().map(|leader| leader.node);
-    let cut_off = overview.faults.iter().flat_map(|fault| fault.cut_off.iter().copied());
+    let cut_off = cuts.iter().flat_map(|(_, nodes)| nodes.iter().copied());
     let mut seen = SortedSet::new();
     let eventful =
         leading.chain(down).chain(cut_off).filter(|node| node.index() < overview.cluster.size());
@@ -116,6 +135,7 @@ fn elide_middle(name: &str, width: usize) -> String {
 
 struct Chart<'a> {
     overview: &'a Overview,
+    cuts: Vec<Cut>,
     length_ns: u64,
     colors: ColorMode,
     name_width: usize,
@@ -173,7 +193,7 @@ impl Chart<'_> {
     }
 
     fn faults(&self, cell: Range<u64>) -> Cell {
-        let faults = &self.overview.faults;
+        let faults = self.overview.health.fault_periods();
         if faults.iter().any(|fault| cell.contains(&fault.from.as_nanos())) {
             return ('▼', Some(TextColor::Yellow));
         }
@@ -183,14 +203,15 @@ impl Chart<'_> {
 
     fn node(&self, node: NodeId, cell: Range<u64>) -> Cell {
         let overview = self.overview;
-        let downtimes = overview.downtimes.iter().filter(|downtime| downtime.node == node);
+        let downtimes = overview.health.downtimes_of(node);
         let mut downtimes = downtimes.filter(|it| overlaps(it.from, it.to, &cell)).peekable();
         if downtimes.peek().is_some() {
             let down = downtimes.any(|downtime| !downtime.is_pause());
             return (if down { '·' } else { '░' }, Some(TextColor::Red));
         }
-        let mut cuts = overview.faults.iter().filter(|fault| fault.cut_off.contains(&node));
-        let is_cut_off = cuts.any(|fault| overlaps(fault.from, fault.to, &cell));
+        let mut cuts =
+            self.cuts.iter().filter(|(period, _)| overlaps(period.start, period.end, &cell));
+        let is_cut_off = cuts.any(|(_, nodes)| nodes.contains(&node));
         match (is_cut_off, self.leadership(node, &cell)) {
             (true, sign) => (sign.unwrap_or('╌'), Some(TextColor::Yellow)),
             (false, Some(sign)) => (sign, Some(TextColor::Green)),
@@ -248,9 +269,8 @@ fn overlaps(from: Instant, to: Instant, cell: &Range<u64>) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use elara_run::report::Downtime;
 
-    use elara_run::report::RunReport;
+    use elara_run::report::{Event, Fact, Health, RunReport, Stop};
 
     use super::*;
     use crate::sample;
@@ -291,9 +311,14 @@ mod tests {
         let mut run = sample::split_brain();
         run.overview.cluster.names =
             (0..1_000).map(|n| format!("a-node-with-a-long-name-{n}")).collect();
-        let downtime = run.overview.downtimes[0];
+        run.overview.health = Health::default();
         let more = [3, 13, 900].into_iter().chain(100..200);
-        run.overview.downtimes.extend(more.map(|node| Downtime { node: NodeId(node), ..downtime }));
+        for node in more {
+            let (at, node) = (Instant::from_nanos(run.virtual_ns), Some(NodeId(node)));
+            let fact = Fact::Stopped(Stop::PowerFailure);
+            let event = Event { at, number: 0, cause: 0, node, group: GroupId(0), fact };
+            run.overview.health.observe(&event);
+        }
         for width in 60..=160 {
             let style = Style { width, ..Style::default() };
             let text = render(&run.overview, run.virtual_ns, style);

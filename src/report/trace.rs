@@ -103,7 +103,9 @@ pub(super) fn kind(fact: &Fact) -> &'static str {
         Fact::FaultBegan { .. } => "fault-began",
         Fact::FaultEnded { .. } => "fault-ended",
         Fact::Backlog { .. } => "backlog",
-        Fact::LeftCutOff { .. } => "left-cut-off",
+        Fact::FaultResumed { .. } => "fault-resumed",
+        Fact::Severed(_) => "severed",
+        Fact::CoreHealed(_) => "core-healed",
         Fact::PhaseBegan(_) => "phase",
         Fact::History(_) => "operation",
         Fact::Note(_) => "note",
@@ -166,11 +168,20 @@ fn fields(event: &Event, run: &RunReport) -> Fields {
         fact @ (Fact::Disk { .. } | Fact::DiskLost { .. }) => disk_fields(fact),
         Fact::Claimed(claim) => claims::fields(*claim, &run.overview),
         Fact::Covered(point) => vec![("point", json!(point))],
-        Fact::FaultBegan { index, kind } | Fact::FaultEnded { index, kind } => {
+        Fact::FaultBegan { index, kind }
+        | Fact::FaultEnded { index, kind }
+        | Fact::FaultResumed { index, kind } => {
             vec![("fault", json!(kind.name())), ("index", json!(index))]
         }
         Fact::Backlog { until } => vec![("until-ns", json!(until.as_nanos()))],
-        Fact::LeftCutOff { index } => vec![("index", json!(index))],
+        Fact::Severed(links) => {
+            let names = |side: Vec<_>| side.into_iter().map(name_of).collect::<Vec<_>>();
+            let group = |(from, to)| json!({ "from": names(from), "to": names(to) });
+            vec![("links", links.groups().into_iter().map(group).collect())]
+        }
+        Fact::CoreHealed(core) => {
+            vec![("nodes", core.iter().map(|node| name_of((*node).into())).collect())]
+        }
         Fact::PhaseBegan(phase) => vec![("phase", json!(phase.name()))],
         Fact::History(history) => operation_fields(history),
         Fact::Incident(it) => vec![("incident", json!(it.kind)), ("text", json!(it.text))],

@@ -3,17 +3,18 @@
 mod partitions;
 
 use std::mem::take;
+use std::ops::Range;
 
 use elara_base::book::lesson::Lesson;
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::text::Text;
 use elara_base::primitives::time::Instant;
-use elara_base::trace::{FaultKind, Stage};
+use elara_base::trace::FaultKind;
 use elara_checkers::registry::{self, PROGRESS};
 use elara_checkers::{CheckerOptions, Evidence, Observation, Property, Verdict, Violation};
 use elara_scenario::Scenario;
 use elara_scenario::book::PATTERNS;
-use elara_simulation::outcome::{Downtime, FaultSpan, Outcome};
+use elara_simulation::outcome::{FaultOrigin, FaultSpan, Outcome};
 use elara_simulation::world::assumptions::{Assumptions, BrokenAssumption, PastFault};
 
 use crate::checker_selection::patience;
@@ -166,22 +167,20 @@ fn violations(outcome: &Outcome, overview: &Overview) -> Vec<ViolationReport> {
 }
 
 impl Overview {
-    /// When the quiet phase began; `None` if the run ended earlier.
-    #[must_use]
+    /// The faults that the scenario lists or its nemesis drew, in the order in which they began.
+    /// Their indices refer to the faults of the expanded scenario.
     #[doc(hidden)]
-    pub fn quiet_since(&self) -> Option<Instant> {
-        self.phases.iter().find(|phase| phase.stage == Stage::Quiet).map(|phase| phase.from)
+    pub fn scheduled_faults(&self) -> impl Iterator<Item = &FaultSpan> {
+        self.faults.iter().filter(|span| span.origin == FaultOrigin::Schedule)
     }
 
-    /// The downtimes of the nodes that the quiet phase has switched off, because they are outside
-    /// its core. These are faults too, though no schedule lists them.
+    /// The periods in which faults were active, in the order of their starts, each with its fault.
     #[doc(hidden)]
-    pub fn switched_off(&self) -> impl Iterator<Item = &Downtime> {
-        let quiet = self.quiet_since();
-        self.downtimes.iter().filter(move |down| {
-            let is_outside = self.core.as_ref().is_some_and(|core| !core.contains(&down.node));
-            is_outside && Some(down.from) == quiet && down.reason == "power-failure"
-        })
+    pub fn fault_periods(&self) -> impl Iterator<Item = (&FaultSpan, Range<Instant>)> {
+        let spans: SortedMap<u32, &FaultSpan> =
+            self.faults.iter().map(|span| (span.index, span)).collect();
+        let periods = self.health.fault_periods().iter();
+        periods.map(move |period| (spans[&period.index], period.from..period.to))
     }
 }
 
@@ -192,16 +191,10 @@ fn waiting_evidence<'a>(
 ) -> impl Iterator<Item = Evidence> {
     let end = outcome.end;
     overview.cluster.nodes().filter_map(move |node| {
-        let downtime =
-            overview.downtimes.iter().find(|downtime| downtime.node == node && downtime.to == end);
         let waits = overview.waiting.iter().find(|(it, _)| *it == node);
-        let observation = match (downtime, waits) {
-            (Some(downtime), _) => {
-                let reason = if downtime.exit_reason.is_empty() {
-                    downtime.reason
-                } else {
-                    downtime.exit_reason
-                };
+        let observation = match (overview.health.absence(node, end), waits) {
+            (Some(absence), _) => {
+                let reason = absence.exit_reason().unwrap_or(absence.name());
                 Observation::Remark(Text::from("is still down (").quote(reason).then(")"))
             }
             // A healthy server is blocked too, so its waits prove nothing.
@@ -267,7 +260,6 @@ fn overview(context: &RunContext<'_>, outcome: &mut Outcome) -> Overview {
         sides: outcome.faults.iter().filter_map(sides).collect(),
         drawn: context.drawn.clone(),
         played: take(&mut outcome.played),
-        core: outcome.core.take(),
         groups: scenario.workload.group_names(&scenario.cluster),
         clients: scenario.workload.groups().collect(),
         step: outcome.step,
@@ -284,7 +276,7 @@ fn overview(context: &RunContext<'_>, outcome: &mut Outcome) -> Overview {
         faults: take(&mut outcome.faults),
         held_back: take(&mut outcome.held_back),
         power_losses: take(&mut outcome.power_losses),
-        downtimes: take(&mut outcome.downtimes),
+        health: take(&mut outcome.health),
         waiting: take(&mut outcome.waiting),
         replayed: take(&mut outcome.replayed),
         leaders: take(&mut outcome.leaders),

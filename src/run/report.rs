@@ -34,8 +34,8 @@ use elara_base::system::Description;
 pub use elara_base::trace::index::{EntryOrigin, TraceIndex, TracedOperation};
 pub use elara_base::trace::latest::latest_claims;
 pub use elara_base::trace::{
-    CommandEnd, Endpoint, Event, Fact, FaultKind, Interest, InterventionResult, LossReason, Stage,
-    Stop, first_difference,
+    Absence, CommandEnd, Downtime, Endpoint, Event, Fact, FaultKind, Health, Interest,
+    InterventionResult, LinkSet, LossReason, Stage, Stop, first_difference,
 };
 pub use elara_base::words::Words;
 use elara_checkers::CheckerOptions;
@@ -49,11 +49,12 @@ pub use elara_checkers::{
 pub use elara_scenario::expectations::Expectation;
 pub use elara_simulation::outcome::NodeSnapshot;
 pub use elara_simulation::outcome::{
-    BoundRole, Downtime, FaultSpan, HeldBackFault, LeaderSpan, NodePowerLoss, OperationCounts,
+    BoundRole, FaultOrigin, FaultSpan, HeldBackFault, LeaderSpan, NodePowerLoss, OperationCounts,
     PlayedSchedule, RunPhase, TimelineStep,
 };
 use elara_simulation::world::cluster::Cluster;
 pub use elara_simulation::world::disk::DiskStatistics;
+pub use elara_simulation::world::fault::FaultEnd;
 use elara_workloads::Workload;
 use elara_workloads::level::Level;
 use serde::Serialize;
@@ -262,14 +263,12 @@ pub struct Overview {
     pub drawn: Vec<String>,
     /// All that it decided during the run.
     pub played: PlayedSchedule,
-    /// The nodes that the quiet phase healed and relied on; `None` if it healed all nodes.
-    pub core: Option<Vec<NodeId>>,
     /// The faults that were held back, in order.
     pub held_back: Vec<HeldBackFault>,
     /// The outcome of each power failure for each disk, in order.
     pub power_losses: Vec<NodePowerLoss>,
-    /// The times when nodes did not run.
-    pub downtimes: Vec<Downtime>,
+    /// The condition of the cluster over time: downtimes, cuts, and the periods of faults.
+    pub health: Health,
     /// The nodes that started with a log on their disk, and when they last finished replaying it.
     pub replayed: SortedMap<NodeId, Instant>,
     /// The leaders over time.

@@ -150,10 +150,15 @@ impl Simulation {
             self.queue.push(self.now, QueuedEvent::Arrive(self.packets.insert(packet)));
             return;
         }
+        let may_be_dropped = self.network.has_pending_drops();
         let sent = self.network.send(self.now, envelope);
         let (number, epoch) = (sent.number, sent.epoch);
         let cause = self.record(cause, sender, Fact::Sent { from, to, number, kind, digest });
         self.describe_content(from, &content);
+        if may_be_dropped {
+            self.end_completed_drops();
+        }
+
         let (at, frame) = match sent.fate {
             Fate::Lost(reason) => {
                 let kind = content.kind(kind, from, &*self.host);
@@ -230,7 +235,7 @@ impl Simulation {
                 return self.drop_at_receiver(key, LossReason::ReceiverDown);
             }
             // On a connection, the sender buffers what the receiver cannot take.
-            if machine.is_mailbox_full() && !self.is_ordered(from, to) {
+            if machine.is_mailbox_full() && !self.network.is_ordered(from, to) {
                 return self.drop_at_receiver(key, LossReason::MailboxFull);
             }
         }

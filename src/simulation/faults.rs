@@ -17,6 +17,11 @@ mod tail;
 mod target;
 mod trigger;
 
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use elara_base::history::FunctionName;
@@ -24,7 +29,7 @@ use elara_base::primitives::ids::{Generation, NodeId};
 use elara_base::primitives::random::{Purpose, Stream};
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::Instant;
-use elara_base::trace::{Fact, Stop};
+use elara_base::trace::{Fact, LinkSet, Stop};
 use regex_lite::Regex;
 
 use crate::client::pace::Occasion;
@@ -109,13 +114,18 @@ pub(super) struct Faults {
     catch_up_by: Option<Instant>,
     pub silent_losses: Vec<SilentLoss>,
     pub power_losses: Vec<NodePowerLoss>,
-    /// The nodes that the quiet phase heals; `None`: all.
-    pub core: Option<Vec<NodeId>>,
+    /// Each set of severed links that the run has had. A flapping partition shares two of them.
+    link_sets: BTreeSet<Arc<LinkSet>>,
 }
 
 impl Faults {
     fn mark_effective(&mut self, fault_id: FaultId) {
         self.took_effect.insert(self.injected[fault_id as usize].index, true);
+    }
+
+    /// Notes that a node was in the state already into which this fault would have put it.
+    fn mark_unaffected(&mut self, fault_id: FaultId, node: NodeId) {
+        self.spans[fault_id as usize].unaffected.push(node);
     }
 
     /// The spans of all faults. Active faults end with the run.
@@ -173,36 +183,16 @@ impl Simulation {
             return true;
         }
 
-        let kind = fault.kind();
         let has_event_trigger =
             matches!(self.options.faults[index as usize].trigger, Some(Trigger::Event { .. }));
         let cause = if has_event_trigger { self.faults.trigger_event } else { 0 };
-        let start_event = self.record(cause, None, Fact::FaultBegan { index, kind });
-
-        let fault_id = self.faults.injected.len() as u32;
-        assert_eq!(self.faults.spans.len(), fault_id as usize, "each injected fault has one span");
-        self.faults.spans.push(FaultSpan {
-            index,
-            fault: fault.clone(),
-            nodes: nodes.clone(),
-            cut_off: Vec::new(),
-            severed: None,
-            from: self.now,
-            to: Instant::MAX,
-        });
-        self.observer.checkers.meter().service.on_fault_start(self.now);
-        self.faults.injected.push(InjectedFault {
-            index,
-            start_event,
-            nodes: nodes.clone(),
-            state: FaultState::On,
-            effect: None,
-            handled_nodes: Vec::new(),
-        });
+        let span = FaultSpan::new(index, fault.clone(), nodes.clone(), self.now);
+        let fault_id = self.begin_span(span, cause);
         if let Some(lasts) = self.options.faults[index as usize].lasts {
             self.queue.push(self.now + lasts, QueuedEvent::FaultEnds(fault_id));
         }
 
+        let start_event = self.faults.injected[fault_id as usize].start_event;
         let outer_cause = std::mem::replace(&mut self.cause, start_event);
         self.count_command(fault_id, 0);
         self.apply_fault(fault_id, &fault, &nodes);
@@ -228,6 +218,8 @@ impl Simulation {
                     if self.stop_node(node, Stop::Crash, Some(fault_id)) {
                         self.faults.mark_effective(fault_id);
                         self.restart_after(node, *restart, stream);
+                    } else {
+                        self.faults.mark_unaffected(fault_id, node);
                     }
                 }
                 self.end_span_if_all_up(Some(fault_id));
@@ -236,17 +228,21 @@ impl Simulation {
                 self.begin_power_failure(nodes, failure, fault_id, stream);
             }
             Fault::Restart { .. } => {
+                for &node in nodes {
+                    let machine = &self.machines[node.index()];
+                    if machine.is_up && machine.stopping.is_none() {
+                        self.faults.mark_unaffected(fault_id, node);
+                    }
+                }
                 self.end_due_faults();
                 self.start_nodes(nodes);
             }
             Fault::Stop { restart, grace, .. } => {
                 for &node in nodes {
-                    self.request_stop(
-                        node,
-                        fault_id,
-                        *grace,
-                        restart.map(|delay| delay.draw(stream)),
-                    );
+                    let restart = restart.map(|delay| delay.draw(stream));
+                    if !self.request_stop(node, fault_id, *grace, restart) {
+                        self.faults.mark_unaffected(fault_id, node);
+                    }
                 }
                 self.end_span_if_all_up(Some(fault_id));
             }
@@ -287,9 +283,8 @@ impl Simulation {
 
         let (index, start_event, nodes) = (*index, *start_event, nodes.clone());
         let ScheduledFault { fault, lasts, .. } = self.options.faults[index as usize].clone();
-        let ended = self.record(start_event, None, Fact::FaultEnded { index, kind: fault.kind() });
+        let ended = self.end_span(fault_id).unwrap_or(start_event);
         let outer_cause = std::mem::replace(&mut self.cause, ended);
-        self.end_span(fault_id);
 
         // Clients skip their think time to observe the recovery, unless a later fault is active.
         let spans = &self.faults.spans[fault_id as usize..];
@@ -327,10 +322,6 @@ impl Simulation {
     fn due_faults(&self) -> impl Iterator<Item = (ScheduleIndex, &ScheduledFault, bool)> {
         self.faults.took_effect.iter().filter_map(|(&index, &took_effect)| {
             let scheduled = &self.options.faults[index as usize];
-            let took_effect = took_effect
-                || (0..)
-                    .zip(&self.faults.injected)
-                    .any(|(id, injected)| injected.index == index && self.network.has_dropped(id));
             (!scheduled.fault.is_repair()).then_some((index, scheduled, took_effect))
         })
     }
@@ -350,21 +341,49 @@ impl Simulation {
             .any(|(_, scheduled, took_effect)| took_effect && scheduled.can_be_held_back)
     }
 
-    fn end_span(&mut self, fault_id: FaultId) {
-        let span = &mut self.faults.spans[fault_id as usize];
-        if span.to == Instant::MAX {
-            assert!(span.from <= self.now, "a fault does not end before it begins");
-            span.to = self.now;
-            self.observer.checkers.meter().service.on_fault_end(self.now);
-        }
+    /// Records that a fault begins, because of the trace event `cause`.
+    fn begin_span(&mut self, span: FaultSpan, cause: u64) -> FaultId {
+        let fault_id = self.faults.injected.len() as FaultId;
+        assert_eq!(self.faults.spans.len(), fault_id as usize, "each injected fault has one span");
+
+        let (index, kind) = (span.index, span.fault.kind());
+        let start_event = self.record(cause, None, Fact::FaultBegan { index, kind });
+        self.faults.injected.push(InjectedFault {
+            index,
+            start_event,
+            nodes: span.nodes.clone(),
+            state: FaultState::On,
+            effect: None,
+            handled_nodes: Vec::new(),
+        });
+        self.faults.spans.push(span);
+        fault_id
     }
 
-    /// Lets the span of a fault go on, because it has stopped another node.
-    fn reopen_span(&mut self, fault_id: FaultId) {
+    /// Records that the effect of a fault has ended. Returns the trace event; `None` if the effect
+    /// had ended before.
+    fn end_span(&mut self, fault_id: FaultId) -> Option<u64> {
         let span = &mut self.faults.spans[fault_id as usize];
         if span.to != Instant::MAX {
-            span.to = Instant::MAX;
-            self.observer.checkers.meter().service.on_fault_start(self.now);
+            return None;
         }
+        assert!(span.from <= self.now, "a fault does not end before it begins");
+        span.to = self.now;
+
+        let fact = Fact::FaultEnded { index: span.index, kind: span.fault.kind() };
+        Some(self.record(self.faults.injected[fault_id as usize].start_event, None, fact))
+    }
+
+    /// Records that a fault takes effect again. Returns the trace event; `None` if its effect had
+    /// not ended.
+    fn reopen_span(&mut self, fault_id: FaultId) -> Option<u64> {
+        let span = &mut self.faults.spans[fault_id as usize];
+        if span.to == Instant::MAX {
+            return None;
+        }
+        span.to = Instant::MAX;
+
+        let fact = Fact::FaultResumed { index: span.index, kind: span.fault.kind() };
+        Some(self.record(self.faults.injected[fault_id as usize].start_event, None, fact))
     }
 }

@@ -42,7 +42,6 @@ impl Simulation {
             held_back: self.faults.held_back,
             silent_losses: self.faults.silent_losses,
             power_losses: self.faults.power_losses,
-            core: self.faults.core,
             waiting,
             ..observed
         };
@@ -52,7 +51,8 @@ impl Simulation {
         for (reason, count) in unfinished_reads {
             *outcome.failed_final_reads.entry(reason).or_default() += count as u64;
         }
-        outcome.metrics = meter.finish(self.now, &metrics::totals(&outcome, &self.options));
+        let totals = metrics::totals(&outcome, &self.options);
+        outcome.metrics = meter.finish(self.now, &totals, &outcome.health);
         outcome
     }
 

@@ -71,7 +71,7 @@ impl Simulation {
 
     /// Runs all events up to a time, and calls `watch` between them. Returns whether the run goes
     /// on after that time.
-    fn run_to(&mut self, time: Instant, watch: &mut dyn FnMut(&Self)) -> bool {
+    pub(crate) fn run_to(&mut self, time: Instant, watch: &mut dyn FnMut(&Self)) -> bool {
         self.begin();
         loop {
             watch(self);

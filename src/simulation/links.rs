@@ -21,8 +21,7 @@ use elara_base::primitives::sorted::SortedMap;
 use elara_base::trace::{Endpoint, Fact};
 
 use crate::delivery::PacketContent;
-use crate::world::fault::HELLO;
-use crate::world::fault::LinkChange;
+use crate::world::fault::{HELLO, LinkChange};
 use crate::world::network::Envelope;
 use crate::world::network::effect::{Impairment, InFlight, LinkEffect};
 use crate::{QueuedEvent, Simulation};
@@ -45,12 +44,8 @@ pub(super) struct OrderedStream {
 }
 
 impl Simulation {
-    pub(super) fn is_ordered(&self, from: Endpoint, to: Endpoint) -> bool {
-        self.options.network.ordered && self.network.endpoints().are_nodes(from, to)
-    }
-
     pub(super) fn push_to_stream(&mut self, from: Endpoint, to: Endpoint, number: u64) {
-        if self.is_ordered(from, to) {
+        if self.network.is_ordered(from, to) {
             self.streams.entry((from, to)).or_default().in_flight.push_back(number);
         }
     }
@@ -170,7 +165,7 @@ impl Simulation {
         if !self.options.network.ordered || !matches!(effect.impairment, Impairment::Cut(_)) {
             return Vec::new();
         }
-        let links = effect.links.iter().filter(|&(from, to)| self.is_ordered(from, to));
+        let links = effect.links.iter().filter(|&(from, to)| self.network.is_ordered(from, to));
         links.map(|(from, to)| (NodeId(from.0), NodeId(to.0))).collect()
     }
 

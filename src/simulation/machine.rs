@@ -186,9 +186,11 @@ impl SimulatedMachine {
         self.is_up && !awaits_start && !will_exit
     }
 
-    /// Whether this fault keeps the machine down, or waits for its process to end.
+    /// Whether this fault keeps the machine down or paused, or waits for its process to end.
     pub fn is_held_by(&self, fault: FaultId) -> bool {
-        self.stopped_by == Some(fault) || self.stopping.is_some_and(|it| it.fault == fault)
+        self.stopped_by == Some(fault)
+            || self.stopping.is_some_and(|it| it.fault == fault)
+            || self.paused_by.iter().any(|&(pause, _)| pause == fault)
     }
 
     /// A snapshot of the disk. The machine does not notice it.

@@ -3,12 +3,12 @@
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::time::Instant;
 use elara_base::system::SERVICE_CALLED;
-use elara_checkers::metrics::leadership::{LeaderSpan, LeaderTerm, NodeAbsence};
+use elara_checkers::metrics::leadership::{LeaderSpan, LeaderTerm};
 use elara_checkers::metrics::{MeasuredClients, Meter, RunTotals};
 
 use crate::Simulation;
 use crate::options::SimulationOptions;
-use crate::outcome::{Downtime, Outcome};
+use crate::outcome::{FaultSpan, Outcome};
 use crate::world::cluster::Cluster;
 use crate::world::fault::{FaultEnd, ProcessEffect, ScheduledFault};
 
@@ -39,39 +39,18 @@ fn members(span: LeaderSpan, outcome: &Outcome, cluster: &Cluster) -> Vec<NodeId
 }
 
 fn term(span: LeaderSpan, outcome: &Outcome, cluster: &Cluster) -> LeaderTerm {
-    let (leader, members) = (span.node, members(span, outcome, cluster));
-    let down =
-        outcome.downtimes.iter().filter(|down| span.from < down.to && members.contains(&down.node));
-    let mut absences: Vec<_> =
-        down.map(|&Downtime { node, from, to, .. }| NodeAbsence { from, to, node }).collect();
     let next =
         outcome.leaders.iter().find(|next| next.group == span.group && span.from < next.from);
-    for fault in outcome.faults.iter().filter(|fault| fault.from < span.to && span.from < fault.to)
-    {
-        let is_replaced = next.is_some_and(|next| (fault.from..fault.to).contains(&next.from));
-        let is_absent = |node: NodeId| match &fault.severed {
-            Some(links) => {
-                node != leader
-                    && (links.contains(leader.into(), node.into())
-                        || links.contains(node.into(), leader.into()))
-            }
-            None => {
-                node == leader
-                    && is_replaced
-                    && fault.fault.traits().process == ProcessEffect::PartlyHalted
-                    && fault.nodes.contains(&leader)
-            }
-        };
-        for &node in members.iter().filter(|node| is_absent(**node)) {
-            absences.extend(fault.active_periods().map(|(from, to)| NodeAbsence {
-                from,
-                to,
-                node,
-            }));
-        }
-    }
-    // Two nodes are a primary and its backup.
-    LeaderTerm { span, tolerance: (members.len().saturating_sub(1) / 2).max(1), absences }
+
+    // Only a successor proves that a leader with a stalled disk or process could not work.
+    let has_stalled_leader = |fault: &&FaultSpan| {
+        fault.fault.traits().process == ProcessEffect::PartlyHalted
+            && fault.nodes.contains(&span.node)
+            && next.is_some_and(|next| (fault.from..fault.to).contains(&next.from))
+    };
+    let stall = outcome.faults.iter().filter(has_stalled_leader).map(|fault| fault.from..fault.to);
+
+    LeaderTerm { span, members: members(span, outcome, cluster), stalls: stall.collect() }
 }
 
 pub(super) fn totals(outcome: &Outcome, options: &SimulationOptions) -> RunTotals {

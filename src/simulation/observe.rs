@@ -7,12 +7,11 @@ use elara_base::claim::{Claim, Role};
 use elara_base::history::{HistoryEvent, Operation, Phase, functions};
 use elara_base::node::tap::Tapped;
 use elara_base::primitives::ids::{GroupId, NodeId};
-use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::text::Text;
 use elara_base::primitives::time::Instant;
 use elara_base::system::deployment::Deployment;
 use elara_base::trace::notice::NoticeReader;
-use elara_base::trace::{Endpoint, Event, Fact, FactOrigin, Interest, Moment, Stage, Stop, Trace};
+use elara_base::trace::{Endpoint, Event, Fact, FactOrigin, Interest, Moment, Stage, Trace};
 use elara_base::words::Words;
 use elara_checkers::invariant::{Inspection, StateDump};
 use elara_checkers::metrics::Meter;
@@ -23,7 +22,7 @@ use crate::Simulation;
 use crate::limits::Tally;
 use crate::options::{RecordingLevel, SimulationOptions};
 use crate::outcome::{
-    Cutoff, Downtime, LeaderSpan, NoticeCount, OperationCounts, Outcome, RunPhase, TimelineStep,
+    Cutoff, LeaderSpan, NoticeCount, OperationCounts, Outcome, RunPhase, TimelineStep,
 };
 use crate::panics::{NodePanic, run_node_code};
 use crate::world::network::NetworkStatistics;
@@ -59,7 +58,6 @@ pub(super) struct Observer {
     /// The index of each client's group in the workload.
     client_groups: Vec<usize>,
     invoked_at: Vec<Instant>,
-    open_downtimes: SortedMap<NodeId, Downtime>,
     /// The servers whose logs do not show that they step down. Each is taken to lead until another
     /// one does.
     silent_leaders: Vec<NodeId>,
@@ -102,7 +100,6 @@ impl Observer {
             recording: options.recording,
             invoked_at: vec![Instant::ZERO; client_groups.len()],
             client_groups,
-            open_downtimes: SortedMap::new(),
         }
     }
 
@@ -134,6 +131,9 @@ impl Observer {
     }
 
     fn notify(&mut self, event: &Event, class: Interest) {
+        if class == Interest::FAULTS {
+            self.outcome.health.observe(event);
+        }
         self.summarize(event);
         self.count_notice(event);
         let Self { checkers, outcome, stop_at, .. } = self;
@@ -173,17 +173,9 @@ impl Observer {
             Fact::Claimed(Claim::Recovered { last, .. }) if last.0 > 0 => {
                 self.outcome.replayed.insert(event.node.expect("only nodes make claims"), event.at);
             }
-            Fact::Stopped(stop) => {
-                let (reason, message) = match stop {
-                    Stop::Crash => ("crash", ""),
-                    Stop::PowerFailure => ("power-failure", ""),
-                    Stop::Shutdown | Stop::Killed => ("stop", ""),
-                    Stop::Exit(message) => ("exit", *message),
-                };
-                self.begin_downtime(event, reason, message);
+            Fact::Stopped(_) => {
+                self.end_leadership(event.node.expect("only nodes stop"), None, event.at);
             }
-            Fact::Paused => self.begin_downtime(event, "pause", ""),
-            Fact::Started { .. } | Fact::Resumed => self.end_downtime(event),
             _ => {
                 if let Some(tally) = &mut self.tally {
                     tally.observe(event);
@@ -201,23 +193,6 @@ impl Observer {
     fn end_phase(&mut self, at: Instant) {
         if let Some(phase) = self.outcome.phases.last_mut() {
             phase.to = at;
-        }
-    }
-
-    fn begin_downtime(&mut self, event: &Event, reason: &'static str, exit_reason: &'static str) {
-        let node = event.node.expect("only nodes stop");
-        self.end_downtime(event);
-        if reason != "pause" {
-            self.end_leadership(node, None, event.at);
-        }
-        self.open_downtimes
-            .insert(node, Downtime { node, reason, exit_reason, from: event.at, to: Instant::MAX });
-    }
-
-    fn end_downtime(&mut self, event: &Event) {
-        let node = event.node.expect("only nodes stop and start");
-        if let Some(downtime) = self.open_downtimes.remove(&node) {
-            self.outcome.downtimes.push(Downtime { to: event.at, ..downtime });
         }
     }
 
@@ -317,9 +292,7 @@ impl Observer {
         self.outcome.figures = self.checkers.figures();
         self.outcome.cutoff = self.cutoff;
         let mut outcome = self.outcome;
-        for downtime in self.open_downtimes.into_values() {
-            outcome.downtimes.push(Downtime { to: end, ..downtime });
-        }
+        outcome.health.finish(end);
         for span in &mut outcome.leaders {
             span.to = span.to.min(end);
         }

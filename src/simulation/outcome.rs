@@ -9,7 +9,7 @@ use elara_base::primitives::notice::NoticeKind;
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_base::primitives::text::Text;
 use elara_base::primitives::time::Instant;
-use elara_base::trace::{Endpoint, Event, FaultKind, Stage};
+use elara_base::trace::{Endpoint, Event, FaultKind, Health, Stage};
 use elara_checkers::metrics::Metrics;
 pub use elara_checkers::metrics::leadership::LeaderSpan;
 use elara_checkers::{Figure, Property, Verdict, Violation};
@@ -19,7 +19,6 @@ use crate::world::assumptions::SilentLoss;
 use crate::world::disk::{DiskStatistics, PowerLoss};
 use crate::world::fault::{Fault, ScheduledFault};
 use crate::world::network::NetworkStatistics;
-use crate::world::network::link_set::LinkSet;
 
 /// The result of a run.
 #[derive(Clone, Debug, Default)]
@@ -91,8 +90,6 @@ pub struct Outcome {
     pub silent_losses: Vec<SilentLoss>,
     /// The outcome of each power failure for each disk, in order.
     pub power_losses: Vec<NodePowerLoss>,
-    /// The nodes that the quiet phase healed; `None`: all.
-    pub core: Option<Vec<NodeId>>,
     /// The number of final reads that did not end `ok`, by the nodes' reason. Each client that did
     /// not finish adds one.
     pub failed_final_reads: SortedMap<&'static str, u64>,
@@ -102,8 +99,8 @@ pub struct Outcome {
     pub leaders: Vec<LeaderSpan>,
     /// The nodes of each group that have claimed another role than leader.
     pub followers: SortedMap<GroupId, SortedSet<NodeId>>,
-    /// When nodes were down or paused.
-    pub downtimes: Vec<Downtime>,
+    /// The condition of the cluster over time.
+    pub health: Health,
     /// The nodes that started with a log on their disk, and when they last finished replaying it.
     pub replayed: SortedMap<NodeId, Instant>,
     /// Operations over time, for each group of clients.
@@ -286,36 +283,39 @@ pub struct RunPhase {
 /// One fault, as it happened.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FaultSpan {
-    /// Its index in the schedule.
+    /// Its index in the schedule. A fault of the quiet phase comes after all scheduled ones.
     pub index: u32,
+    /// Its source.
+    pub origin: FaultOrigin,
     /// The fault, with its roles and random targets replaced by nodes.
     pub fault: Fault,
     /// The targeted nodes.
     pub nodes: Vec<NodeId>,
-    /// The nodes that it separated from a majority.
-    pub cut_off: Vec<NodeId>,
-    /// The links on which it lets no message pass.
-    pub severed: Option<LinkSet>,
+    /// The targeted nodes on which it had no effect, because they were in its state already: down,
+    /// stopping, without power, or, for a restart, running.
+    pub unaffected: Vec<NodeId>,
     /// When it began.
     pub from: Instant,
-    /// When it ended, at the latest with the run. A crash or a power failure ends when the last of
-    /// its nodes is up again.
+    /// When its effect last ended, at the latest with the run. It may have been inactive in
+    /// between: see [`Health::fault_periods`].
     pub to: Instant,
 }
 
+/// The source of a fault.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FaultOrigin {
+    /// The scenario lists it, or its nemesis drew it.
+    Schedule,
+    /// The quiet phase switched off nodes outside its core. No scenario lists this fault.
+    QuietPhase,
+}
+
 impl FaultSpan {
-    /// The start and the end of each period in which it was on. Only a flapping partition has
-    /// several.
-    pub(crate) fn active_periods(&self) -> impl Iterator<Item = (Instant, Instant)> {
-        let flapping = match &self.fault {
-            Fault::Partition(partition) => partition.flapping,
-            _ => None,
-        };
-        let length = flapping.unwrap_or(self.to.since(self.from));
-        let starts = std::iter::successors(Some(self.from), move |from| Some(*from + 2 * length));
-        starts
-            .take_while(|from| *from < self.to)
-            .map(move |from| (from, self.to.min(from + length)))
+    /// A scheduled fault that has begun, and has not ended yet.
+    #[must_use]
+    pub const fn new(index: u32, fault: Fault, nodes: Vec<NodeId>, from: Instant) -> Self {
+        let origin = FaultOrigin::Schedule;
+        Self { index, origin, fault, nodes, unaffected: Vec::new(), from, to: Instant::MAX }
     }
 }
 
@@ -328,6 +328,8 @@ pub struct NodePowerLoss {
     pub node: NodeId,
     /// When it lost power.
     pub at: Instant,
+    /// Whether this fault has cut the power of this node before, and now repeats itself.
+    pub is_repeat: bool,
     /// All that it could have lost, and has lost.
     pub loss: PowerLoss,
 }
@@ -353,27 +355,4 @@ pub struct HeldBackFault {
     pub at: Instant,
     /// The assumption that it would have violated, for the report.
     pub reason: String,
-}
-
-/// A period in which a node did not run.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Downtime {
-    /// The node.
-    pub node: NodeId,
-    /// The reason: `crash`, `power-failure`, `exit` or `pause`.
-    pub reason: &'static str,
-    /// The reason that the node gave for stopping itself; otherwise empty.
-    pub exit_reason: &'static str,
-    /// When it began.
-    pub from: Instant,
-    /// When it ended.
-    pub to: Instant,
-}
-
-impl Downtime {
-    /// Whether the node was only paused, and so kept its memory.
-    #[must_use]
-    pub fn is_pause(&self) -> bool {
-        self.reason == "pause"
-    }
 }

@@ -21,6 +21,9 @@ const fn is_armed_at_start(fault: &ScheduledFault) -> bool {
 impl Simulation {
     pub(super) fn begin(&mut self) {
         self.record(0, None, Fact::PhaseBegan(Stage::Calm));
+        // The options of a link may lose every message, without any fault.
+        self.record_severed_links();
+
         for index in 0..self.options.faults.len() {
             if is_armed_at_start(&self.options.faults[index]) {
                 self.on_fault_due(index as ScheduleIndex);

@@ -99,7 +99,9 @@ impl Fact {
             | Self::DiskSuspect
             | Self::FaultBegan { .. }
             | Self::FaultEnded { .. }
-            | Self::LeftCutOff { .. }
+            | Self::FaultResumed { .. }
+            | Self::Severed(_)
+            | Self::CoreHealed(_)
             | Self::Backlog { .. }
             | Self::Incident(_)
             | Self::StopRequested

@@ -7,11 +7,16 @@ use crate::node::disk::{DiskAction, DiskError};
 use crate::node::incident::{Incident, IncidentKind};
 use crate::node::note::NoteKind;
 use crate::trace::{
-    CommandEnd, DamageKind, DamagedFile, Event, Fact, InterventionResult, LossReason, Stop,
+    CommandEnd, DamageKind, DamagedFile, Endpoint, Event, Fact, InterventionResult, LinkSet,
+    LossReason, Stop,
 };
 use crate::words::{
-    Sentence, Words, count_of, format_duration, losses, operations, with_thousands_separators,
+    Sentence, Words, count_of, format_duration, join_list, losses, operations,
+    with_thousands_separators,
 };
+
+/// A description of links with more names than this is replaced by their number.
+const LINK_NAMES_MAX: usize = 32;
 
 impl Words<'_> {
     /// An event as a sentence.
@@ -38,7 +43,9 @@ impl Words<'_> {
                 Some(name) if !name.is_empty() => format!("{actor}'s {name} timer"),
                 _ => format!("{actor}'s timer"),
             },
-            Fact::FaultBegan { kind, .. } | Fact::FaultEnded { kind, .. } => {
+            Fact::FaultBegan { kind, .. }
+            | Fact::FaultEnded { kind, .. }
+            | Fact::FaultResumed { kind, .. } => {
                 format!("the fault {kind}")
             }
             Fact::PhaseBegan(phase) => format!("the {phase} phase"),
@@ -115,7 +122,13 @@ impl Words<'_> {
             Fact::FaultBegan { .. } | Fact::PhaseBegan(_) => "begins".into(),
             Fact::FaultEnded { .. } => "ends".into(),
             Fact::Backlog { until } => format!("the backlog of the faults lasts until {until}"),
-            Fact::LeftCutOff { .. } => "stays cut off in the quiet phase".into(),
+            Fact::FaultResumed { .. } => "takes effect again".into(),
+            Fact::Severed(links) if links.is_empty() => "all links pass messages again".into(),
+            Fact::Severed(links) => format!("no message passes {}", self.links(links)),
+            Fact::CoreHealed(core) => {
+                let names = core.iter().map(|node| self.node(*node)).collect();
+                format!("the quiet phase heals only {}", join_list(names))
+            }
             Fact::History(history) => {
                 detail = history.reason.into();
                 self.operation_event(history)
@@ -129,6 +142,31 @@ impl Words<'_> {
             }
         };
         Sentence { subject: String::new(), clause, detail }
+    }
+
+    /// Names some links, such as "between n1 and (n2, n3)", or counts them if they have no short
+    /// description.
+    fn links(&self, links: &LinkSet) -> String {
+        let groups = links.groups();
+        let named: usize = groups.iter().map(|(from, to)| from.len() + to.len()).sum();
+        if named > LINK_NAMES_MAX {
+            return format!("on {}", count_of(links.len() as u64, "link"));
+        }
+
+        let side = |endpoints: &[Endpoint]| {
+            let names: Vec<String> = endpoints.iter().map(|it| self.endpoint(*it)).collect();
+            if names.len() == 1 { names.concat() } else { format!("({})", names.join(", ")) }
+        };
+        let mut clauses = Vec::new();
+        for (from, to) in &groups {
+            let is_mutual = groups.iter().any(|back| (&back.0, &back.1) == (to, from));
+            if !is_mutual {
+                clauses.push(format!("from {} to {}", side(from), side(to)));
+            } else if from < to {
+                clauses.push(format!("between {} and {}", side(from), side(to)));
+            }
+        }
+        clauses.join(", or ")
     }
 
     fn reply(&self, reply: &Reply) -> String {

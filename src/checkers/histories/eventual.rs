@@ -115,7 +115,7 @@ impl Reads {
             let quiet = &self.patience.quiet;
             self.is_postponed = !self.checked.contains_key(&node)
                 && !quiet.is_any_node_away()
-                && quiet.phase_began.is_some_and(|began| began + self.within() <= invoked)
+                && quiet.phase_began().is_some_and(|began| began + self.within() <= invoked)
                 && !self.patience.should_show(Instant::ZERO, history, invoked);
         }
         is_read.then_some(Step::Read(Read { answer: history, invoked, node }))

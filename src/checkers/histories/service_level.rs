@@ -67,7 +67,7 @@ impl ServiceLevelChecker {
         }
         let Some(invocation) = pending else { return };
         let latency = event.at.since(invocation.due());
-        self.answered += u64::from(is_answer && run.quiet.phase_began.is_none());
+        self.answered += u64::from(is_answer && run.quiet.phase_began().is_none());
         let is_in_time =
             is_answer && run.options.service_level.is_some_and(|level| latency <= level.within);
         self.in_time += u64::from(is_in_time);
@@ -93,7 +93,7 @@ fn long_outage(outage: TimeSpan, limit: Duration, end: Instant, run: &RunState) 
     let (from, to) = (outage.start(), outage.end());
     let at_least = if outage.is_unfinished { "at least " } else { "" };
     // The quiet phase heals all faults, so the outage might have lasted much longer.
-    let quiet = run.quiet.phase_began.filter(|quiet| from < *quiet && *quiet < to);
+    let quiet = run.quiet.phase_began().filter(|quiet| from < *quiet && *quiet < to);
     let part =
         quiet.map(|at| format!(" ({} before the quiet phase)", format_duration(at.since(from))));
     let message = format!(
@@ -113,7 +113,7 @@ impl BuiltInChecker for ServiceLevelChecker {
             }
             Fact::History(history)
                 if self.first_answer_at.is_some_and(|first| first <= history.due())
-                    && run.quiet.phase_began.is_none_or(|quiet| history.due() < quiet) =>
+                    && run.quiet.phase_began().is_none_or(|quiet| history.due() < quiet) =>
             {
                 self.invoked += 1;
                 self.pending.insert(history.client, (**history).clone());
@@ -137,7 +137,7 @@ impl BuiltInChecker for ServiceLevelChecker {
         }
         let (invoked, in_time) =
             (self.invoked + run.meter.service.missed_before_quiet, self.in_time);
-        let duration = run.quiet.phase_began.unwrap_or(end).since(first_answer_at);
+        let duration = run.quiet.phase_began().unwrap_or(end).since(first_answer_at);
         let answers_min = duration.as_secs_f64() * per_second as f64;
         let message = if (in_time as f64) < share.as_f64() * invoked as f64 {
             let percent = 100.0 * share.as_f64();

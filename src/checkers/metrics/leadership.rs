@@ -1,6 +1,9 @@
 //! Measures the time without a leader. A node that believes it leads is of no use while it is
 //! paused or cannot reach a majority, so that time counts too.
 
+use elara_base::trace::Health;
+use std::ops::Range;
+
 use elara_base::primitives::ids::{Generation, GroupId, NodeId};
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::Instant;
@@ -22,57 +25,62 @@ pub struct LeaderSpan {
     pub to: Instant,
 }
 
-/// A period in which a member of a group was down, paused, or cut off from its leader.
-#[derive(Clone, Copy, Debug)]
-pub struct NodeAbsence {
-    /// When it began.
-    pub from: Instant,
-    /// When it ended.
-    pub to: Instant,
-    /// The member, which may be the leader itself.
-    pub node: NodeId,
-}
-
-/// The term of a leader, with all that hindered it.
+/// The term of a leader.
 #[derive(Clone, Debug)]
 pub struct LeaderTerm {
     /// The leader and its time.
     pub span: LeaderSpan,
-    /// The number of absent followers that it can do without.
-    pub tolerance: usize,
-    /// In any order. They may overlap, and reach beyond the term.
-    pub absences: Vec<NodeAbsence>,
+    /// The nodes among which it needs a majority, itself included.
+    pub members: Vec<NodeId>,
+    /// The periods in which it ran, but could not work because a part of it was stalled.
+    pub stalls: Vec<Range<Instant>>,
 }
 
 impl LeaderTerm {
     /// The periods in which the leader could work. Some may adjoin.
-    fn working_periods(&self) -> Vec<(Instant, Instant)> {
-        let LeaderSpan { node: leader, mut from, to, .. } = self.span;
-        let mut changes = vec![(to, leader, 0)];
-        for absence in self.absences.iter().filter(|absence| absence.from < to && from < absence.to)
-        {
-            changes
-                .extend([(absence.from, absence.node, 1), (absence.to.min(to), absence.node, -1)]);
-        }
+    fn working_periods(&self, health: &Health) -> Vec<(Instant, Instant)> {
+        let LeaderSpan { from, to, .. } = self.span;
+        let downtimes = health.downtimes().iter().map(|downtime| downtime.from..downtime.to);
+        let cuts = health.cuts().map(|(period, _)| period);
+        let obstacles = downtimes.chain(cuts).chain(self.stalls.iter().cloned());
+
+        let mut changes = vec![from, to];
+        let edges = obstacles.flat_map(|period| [period.start, period.end]);
+        changes.extend(edges.filter(|at| (from..to).contains(at)));
         changes.sort_unstable();
-        let (mut absent, mut periods) = (SortedMap::<NodeId, i32>::new(), Vec::new());
-        for (at, node, change) in changes {
-            if from < at && absent.len() <= self.tolerance && !absent.contains_key(&leader) {
-                periods.push((from, at));
-            }
-            from = from.max(at);
-            *absent.entry(node).or_default() += change;
-            absent.retain(|_, count| *count != 0);
+        changes.dedup();
+
+        let periods = changes.windows(2).map(|pair| (pair[0], pair[1]));
+        periods.filter(|(start, _)| self.can_work(health, *start)).collect()
+    }
+
+    fn can_work(&self, health: &Health, at: Instant) -> bool {
+        let leader = self.span.node;
+        if health.absence(leader, at).is_some() || self.stalls.iter().any(|it| it.contains(&at)) {
+            return false;
         }
-        periods
+
+        let severed = health.severed(at);
+        let is_away = |node: &&NodeId| {
+            health.absence(**node, at).is_some()
+                || severed.is_some_and(|links| links.separates(leader.into(), (**node).into()))
+        };
+        // Two nodes are a primary and its backup, and the primary works alone.
+        let tolerance = (self.members.len().saturating_sub(1) / 2).max(1);
+        self.members.iter().filter(is_away).count() <= tolerance
     }
 }
 
 /// The time without a leader in the worst group, in nanoseconds, and the longest failover.
-pub(super) fn measure(terms: &[LeaderTerm], end: Instant) -> (Option<u64>, Option<TimeSpan>) {
+pub(super) fn measure(
+    terms: &[LeaderTerm],
+    health: &Health,
+    end: Instant,
+) -> (Option<u64>, Option<TimeSpan>) {
     let mut groups: SortedMap<GroupId, Vec<_>> = SortedMap::new();
     for (index, term) in terms.iter().enumerate() {
-        let periods = term.working_periods().into_iter().map(|(from, to)| (from, to, Some(index)));
+        let periods =
+            term.working_periods(health).into_iter().map(|(from, to)| (from, to, Some(index)));
         groups.entry(term.span.group).or_default().extend(periods);
     }
     let (mut leaderless_ns, mut failover) = (None, None);

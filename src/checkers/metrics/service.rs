@@ -9,6 +9,7 @@ use elara_base::history::{EndedBy, Fails, HistoryEvent, Phase, functions};
 use elara_base::primitives::ids::ClientId;
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::{Instant, nanos};
+use elara_base::trace::Health;
 
 use crate::metrics::histogram::Histogram;
 use crate::metrics::outages::{Ending, OutageFinder};
@@ -35,7 +36,7 @@ pub struct MeasuredClients {
 
 /// The time of an operation, relative to the faults.
 #[derive(Clone, Copy, Debug)]
-enum Stage {
+enum FaultPhase {
     Before,
     During,
     After,
@@ -48,7 +49,7 @@ struct Counts {
     weight: u64,
     answered_weight: u64,
     successes: u64,
-    /// By [`Stage`].
+    /// By [`FaultPhase`].
     latencies: [Histogram; 3],
 }
 
@@ -82,7 +83,7 @@ pub struct ServiceMeter {
     outages: Outages,
     start: Option<Instant>,
     final_reads: Option<Instant>,
-    active_faults: u32,
+    /// The end of the latest fault; [`Instant::MAX`] during a fault, and `None` before the first.
     last_fault_end: Option<Instant>,
     invocations: u64,
     /// The operations that were due before the quiet phase, and never invoked.
@@ -99,16 +100,10 @@ impl ServiceMeter {
         Self { options, clients, groups, ..Self::default() }
     }
 
-    /// Records that a fault begins, or that one goes on which seemed to be over.
-    pub fn on_fault_start(&mut self, at: Instant) {
-        self.active_faults += 1;
+    /// Records that a fault has begun, resumed or ended.
+    pub(super) fn on_fault_change(&mut self, at: Instant, health: &Health) {
         self.start_at(at);
-    }
-
-    /// Records that a fault is over. A crash is over when its nodes run again.
-    pub const fn on_fault_end(&mut self, at: Instant) {
-        self.active_faults -= 1;
-        self.last_fault_end = Some(at);
+        self.last_fault_end = Some(health.fault_free_since(at).unwrap_or(Instant::MAX));
     }
 
     /// Records an operation that a fixed rate made due, but whose client was busy until `now`,
@@ -218,10 +213,9 @@ impl ServiceMeter {
 
     fn add_latency(&mut self, group: usize, due: Instant, now: Instant) {
         let stage = match self.last_fault_end {
-            _ if self.active_faults > 0 => Stage::During,
-            None => Stage::Before,
-            Some(end) if due < end => Stage::During,
-            Some(_) => Stage::After,
+            None => FaultPhase::Before,
+            Some(end) if due < end => FaultPhase::During,
+            Some(_) => FaultPhase::After,
         };
         self.groups[group].0.latencies[stage as usize].add(nanos(now.since(due)));
     }

@@ -3,12 +3,12 @@
 use elara_base::claim::membership::Opinion::{Suspects, Trusts};
 use elara_base::history::{Operation, Value, functions};
 use elara_base::primitives::ids::{Generation, GroupId, NodeId};
-use elara_base::trace::FaultKind;
+use elara_base::trace::{FaultKind, Health};
 use proptest::collection::vec;
 use proptest::prelude::*;
 
 use super::*;
-use crate::metrics::leadership::{LeaderSpan, LeaderTerm, NodeAbsence};
+use crate::metrics::leadership::{LeaderSpan, LeaderTerm};
 use crate::metrics::named::{Measurement, MetricDistribution, MetricUnit};
 use crate::testing::{Script, call, read, write};
 
@@ -32,14 +32,12 @@ fn measure_with(script: &Script, has_rate: bool) -> Metrics {
     let groups = vec![("east".into(), 2), ("west".into(), 1)];
     let mut meter =
         Meter::new(MeasuredClients { groups, timeout: Duration::from_millis(50), has_rate });
+    let mut health = Health::default();
     for event in script.events() {
-        match event.fact {
-            Fact::FaultBegan { .. } => meter.service.on_fault_start(event.at),
-            Fact::FaultEnded { .. } => meter.service.on_fault_end(event.at),
-            _ => meter.observe(event),
-        }
+        health.observe(event);
+        meter.observe(event, &health);
     }
-    meter.finish(at(END), &RunTotals::default())
+    meter.finish(at(END), &RunTotals::default(), &health)
 }
 
 fn measure(script: &Script) -> Metrics {
@@ -123,15 +121,33 @@ fn a_stop_is_detected_first_by_one_watcher_and_fully_by_the_last() {
 type Period = (u32, u64, u64);
 
 fn leadership_of(terms: &[Period], absences: &[Period]) -> (Option<u64>, Option<TimeSpan>) {
-    let absence =
-        |&(node, from, to): &Period| NodeAbsence { node: NodeId(node), from: at(from), to: at(to) };
+    // Overlapping absences of one node become one pause.
+    let mut script = Script::new();
+    let mut is_paused = [false; 3];
+    for now in (0..=END).step_by(50) {
+        for node in 0..3 {
+            let is_absent = covers(absences, node, now);
+            script = match (std::mem::replace(&mut is_paused[node as usize], is_absent), is_absent)
+            {
+                (false, true) => script.at(now).pause(node).at_once(),
+                (true, false) => script.at(now).resume(node).at_once(),
+                _ => script,
+            };
+        }
+    }
+
     let (group, generation) = (GroupId(0), Generation(1));
-    let term = |NodeAbsence { node, from, to }| LeaderTerm {
-        span: LeaderSpan { node, group, generation, from, to },
-        tolerance: 1,
-        absences: absences.iter().map(absence).collect(),
+    let term = |&(node, from, to): &Period| LeaderTerm {
+        span: LeaderSpan { node: NodeId(node), group, generation, from: at(from), to: at(to) },
+        members: (0..3).map(NodeId).collect(),
+        stalls: Vec::new(),
     };
-    leadership::measure(&terms.iter().map(absence).map(term).collect::<Vec<_>>(), at(END))
+    let terms: Vec<LeaderTerm> = terms.iter().map(term).collect();
+    leadership::measure(&terms, &script.events().iter().collect(), at(END))
+}
+
+fn covers(periods: &[Period], node: u32, now: u64) -> bool {
+    periods.iter().any(|&(of, from, to)| of == node && (from..to).contains(&now))
 }
 
 #[test]
@@ -150,9 +166,6 @@ fn periods() -> impl Strategy<Value = Vec<Period>> {
 proptest! {
     #[test]
     fn the_time_without_a_leader_is_that_of_brute_force(terms in periods(), absences in periods()) {
-        let covers = |periods: &[Period], node, now| {
-            periods.iter().any(|&(of, from, to)| of == node && (from..to).contains(&now))
-        };
         let is_led = |now: &u64| {
             (0..3).any(|node| covers(&terms, node, *now) && !covers(&absences, node, *now))
                 && (0..3).filter(|node| covers(&absences, *node, *now)).count() <= 1

@@ -188,7 +188,14 @@ fn partition_effect(partition: &Partition, names: &str, cluster: &Cluster) -> St
 fn link_effect(change: &LinkChange) -> String {
     let effects = [
         change.delay.map(|_| "are slow".to_owned()),
-        share("lose messages", change.loss),
+        share(
+            if change.loss == Some(Probability::ALWAYS) {
+                "lose every message"
+            } else {
+                "lose messages"
+            },
+            change.loss,
+        ),
         share("duplicate messages", change.duplication),
         share("corrupt messages", change.corruption),
         change.bandwidth.map(|_| "have little bandwidth".to_owned()),
@@ -295,7 +302,7 @@ mod tests {
             describe(&Fault::Link(LinkFault { from, to, both_ways: false, change }), &[0])
         };
         assert_eq!(lossy(500_000), "the links from n1 to all lose messages (50 %) for 1 s");
-        assert_eq!(lossy(1_000_000), "the links from n1 to all lose messages for 1 s");
+        assert_eq!(lossy(1_000_000), "the links from n1 to all lose every message for 1 s");
         assert_eq!(lossy(0), "the links from n1 to all work without faults for 1 s");
     }
 }

@@ -6,11 +6,13 @@
 use std::time::Duration;
 
 use elara_base::words::losses::shown_path;
-use elara_run::report::{Event, Fact, FaultSpan, Interest, Stop, TracedOperation, Value};
+use elara_run::report::{
+    Event, Fact, FaultOrigin, FaultSpan, Interest, Stop, TracedOperation, Value,
+};
 use elara_simulation::world::fault::{FaultClass, FaultRole, ProcessEffect};
 
 use crate::Relevance::{Context, Essential, Linked, Nearby};
-use crate::faults::{is_switch_off, why_no_effect};
+use crate::faults::{is_repeat, why_no_effect};
 use crate::selection::Selection;
 use crate::selection::notes::{LoggedComplaint, note_of};
 use crate::selection::operations::{end_of, keys};
@@ -54,6 +56,11 @@ impl<'a> Selection<'a> {
             .filter(|(_, span)| why_no_effect(overview, span).is_none())
             .partition(|(_, span)| span.fault.is_repair());
         faults.sort_by_cached_key(|(began, span)| self.remoteness(began, span));
+        // The nodes that the quiet phase switches off stay down, so that fault is never left out.
+        let switch_offs = faults.iter().filter(|(_, span)| span.origin == FaultOrigin::QuietPhase);
+        let switch_offs: Vec<&Event> = switch_offs.map(|(began, _)| *began).collect();
+        faults.retain(|(_, span)| span.origin == FaultOrigin::Schedule);
+
         if is_reduced || faults.len() <= FEW_FAULTS {
             self.pick(repairs.into_iter().take(FEW_FAULTS).map(|(began, _)| began), Context);
         } else {
@@ -91,7 +98,7 @@ impl<'a> Selection<'a> {
                 self.pick(first.filter(is_new), relevance);
             }
         }
-        self.pick(events.into_iter().filter(|event| is_switch_off(overview, event)), Essential);
+        self.pick(switch_offs, Essential);
     }
 
     /// Sorts first the faults that destroy a picked node's state during the proof, and then those
@@ -126,6 +133,20 @@ impl<'a> Selection<'a> {
             let interruption = notes.find(|next| note_of(next).is_some());
             self.pick(interruption, Linked);
         }
+
+        // A power failure may repeat. Each outage is a step, and so is the first loss of a repeat.
+        let overview = &self.run.overview;
+        let mut repeats = own.clone();
+        repeats.retain(|event| {
+            event.fact == Fact::Stopped(Stop::PowerFailure)
+                && event.node.is_some_and(|node| is_repeat(overview, node, event.at))
+        });
+        let with_loss = |&repeat: &&'a Event| {
+            Some([repeat, *losses.iter().find(|loss| loss.cause == repeat.number)?])
+        };
+        self.pick(repeats.iter().find_map(with_loss).into_iter().flatten(), Linked);
+        self.pick(repeats, Context);
+
         self.pick(losses.first().copied(), Linked);
         self.pick(losses.into_iter().take(DISKS_MAX), Nearby);
         if span.fault.traits().class == FaultClass::Disk {

@@ -157,7 +157,9 @@ fn doubt_about_recovery(run: &RunReport) -> Option<String> {
         return Some(reason.clone());
     }
     let overview = &run.overview;
-    if let Some(down) = overview.downtimes.iter().find(|it| it.to.as_nanos() == run.virtual_ns) {
+    if let Some(down) =
+        overview.health.downtimes().iter().find(|it| it.to.as_nanos() == run.virtual_ns)
+    {
         return Some(format!("{} is down at the end", overview.name(down.node)));
     }
     let mut healed = overview.phases.iter().skip_while(|phase| phase.stage != Stage::Quiet);

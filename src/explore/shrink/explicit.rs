@@ -157,7 +157,7 @@ pub(super) fn fix_losses(shrinker: &mut Shrinker<'_>) -> bool {
 /// if the failure needs the trigger.
 pub(super) fn fix_fault_targets(shrinker: &mut Shrinker<'_>) {
     let mut edits: Vec<ScenarioEdit> = Vec::new();
-    for FaultSpan { index, fault, from, .. } in &shrinker.report().overview.faults {
+    for FaultSpan { index, fault, from, .. } in shrinker.report().overview.scheduled_faults() {
         let (index, fault, from) =
             (*index as usize, fault.clone(), shrinker.report().overview.scenario_time(*from));
         let resolved = fault.clone();
@@ -175,7 +175,7 @@ pub(super) fn fix_fault_targets(shrinker: &mut Shrinker<'_>) {
 
 /// The edit that replaces all roles and random shapes by the actual nodes.
 pub(super) fn all_fault_targets(shrinker: &Shrinker<'_>) -> ScenarioEdit {
-    let spans = shrinker.report().overview.faults.clone();
+    let spans: Vec<FaultSpan> = shrinker.report().overview.scheduled_faults().cloned().collect();
     edit(move |scenario| {
         for FaultSpan { index, fault, .. } in &spans {
             scenario.faults[*index as usize].fault = fault.clone();
@@ -187,7 +187,7 @@ pub(super) fn all_fault_targets(shrinker: &Shrinker<'_>) -> ScenarioEdit {
 /// begins this long after its moment.
 pub(super) fn with_fault_times(shrinker: &Shrinker<'_>, margin: Duration) -> Scenario {
     let mut scenario = shrinker.best().clone();
-    for FaultSpan { index, fault, from, .. } in &shrinker.report().overview.faults {
+    for FaultSpan { index, fault, from, .. } in shrinker.report().overview.scheduled_faults() {
         let (index, from) = (*index as usize, shrinker.report().overview.scenario_time(*from));
         let scheduled = &mut scenario.faults[index];
         if scheduled.trigger.take().is_some() {

@@ -3,7 +3,8 @@
 
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::sorted::SortedMap;
-use elara_run::report::{Claim, Event, Fact, Phase, Role, StateView};
+use elara_base::primitives::time::Instant;
+use elara_run::report::{Claim, Endpoint, Event, Fact, Phase, Role, StateView};
 use serde::Serialize;
 
 use crate::animation::{Painter, Script, TITLE_HEIGHT, WIDTH};
@@ -121,8 +122,6 @@ fn on_ring(number: i32, count: i32) -> (i32, i32) {
 pub(super) struct Cluster<'a> {
     script: &'a Script<'a>,
     places: Vec<Place>,
-    /// For each fault, the links between drawn nodes that it cuts, as pairs of lanes.
-    cuts: Vec<Vec<(usize, usize)>>,
     /// Elections are hidden if the animation is about something above them.
     shows_roles: bool,
     /// The class for the state of each client's latest operation.
@@ -134,23 +133,9 @@ impl<'a> Cluster<'a> {
         let is_above = |view: &StateView| {
             matches!(view, StateView::Keys | StateView::Owners | StateView::Clocks)
         };
-        let (overview, places) = (&script.run.overview, places(script));
-        let nodes: Vec<NodeId> = places
-            .iter()
-            .filter(|place| place.is_node)
-            .map(|place| NodeId(place.lane as u32))
-            .collect();
-        let cut = |span| {
-            overview
-                .cut_pairs(span, &nodes)
-                .iter()
-                .map(|(from, to)| (from.index(), to.index()))
-                .collect()
-        };
         Self {
             script,
-            cuts: overview.faults.iter().map(cut).collect(),
-            places,
+            places: places(script),
             shows_roles: !views.iter().any(is_above),
             clients: SortedMap::new(),
         }
@@ -185,14 +170,12 @@ impl<'a> Cluster<'a> {
     }
 
     fn draw_links(&self, canvas: &mut Canvas, now: u64) {
-        let faults = self.script.scene.faults.iter().zip(&self.cuts);
-        let active = faults.filter(|(fault, _)| self.lasts((fault.from_ns, fault.to_ns), now));
-        let cut: Vec<(usize, usize)> = active.flat_map(|(_, pairs)| pairs).copied().collect();
+        let severed = self.script.run.overview.health.severed(Instant::from_nanos(now));
         for (number, one) in self.nodes().enumerate() {
             for other in self.nodes().skip(number + 1) {
                 let line = format!("M{} {}L{} {}", one.x, one.y, other.x, other.y);
-                let ends = [(one.lane, other.lane), (other.lane, one.lane)];
-                if cut.iter().any(|pair| ends.contains(pair)) {
+                let [from, to] = [one, other].map(|place| Endpoint(place.lane as u32));
+                if severed.is_some_and(|links| links.separates(from, to)) {
                     let (x, y) =
                         (i32::midpoint(one.x, other.x) - 5, i32::midpoint(one.y, other.y) - 5);
                     canvas.path(
@@ -328,11 +311,13 @@ impl Painter for Cluster<'_> {
             }
         }
         // Nodes and links show the other faults.
-        let faults = self.script.scene.faults.iter().zip(&self.cuts).filter(|(fault, cut)| {
-            self.lasts((fault.from_ns, fault.to_ns), now) && !fault.stops_nodes && cut.is_empty()
+        let faults = self.script.scene.faults.iter().filter(|fault| {
+            self.lasts((fault.from_ns, fault.to_ns), now)
+                && !fault.stops_nodes
+                && !fault.severs_links
         });
         let mut notes: Vec<String> =
-            faults.map(|(fault, _)| format!("{} fault {}", fault.kind, fault.text)).collect();
+            faults.map(|fault| format!("{} fault {}", fault.kind, fault.text)).collect();
         let hidden = self.script.scene.lanes.len() - self.places.len();
         notes.extend((hidden > 0).then(|| format!("{hidden} more clients or nodes are not drawn")));
         canvas.fitted(

@@ -5,9 +5,12 @@ use std::ops::Range;
 
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::sorted::SortedSet;
+use elara_base::primitives::time::Instant;
 use elara_base::words::join_list;
+use elara_explanation::faults;
 use elara_run::report::{
-    Claim, Event, Fact, FaultKind, LossReason, Membership, Ownership, Role, RoleEvent, StateView,
+    Claim, Event, Fact, LinkSet, LossReason, Membership, Overview, Ownership, Role, RoleEvent,
+    StateView,
 };
 
 use crate::animation::Script;
@@ -66,9 +69,12 @@ fn topic(script: &Script<'_>, event: &Event) -> Option<Topic> {
     let shows_owners = views.contains(&StateView::Owners);
     Some(match &event.fact {
         Fact::FaultBegan { .. }
-        | Fact::FaultEnded { kind: FaultKind::Partition, .. }
+        | Fact::Severed(_)
         | Fact::Started { incarnation: 2.. }
         | Fact::Resumed => Topic::Faults,
+        Fact::Stopped(_) if faults::is_repeat(&script.run.overview, event.node?, event.at) => {
+            Topic::Faults
+        }
         // Only a scenario loses a message in the middle of its flight.
         Fact::Lost { reason: LossReason::Loss, .. } if cause()?.at < event.at => Topic::Faults,
         Fact::Claimed(
@@ -90,18 +96,16 @@ fn topic(script: &Script<'_>, event: &Event) -> Option<Topic> {
 fn text(script: &Script<'_>, event: &Event) -> Option<String> {
     let overview = &script.run.overview;
     match event.fact {
-        // The events of nodes and links say what these did.
-        Fact::FaultBegan { kind: FaultKind::Restart | FaultKind::Heal, .. } => None,
         Fact::FaultBegan { index, .. } => {
             let span = overview.faults.iter().find(|span| span.index == index)?;
-            let nodes: Vec<NodeId> = overview.cluster.nodes().collect();
-            if overview.cut_pairs(span, &nodes).is_empty() {
-                Some(elara_explanation::faults::describe(overview, span, event.at))
-            } else {
-                changed_links(script, event)
+            // The events of nodes and links say what a repair or a cut did.
+            let cuts_nodes = !span.fault.severed_links(&overview.cluster).is_empty();
+            if span.fault.is_repair() || cuts_nodes {
+                return None;
             }
+            Some(faults::describe(overview, span, event.at))
         }
-        Fact::FaultEnded { .. } => changed_links(script, event),
+        Fact::Severed(_) => changed_links(overview, event.at),
         _ => {
             let mut sentence = script.words.sentence(event);
             if let Some((node, Claim::Role { .. })) = event.claim() {
@@ -112,30 +116,28 @@ fn text(script: &Script<'_>, event: &Event) -> Option<String> {
     }
 }
 
-/// The links that are cut or healed at the time of an event. Partitions may overlap, or replace
-/// each other, so no single one tells that.
-fn changed_links(script: &Script<'_>, event: &Event) -> Option<String> {
-    let overview = &script.run.overview;
-    let nodes: Vec<NodeId> = overview.cluster.nodes().collect();
-    let (mut before, mut after) = (SortedSet::new(), SortedSet::new());
-    for span in overview.faults.iter().filter(|span| (span.from..=span.to).contains(&event.at)) {
-        for (from, to) in overview.cut_pairs(span, &nodes) {
-            let link = [from.min(to), from.max(to)];
-            before.extend((span.from < event.at).then_some(link));
-            after.extend((event.at < span.to).then_some(link));
+/// The links between nodes that are cut or healed at a time. Several faults may begin and end then.
+fn changed_links(overview: &Overview, at: Instant) -> Option<String> {
+    let severed_at = |at: Instant| -> SortedSet<[NodeId; 2]> {
+        let links = overview.health.severed(at).into_iter().flat_map(LinkSet::iter);
+        let pairs = links.map(|(from, to)| [from.min(to), from.max(to)].map(|end| NodeId(end.0)));
+        pairs.filter(|[_, last]| last.index() < overview.cluster.size()).collect()
+    };
+    let before = at.as_nanos().checked_sub(1).map(Instant::from_nanos);
+    let before = before.map(severed_at).unwrap_or_default();
+    let after = severed_at(at);
+
+    let mut clauses = Vec::new();
+    for (more, fewer, change) in [(&before, &after, "healed"), (&after, &before, "cut")] {
+        let links = more.iter().filter(|link| !fewer.contains(*link));
+        let names: Vec<String> =
+            links.map(|link| link.map(|node| overview.name(node)).join("\u{2013}")).collect();
+        match names.len() {
+            0 => {}
+            1 => clauses.push(format!("the link {} is {change}", names[0])),
+            2..=6 => clauses.push(format!("the links {} are {change}", join_list(names))),
+            count => clauses.push(format!("{count} links are {change}")),
         }
     }
-    let (more, fewer, change) = match event.fact {
-        Fact::FaultBegan { .. } => (after, before, "cut"),
-        _ => (before, after, "healed"),
-    };
-    let links = more.iter().filter(|link| !fewer.contains(*link));
-    let names: Vec<String> =
-        links.map(|link| link.map(|node| overview.name(node)).join("\u{2013}")).collect();
-    match names.len() {
-        0 => None,
-        1 => Some(format!("the link {} is {change}", names[0])),
-        2..=6 => Some(format!("the links {} are {change}", join_list(names))),
-        count => Some(format!("{count} links are {change}")),
-    }
+    (!clauses.is_empty()).then(|| clauses.join("; "))
 }

@@ -7,7 +7,7 @@ use elara_run::report::Role;
 use crate::diagram::canvas::{Anchor, Canvas, area, width, wrapped};
 use crate::diagram::legend::{self, Legend};
 use crate::diagram::{EDGE, WIDTH, badge, heading, steps};
-use crate::scene::{Absence, Scene, SceneFault, SceneRole};
+use crate::scene::{Scene, SceneAbsence, SceneFault, SceneRole};
 use crate::xml::escaped;
 
 const NAME_WIDTH: i32 = 76;
@@ -150,7 +150,8 @@ impl Overview<'_> {
     fn node(&mut self, node: usize) {
         let scene = self.scene;
         let roles: Vec<&SceneRole> = scene.roles.iter().filter(|it| it.lane == node).collect();
-        let absences: Vec<&Absence> = scene.absences.iter().filter(|it| it.lane == node).collect();
+        let absences: Vec<&SceneAbsence> =
+            scene.absences.iter().filter(|it| it.lane == node).collect();
         let height = LANE.max(GROUP_HEIGHT * roles.first().map_or(1, |it| it.part.1 as i32));
         self.name(self.y + height / 2 + 5, &scene.lanes[node].name);
         if roles.is_empty() || scene.has_partial_roles {
@@ -167,7 +168,7 @@ impl Overview<'_> {
         self.y += height + LANE_GAP;
     }
 
-    fn absence(&mut self, absence: &Absence, height: i32) {
+    fn absence(&mut self, absence: &SceneAbsence, height: i32) {
         let from = self.x(absence.from_ns);
         let to = self.x(absence.to_ns).max(from + 2);
         let (top, middle) = (self.y, self.y + height / 2);

@@ -124,7 +124,7 @@ fn throughput(run: &RunReport, points: &[Point], plot: &mut Plot) {
 
 fn shade_faults(run: &RunReport, panel: &Panel, plot: &mut Plot) {
     let mut bands = SortedSet::new();
-    for fault in &run.overview.faults {
+    for fault in run.overview.health.fault_periods() {
         let [left, right] = [fault.from, fault.to].map(|at| panel.x(at.as_nanos()));
         bands.insert(format!(
             "M{left} {}H{}v{}H{left}z",
@@ -132,7 +132,7 @@ fn shade_faults(run: &RunReport, panel: &Panel, plot: &mut Plot) {
             right.max(left + 2),
             panel.height
         ));
-        let (position, kind) = ((left + 4, panel.top + 12), fault.fault.kind().name());
+        let (position, kind) = ((left + 4, panel.top + 12), fault.kind.name());
         let needed = area(position, 11, Anchor::Start, kind);
         if needed[2] <= RIGHT && plot.canvas.is_free(needed) {
             plot.canvas.label(position, "small dim", kind);

@@ -131,9 +131,9 @@ pub(super) fn in_words(
             Fact::Sent { .. } => {
                 run.recording.texts.get(&event.number).map(|text| words.plain(text))
             }
-            Fact::FaultBegan { index, .. } | Fact::FaultEnded { index, .. } => {
-                faults.get(index).copied().cloned()
-            }
+            Fact::FaultBegan { index, .. }
+            | Fact::FaultEnded { index, .. }
+            | Fact::FaultResumed { index, .. } => faults.get(index).copied().cloned(),
             other => pictures::file(other),
         };
         sentence.detail = detail.unwrap_or(sentence.detail);
@@ -229,6 +229,7 @@ fn usual_rank(fact: &Fact, count: usize) -> Rank {
         Fact::History(_) => if_rare(RARE_OPERATIONS_MAX),
         Fact::Delivered { .. }
         | Fact::FaultEnded { .. }
+        | Fact::Severed(_)
         | Fact::PhaseBegan(_)
         | Fact::Claimed(Claim::Recovering) => Rank::Routine,
         Fact::Claimed(Claim::Role { .. } | Claim::Vote { .. })

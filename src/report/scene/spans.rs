@@ -9,7 +9,7 @@ use serde::Serialize;
 /// The number of colours for generations.
 pub(crate) const COLOURS: usize = 6;
 
-/// A fault.
+/// A period in which a fault was active.
 #[derive(Clone, Debug, Default, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct SceneFault {
@@ -25,6 +25,9 @@ pub struct SceneFault {
     /// Whether it stops or pauses nodes, so that their absences show it.
     #[serde(skip)]
     pub stops_nodes: bool,
+    /// Whether it severs links, so that they show it.
+    #[serde(skip)]
+    pub severs_links: bool,
     /// When it began.
     pub from_ns: u64,
     /// When it ended.
@@ -34,7 +37,7 @@ pub struct SceneFault {
 /// A time in which a node did not run.
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "kebab-case")]
-pub struct Absence {
+pub struct SceneAbsence {
     /// The node's lane.
     pub lane: usize,
     /// Whether the node was only paused.
@@ -77,7 +80,7 @@ pub struct SceneRole {
 
 pub(super) fn faults(run: &RunReport) -> Vec<SceneFault> {
     let overview = &run.overview;
-    let faults = overview.faults.iter().map(|span| SceneFault {
+    let faults = overview.fault_periods().map(|(span, period)| SceneFault {
         index: span.index,
         kind: span.fault.kind().name(),
         text: overview.sides.get(&span.index).cloned().unwrap_or_else(|| {
@@ -85,17 +88,18 @@ pub(super) fn faults(run: &RunReport) -> Vec<SceneFault> {
         }),
         sides: overview.nodes_by_side(span),
         stops_nodes: span.fault.traits().halts_nodes(),
-        from_ns: span.from.as_nanos(),
-        to_ns: span.to.as_nanos(),
+        severs_links: span.fault.traits().severs_links(),
+        from_ns: period.start.as_nanos(),
+        to_ns: period.end.as_nanos(),
     });
     faults.collect()
 }
 
-pub(super) fn absences(run: &RunReport) -> Vec<Absence> {
-    let absences = run.overview.downtimes.iter().map(|it| Absence {
+pub(super) fn absences(run: &RunReport) -> Vec<SceneAbsence> {
+    let absences = run.overview.health.downtimes().iter().map(|it| SceneAbsence {
         lane: it.node.index(),
         is_pause: it.is_pause(),
-        text: it.reason.replace('-', " "),
+        text: it.reason.name().replace('-', " "),
         from_ns: it.from.as_nanos(),
         to_ns: it.to.as_nanos(),
     });

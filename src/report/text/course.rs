@@ -89,7 +89,8 @@ fn outage(
 /// The end of a detection, if only one node stopped at its start.
 fn detection(span: Option<TimeSpan>, who: &str, overview: &Overview) -> Option<(Instant, String)> {
     let span = span.filter(|span| !span.is_unfinished)?;
-    let mut stops = overview.downtimes.iter().filter(|downtime| downtime.from == span.start());
+    let mut stops =
+        overview.health.downtimes().iter().filter(|downtime| downtime.from == span.start());
     let (Some(stop), None) = (stops.next(), stops.next()) else { return None };
     Some((span.end(), format!("{who} {}", overview.name(stop.node))))
 }

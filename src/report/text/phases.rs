@@ -54,6 +54,11 @@ pub(super) fn events(run: &RunReport) -> Vec<(Instant, String)> {
     let end = Instant::from_nanos(run.virtual_ns);
     let words = overview.words();
     let faults = overview.faults.iter().map(|it| (it.from, faults::describe(overview, it, end)));
+    let repeats =
+        overview.power_losses.iter().filter(|outage| outage.is_repeat).filter_map(|it| {
+            Some((it.at, faults::describe_repeat(overview, (it.node, it.at), end)?))
+        });
+    let faults = faults.chain(repeats);
     let leaders = overview.leaders.iter().map(|leader| {
         let elected =
             Claim::Role { generation: leader.generation, role: Role::Leader, reason: None };
@@ -70,14 +75,15 @@ pub(super) fn events(run: &RunReport) -> Vec<(Instant, String)> {
         }
         (Instant::from_nanos(violation.at_ns), text)
     });
-    let exits = overview.downtimes.iter().filter(|it| !it.exit_reason.is_empty()).map(|exit| {
+    let exits = overview.health.downtimes().iter().filter_map(|exit| {
+        let reason = exit.reason.exit_reason()?;
         let back = if exit.to < end {
             format!("it is back after {}", span(nanos(exit.to.since(exit.from))))
         } else {
             "it does not come back".to_owned()
         };
-        let stops = words.predicate(&Fact::Stopped(Stop::Exit(exit.exit_reason)));
-        (exit.from, format!("{} {stops}; {back}", words.node(exit.node)))
+        let stops = words.predicate(&Fact::Stopped(Stop::Exit(reason)));
+        Some((exit.from, format!("{} {stops}; {back}", words.node(exit.node))))
     });
     let setup = overview
         .setup_end

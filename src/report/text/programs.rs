@@ -19,7 +19,7 @@ pub(super) fn symptoms(run: &RunReport, is_verbose: bool, page: &mut Page) {
     });
     // A node that has ended may be the reason why the others are silent.
     let last_exit = |node: &str| {
-        let mut exits = run.overview.downtimes.iter().filter(|it| !it.exit_reason.is_empty());
+        let mut exits = run.overview.health.downtimes().iter().filter(|it| it.is_exit());
         exits.rfind(|downtime| run.overview.name(downtime.node) == node)
     };
     nodes.sort_by_key(|it| (last_exit(&it.node).is_none(), it.symptoms.standard_error.is_empty()));

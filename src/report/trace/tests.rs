@@ -7,8 +7,8 @@ use elara_base::primitives::time::{Instant, WallTime};
 use elara_base::trace::{DamageKind, DamagedFile};
 use elara_run::report::{
     Agreement, ChannelFrame, Claim, CommitVote, Decision, Delivery, DiskAction, DiskError,
-    Endpoint, FaultKind, Incident, IncidentKind, KeyRange, LossReason, Membership, Note, Opinion,
-    Ownership, Role, RoleEvent, Stage, Stamp, Traced, VersionId, Versioning,
+    Endpoint, FaultKind, Incident, IncidentKind, KeyRange, LinkSet, LossReason, Membership, Note,
+    Opinion, Ownership, Role, RoleEvent, Stage, Stamp, Traced, VersionId, Versioning,
 };
 
 use super::*;
@@ -102,8 +102,14 @@ fn next_fact(fact: &Fact) -> Option<Fact> {
         Fact::DiskLost { .. } => Fact::Covered("raft.elected"),
         Fact::Covered(_) => Fact::FaultBegan { index: 0, kind: FaultKind::Crash },
         Fact::FaultBegan { .. } => Fact::FaultEnded { index: 0, kind: FaultKind::Crash },
-        Fact::FaultEnded { .. } => Fact::LeftCutOff { index: 0 },
-        Fact::LeftCutOff { .. } => Fact::Backlog { until: Instant::ZERO },
+        Fact::FaultEnded { .. } => Fact::FaultResumed { index: 0, kind: FaultKind::Crash },
+        Fact::FaultResumed { .. } => {
+            let mut links = LinkSet::empty(2);
+            links.insert(Endpoint(0), Endpoint(1));
+            Fact::Severed(links.into())
+        }
+        Fact::Severed(_) => Fact::CoreHealed([NodeId(0)].into()),
+        Fact::CoreHealed(_) => Fact::Backlog { until: Instant::ZERO },
         Fact::Backlog { .. } => Fact::PhaseBegan(Stage::Calm),
         Fact::PhaseBegan(_) => Fact::History(Box::new(HistoryEvent {
             at: Instant::ZERO,

@@ -4,7 +4,7 @@ use elara_base::primitives::ids::NodeId;
 use elara_scenario::Scenario;
 use elara_simulation::outcome::FaultSpan;
 use elara_simulation::world::cluster::Cluster;
-use elara_simulation::world::fault::{Fault, Partition, PartitionMode, PartitionShape, Target};
+use elara_simulation::world::fault::{Fault, LinkFault, Partition, PartitionShape, Target};
 
 use crate::report::Overview;
 
@@ -13,55 +13,25 @@ impl Overview {
     /// sides.
     #[must_use]
     pub fn nodes_by_side(&self, span: &FaultSpan) -> Vec<Vec<NodeId>> {
-        let Fault::Partition(partition) = &span.fault else { return Vec::new() };
-        match &partition.shape {
-            _ if matches!(partition.mode, PartitionMode::Slowed(_)) => Vec::new(),
-            PartitionShape::Sides(sides) => sides.iter().map(|side| self.nodes_of(side)).collect(),
-            PartitionShape::Isolate(target) => {
-                let isolated = self.nodes_of(target);
+        if !span.fault.traits().severs_links() {
+            return Vec::new();
+        }
+
+        let nodes_of = |target: &Target| target.nodes(&self.cluster).unwrap_or_default();
+        match &span.fault {
+            Fault::Partition(Partition { shape: PartitionShape::Sides(sides), .. }) => {
+                sides.iter().map(nodes_of).collect()
+            }
+            Fault::Partition(Partition { shape: PartitionShape::Isolate(target), .. }) => {
+                let isolated = nodes_of(target);
                 let others = self.cluster.nodes().filter(|node| !isolated.contains(node)).collect();
                 vec![isolated, others]
             }
-            _ => Vec::new(),
-        }
-    }
-
-    /// The pairs among these nodes between which a partition lets no message through, in at least
-    /// one direction.
-    #[must_use]
-    pub fn cut_pairs(&self, span: &FaultSpan, nodes: &[NodeId]) -> Vec<(NodeId, NodeId)> {
-        let between = |one: &[NodeId], other: &[NodeId]| -> Vec<(NodeId, NodeId)> {
-            let (one, other) = (
-                one.iter().filter(|it| nodes.contains(it)),
-                other.iter().filter(|it| nodes.contains(it)),
-            );
-            one.flat_map(|&from| other.clone().map(move |&to| (from, to))).collect()
-        };
-        match &span.fault {
-            Fault::Partition(Partition { mode: PartitionMode::Slowed(_), .. }) => Vec::new(),
-            Fault::Partition(Partition { shape: PartitionShape::Pairs(pairs), .. }) => {
-                pairs.clone()
+            Fault::Link(LinkFault { from, to, both_ways: true, .. }) => {
+                let (one, other) = (nodes_of(from), nodes_of(to));
+                let overlap = one.iter().any(|node| other.contains(node));
+                if overlap { Vec::new() } else { vec![one, other] }
             }
-            Fault::Partition(Partition { shape: PartitionShape::OneWay(from, to), .. }) => {
-                between(&self.nodes_of(from), &self.nodes_of(to))
-            }
-            _ => {
-                let sides = self.nodes_by_side(span);
-                let later = sides
-                    .iter()
-                    .enumerate()
-                    .map(|(index, side)| (side, sides[index + 1..].concat()));
-                later.flat_map(|(side, others)| between(side, &others)).collect()
-            }
-        }
-    }
-
-    /// The nodes of a target whose roles and random choices are resolved.
-    fn nodes_of(&self, target: &Target) -> Vec<NodeId> {
-        match target {
-            Target::Node(node) => vec![*node],
-            Target::Region(region) => self.cluster.regions[*region].nodes.clone(),
-            Target::List(parts) => parts.iter().flat_map(|part| self.nodes_of(part)).collect(),
             _ => Vec::new(),
         }
     }
@@ -83,6 +53,9 @@ fn describe_sides(cluster: &Cluster, fault: &Fault) -> Option<String> {
         }
         Fault::Partition(Partition { shape: PartitionShape::OneWay(from, to), .. }) => {
             Some(format!("{} to {}", name(from), name(to)))
+        }
+        Fault::Link(LinkFault { from, to, both_ways, .. }) if fault.traits().severs_links() => {
+            Some(format!("{} {} {}", name(from), if *both_ways { "|" } else { "to" }, name(to)))
         }
         _ => None,
     }

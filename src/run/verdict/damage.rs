@@ -4,13 +4,12 @@
 //! for the recovery time, not counting the time under faults. After that, an empty or older disk
 //! explains nothing. Corruption may be found at any time, so it still leaves a doubt.
 
-use std::time::Duration;
-
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::time::Instant;
+use elara_base::trace::{Downtime, FaultKind};
 use elara_checkers::exit::START_MAX;
-use elara_simulation::outcome::{Downtime, FaultSpan};
-use elara_simulation::world::fault::{ClockEffect, DataEffect, FaultClass};
+use elara_simulation::outcome::FaultSpan;
+use elara_simulation::world::fault::{DataEffect, FaultClass};
 
 use crate::verdict::Circumstances;
 
@@ -50,54 +49,40 @@ impl Circumstances<'_> {
 
     /// Whether one life of the node has had the recovery time without faults, between these times.
     fn has_recovered(&self, node: NodeId, since: Instant, until: Instant) -> bool {
-        let faults = self
-            .overview
-            .faults
-            .iter()
-            .filter(|span| span.fault.traits().clock != ClockEffect::Moved);
-        let mut obstacles: Vec<_> = faults.map(|span| (span.from, span.to, false)).collect();
-        obstacles.extend(self.stops_of(node).map(|stop| (stop.from, stop.to, true)));
-        obstacles.push((until, until, true));
-        obstacles.sort_unstable();
-        let (mut now, mut undisturbed) = (since, Duration::ZERO);
-        for (from, to, ends_life) in obstacles {
-            undisturbed += from.min(until).since(now);
-            if undisturbed >= self.overview.patience {
-                return true;
-            }
-            if ends_life {
-                undisturbed = Duration::ZERO;
-            }
-            now = now.max(to);
-        }
-        false
+        let starts = [since].into_iter().chain(self.stops_of(node).map(|stop| stop.to.max(since)));
+        let ends = self.stops_of(node).map(|stop| stop.from.min(until)).chain([until]);
+
+        // A wrong clock does not keep a node from catching up.
+        let hinders = |kind| kind != FaultKind::Clock;
+        starts.zip(ends).any(|(start, end)| {
+            self.overview.health.fault_free_time(start..end, hinders) >= self.overview.patience
+        })
     }
 
     /// Whether a failure at this time has ended a node, which has not recovered until this exit.
     pub(super) fn has_led_to(&self, failure: Instant, exit: &Downtime) -> bool {
-        let is_result = |stop: &Downtime| {
-            stop.reason == "exit" && stop.from <= exit.from.min(failure + START_MAX)
-        };
+        let is_result =
+            |stop: &Downtime| stop.is_exit() && stop.from <= exit.from.min(failure + START_MAX);
         self.stops_of(exit.node).find(|stop| failure <= stop.from).is_some_and(is_result)
             && !self.has_recovered(exit.node, failure, exit.from)
     }
 
     /// The latest time that a node has stopped itself, unless it is surely back at this time.
     pub(super) fn recent_exit(&self, node: NodeId, at: Instant) -> Option<&Downtime> {
-        let exits = self.stops_of(node).filter(|stop| stop.reason == "exit");
+        let exits = self.stops_of(node).filter(|stop| stop.is_exit());
         exits.filter(|exit| exit.from <= at && at <= exit.to + START_MAX).last()
     }
 
     /// Whether the run ends without this node, because it has stopped itself after the faults.
     pub(super) fn lost_node(&self, node: NodeId) -> Option<LostNode> {
-        let (quiet, end) = (self.overview.quiet_since()?, self.outcome.end);
+        let (quiet, end) = (self.overview.health.quiet_since()?, self.outcome.end);
         let exit = self.recent_exit(node, end).filter(|exit| quiet <= exit.from)?;
         let previous = self.stops_of(node).take_while(|stop| *stop != exit).last();
         let previous = previous.filter(|stop| exit.from < stop.to + START_MAX);
         let is_lost = if self.overview.has_servers {
             // Its supervisor may just have started it once more.
             previous.is_some_and(|stop| {
-                stop.reason == "exit" && end.since(exit.to) <= exit.from.since(stop.to)
+                stop.is_exit() && end.since(exit.to) <= exit.from.since(stop.to)
             })
         } else {
             exit.to == end
@@ -109,13 +94,14 @@ impl Circumstances<'_> {
         let is_unexplained = previous.is_some() && damage.is_none() && !has_faulty_disk;
         let verb = if previous.is_some() { "cannot start again" } else { "has stopped for good" };
         let after = damage.map(|damage| format!(" after {}", damage.cause)).unwrap_or_default();
-        let text = format!("{} {verb}{after}: {}", self.overview.name(node), exit.exit_reason);
+        let reason = exit.reason.exit_reason()?;
+        let text = format!("{} {verb}{after}: {}", self.overview.name(node), reason);
         is_lost.then_some(LostNode { text, is_unexplained })
     }
 
     /// The times in which a node was down, in order.
     pub(super) fn stops_of(&self, node: NodeId) -> impl Iterator<Item = &Downtime> {
-        self.overview.downtimes.iter().filter(move |stop| stop.node == node && !stop.is_pause())
+        self.overview.health.downtimes_of(node).filter(|stop| !stop.is_pause())
     }
 
     fn faults_of(&self, node: NodeId) -> impl Iterator<Item = &FaultSpan> {

@@ -114,7 +114,7 @@ impl Circumstances<'_> {
     /// recovery.
     fn set_back(&self, found: &Violation, recovery: Duration) -> Option<String> {
         let (node, step) = self.outcome.clock_setback.filter(|&(_, step)| recovery / 2 <= step)?;
-        let quiet = self.overview.quiet_since()?;
+        let quiet = self.overview.health.quiet_since()?;
         // A checker may report at the end of the run what it has seen much earlier.
         let seen = found.evidence.iter().filter_map(|fact| fact.at).max().unwrap_or(found.at);
         (quiet <= found.at && seen <= quiet + step + recovery).then(|| {

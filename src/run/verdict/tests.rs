@@ -2,13 +2,14 @@
 
 use std::time::Duration;
 
-use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::ids::{GroupId, NodeId};
 use elara_base::primitives::time::Instant;
+use elara_base::trace::{Event, Fact, FaultKind, Stop};
 use elara_checkers::{Checker, Property, Rule, Severity, registry};
 use elara_scenario::expectations::Checks;
 use elara_scenario::known::KnownFailure;
 use elara_scenario::systems::SystemChoice;
-use elara_simulation::outcome::{Cutoff, Downtime, FaultSpan, StopCause};
+use elara_simulation::outcome::{Cutoff, FaultSpan, StopCause};
 use elara_simulation::world::cluster::Cluster;
 use elara_simulation::world::fault::{Fault, MachineFault, Target};
 use elara_workloads::WORKLOADS;
@@ -142,25 +143,30 @@ fn each_form_of_checks_treats_all_properties_alike() {
 fn a_wipe_expires_after_one_life_with_enough_time_without_faults() {
     let node = NodeId(0);
     let span = |fault, from, to| FaultSpan {
-        index: 0,
-        fault,
-        nodes: vec![node],
-        cut_off: Vec::new(),
-        severed: None,
-        from: at(from),
         to: at(to),
+        ..FaultSpan::new(0, fault, vec![node], at(from))
     };
+    let events = [
+        (1, Fact::FaultBegan { index: 0, kind: FaultKind::Wipe }),
+        (2, Fact::FaultEnded { index: 0, kind: FaultKind::Wipe }),
+        (9, Fact::Stopped(Stop::Exit(""))),
+        (10, Fact::Started { incarnation: 2 }),
+        (12, Fact::FaultBegan { index: 1, kind: FaultKind::Pause }),
+        (17, Fact::FaultEnded { index: 1, kind: FaultKind::Pause }),
+    ]
+    .map(|(second, fact)| Event {
+        at: at(second),
+        number: 0,
+        cause: 0,
+        node: Some(node),
+        group: GroupId(0),
+        fact,
+    });
     let wipe = Fault::Wipe { target: Target::Node(node), restart: None };
     let overview = &Overview {
         patience: Duration::from_secs(10),
         faults: vec![span(wipe, 1, 2), span(MachineFault::Pause.on(Target::All), 12, 17)],
-        downtimes: vec![Downtime {
-            node,
-            reason: "exit",
-            exit_reason: "",
-            from: at(9),
-            to: at(10),
-        }],
+        health: events.iter().collect(),
         ..Overview::default()
     };
     let (scenario, outcome) = (&scenario(), &Outcome::default());

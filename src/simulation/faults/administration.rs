@@ -149,8 +149,9 @@ impl Simulation {
     }
 
     fn record_command_end(&mut self, fault_id: FaultId, end: CommandEnd) -> u64 {
-        self.end_span(fault_id);
         let cause = self.faults.injected[fault_id as usize].start_event;
-        self.record(cause, None, Fact::CommandEnded(end))
+        let ended = self.record(cause, None, Fact::CommandEnded(end));
+        self.end_span(fault_id);
+        ended
     }
 }

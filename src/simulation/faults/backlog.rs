@@ -71,7 +71,7 @@ impl Simulation {
             let may_be_delayed = !self.options.network.fates.is_empty()
                 || slowing.clone().any(|effect| effect.links.contains(from, to));
             // A very late message that blocks no other is as good as lost.
-            let matters = at <= self.now + WAIT_MAX || self.is_ordered(from, to);
+            let matters = at <= self.now + WAIT_MAX || self.network.is_ordered(from, to);
             (may_be_delayed && matters).then_some(at)
         });
         arrivals.max()

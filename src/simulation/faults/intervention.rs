@@ -7,6 +7,7 @@ use elara_base::trace::{CommandEnd, Fact};
 
 use crate::faults::FaultId;
 use crate::machine::QueuedInput;
+use crate::world::fault::{Fault, MachineFault};
 use crate::{QueuedEvent, Simulation};
 
 impl Simulation {
@@ -52,7 +53,7 @@ impl Simulation {
         if result == InterventionResult::Executed(CommandEnd::Succeeded) {
             self.count_command(fault_id, 1);
         }
-        let fault = &mut self.faults.injected[fault_id as usize];
+        let fault = &self.faults.injected[fault_id as usize];
         let cause = fault.start_event;
         match result {
             InterventionResult::Executed(CommandEnd::Failed(_)) => {
@@ -66,12 +67,34 @@ impl Simulation {
             }
             _ => {}
         }
+        self.record(cause, Some(node), Fact::Intervened(result));
         if !result.is_pause() {
-            fault.handled_nodes.push(node);
-            if fault.handled_nodes.len() == fault.nodes.len() {
-                self.end_span(fault_id);
+            self.end_intervention_on(node, fault_id);
+        }
+    }
+
+    /// Ends the faults within the processes of a node, which has stopped. Its kernel can no longer
+    /// report that they are over.
+    pub(super) fn end_interventions_on(&mut self, node: NodeId) {
+        for fault_id in 0..self.faults.spans.len() {
+            let span = &self.faults.spans[fault_id];
+            if matches!(span.fault, Fault::Machine { effect: MachineFault::Kernel(_), .. })
+                && span.nodes.contains(&node)
+            {
+                self.end_intervention_on(node, fault_id as FaultId);
             }
         }
-        self.record(cause, Some(node), Fact::Intervened(result));
+    }
+
+    /// Notes that a fault is over on one node. It ends with the last of its nodes.
+    fn end_intervention_on(&mut self, node: NodeId, fault_id: FaultId) {
+        let fault = &mut self.faults.injected[fault_id as usize];
+        if fault.handled_nodes.contains(&node) {
+            return;
+        }
+        fault.handled_nodes.push(node);
+        if fault.handled_nodes.len() == fault.nodes.len() {
+            self.end_span(fault_id);
+        }
     }
 }

@@ -35,6 +35,8 @@ impl Simulation {
                         self.options.runs_programs && *effect == MachineFault::Pause;
                     if self.pause(node, fault_id, kernel_goes_on) {
                         self.faults.mark_effective(fault_id);
+                    } else {
+                        self.faults.mark_unaffected(fault_id, node);
                     }
                 }
                 MachineFault::SlowCpu(handler_time) => {
@@ -57,6 +59,10 @@ impl Simulation {
                     }
                 }
             }
+        }
+
+        if matches!(effect, MachineFault::Pause | MachineFault::Freeze) {
+            self.end_span_if_all_up(Some(fault_id));
         }
     }
 

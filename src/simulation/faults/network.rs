@@ -1,6 +1,8 @@
 //! Applies network faults to links, and undoes them.
 
-use elara_base::primitives::ids::NodeId;
+use std::sync::Arc;
+
+use elara_base::trace::Fact;
 
 use crate::faults::{FaultId, FaultState};
 use crate::world::fault::Fault;
@@ -31,29 +33,37 @@ impl Simulation {
             self.faults.mark_effective(fault_id);
         }
         let effect = self.connection_effect(LinkEffect { links, impairment });
-        self.faults.spans[fault_id as usize].cut_off = self.nodes_cut_off(&effect);
-        self.faults.spans[fault_id as usize].severed =
-            effect.impairment.severs().then(|| effect.links.clone());
         self.network.begin_fault(fault_id, effect.clone());
+        self.record_severed_links();
         self.start_timeouts_for_cut(&effect);
         self.faults.injected[fault_id as usize].effect = Some(effect);
         self.schedule_flap(fault_id);
     }
 
-    /// The nodes that cannot exchange messages with a majority (including themselves) during this
-    /// fault.
-    fn nodes_cut_off(&self, effect: &LinkEffect) -> Vec<NodeId> {
-        if !matches!(effect.impairment, Impairment::Cut(_) | Impairment::Stalled(_)) {
-            return Vec::new();
-        }
-        let is_blocked = |a: NodeId, b: NodeId| effect.links.contains(a.into(), b.into());
-        let nodes: Vec<NodeId> = self.options.cluster.members().collect();
-        let reachable_count = |node: NodeId| {
-            let reaches = |&&other: &&NodeId| !is_blocked(node, other) && !is_blocked(other, node);
-            nodes.iter().filter(reaches).count()
+    /// Records the links that pass no message, if they have changed.
+    pub(crate) fn record_severed_links(&mut self) {
+        let links = self.network.severed();
+        let is_unchanged = match self.observer.outcome.health.severed(self.now) {
+            Some(before) => *before == links,
+            None => links.is_empty(),
         };
-        let majority = nodes.len() / 2 + 1;
-        nodes.iter().copied().filter(|&node| reachable_count(node) < majority).collect()
+        if is_unchanged {
+            return;
+        }
+
+        let known = self.faults.link_sets.get(&links).cloned();
+        let links = known.unwrap_or_else(|| Arc::new(links));
+        self.faults.link_sets.insert(Arc::clone(&links));
+        self.record(self.cause, None, Fact::Severed(links));
+    }
+
+    /// Ends the `drop-message` faults that have just dropped their message.
+    #[cold]
+    pub(crate) fn end_completed_drops(&mut self) {
+        for fault_id in self.network.take_completed_drops() {
+            self.faults.mark_effective(fault_id);
+            self.end_span(fault_id);
+        }
     }
 
     fn schedule_flap(&mut self, fault_id: FaultId) {
@@ -66,27 +76,37 @@ impl Simulation {
 
     /// Switches a flapping partition on or off.
     pub(crate) fn toggle_flapping_fault(&mut self, fault_id: FaultId) {
+        let outer_cause = self.cause;
         let fault = &mut self.faults.injected[fault_id as usize];
         match fault.state {
             FaultState::Ended => return,
             FaultState::On => {
                 fault.state = FaultState::Off;
+                self.cause = self.end_span(fault_id).expect("the partition was on");
                 self.end_network_fault(fault_id);
             }
             FaultState::Off => {
                 fault.state = FaultState::On;
                 let effect = fault.effect.clone().expect("a flapping partition disturbs links");
+                self.cause = self.reopen_span(fault_id).expect("the partition was off");
                 self.start_timeouts_for_cut(&effect);
                 self.network.begin_fault(fault_id, effect);
+                self.record_severed_links();
             }
         }
+        self.cause = outer_cause;
         self.schedule_flap(fault_id);
     }
 
     pub(crate) fn end_network_fault(&mut self, fault_id: FaultId) {
         // A flapping partition may end while it is off.
         let was_on = self.network.has_fault(fault_id);
-        for (from, to) in self.network.end_fault(fault_id) {
+        let released = self.network.end_fault(fault_id);
+        if was_on {
+            self.record_severed_links();
+        }
+
+        for (from, to) in released {
             self.release(from, to);
         }
         if was_on && let Some(effect) = self.faults.injected[fault_id as usize].effect.clone() {

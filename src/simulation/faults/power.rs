@@ -23,7 +23,7 @@ use elara_base::trace::{Fact, Stop};
 use crate::client::pace::Occasion;
 use crate::faults::{FaultId, FaultState};
 use crate::machine::{Outage, PowerCountdown, SimulatedMachine, Stopping};
-use crate::outcome::NodePowerLoss;
+use crate::outcome::{FaultOrigin, NodePowerLoss};
 use crate::panics::run_node_code;
 use crate::world::assumptions::SilentLoss;
 use crate::world::disk::PowerLoss;
@@ -62,12 +62,20 @@ impl Simulation {
             machine.has_pending_actions() || self.faults.trigger_node == Some(node);
         let last_messages = has_power
             .then(|| run_node_code(node, || self.host.last_messages(node, is_interrupted)));
+        let pauses = std::mem::take(&mut machine.paused_by);
         machine.drop_process(&mut *self.host);
         self.keep_down(node, fault_id);
+
+        // The faults that acted on the process end with it.
+        for (pause, _) in pauses {
+            self.end_span_if_all_up(Some(pause));
+        }
+        self.end_interventions_on(node);
         if let Some(Stopping { fault, .. }) = interrupted_stop {
             self.end_span_if_all_up(Some(fault));
             self.plan_next_upgrade(fault, Duration::ZERO);
         }
+
         let cause = self.record(self.cause, Some(node), Fact::Stopped(stop));
         if let Some((last, next)) = crash_point {
             let note =
@@ -94,7 +102,14 @@ impl Simulation {
         if self.stop_node(node, Stop::PowerFailure, Some(fault_id)) {
             return;
         }
+        let machine = &self.machines[node.index()];
+        let awaits_first_start = machine.incarnation == 0 && machine.stopped_by.is_none();
         self.keep_down(node, Some(fault_id));
+        if awaits_first_start {
+            let stopped = self.record(self.cause, Some(node), Fact::Stopped(Stop::PowerFailure));
+            self.machines[node.index()].last_stop_event = stopped;
+        }
+
         let loss = self.drop_cache(node, Some(fault_id));
         self.record_loss(self.cause, node, Some(fault_id), loss);
     }
@@ -130,7 +145,9 @@ impl Simulation {
         loss: PowerLoss,
     ) {
         let PowerLoss { unsynced, losses, .. } = &loss;
-        let fault = fault_id.map(|fault_id| self.faults.injected[fault_id as usize].index);
+        // A scenario can list the losses only of the faults that it lists.
+        let span = fault_id.map(|fault_id| &self.faults.spans[fault_id as usize]);
+        let fault = span.filter(|span| span.origin == FaultOrigin::Schedule).map(|span| span.index);
         let fact = Fact::DiskLost {
             lost: loss.lost_sectors,
             survived: loss.survived_sectors,
@@ -148,9 +165,12 @@ impl Simulation {
             self.faults.silent_losses.push(SilentLoss { at: self.now, node });
         }
         self.record(cause, Some(node), fact);
-        // The quiet phase switches nodes off without a fault.
+
         if let Some(index) = fault {
-            self.faults.power_losses.push(NodePowerLoss { index, node, at: self.now, loss });
+            let all = &mut self.faults.power_losses;
+            let is_repeat =
+                all.iter().any(|earlier| (earlier.index, earlier.node) == (index, node));
+            all.push(NodePowerLoss { index, node, at: self.now, is_repeat, loss });
         }
     }
 
@@ -169,7 +189,7 @@ impl Simulation {
         }
     }
 
-    /// Ends the span of a fault that stops nodes, if it keeps no node down any more.
+    /// Ends the span of a fault that stops or pauses nodes, if it holds none of them any more.
     pub(crate) fn end_span_if_all_up(&mut self, fault_id: Option<FaultId>) {
         let Some(fault_id) = fault_id else { return };
         if self.machines.iter().all(|machine| !machine.is_held_by(fault_id)) {
@@ -271,7 +291,9 @@ impl Simulation {
         let start_event = self.faults.injected[fault_id as usize].start_event;
         self.faults.mark_effective(fault_id);
         if has_longer_outage {
-            self.end_span_if_all_up(Some(fault_id)); // there is no power to lose
+            // There is no power to lose.
+            self.faults.mark_unaffected(fault_id, node);
+            self.end_span_if_all_up(Some(fault_id));
             return;
         }
         let outer_cause = std::mem::replace(&mut self.cause, start_event);

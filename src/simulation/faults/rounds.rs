@@ -9,11 +9,12 @@ use std::time::Duration;
 use elara_base::history::{EndedBy, HistoryEvent, Phase};
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::time::Instant;
+use elara_base::trace::Downtime;
 use elara_checkers::STEADY;
 
 use crate::faults::ScheduleIndex;
 use crate::options::ADMINISTRATORS_MAX;
-use crate::outcome::{Downtime, LeaderSpan};
+use crate::outcome::LeaderSpan;
 use crate::world::fault::{Fault, ScheduledFault};
 use crate::world::nemesis::swarm::{ClusterView, PRESCHEDULED_FAULTS, RoundScheduler};
 use crate::{QueuedEvent, Simulation, SimulationPhase};
@@ -69,7 +70,7 @@ impl Simulation {
             *self.faults.has_succeeded.entry(function).or_default() |= event.phase == Phase::Ok;
         }
 
-        // The span of a dropped message does not say when it was dropped.
+        // A `drop-message` fault harms nothing while it waits for its message.
         let harms = |fault: &Fault| !fault.is_repair() && !matches!(fault, Fault::DropMessage(_));
         let mut spans = self.faults.spans.iter().rev();
         if spans.any(|span| invoked < span.to && harms(&span.fault))
@@ -177,17 +178,15 @@ impl Simulation {
     /// succeeded. A function that has never succeeded gets more time, or the run would be
     /// *unknown*.
     fn has_recovered_since(&self, quiet: Instant) -> bool {
+        let health = &self.observer.outcome.health;
+        let stays_faulty = |node: NodeId| health.core().is_some_and(|core| !core.contains(&node));
+        // A downtime that has not ended lasts until the end of time.
         let is_stable = |down: &Downtime| {
-            down.to + if down.reason == "exit" { STABLE_AFTER_EXIT } else { STABLE_MIN } <= self.now
+            let needed = if down.is_exit() { STABLE_AFTER_EXIT } else { STABLE_MIN };
+            down.to + needed <= self.now
         };
-        let stays_faulty = |node: NodeId| {
-            let is_outside = |core: &Vec<NodeId>| !core.contains(&node);
-            node.index() < self.options.cluster.size()
-                && self.faults.core.as_ref().is_some_and(is_outside)
-        };
-        let downtimes = &self.observer.outcome.downtimes;
-        self.machines.iter().all(|machine| machine.is_up || stays_faulty(machine.id))
-            && downtimes.iter().all(|down| is_stable(down) || stays_faulty(down.node))
+
+        health.downtimes().iter().all(|down| is_stable(down) || stays_faulty(down.node))
             && self.invocations().all(|client| client.answered >= Some(quiet))
             && self.invocations().any(|client| client.updated >= Some(quiet))
             && self.faults.has_succeeded.values().all(|succeeded| *succeeded)

@@ -10,21 +10,26 @@
 //! If disks were damaged or members changed, all nodes are healed, because the simulator cannot
 //! tell which are needed.
 
+use std::time::Duration;
+
 use elara_base::node::effects::Effect;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::random::{Probability, Purpose, Stream};
 use elara_base::system::Assumption;
-use elara_base::trace::{Fact, Stop};
+use elara_base::trace::Fact;
 
 use crate::Simulation;
-use crate::faults::FaultState;
-use crate::outcome::FaultSpan;
-use crate::world::fault::{Fault, ProcessEffect};
+use crate::faults::{FaultState, ScheduleIndex};
+use crate::outcome::{FaultOrigin, FaultSpan};
+use crate::world::fault::{Fault, LinkHarm, PowerFailure, ProcessEffect, ScheduledFault, Target};
 use crate::world::nemesis::HealScope;
 
 /// The id of the random stream that picks the core. It cannot collide with the index of a
 /// generator.
 const CORE_STREAM: u64 = u64::MAX;
+
+/// The probability that a node outside the core is switched off.
+const SWITCH_OFF: Probability = Probability::per_million(500_000);
 
 impl Simulation {
     /// Heals all nodes, or the core.
@@ -44,15 +49,11 @@ impl Simulation {
             None => self.heal_everything(),
             Some(core) => {
                 self.heal_core(&core);
-                self.record_partitioned_nodes();
-                for node in
-                    self.options.cluster.exposed().into_iter().filter(|node| !core.contains(node))
-                {
-                    if stream.chance(Probability::per_million(500_000)) {
-                        self.switch_off(node);
-                    }
-                }
-                self.faults.core = Some(core);
+                self.record(self.cause, None, Fact::CoreHealed(core.as_slice().into()));
+
+                let mut outside = self.options.cluster.exposed();
+                outside.retain(|node| !core.contains(node) && stream.chance(SWITCH_OFF));
+                self.switch_off(&outside);
             }
         }
     }
@@ -111,7 +112,7 @@ impl Simulation {
                 fault.nodes.retain(|node| !core.contains(node));
             }
             let affects_core = fault.nodes.iter().any(|node| core.contains(node));
-            let makes_unavailable = traits.halts_nodes() || traits.isolates;
+            let makes_unavailable = traits.halts_nodes() || traits.links == LinkHarm::Isolated;
             if affects_core || fault.nodes.is_empty() || !makes_unavailable {
                 self.end_fault(fault_id);
             }
@@ -119,23 +120,21 @@ impl Simulation {
         self.start_nodes(core);
     }
 
-    /// Records the nodes that stay partitioned, so that the checkers of liveness leave them out.
-    fn record_partitioned_nodes(&mut self) {
-        let mut partitioned = Vec::new();
-        for fault in self.faults.injected.iter().filter(|fault| fault.state != FaultState::Ended) {
-            if matches!(self.options.faults[fault.index as usize].fault, Fault::Partition(_)) {
-                partitioned.extend(fault.nodes.iter().map(|&node| (node, fault.index)));
-            }
+    /// Cuts the power of these nodes for the rest of the run.
+    fn switch_off(&mut self, nodes: &[NodeId]) {
+        if nodes.is_empty() {
+            return;
         }
-        for (node, index) in partitioned {
-            self.record(self.cause, Some(node), Fact::LeftCutOff { index });
-        }
-    }
+        let failure = PowerFailure::of(Target::of(nodes), Duration::ZERO);
+        let fault = Fault::PowerFailure(PowerFailure { restart: None, ..failure });
+        let index = self.options.faults.len() as ScheduleIndex;
+        self.options.faults.push(ScheduledFault::new(self.now, fault.clone()));
 
-    /// Switches a node off for the rest of the run.
-    fn switch_off(&mut self, node: NodeId) {
-        if !self.stop_node(node, Stop::PowerFailure, None) {
-            self.keep_down(node, None);
+        let span = FaultSpan::new(index, fault, nodes.to_vec(), self.now);
+        let span = FaultSpan { origin: FaultOrigin::QuietPhase, ..span };
+        let fault_id = self.begin_span(span, self.cause);
+        for &node in nodes {
+            self.power_off(node, fault_id, None);
         }
     }
 }

@@ -24,7 +24,7 @@ pub use crate::world::fault::disk::DiskFault;
 pub use crate::world::fault::maintenance::{DEFAULT_GRACE, FileDamage, Upgrade};
 pub use crate::world::fault::target::Target;
 pub use crate::world::fault::traits::{
-    ClockEffect, DataEffect, FaultClass, FaultEnd, FaultRole, FaultTraits, ProcessEffect,
+    ClockEffect, DataEffect, FaultClass, FaultEnd, FaultRole, FaultTraits, LinkHarm, ProcessEffect,
     RepairDelay,
 };
 pub(crate) use crate::world::fault::trigger::HELLO;

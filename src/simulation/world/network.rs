@@ -12,7 +12,6 @@
 pub(crate) mod effect;
 pub mod fates;
 mod link;
-pub(crate) mod link_set;
 pub(crate) mod endpoints;
 pub(crate) mod shape;
 
@@ -22,7 +21,7 @@ mod tests;
 use elara_base::primitives::random::{Purpose, Stream};
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::Instant;
-use elara_base::trace::{Endpoint, LossReason};
+use elara_base::trace::{Endpoint, LinkSet, LossReason};
 pub use link::{HELD_MAX, RETRANSMISSION};
 
 use crate::world::cluster::Cluster;
@@ -120,7 +119,7 @@ pub(crate) struct Network {
     /// The active faults, in the order in which they began.
     faults: Vec<(u32, LinkEffect)>,
     pending_drops: Vec<(u32, PendingDrop)>,
-    /// The `drop-message` faults that have dropped their message.
+    /// The `drop-message` faults that have dropped their message, until the event loop takes them.
     completed_drops: Vec<u32>,
     statistics: NetworkStatistics,
 }
@@ -214,9 +213,55 @@ impl Network {
         }
     }
 
-    /// Whether a `drop-message` fault has dropped its message.
-    pub fn has_dropped(&self, id: u32) -> bool {
-        self.completed_drops.contains(&id)
+    /// The `drop-message` faults that have dropped their message since the last call.
+    pub fn take_completed_drops(&mut self) -> Vec<u32> {
+        std::mem::take(&mut self.completed_drops)
+    }
+
+    /// All links that pass no message now, because of faults or of their own options.
+    pub fn severed(&self) -> LinkSet {
+        let mut severed = LinkSet::empty(self.endpoints.len());
+        let mut lossy = self.lossy_links();
+        for (_, LinkEffect { links, impairment }) in &self.faults {
+            match impairment {
+                Impairment::Cut(_) | Impairment::Stalled(_) => severed.insert_set(links),
+                Impairment::Changed(_) if impairment.severs() => lossy.insert_set(links),
+                Impairment::Changed(_) | Impairment::Slowed(_) => {}
+            }
+        }
+
+        // A connection hides the loss, and a fault may lower the loss of a link.
+        for (from, to) in lossy.iter() {
+            if self.condition(from, to).is_severed(self.is_ordered(from, to)) {
+                severed.insert(from, to);
+            }
+        }
+        severed
+    }
+
+    /// The links whose own options lose every message.
+    fn lossy_links(&self) -> LinkSet {
+        let mut links = LinkSet::empty(self.endpoints.len());
+        let severs = |change| Impairment::Changed(change).severs();
+        let has_any = link::loses_everything(&self.options.link)
+            || self.options.regions.iter().any(|region| severs(region.change));
+        if !has_any {
+            return links;
+        }
+
+        for from in self.endpoints.all() {
+            for to in self.endpoints.all() {
+                if link::loses_everything(&self.base_options(from, to)) {
+                    links.insert(from, to);
+                }
+            }
+        }
+        links
+    }
+
+    /// Whether a link is one direction of a connection. Only nodes have connections.
+    pub const fn is_ordered(&self, from: Endpoint, to: Endpoint) -> bool {
+        self.options.ordered && self.endpoints.are_nodes(from, to)
     }
 
     /// Whether a fault is active on some links.
@@ -313,7 +358,7 @@ impl Network {
         let name = |endpoint: Endpoint| self.stream_names[endpoint.0 as usize];
         let stream = Stream::new(self.seed, Purpose::Link, name(from), name(to));
         let fates = self.fates.remove(&(from, to)).unwrap_or_default();
-        let ordered = self.options.ordered && self.endpoints.are_nodes(from, to);
+        let ordered = self.is_ordered(from, to);
         let link = Link::new(stream, self.condition(from, to), fates, ordered);
         let table_index = self.table_index(from, to);
         assert_eq!(self.table[table_index], 0, "a link is created once");

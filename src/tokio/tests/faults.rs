@@ -229,5 +229,5 @@ fn a_service_with_sockets_files_and_faults_gives_its_pinned_digest() {
 
     let run = run(&cluster.set(faults), 1);
     assert!(run.as_expected, "{:?}", run.unknown_because);
-    assert_eq!((run.digest.as_str(), run.events), ("afe2611b6b67df58", 276));
+    assert_eq!((run.digest.as_str(), run.events), ("2087506239219909", 276));
 }

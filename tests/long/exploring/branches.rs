@@ -82,9 +82,9 @@ impl Visit {
         let is_now = |from, to| from < at && at <= to;
         let with_status = |wanted: &[Option<bool>], action: fn(String) -> Action| -> Vec<Action> {
             let has_status = |node: &&_| {
-                let mut own = overview.downtimes.iter().filter(|down| down.node == **node);
+                let mut own = overview.health.downtimes().iter().filter(|down| down.node == **node);
                 let downtime = own.find(|down| is_now(down.from, down.to));
-                wanted.contains(&downtime.map(|down| down.reason == "pause"))
+                wanted.contains(&downtime.map(|down| down.is_pause()))
             };
             nodes.iter().filter(has_status).map(|node| action(overview.name(*node))).collect()
         };
@@ -95,8 +95,10 @@ impl Visit {
             [others[..1].to_vec(), others].map(|side| Action::Cut([vec![name.clone()], side]))
         });
         let active = overview.faults.iter().filter(|span| is_now(span.from, span.to));
-        let heals = (active.flat_map(|span| overview.cut_pairs(span, &nodes)))
-            .map(|(from, to)| Action::Heal([from, to].map(|node| vec![overview.name(node)])));
+        let heals = active.map(|span| span.fault.severed_links(&overview.cluster));
+        let heals = heals.flat_map(|links| links.iter().collect::<Vec<_>>()).map(|(from, to)| {
+            Action::Heal([from, to].map(|end| vec![overview.endpoint_name(end)]))
+        });
         let mut in_flight: Vec<(u64, Action)> = Vec::new();
         for event in self.past(at) {
             in_flight.retain(|(sent, _)| *sent != event.cause);

@@ -11,7 +11,7 @@ use elara_base::primitives::time::Instant;
 use elara_base::trace::FaultKind;
 use elara_run::expand;
 use elara_run::options::RunOptions;
-use elara_run::report::{Overview, RunVerdict};
+use elara_run::report::RunVerdict;
 use elara_scenario::Scenario;
 use elara_simulation::world::assumptions::Budget;
 use elara_simulation::world::fault::{
@@ -210,9 +210,9 @@ fn a_tail_heals_a_random_majority_and_the_system_goes_on() {
         let report = common::run(&dark(HealScope::Core), seed, &[]);
         let shown = common::shown("the dark", &report);
         assert_eq!(report.verdict, RunVerdict::Ok, "{shown}");
-        let core = report.overview.core.clone().expect("a core");
+        let core = report.overview.health.core().expect("a core").to_vec();
         assert_eq!(core.len(), 3);
-        for absence in &report.overview.downtimes {
+        for absence in report.overview.health.downtimes() {
             let lasts = absence.to == Instant::from_nanos(report.virtual_ns);
             assert!(!lasts || !core.contains(&absence.node), "{shown}");
         }
@@ -220,19 +220,21 @@ fn a_tail_heals_a_random_majority_and_the_system_goes_on() {
         // A node that was down stays down; only the first node may be up outside the core.
         for node in away.filter(|node| *node != NodeId(0)) {
             let end = Instant::from_nanos(report.virtual_ns);
-            assert!(report.overview.downtimes.iter().any(|it| it.node == node && it.to == end));
+            assert!(
+                report.overview.health.downtimes().iter().any(|it| it.node == node && it.to == end)
+            );
         }
         cores.insert(core);
     }
     assert!(cores.len() > 3, "{cores:?}");
-    assert_eq!(common::run(&dark(HealScope::All), 1, &[]).overview.core, None);
+    assert_eq!(common::run(&dark(HealScope::All), 1, &[]).overview.health.core(), None);
 }
 
 #[test]
 fn a_tail_heals_everybody_if_a_disk_was_damaged() {
     let mut scenario = dark(HealScope::Core);
     scenario.faults.extend(rotting(true).faults);
-    assert_eq!(common::run(&scenario, 1, &[]).overview.core, None);
+    assert_eq!(common::run(&scenario, 1, &[]).overview.health.core(), None);
 }
 
 /// The others suspect it for ever, and they are right: nobody can ask more of them.
@@ -249,9 +251,9 @@ fn nodes_that_stay_cut_off_in_the_quiet_phase_need_not_be_trusted() {
     for seed in 1..=16 {
         let report = common::run(&scenario, seed, &[]);
         assert_eq!(report.verdict, RunVerdict::Ok, "{}", common::shown("alone", &report));
-        let Overview { core, downtimes, .. } = &report.overview;
-        let is_core = core.as_ref().is_none_or(|core| core.contains(&NodeId(1)));
-        left += u32::from(!is_core && downtimes.is_empty());
+        let health = &report.overview.health;
+        let is_core = health.core().is_none_or(|core| core.contains(&NodeId(1)));
+        left += u32::from(!is_core && health.downtimes().is_empty());
     }
     assert!(left > 0, "no seed leaves it cut off and running");
 }

@@ -1,8 +1,10 @@
-//! What each fault does, in the terms that the rest of elara asks about.
+//! The description of each fault, in the terms that the rest of elara asks about.
 //!
 //! Code that needs to know whether a fault stops nodes, loses data or blocks a repair reads its
 //! [`FaultTraits`], and does not list variants. The matches here have no wildcard, and the traits
 //! have no default. So a new fault does not compile until every question has an answer.
+//!
+//! Why this file is long: it is one table, with every answer for every fault.
 
 use elara_base::node::intervention::Intervention;
 use serde::{Deserialize, Serialize};
@@ -10,11 +12,11 @@ use serde::{Deserialize, Serialize};
 use crate::world::fault::{
     ClockFault, DiskFault, Fault, MachineFault, Partition, PartitionMode, PartitionShape, Swizzle,
 };
+use crate::world::network::effect::Impairment;
 
 /// The description of a fault. It depends on the parameters: a disk that is only slow loses no
 /// data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[expect(clippy::struct_excessive_bools, reason = "they are independent")]
 pub struct FaultTraits {
     /// The class by which sweeps group failures.
     pub class: FaultClass,
@@ -26,14 +28,14 @@ pub struct FaultTraits {
     pub data: DataEffect,
     /// Its effect on clocks.
     pub clock: ClockEffect,
+    /// Its effect on links.
+    pub links: LinkHarm,
     /// How it ends.
     pub ends: FaultEnd,
     /// How long it may keep replication from refilling another node's empty disk.
     pub blocks_repair: RepairDelay,
     /// Whether a sync may report success without making data durable.
     pub has_lying_sync: bool,
-    /// Whether it keeps its nodes from all other endpoints for as long as it lasts.
-    pub isolates: bool,
     /// Whether it slows a machine, so that work is still queued there when it ends. Liveness
     /// checkers wait for that work.
     pub leaves_backlog: bool,
@@ -123,6 +125,19 @@ pub enum ClockEffect {
     Moved,
 }
 
+/// The effect of a fault on links.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LinkHarm {
+    /// They are as before.
+    None,
+    /// Some links delay, duplicate or lose messages, but still pass some.
+    Degraded,
+    /// Some links pass no message, at least at times.
+    Severed,
+    /// Its nodes cannot reach any other endpoint for as long as it lasts.
+    Isolated,
+}
+
 /// How a fault ends, unless its duration or a heal ends it first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FaultEnd {
@@ -152,6 +167,12 @@ impl FaultTraits {
         matches!(self.process, ProcessEffect::Paused | ProcessEffect::Stopped)
     }
 
+    /// Whether some links pass no message while it is active.
+    #[must_use]
+    pub const fn severs_links(self) -> bool {
+        matches!(self.links, LinkHarm::Severed | LinkHarm::Isolated)
+    }
+
     /// Whether it can leave a set of voters without a majority of intact disks.
     #[must_use]
     pub fn threatens_majority(self) -> bool {
@@ -176,10 +197,16 @@ impl Fault {
 
         match self {
             Self::Partition(partition) => {
-                network(FaultEnd::WhenUndone, RepairDelay::WhileActive, isolates(partition))
+                network(partition_harm(partition), FaultEnd::WhenUndone, RepairDelay::WhileActive)
             }
-            Self::Link(_) => network(FaultEnd::WhenUndone, RepairDelay::WhileActive, false),
-            Self::DropMessage(_) => network(FaultEnd::ByItself, RepairDelay::None, false),
+            Self::Link(link) => {
+                let severs = Impairment::Changed(link.change).severs();
+                let links = if severs { LinkHarm::Severed } else { LinkHarm::Degraded };
+                network(links, FaultEnd::WhenUndone, RepairDelay::WhileActive)
+            }
+            Self::DropMessage(_) => {
+                network(LinkHarm::Degraded, FaultEnd::ByItself, RepairDelay::None)
+            }
 
             Self::Crash { restart, .. } | Self::Stop { restart, .. } => {
                 outage(Class::Restart, Kept, restart.is_some())
@@ -198,7 +225,7 @@ impl Fault {
 
             // A swizzle is replaced by its single faults before the run.
             Self::Swizzle { mode: Swizzle::Cut } => {
-                network(FaultEnd::ByItself, RepairDelay::WhileActive, false)
+                network(LinkHarm::Severed, FaultEnd::ByItself, RepairDelay::WhileActive)
             }
             Self::Swizzle { mode: Swizzle::Pause } => MachineFault::Pause.traits(),
             Self::Swizzle { mode: Swizzle::Crash } => outage(Class::Restart, Kept, true),
@@ -209,10 +236,10 @@ impl Fault {
                 process: ProcessEffect::Disrupted,
                 data: Kept,
                 clock: ClockEffect::None,
+                links: LinkHarm::None,
                 ends: FaultEnd::ByItself,
                 blocks_repair: RepairDelay::WhileActive,
                 has_lying_sync: false,
-                isolates: false,
                 leaves_backlog: false,
                 may_miss: true,
             },
@@ -231,10 +258,10 @@ impl MachineFault {
                 process: ProcessEffect::Paused,
                 data: DataEffect::Kept,
                 clock: ClockEffect::None,
+                links: LinkHarm::None,
                 ends: FaultEnd::WhenUndone,
                 blocks_repair: RepairDelay::WhileActive,
                 has_lying_sync: false,
-                isolates: false,
                 leaves_backlog: false,
                 may_miss: true,
             },
@@ -244,10 +271,10 @@ impl MachineFault {
                 process: ProcessEffect::None,
                 data: DataEffect::Kept,
                 clock: ClockEffect::None,
+                links: LinkHarm::None,
                 ends: FaultEnd::WhenUndone,
                 blocks_repair: RepairDelay::WhileActive,
                 has_lying_sync: false,
-                isolates: false,
                 leaves_backlog: true,
                 may_miss: false,
             },
@@ -257,10 +284,10 @@ impl MachineFault {
                 process: ProcessEffect::None,
                 data: DataEffect::Kept,
                 clock: ClockEffect::None,
+                links: LinkHarm::None,
                 ends: FaultEnd::WhenUndone,
                 blocks_repair: RepairDelay::WhileActive,
                 has_lying_sync: false,
-                isolates: false,
                 leaves_backlog: false,
                 may_miss: false,
             },
@@ -272,17 +299,17 @@ impl MachineFault {
 }
 
 /// A fault that affects only messages.
-const fn network(ends: FaultEnd, blocks_repair: RepairDelay, isolates: bool) -> FaultTraits {
+const fn network(links: LinkHarm, ends: FaultEnd, blocks_repair: RepairDelay) -> FaultTraits {
     FaultTraits {
         class: FaultClass::Network,
         role: FaultRole::Harm,
         process: ProcessEffect::None,
         data: DataEffect::Kept,
         clock: ClockEffect::None,
+        links,
         ends,
         blocks_repair,
         has_lying_sync: false,
-        isolates,
         // The network itself knows which of its messages are late.
         leaves_backlog: false,
         // Its targets may have no link between them.
@@ -290,10 +317,14 @@ const fn network(ends: FaultEnd, blocks_repair: RepairDelay, isolates: bool) -> 
     }
 }
 
-const fn isolates(partition: &Partition) -> bool {
-    matches!(partition.shape, PartitionShape::Isolate(_))
-        && matches!(partition.mode, PartitionMode::Cut | PartitionMode::Stalled)
-        && partition.flapping.is_none()
+const fn partition_harm(partition: &Partition) -> LinkHarm {
+    let isolates =
+        matches!(partition.shape, PartitionShape::Isolate(_)) && partition.flapping.is_none();
+    match partition.mode {
+        PartitionMode::Slowed(_) => LinkHarm::Degraded,
+        PartitionMode::Cut | PartitionMode::Stalled if isolates => LinkHarm::Isolated,
+        PartitionMode::Cut | PartitionMode::Stalled => LinkHarm::Severed,
+    }
 }
 
 /// A fault that takes nodes down.
@@ -306,6 +337,7 @@ fn outage(class: FaultClass, data: DataEffect, restarts: bool) -> FaultTraits {
         process: ProcessEffect::Stopped,
         data,
         clock: ClockEffect::None,
+        links: LinkHarm::None,
         ends: if restarts { FaultEnd::ByItself } else { FaultEnd::WhenUndone },
         blocks_repair: if may_stay_down {
             RepairDelay::Unbounded
@@ -313,7 +345,6 @@ fn outage(class: FaultClass, data: DataEffect, restarts: bool) -> FaultTraits {
             RepairDelay::WhileActive
         },
         has_lying_sync: false,
-        isolates: false,
         leaves_backlog: false,
         // A node may be down already, but its disk can always be replaced.
         may_miss: !data.replaces_disk(),
@@ -328,10 +359,10 @@ const fn request(class: FaultClass, role: FaultRole) -> FaultTraits {
         process: ProcessEffect::None,
         data: DataEffect::Kept,
         clock: ClockEffect::None,
+        links: LinkHarm::None,
         ends: FaultEnd::AtOnce,
         blocks_repair: RepairDelay::None,
         has_lying_sync: false,
-        isolates: false,
         leaves_backlog: false,
         may_miss: false,
     }
@@ -355,10 +386,10 @@ const fn kernel(intervention: Intervention) -> FaultTraits {
         process,
         data: DataEffect::Kept,
         clock: ClockEffect::None,
+        links: LinkHarm::None,
         ends,
         blocks_repair: RepairDelay::WhileActive,
         has_lying_sync: false,
-        isolates: false,
         leaves_backlog: false,
         // No process or connection may match.
         may_miss: true,
@@ -367,6 +398,8 @@ const fn kernel(intervention: Intervention) -> FaultTraits {
 
 fn disk(effect: &DiskFault) -> FaultTraits {
     let is_stalled = effect.stalled == Some(true);
+    // Bits flip when the fault begins. All other effects wait for the node's operations.
+    let is_lasting = DiskFault { bit_rot: None, ..*effect } != DiskFault::default();
     let corrupts = effect.silent_damage().next().is_some();
     let blocks_repair = if effect.reports_errors() {
         // A node that gets a disk error may stop.
@@ -383,17 +416,19 @@ fn disk(effect: &DiskFault) -> FaultTraits {
         process: if is_stalled { ProcessEffect::PartlyHalted } else { ProcessEffect::None },
         data: if corrupts { DataEffect::Corrupted } else { DataEffect::Kept },
         clock: ClockEffect::None,
-        ends: FaultEnd::WhenUndone,
+        links: LinkHarm::None,
+        ends: if is_lasting { FaultEnd::WhenUndone } else { FaultEnd::AtOnce },
         blocks_repair,
         has_lying_sync: effect.has_lying_sync(),
-        isolates: false,
         leaves_backlog: effect.slower.is_some(),
         may_miss: false,
     }
 }
 
 const fn clock(effect: &ClockFault) -> FaultTraits {
-    let ClockFault { step, drift_ppm, bound: _ } = effect;
+    let ClockFault { step, drift_ppm, bound } = effect;
+    // Nothing undoes a step.
+    let is_lasting = drift_ppm.is_some() || bound.is_some();
     let moves = step.is_some() || drift_ppm.is_some();
 
     FaultTraits {
@@ -402,10 +437,10 @@ const fn clock(effect: &ClockFault) -> FaultTraits {
         process: ProcessEffect::None,
         data: DataEffect::Kept,
         clock: if moves { ClockEffect::Moved } else { ClockEffect::Bound },
-        ends: FaultEnd::WhenUndone,
+        links: LinkHarm::None,
+        ends: if is_lasting { FaultEnd::WhenUndone } else { FaultEnd::AtOnce },
         blocks_repair: RepairDelay::None,
         has_lying_sync: false,
-        isolates: false,
         leaves_backlog: false,
         may_miss: false,
     }

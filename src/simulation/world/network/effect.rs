@@ -2,10 +2,10 @@
 
 use elara_base::primitives::distribution::Distribution;
 use elara_base::primitives::random::Probability;
+use elara_base::trace::LinkSet;
 
 use crate::world::fault::{LinkChange, Partition, PartitionMode};
 use crate::world::network::Envelope;
-use crate::world::network::link_set::LinkSet;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LinkEffect {
@@ -26,7 +26,7 @@ pub enum Impairment {
 }
 
 impl Impairment {
-    /// Whether no message passes.
+    /// Whether no message passes, unless a connection retransmits it.
     pub fn severs(self) -> bool {
         match self {
             Self::Cut(_) | Self::Stalled(_) => true,

@@ -27,7 +27,7 @@ use std::time::Duration;
 
 use elara_base::primitives::digest::Digest;
 use elara_base::primitives::distribution::Distribution;
-use elara_base::primitives::random::{Draws, Stream};
+use elara_base::primitives::random::{Draws, Probability, Stream};
 use elara_base::primitives::time::Instant;
 use elara_base::trace::LossReason;
 
@@ -159,6 +159,11 @@ impl LinkCondition {
                 apply(&mut self.options, &self.changes);
             }
         }
+    }
+
+    /// Whether no message passes. A connection retransmits what is lost or corrupted.
+    pub(super) fn is_severed(&self, is_ordered: bool) -> bool {
+        self.cut || self.stalled || (!is_ordered && loses_everything(&self.options))
     }
 
     /// The arrival of a message that is sent at `now` and departs at `departs`. Slowdowns add to a
@@ -346,6 +351,11 @@ pub(super) fn apply(options: &mut LinkOptions, change: &LinkChange) {
     options.duplication = duplication.unwrap_or(options.duplication);
     options.corruption = corruption.unwrap_or(options.corruption);
     options.bandwidth = bandwidth.or(options.bandwidth);
+}
+
+/// Whether each message is lost, or dropped by its receiver because it is corrupt.
+pub(super) fn loses_everything(options: &LinkOptions) -> bool {
+    options.loss.max(options.corruption) == Probability::ALWAYS
 }
 
 /// Mixes a uniform word with an index into another uniform word.

@@ -6,12 +6,11 @@
 
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::random::Stream;
-use elara_base::trace::Endpoint;
+use elara_base::trace::{Endpoint, LinkSet};
 
 use crate::world::cluster::Cluster;
-use crate::world::fault::{DropMessage, LinkFault, PartitionShape, Target};
+use crate::world::fault::{DropMessage, Fault, LinkFault, PartitionShape, Target};
 use crate::world::network::endpoints::Endpoints;
-use crate::world::network::link_set::LinkSet;
 
 /// Replaces the random parts of a shape by nodes.
 pub fn draw_shape(
@@ -118,6 +117,25 @@ pub fn fault_links(endpoints: &Endpoints, fault: &LinkFault) -> LinkSet {
         links.insert_all(&from, &to);
     }
     links
+}
+
+impl Fault {
+    /// The links between nodes on which this fault lets no message pass while it is active. For the
+    /// state of the network, which other faults affect too, ask `Health`.
+    ///
+    /// # Panics
+    /// Unless its targets are resolved, as they are in the report of a run.
+    #[must_use]
+    pub fn severed_links(&self, cluster: &Cluster) -> LinkSet {
+        let endpoints = Endpoints::new(cluster, &[]);
+        match self {
+            Self::Partition(partition) if self.traits().severs_links() => {
+                partition_links(&endpoints, &partition.shape)
+            }
+            Self::Link(link) if self.traits().severs_links() => fault_links(&endpoints, link),
+            _ => LinkSet::empty(endpoints.len()),
+        }
+    }
 }
 
 /// The links whose messages a `drop-message` fault counts.

@@ -10,10 +10,10 @@ use std::time::Duration;
 use elara_base::primitives::distribution::Distribution;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::random::Probability;
+use elara_base::trace::LinkSet;
 
 use super::*;
 use crate::world::cluster::Region;
-use crate::world::network::link_set::LinkSet;
 
 const A: Endpoint = Endpoint(0);
 const B: Endpoint = Endpoint(1);

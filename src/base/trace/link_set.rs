@@ -3,14 +3,15 @@
 //! A partition of a large cluster disturbs half of all links, and each link checks every active
 //! fault. Bits make both cheap, and give the set a fixed order: by sender, then by receiver.
 
-use elara_base::trace::Endpoint;
+use crate::primitives::ids::NodeId;
+use crate::trace::Endpoint;
 
 const WORD_BITS: usize = 64;
 
 /// A set of directed links between the endpoints of one network.
 ///
 /// Invariant: it has no link from an endpoint to itself.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct LinkSet {
     endpoints: usize,
     words: Vec<u64>,
@@ -18,10 +19,13 @@ pub struct LinkSet {
 
 impl LinkSet {
     /// The empty set, for a network of this many endpoints.
+    #[must_use]
     pub fn empty(endpoints: usize) -> Self {
         Self { endpoints, words: vec![0; (endpoints * endpoints).div_ceil(WORD_BITS)] }
     }
 
+    /// The number of endpoints in its network.
+    #[must_use]
     pub const fn endpoints(&self) -> usize {
         self.endpoints
     }
@@ -53,23 +57,54 @@ impl LinkSet {
     }
 
     /// The same links, in both directions.
+    #[must_use]
     pub fn both_ways(&self) -> Self {
         let mut links = self.clone();
         self.iter().for_each(|(from, to)| links.insert(to, from));
         links
     }
 
+    /// Adds the links of another set of the same network.
+    pub fn insert_set(&mut self, other: &Self) {
+        assert_eq!(self.endpoints, other.endpoints, "the links are of one network");
+        for (word, other) in self.words.iter_mut().zip(&other.words) {
+            *word |= other;
+        }
+    }
+
+    /// Whether it has the link `from` -> `to`.
+    ///
+    /// # Panics
+    /// If an endpoint is not in this network.
     #[inline]
+    #[must_use]
     pub fn contains(&self, from: Endpoint, to: Endpoint) -> bool {
         let bit_index = self.bit_index(from, to);
         self.words[bit_index / WORD_BITS] >> (bit_index % WORD_BITS) & 1 == 1
     }
 
+    /// Whether it has a link between two endpoints, in either direction.
+    #[must_use]
+    pub fn separates(&self, one: Endpoint, other: Endpoint) -> bool {
+        self.contains(one, other) || self.contains(other, one)
+    }
+
+    /// Whether a node cannot exchange messages with a majority of `among` if these links are
+    /// severed. If it is one of them, it counts itself.
+    #[must_use]
+    pub fn cuts_off(&self, node: NodeId, among: &[NodeId]) -> bool {
+        let reachable = among.iter().filter(|&&other| !self.separates(node.into(), other.into()));
+        2 * reachable.count() <= among.len()
+    }
+
+    /// Whether it has no link.
+    #[must_use]
     pub fn is_empty(&self) -> bool {
         self.words.iter().all(|&word| word == 0)
     }
 
-    #[cfg(test)]
+    /// The number of links. Each direction counts.
+    #[must_use]
     pub fn len(&self) -> usize {
         self.words.iter().map(|word| word.count_ones() as usize).sum()
     }
@@ -82,6 +117,23 @@ impl LinkSet {
                 (endpoint(bit_index / self.endpoints), endpoint(bit_index % self.endpoints))
             })
         })
+    }
+
+    /// The links in a short form: each group of senders with the receivers that they have in
+    /// common, in the order of the first senders.
+    #[must_use]
+    pub fn groups(&self) -> Vec<(Vec<Endpoint>, Vec<Endpoint>)> {
+        let all = || (0..self.endpoints).map(endpoint);
+        let mut groups: Vec<(Vec<Endpoint>, Vec<Endpoint>)> = Vec::new();
+        for from in all() {
+            let receivers: Vec<Endpoint> = all().filter(|&to| self.contains(from, to)).collect();
+            match groups.iter_mut().find(|(_, known)| *known == receivers) {
+                Some((senders, _)) => senders.push(from),
+                None if receivers.is_empty() => {}
+                None => groups.push((vec![from], receivers)),
+            }
+        }
+        groups
     }
 
     fn bit_index(&self, from: Endpoint, to: Endpoint) -> usize {

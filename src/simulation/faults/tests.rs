@@ -1,0 +1,361 @@
+//! Compares `Health` with the machines and the network, after every event of random schedules.
+//!
+//! The links are judged by experiment: a copy of the network has to carry a message.
+
+use std::time::Duration;
+
+use elara_base::node::Node;
+use elara_base::node::context::Context;
+use elara_base::node::disk::OpenMode;
+use elara_base::node::intervention::{InterventionOrder, InterventionResult};
+use elara_base::primitives::distribution::Distribution;
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::random::Probability;
+use elara_base::primitives::time::Instant;
+use elara_base::trace::{Absence, CommandEnd, FaultKind, Health, LinkSet};
+use elara_checkers::Checkers;
+use proptest::collection::vec;
+use proptest::option::weighted;
+use proptest::prelude::*;
+use proptest::sample::select;
+
+use crate::Simulation;
+use crate::faults::{FaultId, FaultState};
+use crate::options::SimulationOptions;
+use crate::world::cluster::Cluster;
+use crate::world::fault::{
+    ClockFault, DamageKind, DiskFault, DropMessage, Fault, FaultEnd, FileDamage, Intervention,
+    LinkChange, LinkFault, MachineFault, Partition, PartitionMode, PartitionShape, PowerFailure,
+    ProcessEffect, ScheduledFault, Swizzle, Target, Trigger, Upgrade,
+};
+use crate::world::nemesis::HealScope;
+use crate::world::network::{ArrivalFate, Envelope, Fate, Frame};
+
+const NODES: u32 = 5;
+
+/// All times are multiples of this, so that faults often begin and end at the same instant.
+const STEP: Duration = Duration::from_millis(50);
+
+/// All kinds but `administer`, which needs real servers.
+const KINDS: [FaultKind; 25] = [
+    FaultKind::Partition,
+    FaultKind::Link,
+    FaultKind::DropMessage,
+    FaultKind::Crash,
+    FaultKind::Stop,
+    FaultKind::Upgrade,
+    FaultKind::PowerFailure,
+    FaultKind::Wipe,
+    FaultKind::Restore,
+    FaultKind::Damage,
+    FaultKind::Pause,
+    FaultKind::Freeze,
+    FaultKind::KillProcess,
+    FaultKind::PauseProcess,
+    FaultKind::PauseThread,
+    FaultKind::ResetConnections,
+    FaultKind::Execute,
+    FaultKind::Swizzle,
+    FaultKind::SlowCpu,
+    FaultKind::FaultPoint,
+    FaultKind::Disk,
+    FaultKind::Clock,
+    FaultKind::Reconfigure,
+    FaultKind::Restart,
+    FaultKind::Heal,
+];
+
+/// Writes and talks regularly, answers orders as a kernel would, and gives up at a disk error.
+struct Busy;
+
+impl Node for Busy {
+    type Message = ();
+    type Timer = ();
+
+    fn on_start(&mut self, ctx: &mut Context<'_, Self>) {
+        self.on_timer((), ctx);
+    }
+
+    fn on_message(&mut self, _: NodeId, (): (), _: &mut Context<'_, Self>) {}
+
+    fn on_timer(&mut self, (): (), ctx: &mut Context<'_, Self>) {
+        let file = ctx.disk().open("data", OpenMode::Any);
+        if file.and_then(|file| ctx.disk().write(file, 0, b"data")).is_err() {
+            return ctx.stop("the disk failed");
+        }
+        ctx.send(NodeId((ctx.id().0 + 1) % NODES), ());
+        ctx.set_timer((), 2 * STEP);
+    }
+
+    fn on_stop(&mut self, ctx: &mut Context<'_, Self>) {
+        // The others have to be killed.
+        if ctx.id().0.is_multiple_of(2) {
+            ctx.shut_down();
+        }
+    }
+
+    fn on_intervention(
+        &mut self,
+        fault: u32,
+        order: InterventionOrder,
+        ctx: &mut Context<'_, Self>,
+    ) {
+        let InterventionOrder::Begin(intervention, _) = order else { return };
+        let result = match intervention {
+            Intervention::KillProcess(name) => InterventionResult::Killed(name),
+            Intervention::PauseProcess(name) | Intervention::PauseThread(name) => {
+                InterventionResult::Paused(name)
+            }
+            Intervention::ResetConnections(_) => InterventionResult::Reset(1),
+            Intervention::Execute(_) => InterventionResult::Executed(CommandEnd::Succeeded),
+        };
+        ctx.machine().report_intervention(fault, result);
+    }
+}
+
+/// The random parameters from which a fault of any kind is built.
+#[derive(Clone, Debug)]
+struct Parameters {
+    target: Target,
+    other: Target,
+    delay: Option<Duration>,
+    variant: usize,
+}
+
+fn fault_of(kind: FaultKind, Parameters { target, other, delay, variant }: Parameters) -> Fault {
+    let restart = delay.map(Distribution::Constant);
+    let (half, all) = (Some(Probability::per_million(500_000)), Some(Probability::ALWAYS));
+    let kernel = |intervention| MachineFault::Kernel(intervention).on(target.clone());
+
+    match kind {
+        FaultKind::Partition => {
+            let shapes = [
+                PartitionShape::RandomShape,
+                PartitionShape::Isolate(target.clone()),
+                PartitionShape::Bridge(target.clone()),
+                PartitionShape::OneWay(target, other),
+            ];
+            let slowed = PartitionMode::Slowed(Distribution::Constant(STEP));
+            Fault::Partition(Partition {
+                shape: shapes[variant % 4].clone(),
+                mode: [PartitionMode::Cut, PartitionMode::Stalled, slowed][variant % 3],
+                flapping: delay.filter(|_| variant < 30),
+                keeps_in_flight: variant.is_multiple_of(5),
+            })
+        }
+        FaultKind::Link => {
+            let never = Some(Probability::NEVER);
+            let (loss, corruption) =
+                [(all, None), (None, all), (half, None), (never, None), (all, half)][variant % 5];
+            let change = LinkChange { loss, corruption, ..LinkChange::default() };
+            Fault::Link(LinkFault { from: target, to: other, both_ways: variant < 30, change })
+        }
+        FaultKind::DropMessage => {
+            Fault::DropMessage(DropMessage { from: target, to: other, kind: None, nth: 2 })
+        }
+        FaultKind::Crash => Fault::Crash { target, restart },
+        FaultKind::Stop => Fault::Stop { target, restart, grace: 2 * STEP },
+        FaultKind::Upgrade => {
+            Fault::Upgrade(Upgrade { grace: STEP, gap: STEP, ..Upgrade::of(target) })
+        }
+        FaultKind::PowerFailure => Fault::PowerFailure(PowerFailure {
+            restart,
+            within: STEP * (variant % 3) as u32,
+            again: [Probability::NEVER, Probability::ALWAYS][variant % 2],
+            again_within: 3 * STEP,
+            ..PowerFailure::of(target, STEP)
+        }),
+        FaultKind::Wipe => Fault::Wipe { target, restart },
+        FaultKind::Restore => Fault::Restore { target, age: STEP, restart },
+        FaultKind::Damage => {
+            Fault::Damage(FileDamage { restart, ..FileDamage::of(target, "*", DamageKind::Flip) })
+        }
+        FaultKind::Pause => MachineFault::Pause.on(target),
+        FaultKind::Freeze => MachineFault::Freeze.on(target),
+        FaultKind::KillProcess => kernel(Intervention::KillProcess("worker")),
+        FaultKind::PauseProcess => kernel(Intervention::PauseProcess("worker")),
+        FaultKind::PauseThread => kernel(Intervention::PauseThread("worker")),
+        FaultKind::ResetConnections => kernel(Intervention::ResetConnections(None)),
+        FaultKind::Execute => kernel(Intervention::Execute("true")),
+        FaultKind::Swizzle => {
+            Fault::Swizzle { mode: [Swizzle::Cut, Swizzle::Pause, Swizzle::Crash][variant % 3] }
+        }
+        FaultKind::SlowCpu => MachineFault::SlowCpu(STEP / 2).on(target),
+        FaultKind::FaultPoint => MachineFault::Point("point").on(target),
+        FaultKind::Disk => {
+            let effects = [
+                DiskFault { write_error: all, ..DiskFault::default() },
+                DiskFault { stalled: Some(true), ..DiskFault::default() },
+                DiskFault { bit_rot: Some(1), ..DiskFault::default() },
+            ];
+            MachineFault::Disk(effects[variant % 3]).on(target)
+        }
+        FaultKind::Clock => {
+            let drift_ppm = variant.is_multiple_of(2).then_some(100);
+            MachineFault::Clock(ClockFault { step: Some(1_000), drift_ppm, bound: None }).on(target)
+        }
+        FaultKind::Reconfigure => Fault::Reconfigure { members: target },
+        FaultKind::Administer => unreachable!("it needs real servers"),
+        FaultKind::Restart => Fault::Restart { target },
+        FaultKind::Heal => Fault::Heal { target },
+    }
+}
+
+fn steps(range: std::ops::Range<u32>) -> impl Strategy<Value = Duration> {
+    range.prop_map(|count| STEP * count)
+}
+
+fn target() -> impl Strategy<Value = Target> {
+    let node = (0..NODES).prop_map(|node| Target::Node(NodeId(node)));
+    prop_oneof![2 => node, 1 => select(vec![Target::All, Target::Minority, Target::Majority])]
+}
+
+fn scheduled_fault() -> impl Strategy<Value = ScheduledFault> {
+    // The faults that change `Health` most get half of the weight.
+    let usual = &KINDS[..11];
+    let kind = prop_oneof![select(usual), select(&KINDS[..])];
+    let parameters = (target(), target(), weighted(0.7, steps(1..6)), 0..60_usize)
+        .prop_map(|(target, other, delay, variant)| Parameters { target, other, delay, variant });
+    let action =
+        (0..NODES, 1..4_u64).prop_map(|(id, nth)| Trigger::Action { node: NodeId(id), nth });
+
+    let times = (steps(0..20), weighted(0.5, steps(1..12)), weighted(0.15, action));
+    (kind, parameters, times).prop_map(|(kind, parameters, (at, lasts, trigger))| {
+        let fault = ScheduledFault::new(Instant::ZERO + at, fault_of(kind, parameters));
+        match kind {
+            FaultKind::Swizzle => fault.lasting(Some(8 * STEP)),
+            _ => fault.lasting(lasts).trigger(trigger),
+        }
+    })
+}
+
+fn options() -> impl Strategy<Value = SimulationOptions> {
+    let choices = (any::<u64>(), any::<bool>(), any::<bool>(), prop::bool::weighted(0.1));
+    (vec(scheduled_fault(), 1..8), choices).prop_map(|(faults, (seed, ordered, core, is_lossy))| {
+        let mut options = SimulationOptions {
+            seed,
+            cluster: Cluster::of_size(NODES as usize),
+            faults,
+            duration: 20 * STEP,
+            quiet: 12 * STEP,
+            tail: if core { HealScope::Core } else { HealScope::All },
+            ..SimulationOptions::default()
+        };
+        options.workload.clients.clear();
+        options.network.ordered = ordered;
+        if is_lossy {
+            options.network.link.loss = Probability::ALWAYS;
+        }
+        options
+    })
+}
+
+impl Simulation {
+    /// For each pair of nodes, whether a copy of the network delivers any of many messages.
+    fn probe_links(&self) -> Vec<(NodeId, NodeId, bool)> {
+        let mut network = self.network.clone();
+        let mut links = Vec::new();
+        for from in self.options.cluster.nodes() {
+            for to in self.options.cluster.nodes().filter(|to| *to != from) {
+                let envelope = Envelope { from: from.into(), to: to.into(), kind: "", size: 1 };
+                let passes = (0..100).any(|_| {
+                    let sent = network.send(self.now, envelope);
+                    matches!(sent.fate, Fate::Deliver { frame: Frame::Intact, .. })
+                        && network.arrives(from.into(), to.into(), sent.epoch)
+                            == ArrivalFate::Received
+                });
+                links.push((from, to, passes));
+            }
+        }
+        links
+    }
+
+    /// Whether the world shows an effect of this fault; `None` if we cannot see that from outside.
+    fn shows_effect_of(&self, fault_id: FaultId) -> Option<bool> {
+        let span = &self.faults.spans[fault_id as usize];
+        let injected = &self.faults.injected[fault_id as usize];
+        let mut machines = span.nodes.iter().map(|node| &self.machines[node.index()]);
+        let traits = span.fault.traits();
+        if injected.state == FaultState::Ended || traits.ends == FaultEnd::AtOnce {
+            return Some(false);
+        }
+
+        match &span.fault {
+            Fault::Partition(_) | Fault::Link(_) => Some(self.network.has_fault(fault_id)),
+            Fault::DropMessage(_) => Some(!self.faults.took_effect[&span.index]),
+            // It is active from its start, though its first node may lose power only later.
+            Fault::PowerFailure(failure) if self.now <= span.from + failure.within => {
+                machines.any(|machine| machine.is_held_by(fault_id)).then_some(true)
+            }
+            // A kernel takes a moment for its order, but a machine that is down has no processes.
+            Fault::Machine { effect: MachineFault::Kernel(_), .. } => {
+                machines.all(|machine| !machine.is_up).then_some(false)
+            }
+            _ if traits.process == ProcessEffect::Paused => Some(
+                machines.any(|machine| machine.paused_by.iter().any(|(id, _)| *id == fault_id)),
+            ),
+            _ if traits.process == ProcessEffect::Stopped => Some(machines.any(|machine| {
+                let is_stopping = machine.stopping.is_some_and(|stop| stop.fault == fault_id);
+                is_stopping || (!machine.is_up && machine.stopped_by == Some(fault_id))
+            })),
+            _ => Some(true),
+        }
+    }
+
+    fn assert_health_is_true(&self) {
+        let (health, now) = (&self.observer.outcome.health, self.now);
+        for machine in &self.machines {
+            let absence = health.absence(machine.id, now);
+            let is_down = matches!(absence, Some(Absence::Down(_)));
+            assert_eq!(is_down, !machine.is_up, "{} at {now}", machine.id);
+            let is_paused = absence == Some(Absence::Paused);
+            assert_eq!(is_paused, !machine.paused_by.is_empty(), "{} at {now}", machine.id);
+        }
+
+        for (from, to, passes) in self.probe_links() {
+            assert_eq!(health.reaches(from, to, now), passes, "{from} to {to} at {now}");
+        }
+
+        let open = health.fault_periods().iter().filter(|period| period.to == Instant::MAX);
+        let active: Vec<u32> = open.map(|period| period.index).collect();
+        assert_eq!(health.fault_free_since(now).is_none(), !active.is_empty());
+        for (fault_id, span) in (0..).zip(&self.faults.spans) {
+            if let Some(has_effect) = self.shows_effect_of(fault_id) {
+                assert_eq!(active.contains(&span.index), has_effect, "{span:?} at {now}");
+            }
+        }
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
+
+    #[test]
+    fn health_agrees_with_the_machines_and_the_network_after_every_event(options in options()) {
+        let mut simulation = Simulation::new(options, |_| Busy, Checkers::default());
+        let mut answers = Vec::new();
+        simulation.run_to(Instant::MAX, &mut |simulation| {
+            simulation.assert_health_is_true();
+
+            // Only the last state of an instant counts.
+            answers.pop_if(|(at, _)| *at == simulation.now);
+            let health = &simulation.observer.outcome.health;
+            answers.push((simulation.now, answers_at(health, simulation.now)));
+        });
+
+        // Reports ask the same questions afterwards.
+        let outcome = simulation.finish();
+        for (at, expected) in answers {
+            prop_assert_eq!(answers_at(&outcome.health, at), expected, "at {}", at);
+        }
+    }
+}
+
+/// All that a `Health` says about one time.
+fn answers_at(
+    health: &Health,
+    at: Instant,
+) -> (Vec<Option<Absence>>, Option<LinkSet>, Option<Instant>) {
+    let absences = (0..NODES).map(|node| health.absence(NodeId(node), at)).collect();
+    (absences, health.severed(at).cloned(), health.fault_free_since(at))
+}
