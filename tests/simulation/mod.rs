@@ -3,6 +3,7 @@
 mod determinism;
 mod execution;
 mod faults;
+mod health;
 mod hostile_nodes;
 mod hosting;
 mod limits;

@@ -7,17 +7,30 @@
 //! may have an unknown outcome, if an earlier attempt was lost on the way. A refusal may also take
 //! longer while a watched node is down or paused.
 //!
-//! Nothing is checked while no partition is active: a minority that can reach the others need not
-//! wait, and a write that was invoked during the partition may complete after it. The period should
-//! begin when the nodes have had time to notice the partition. Source: Ongaro 2014 (dissertation),
-//! sections 6.2 (a leader steps down) and 9.6 (pre-vote).
+//! A node is checked only while it is cut off: no majority can get a message to it, not even
+//! through other nodes. It does not matter which faults do that. A minority that can reach the
+//! others need not wait, and a write that was invoked during a cut may complete after it.
+//!
+//! Nodes need time to notice a cut. The scenario states that time for the first cut, by beginning
+//! the watched period after it. Each later cut gets as much.
+//!
+//! ```text
+//!   cut        ================        ================
+//!   watched        |-----------------------------------------|
+//!   checked        ############            ############
+//! ```
+//!
+//! Source: Ongaro 2014 (dissertation), sections 6.2 (a leader steps down) and 9.6 (pre-vote).
+
+use std::time::Duration;
 
 use elara_base::claim::Claim;
 use elara_base::history::{EndedBy, HistoryEvent, Operation, Phase, functions};
 use elara_base::primitives::ids::{ClientId, Generation, GroupId, NodeId, RequestId};
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::Instant;
-use elara_base::trace::{Endpoint, Event, Fact, FaultKind, Interest, Moment};
+use elara_base::trace::{Endpoint, Event, Fact, Interest, LinkSet, Moment};
+use elara_base::words::format_duration;
 
 use crate::checker_set::BuiltInChecker;
 use crate::options::ScenarioKey;
@@ -69,11 +82,25 @@ struct SendRate {
     sent: u64,
 }
 
+/// The cut behind which a watched node is.
+#[derive(Clone, Debug)]
+struct Cut {
+    /// The nodes that can still get a message to it, itself included.
+    side: Vec<NodeId>,
+    /// When the node must have noticed the cut.
+    noticed_by: Instant,
+}
+
 #[derive(Debug, Default)]
 struct QuietMinority {
-    active_partitions: u32,
-    /// Whether a partition was active in the watched period.
-    was_partitioned: bool,
+    /// The watched nodes that are cut off now.
+    cuts: SortedMap<NodeId, Cut>,
+    /// The time that a node gets to notice a cut; `None` before the first cut.
+    time_to_notice: Option<Duration>,
+    /// Whether a node was cut off in the watched period.
+    was_cut_off: bool,
+    /// Whether a node was checked: it was cut off for long enough.
+    has_checked: bool,
     /// The generation of each watched node.
     generations: SortedMap<(NodeId, GroupId), Generation>,
     rates: SortedMap<(NodeId, Endpoint), SendRate>,
@@ -83,7 +110,77 @@ struct QuietMinority {
     has_written: bool,
 }
 
+/// The nodes that can get a message to this one, directly or through others, and the node itself.
+fn side_of(node: NodeId, severed: &LinkSet, nodes: usize) -> Vec<NodeId> {
+    let mut side = vec![node];
+    let mut others: Vec<NodeId> = (0..nodes as u32).map(NodeId).filter(|it| *it != node).collect();
+    let mut next = 0;
+    while let Some(&receiver) = side.get(next) {
+        let reaches = |sender: &mut NodeId| !severed.contains((*sender).into(), receiver.into());
+        side.extend(others.extract_if(.., reaches));
+        next += 1;
+    }
+    side
+}
+
 impl QuietMinority {
+    /// Whether a node must be quiet at this time.
+    fn is_checked(&self, node: NodeId, at: Instant, watch: &PartitionedMinority) -> bool {
+        let has_noticed = self.cuts.get(&node).is_some_and(|cut| cut.noticed_by <= at);
+        has_noticed && watch.from <= at && at <= watch.to
+    }
+
+    /// Whether writes must be refused at this time. A client may ask any of the watched nodes.
+    fn checks_writes(&self, at: Instant, watch: &PartitionedMinority) -> bool {
+        watch.nodes.iter().all(|node| self.is_checked(*node, at, watch))
+    }
+
+    fn on_severed(
+        &mut self,
+        now: Instant,
+        severed: &LinkSet,
+        watch: &PartitionedMinority,
+        run: &RunState,
+    ) -> Result<(), Violation> {
+        let nodes = run.options.nodes;
+        let voters = run.options.voters.unwrap_or(nodes);
+        for &node in &watch.nodes {
+            let side = side_of(node, severed, nodes);
+            // We know only the number of voters, so a side with as many nodes may be a majority.
+            if 2 * side.len() > voters {
+                self.cuts.remove(&node);
+                continue;
+            }
+
+            // A node that joins the side may bring a newer generation or log, as a heal does.
+            let before = self.cuts.remove(&node);
+            let same_cut = before.filter(|cut| side.iter().all(|it| cut.side.contains(it)));
+            let time_to_notice = *self.time_to_notice.get_or_insert(watch.from.since(now));
+            let noticed_by = same_cut.map_or(now + time_to_notice, |cut| cut.noticed_by);
+            self.cuts.insert(node, Cut { side, noticed_by });
+        }
+
+        if self.checks_writes(now.min(watch.to), watch) {
+            return Ok(());
+        }
+        // The pending writes may complete from now on.
+        let pending = std::mem::take(&mut self.pending);
+        pending.iter().try_for_each(|(client, pending)| pending.check_refusal(now, *client, watch))
+    }
+
+    /// Stops checking the write of a client that asks a node outside the minority, if the two can
+    /// exchange messages. Such a client is not cut off.
+    fn on_request(&mut self, from: Endpoint, to: Endpoint, at: Instant, run: &RunState) {
+        let Some(client) = from.0.checked_sub(run.options.nodes as u32).map(ClientId) else {
+            return;
+        };
+        let is_in_minority = self.cuts.values().any(|cut| cut.side.contains(&NodeId(to.0)));
+        let is_severed = run.quiet.health().severed(at).is_some_and(|it| it.separates(from, to));
+        if !is_in_minority && !is_severed {
+            self.pending.remove(&client);
+        }
+    }
+
     fn on_sent(
         &mut self,
         event: &Event,
@@ -116,8 +213,7 @@ impl QuietMinority {
         let client = history.client;
         if history.phase == Phase::Invoke {
             let is_write = !history.operation.function.starts_with(functions::READ);
-            let is_watched_time = watch.from <= history.at && history.at <= watch.to;
-            if is_write && is_watched_time && self.active_partitions > 0 {
+            if is_write && self.checks_writes(history.at, watch) {
                 let may_hang = watch.nodes.iter().any(|node| run.quiet.is_down(*node));
                 let operation = history.operation.clone();
                 let request = history.request;
@@ -169,22 +265,18 @@ impl PendingWrite {
 impl BuiltInChecker for QuietMinority {
     fn observe(&mut self, event: &Event, run: &RunState) -> Result<(), Violation> {
         let Some(watch) = &run.options.watch else { return Ok(()) };
-        match event.fact {
-            Fact::FaultBegan { kind: FaultKind::Partition, .. } => self.active_partitions += 1,
-            Fact::FaultEnded { kind: FaultKind::Partition, .. } => {
-                self.active_partitions -= 1;
-                if self.active_partitions == 0 {
-                    let pending = std::mem::take(&mut self.pending);
-                    pending.iter().try_for_each(|(client, pending)| {
-                        pending.check_refusal(event.at, *client, watch)
-                    })?;
-                }
+        if !self.has_checked && watch.from <= event.at && event.at <= watch.to {
+            self.was_cut_off |= !self.cuts.is_empty();
+            self.has_checked = self.cuts.values().any(|cut| cut.noticed_by <= event.at);
+        }
+
+        match &event.fact {
+            Fact::Severed(links) => return self.on_severed(event.at, links, watch, run),
+            Fact::Sent { from, to, .. } if !self.pending.is_empty() => {
+                self.on_request(*from, *to, event.at, run);
             }
             _ => {}
         }
-        let is_watched_time =
-            self.active_partitions > 0 && watch.from <= event.at && event.at <= watch.to;
-        self.was_partitioned |= is_watched_time;
         if let Fact::History(history) = &event.fact {
             let is_watched = watch.clients.contains(&history.client);
             return if is_watched { self.on_history(event.moment(), history, run) } else { Ok(()) };
@@ -192,6 +284,8 @@ impl BuiltInChecker for QuietMinority {
         let Some(node) = event.node.filter(|node| watch.nodes.contains(node)) else {
             return Ok(());
         };
+
+        let is_checked = self.is_checked(node, event.at, watch);
         let action = match event.fact {
             Fact::Stopped(_) | Fact::Paused => {
                 for (client, pending) in &mut self.pending {
@@ -202,19 +296,19 @@ impl BuiltInChecker for QuietMinority {
             }
             Fact::Claimed(Claim::Role { generation, .. } | Claim::Vote { generation, .. }) => {
                 match self.generations.insert((node, event.group), generation) {
-                    Some(before) if is_watched_time && before != generation => {
+                    Some(before) if is_checked && before != generation => {
                         format!("moves from {before} to {generation}")
                     }
                     _ => return Ok(()),
                 }
             }
             Fact::Claimed(Claim::Append { index, .. })
-                if is_watched_time && !run.log().node(node).is_recovering() =>
+                if is_checked && !run.log().node(node).is_recovering() =>
             {
                 format!("appends {index} to its log")
             }
             // Only messages to other nodes are limited, not answers to clients.
-            Fact::Sent { to, .. } if is_watched_time && (to.0 as usize) < run.options.nodes => {
+            Fact::Sent { to, .. } if is_checked && (to.0 as usize) < run.options.nodes => {
                 return self.on_sent(event, node, to, watch);
             }
             _ => return Ok(()),
@@ -235,8 +329,15 @@ impl BuiltInChecker for QuietMinority {
         if end < watch.to {
             return Verdict::Vacuous(format!("the run ended before {}", watch.to));
         }
-        if !self.was_partitioned {
-            return Verdict::Vacuous("no link was cut while the minority was watched".into());
+        if !self.was_cut_off {
+            let reason = "a majority could always reach the minority while it was watched";
+            return Verdict::Vacuous(reason.into());
+        }
+        if !self.has_checked {
+            let time = format_duration(self.time_to_notice.unwrap_or_default());
+            return Verdict::Vacuous(format!(
+                "no cut lasted for the {time} that `watch.from` gives the minority to notice it"
+            ));
         }
         let lacks_generation =
             |node: &&NodeId| !self.generations.keys().any(|(claimed, _)| claimed == *node);
@@ -282,7 +383,7 @@ mod tests {
     }
 
     fn begin() -> Script {
-        Script::new().fault(FaultKind::Partition)
+        Script::new().isolate(2, 0)
     }
 
     fn end(script: Script) -> Script {
@@ -401,6 +502,35 @@ mod tests {
     }
 
     #[test]
+    fn each_cut_gets_the_time_to_be_noticed_that_the_first_one_got() {
+        // The first cut begins at 0, and is watched from 100 ms.
+        let healed = cut().at(500).fault_ends(0).append(2, (1, 3), 11);
+        assert_ok(&check(&end(healed.clone())));
+
+        let again = healed.at(1000).isolate(2, 1);
+        assert_ok(&check(&end(again.clone().at(1099).append(2, (2, 3), 12))));
+        assert_violation(&check(&end(again.at(1100).append(2, (2, 3), 12))), "appends index 2");
+    }
+
+    #[test]
+    fn cuts_that_are_too_short_to_be_noticed_check_nothing() {
+        let flaps = begin().follower(2, 3).at(50).fault_ends(0).at(200).isolate(2, 1);
+        assert_unknown(&check(&end(flaps.at(250).fault_ends(1))), "no cut lasted for the 100 ms");
+    }
+
+    #[test]
+    fn a_node_is_cut_off_only_if_no_majority_can_reach_it() {
+        let appends = |links| {
+            let script = Script::new().sever(links).follower(2, 3).at(200).append(2, (1, 3), 11);
+            check(&end(script))
+        };
+        let (deaf, mute, bridged) = ([(0, 2), (1, 2)], [(2, 0), (2, 1)], [(0, 2), (2, 0)]);
+        assert_violation(&appends(&deaf), "appends index 1");
+        assert_unknown(&appends(&mute), "a majority could always reach");
+        assert_unknown(&appends(&bridged), "a majority could always reach");
+    }
+
+    #[test]
     fn without_a_watched_partition_the_verdict_is_unknown() {
         assert_unknown(&cut().check(NAME), "names no minority");
         assert_unknown(&check(&cut()), "the run ended before 2.100000s");
@@ -408,6 +538,6 @@ mod tests {
         assert_unknown(&claimed(begin()), "node#2 never claimed");
         assert_unknown(&claimed(begin().follower(2, 3)), "no client on the minority's side");
         let whole = Script::new().follower(2, 3).at(100).invoke(9, write()).at(1900).follower(2, 4);
-        assert_unknown(&check(&end(whole)), "no link was cut");
+        assert_unknown(&check(&end(whole)), "a majority could always reach");
     }
 }
