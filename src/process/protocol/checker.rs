@@ -44,6 +44,22 @@ impl WellFormed {
     pub(crate) fn new(has_servers: bool) -> Self {
         Self { has_answered: has_servers, ..Self::default() }
     }
+
+    /// Fails if a node has left a request of the setup unanswered for too long by `now`.
+    fn check_time_limit(&self, node: NodeId, now: Instant) -> Result<(), Violation> {
+        let Some(&(kind, since, limit)) = self.unanswered.get(&node) else { return Ok(()) };
+        // A program may need its disk or its peers for the answer, so only time without faults
+        // counts.
+        if self.quiet.longest_without_faults(since..now) < limit {
+            return Ok(());
+        }
+
+        let message = format!("{node} did not answer `{kind}` within {}", format_duration(limit));
+        // It is dated from the request, because the timeouts of clients are only its consequences.
+        Err(Violation::new(since, message)
+            .with_signature(format!("no answer to `{kind}`"))
+            .because(Evidence::at(since, node, format_args!("gets `{kind}`"))))
+    }
 }
 
 impl Checker for WellFormed {
@@ -92,6 +108,8 @@ impl Checker for WellFormed {
                 self.unreadable.insert(node, (**it).clone());
             }
             (Fact::Stopped(_), Some(node)) => {
+                // A later crash does not make up for a limit that has passed.
+                let in_time = self.check_time_limit(node, event.at);
                 self.unanswered.remove(&node);
                 if let Some(Incident { text, signature, .. }) = self.unreadable.remove(&node) {
                     let message = Text::from(format!("{node} ")).quote(text);
@@ -99,6 +117,7 @@ impl Checker for WellFormed {
                         .with_signature(signature)
                         .because(event));
                 }
+                in_time?;
             }
             _ => {}
         }
@@ -114,23 +133,11 @@ impl Checker for WellFormed {
     }
 
     fn finish(&mut self, end: Instant) -> Verdict {
-        // A program may need its disk or its peers for the answer, so only time without faults
-        // counts.
-        let is_late = |since: Instant, limit: Duration| {
-            self.quiet.fault_free_since().is_some_and(|calm| since.max(calm) + limit <= end)
-        };
-        let late = self.unanswered.iter().find(|(_, (_, since, limit))| is_late(*since, *limit));
-        let Some((node, &(kind, since, limit))) = late else {
-            return Verdict::ok_if(self.has_answered, "no program answered `init`");
-        };
-        let message = format!("{node} did not answer `{kind}` within {}", format_duration(limit));
-        // It is dated from the request, because the timeouts of clients are only its consequences.
-        let violation =
-            Violation::new(since, message).with_signature(format!("no answer to `{kind}`"));
-        Verdict::Violation(violation.because(Evidence::at(
-            since,
-            *node,
-            format_args!("gets `{kind}`"),
-        )))
+        for node in self.unanswered.keys() {
+            if let Err(violation) = self.check_time_limit(*node, end) {
+                return Verdict::Violation(violation);
+            }
+        }
+        Verdict::ok_if(self.has_answered, "no program answered `init`")
     }
 }

@@ -63,7 +63,7 @@ fn a_server_outlives_long_outages_of_its_dependency_and_each_run_replays() {
         let listed = expand(&scenario, &played);
         let again = run(&listed, seed);
         assert_eq!((&again.digest, again.events), (&played.digest, played.events), "seed {seed}");
-        let downtimes = &played.overview.downtimes;
+        let downtimes = played.overview.health.downtimes();
         let is_long = downtimes.iter().any(|it| it.to.since(it.from) > Duration::from_secs(25));
         outlived += u32::from(is_long && downtimes.iter().all(|it| it.node == downtimes[0].node));
         early_ends += u32::from(listed.quiet < scenario.quiet);

@@ -214,3 +214,42 @@ fn wrong_options_are_bad_input() {
         assert!(code == 2 && text.contains(fix), "{options}: {text}");
     }
 }
+
+#[test]
+fn a_program_that_hangs_after_a_restart_is_not_excused_by_faults_that_are_over() {
+    let options = |faults: &str| {
+        format!(
+            "-w echo --node-count 2 --time-limit 30 --rate 2 --set quiet=2s --set faults=[{faults}]"
+        )
+    };
+    let crash = r#"{"at":"1s","crash":"n1","restart":"100ms"}"#;
+    for later in [
+        "",
+        r#",{"at":"2s","clock":{"nodes":"n0","step":"1s"}}"#,
+        r#",{"at":"29s","pause":"n0","for":"100ms"}"#,
+        r#",{"at":"29s","crash":"n1","restart":"100ms"}"#,
+    ] {
+        let (code, text) = run("after_faults.py stale-lock", &options(&format!("{crash}{later}")));
+        assert_eq!(code, 1, "{later}: {text}");
+        assert!(text.contains("n1 did not answer `init` within 10 s"), "{later}: {text}");
+    }
+
+    // It may be waiting for its peer.
+    let lasting = format!(r#"{crash},{{"at":"2s","partition":["n0","n1"]}}"#);
+    let (_, text) = run("after_faults.py stale-lock", &options(&lasting));
+    assert!(!text.contains("within 10 s"), "{text}");
+}
+
+#[test]
+fn a_function_that_always_fails_is_excused_only_shortly_after_a_crash() {
+    let options = |seconds| {
+        let crash = r#"faults=[{"at":"1s","crash":"all","restart":"100ms"}]"#;
+        format!(
+            "-w lin-kv --node-count 1 --rate 5 --time-limit {seconds} --set quiet=0s --set {crash}"
+        )
+    };
+    let (code, text) = run("after_faults.py", &options(30));
+    assert!(code == 1 && text.contains("(each-function-succeeds)"), "{text}");
+    let (code, text) = run("after_faults.py", &options(5));
+    assert!(code == 3 && text.contains("may be bad luck"), "{text}");
+}
