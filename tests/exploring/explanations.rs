@@ -145,3 +145,26 @@ fn a_vote_that_was_synced_is_not_blamed() {
         "{text}"
     );
 }
+
+#[test]
+fn each_outage_of_a_power_failure_that_repeats_is_a_step() {
+    // The first outage is harmless. The second one loses the write.
+    let json = r#"{ "elara": 1, "name": "again", "system": { "kind": "raft-kv" },
+        "cluster": { "nodes": 1 }, "disk": { "sync": "1ms", "survival": 0 },
+        "workload": { "clients": [{ "count": 1 }], "keys": 1,
+            "script": [{ "client": 0, "at": "2350ms", "do": "write", "key": 0, "value": 7 }] },
+        "faults": [{ "at": "1ms", "power-failure": "n1", "restart": "100ms",
+            "again": 1.0, "again-within": "3s" }],
+        "duration": "10s", "checks": { "only": ["linearizability"] } }"#;
+    let scenario = Scenario::parse("again", json.as_bytes(), &[]).expect("it is valid");
+    let without = vec!["write-ahead-log".to_owned()];
+    let options = RunOptions { without, keep_events: true, ..RunOptions::default() };
+    let run = elara_run::run(&scenario, &options).expect("it runs");
+
+    let explanation = Explanation::of(&scenario, &run, &run.violations[0]);
+    let steps: Vec<String> = explanation.steps.iter().map(ExplanationStep::sentence).collect();
+    let outage = steps.iter().position(|step| step == "n1 loses power again for 100 ms");
+    let outage = outage.unwrap_or_else(|| panic!("{steps:#?}"));
+    assert!(steps[outage + 1].starts_with("n1 loses 1 sector"), "{steps:#?}");
+    assert_eq!(steps.iter().filter(|step| step.contains("loses power")).count(), 4, "{steps:#?}");
+}

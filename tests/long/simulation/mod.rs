@@ -4,6 +4,7 @@ mod nemesis;
 mod ordered_links;
 mod own_nodes;
 mod swarms;
+mod equal_conditions;
 mod explicit;
 #[cfg(unix)]
 mod disk_conformance;
