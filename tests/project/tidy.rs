@@ -5,7 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use elara_base::trace::{Absence, Stage, Stop};
 use elara_patterns::PATTERNS;
+use elara_scenario::fault::FAULTS;
 
 use crate::common;
 
@@ -609,6 +611,65 @@ fn only_one_module_has_the_wording_of_events_and_nothing_reads_it() {
 }
 
 /// Code that is not test code does not unwrap: it says with `expect` why the value is there.
+/// The names of the phases, of the stops and of the kinds of faults.
+fn names_of_typed_facts() -> Vec<&'static str> {
+    let phases = [Stage::Calm, Stage::Chaos, Stage::Quiet, Stage::Audit].map(Stage::name);
+    let stops = [Stop::Crash, Stop::PowerFailure, Stop::Exit(""), Stop::Shutdown];
+    let stops = stops.map(|stop| Absence::Down(stop).name());
+    phases.into_iter().chain(stops).chain(FAULTS.map(|spec| spec.name)).collect()
+}
+
+/// Whether a line tests a string for equality with one of these names.
+fn compares_name(line: &str, names: &[&str]) -> bool {
+    let is_list_test = line.contains("].contains(") || line.contains("matches!(");
+    let compares_literal = |name: &&str| {
+        let literal = format!("\"{name}\"");
+        line.match_indices(&literal).any(|(start, _)| {
+            let before = line[..start].trim_end_matches([' ', '&']);
+            let after = line[start + literal.len()..].trim_start_matches([' ', ')', '}']);
+            let tests = ["==", "!=", "contains(", "contains_key(", ".get(", "starts_with("];
+            is_list_test
+                || tests.iter().any(|test| before.ends_with(test))
+                || ["==", "!=", "=>", "| "].iter().any(|test| after.starts_with(test))
+        })
+    };
+    let compares_printed = ["kind().name()", "stage.name()", "reason.name()", "class.name()"]
+        .iter()
+        .flat_map(|name| [format!("{name} =="), format!("{name} !=")])
+        .any(|comparison| line.contains(&comparison));
+    compares_printed || names.iter().any(compares_literal)
+}
+
+/// A misspelled name compiles and never matches, and a list of names misses the next kind.
+#[test]
+fn only_parsers_compare_the_names_of_phases_stops_and_faults() {
+    let names = names_of_typed_facts();
+    for wrong in [
+        r#"if phase.name == "quiet" {"#,
+        r#""crash" | "stop" => true,"#,
+        r#"if !["restart", "heal"].contains(&kind) {"#,
+        r#"run.faults.contains_key("reconfigure")"#,
+        "span.fault.kind().name() == wanted",
+    ] {
+        assert!(compares_name(wrong, &names), "{wrong}");
+    }
+    assert!(!compares_name(r#"Self::Crash => "crash","#, &names));
+
+    let mut problems = Vec::new();
+    // The kernel has system calls with such names, and knows nothing of faults.
+    let is_exempt = |path: &Path| is_in(path, "scenario") || is_in(path, "linux");
+    for (path, text) in product().into_iter().filter(|(path, _)| !is_exempt(path)) {
+        for (number, _) in code_lines(&text).filter(|(_, line)| compares_name(line, &names)) {
+            problems.push(format!(
+                "{}:{number}: compare a `Stage`, an `Absence` or a `FaultKind`, or ask \
+                 `Fault::traits`",
+                path.display()
+            ));
+        }
+    }
+    none(&problems);
+}
+
 #[test]
 fn nothing_unwraps_outside_tests() {
     let mut problems = Vec::new();
