@@ -35,8 +35,10 @@ impl Simulation {
         }
         self.start_client_machines();
         for node in self.options.cluster.nodes() {
-            // The first action of an earlier node may have cut its power.
-            if self.machines[node.index()].stopped_by.is_none() {
+            // The first action of an earlier node may have triggered a fault that has cut the power
+            // of this one, or has started it.
+            let machine = &self.machines[node.index()];
+            if machine.incarnation == 0 && machine.stopped_by.is_none() {
                 self.start_node(node);
             }
         }

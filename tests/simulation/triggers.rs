@@ -1,6 +1,8 @@
 //! Faults that wait for something to happen: each hits in the moment it names, at the node where it
 //! happened, and what that node would have done next does not happen.
 
+use std::time::Duration;
+
 use elara_base::claim::{Claim, Role};
 use elara_base::node::Node;
 use elara_base::node::context::Context;
@@ -167,4 +169,26 @@ fn a_fault_without_a_target_stays_armed() {
     assert_eq!(heard(&outcome).pop().expect("it ran").1, "53");
     assert_eq!(outcome.faults.len(), 0, "a candidate is no leader");
     assert_eq!(outcome.missed.len(), 1);
+}
+
+#[test]
+fn a_fault_at_the_first_action_may_start_a_node_before_its_turn() {
+    let trigger = Trigger::Action { node: NodeId(0), nth: 1 };
+    let outcome = Simulation::builder(|_| Greeter)
+        .fault_on(Duration::ZERO, trigger, Fault::Restart { target: Target::All })
+        .simulate();
+    assert_eq!(outcome.faults.len(), 1);
+    assert!(outcome.health.nodes().all(|node| outcome.health.up_since(node).is_some()));
+}
+
+/// Sends its first message while it starts.
+struct Greeter;
+
+impl Node for Greeter {
+    type Message = ();
+    type Timer = ();
+
+    fn on_start(&mut self, ctx: &mut Context<'_, Self>) {
+        ctx.broadcast(&());
+    }
 }
