@@ -189,8 +189,9 @@ pub mod scenario {
 pub mod run {
     pub use elara_run::options::RunOptions;
     pub use elara_run::report::{
-        Latency, LatencyScope, MessageCounts, Metrics, OperationCounts, Ratio, RunRecording,
-        RunReport, RunVerdict, ServiceMetrics, TimeSpan, ViolationReport, ViolationStatus,
+        FailureId, Latency, LatencyScope, MessageCounts, Metrics, OperationCounts, Ratio,
+        RunRecording, RunReport, RunVerdict, ServiceMetrics, TimeSpan, ViolationReport,
+        ViolationStatus,
     };
     pub use elara_run::{RunError, RunErrorKind, run_on};
 }

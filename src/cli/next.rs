@@ -58,7 +58,7 @@ fn is_shrunk(scenario: &Scenario, run: &RunReport) -> bool {
 fn other_checker(scenario: &Scenario, run: &RunReport) -> String {
     let is_found = |checker: &str| run.conclusive_violations().any(|it| it.checker == checker);
     match (&scenario.failure, run.conclusive_violations().next()) {
-        (Some(recorded), Some(found)) if !is_found(&recorded.checker) => {
+        (Some(recorded), Some(found)) if !is_found(&recorded.id.checker) => {
             format!(" --checker {}", found.checker)
         }
         _ => String::new(),

@@ -203,7 +203,8 @@ fn ablation_paragraphs(
     };
     let mut systems = systems.iter();
     let system = systems.find(|system| system.description() == record.system.description);
-    if let Some(run) = system.and_then(|system| explain(*system, record, &failure.checker).ok()) {
+    if let Some(run) = system.and_then(|system| explain(*system, record, &failure.id.checker).ok())
+    {
         let replay = format!("elara replay {}", command_line::quoted(&name));
         let (explanation, origin) =
             (explanation_text(&run.explanation.lines(), 78), &failure.command);

@@ -217,13 +217,13 @@ pub(super) fn group(
 
 /// The cause of a failure whose first broken rule is this one.
 #[must_use]
-pub(super) fn cause(ViolationReport { checker, property, found, .. }: &ViolationReport) -> String {
-    match &found.signature {
-        // Such a checker stands for many rules, such as all assertions in the code.
-        Some(signature) => format!("{checker}: {signature}"),
-        None if property.severity == Severity::WrongAnswer => WRONG_ANSWER.to_owned(),
-        None => checker.clone(),
+pub(super) fn cause(violation: &ViolationReport) -> String {
+    let failure = violation.failure_id();
+    // A checker with signatures stands for many rules, such as all assertions in the code.
+    if failure.signature.is_none() && violation.severity() == Severity::WrongAnswer {
+        return WRONG_ANSWER.to_owned();
     }
+    failure.to_string()
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use elara_run::expand;
 use elara_run::inputs::record_inputs;
 use elara_run::report::{EarlyStop, Expectation, RunReport, Severity, StopCause, ViolationReport};
 use elara_scenario::Scenario;
-use elara_scenario::expectations::RecordedFailure;
+use elara_scenario::expectations::{FailureId, RecordedFailure};
 use serde::{Deserialize, Serialize};
 
 use crate::causes::cause;
@@ -137,8 +137,13 @@ pub fn failure_scenario(scenario: &Scenario, run: &RunReport) -> Option<Scenario
         ablations: Vec::new(),
         ..explicit
     };
+    let id = match violations_by_harm(run).first() {
+        Some(worst) => worst.failure_id(),
+        // The run lacks the violation that its scenario expects.
+        None => FailureId { checker: failure.checker, signature: None },
+    };
     let failure = RecordedFailure {
-        checker: failure.checker,
+        id,
         shrunk: false,
         digest: failure.digest,
         elara: run.elara.clone(),

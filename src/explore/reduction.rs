@@ -258,7 +258,7 @@ impl Reducer<'_> {
         let is_alike = Failure::of(&run).is_some_and(|failure| failure.cause == self.failure.cause)
             && violations_by_harm(&run)
                 .first()
-                .is_some_and(|worst| worst.is_same_failure(self.worst));
+                .is_some_and(|worst| worst.failure_id() == self.worst.failure_id());
         // A rerun may fail later than the best one, and so after more faults.
         if is_alike && classes(&run).count() <= classes(&self.best.run).count() {
             (self.best.scenario, self.best.run) = (candidate, run);

@@ -184,7 +184,7 @@ pub fn shrink(
     options: &ShrinkOptions<'_>,
 ) -> Result<Shrunk, ShrinkError> {
     scenario.validate().map_err(|error| ShrinkError::Run(error.into()))?;
-    let recorded = scenario.failure.as_ref().map(|failure| failure.checker.clone());
+    let recorded = scenario.failure.as_ref().map(|failure| failure.id.checker.clone());
     let drawing = Scenario { calm: scenario.calm, ..for_single_run(scenario) };
     let options_with_history = RunOptions { keep_history: true, ..RunOptions::default() };
     let mut original = run_valid(system, &drawing, &options_with_history, options.stop)?;
@@ -399,7 +399,8 @@ impl Shrinker<'_> {
         before: Size,
     ) -> Result<Shrunk, ShrinkError> {
         let complete = !self.runner.must_stop();
-        let checker = self.runner.checker().to_owned();
+        let failure = self.violation().failure_id();
+        let checker = failure.checker.clone();
         let mut scenario = self.best.scenario.clone();
         let traced = RunOptions { keep_trace: true, ..RunOptions::default().explained() };
         let (Repetition::Same(report) | Repetition::CutShort(report)) =
@@ -409,14 +410,14 @@ impl Shrinker<'_> {
         };
         let ShrinkOptions { pool, stop, .. } = *self.options;
         scenario.failure = Some(RecordedFailure {
-            checker: checker.clone(),
+            id: failure.clone(),
             digest: report.digest.clone(),
             elara: report.elara.clone(),
             command: self.options.command.clone(),
             shrunk: complete,
             settings: Some(scenario.settings_digest()),
             variations: complete
-                .then(|| failure_rate(system, &scenario, &checker, pool, stop))
+                .then(|| failure_rate(system, &scenario, &failure, pool, stop))
                 .flatten(),
         });
         let ExplainedRun { report, mut explanation } = explain_run(&scenario, report, &checker)?;

@@ -17,10 +17,10 @@ use elara_run::options::RunOptions;
 use elara_run::pool::Pool;
 use elara_run::report::RunReport;
 use elara_run::systems::System;
-use elara_run::variations::VariationReport;
+use elara_run::variations::{Recurrence, VariationReport};
 use elara_run::{RunError, run_valid};
 use elara_scenario::Scenario;
-use elara_scenario::expectations::{Expectation, FailureRate, RecordedFailure};
+use elara_scenario::expectations::{Expectation, FailureId, FailureRate, RecordedFailure};
 
 use crate::variations::neighbourhood::Neighbourhood;
 
@@ -37,7 +37,7 @@ const SAMPLE_OF_PROGRAMS: u64 = 10;
 pub struct Variations {
     /// The counts.
     pub report: VariationReport,
-    /// The first variation with the recorded violation, or else with any, and its run.
+    /// The first of the variations that come nearest to the recorded failure, and its run.
     pub failing: Option<(Scenario, RunReport)>,
 }
 
@@ -51,7 +51,7 @@ pub fn vanished_failure<'a>(
     let failure = record.failure.as_ref()?;
     // It may have been added to `known` since.
     let is_there = replay.digest == failure.digest
-        && replay.conclusive_violations().any(|found| found.checker == failure.checker);
+        && Recurrence::in_run(replay, &failure.id) >= Some(Recurrence::Moved);
     (has_passed && !is_there && record.expect == Expectation::Ok).then_some(failure)
 }
 
@@ -65,9 +65,9 @@ pub fn search(
     stop: &(dyn Fn() -> bool + Sync),
     ended: &mut dyn FnMut(bool),
 ) -> Result<Variations, RunError> {
-    let around = Neighbourhood::new(system, record, &failure.checker, stop);
+    let around = Neighbourhood::new(system, record, &failure.id.checker, stop);
     let count = if system.runs_programs() { VARIATIONS } else { VARIATIONS_MAX };
-    let mut found = run_variations(&around, count, Pool::default(), ended)?;
+    let mut found = run_variations(&around, &failure.id, count, Pool::default(), ended)?;
     found.report.recorded = failure.variations;
     Ok(found)
 }
@@ -76,13 +76,14 @@ pub fn search(
 pub(crate) fn failure_rate(
     system: &dyn System,
     scenario: &Scenario,
-    checker: &str,
+    failure: &FailureId,
     pool: Pool,
     stop: &(dyn Fn() -> bool + Sync),
 ) -> Option<FailureRate> {
-    let around = Neighbourhood::new(system, scenario, checker, stop);
-    let report = run_variations(&around, sample_size(system), pool, &mut |_| {}).ok()?.report;
-    let failed = if report.not_violated.is_some() { 0 } else { report.failed };
+    let around = Neighbourhood::new(system, scenario, &failure.checker, stop);
+    let report =
+        run_variations(&around, failure, sample_size(system), pool, &mut |_| {}).ok()?.report;
+    let failed = if report.recurrence == Some(Recurrence::Same) { report.failed } else { 0 };
     (report.runs > 0).then_some(FailureRate { failed, runs: report.runs })
 }
 
@@ -90,33 +91,19 @@ fn sample_size(system: &dyn System) -> u64 {
     if system.runs_programs() { SAMPLE_OF_PROGRAMS } else { VARIATIONS }
 }
 
-/// The results of a variation, from the least telling one on.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Ending {
-    Unchecked,
-    Passed,
-    OtherViolation,
-    SameViolation,
-}
-
-impl Ending {
-    fn of(run: &RunReport, checker: &str) -> Self {
-        if run.fails() {
-            let is_same = run.conclusive_violations().any(|found| found.checker == checker);
-            return if is_same { Self::SameViolation } else { Self::OtherViolation };
-        }
-        let is_checked = if checker == PANIC.name {
-            // A shrunk record of a panic has no checker, so its runs are never ok.
-            run.stopped.is_none() && run.violations.is_empty()
-        } else {
-            run.as_expected && run.held.iter().any(|held| held == checker)
-        };
-        if is_checked { Self::Passed } else { Self::Unchecked }
+/// Whether a run without a failure has checked the property of this checker.
+fn is_checked(run: &RunReport, checker: &str) -> bool {
+    if checker == PANIC.name {
+        // A shrunk record of a panic has no checker, so its runs are never ok.
+        run.stopped.is_none() && run.violations.is_empty()
+    } else {
+        run.as_expected && run.held.iter().any(|held| held == checker)
     }
 }
 
 fn run_variations(
     around: &Neighbourhood<'_>,
+    failure: &FailureId,
     count: u64,
     pool: Pool,
     ended: &mut dyn FnMut(bool),
@@ -130,20 +117,29 @@ fn run_variations(
             Err(error) => Break(Err(error)),
         }
     };
-    let (mut found, mut best, mut others) = (Variations::default(), Ending::Unchecked, 0);
+    let mut found = Variations::default();
+    found.report.failure = failure.clone();
     let mut events = 0;
     let end = pool.in_order(count, work, |_, (scenario, run)| {
-        let (ending, report) = (Ending::of(&run, checker), &mut found.report);
+        let report = &mut found.report;
         ended(run.fails());
         events += run.events;
         report.runs += 1;
-        report.unknown += u64::from(ending == Ending::Unchecked);
-        report.failed += u64::from(ending == Ending::SameViolation);
-        others += u64::from(ending == Ending::OtherViolation);
-        if ending > best.max(Ending::Passed) {
-            (best, found.failing) = (ending, Some((scenario, run)));
+
+        if run.fails() {
+            let recurrence = Recurrence::in_run(&run, failure);
+            if recurrence > report.recurrence {
+                report.recurrence = recurrence;
+                report.failed = 0;
+                found.failing = Some((scenario, run));
+            }
+            report.failed += u64::from(recurrence == report.recurrence);
+        } else if !is_checked(&run, checker) {
+            report.unknown += 1;
         }
-        let is_found = report.failed > 0 && report.runs >= sample_size(system);
+
+        let is_found =
+            report.recurrence >= Some(Recurrence::Moved) && report.runs >= sample_size(system);
         if is_found || (events >= EVENTS_MAX && report.runs.is_multiple_of(VARIATIONS)) {
             Break(Ok(()))
         } else {
@@ -152,8 +148,5 @@ fn run_variations(
     });
     end.break_value().transpose()?;
     found.report.interrupted = found.report.runs < count && stop();
-    if best == Ending::OtherViolation {
-        (found.report.failed, found.report.not_violated) = (others, Some(checker.to_owned()));
-    }
     Ok(found)
 }

@@ -46,7 +46,7 @@ pub use elara_checkers::models::Bank;
 pub use elara_checkers::{
     Actor, Evidence, FigureValue, Observation, Property, Severity, Violation, ViolationKind,
 };
-pub use elara_scenario::expectations::Expectation;
+pub use elara_scenario::expectations::{Expectation, FailureId};
 pub use elara_simulation::outcome::NodeSnapshot;
 pub use elara_simulation::outcome::{
     BoundRole, FaultOrigin, FaultSpan, HeldBackFault, LeaderSpan, NodePowerLoss, OperationCounts,
@@ -325,6 +325,13 @@ impl RunReport {
             ViolationStatus::Known(_) => !self.known.is_empty(),
             ViolationStatus::Excused(_) => false,
         })
+    }
+
+    /// Its conclusive violation with this identity, if it has one.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn violation_of(&self, failure: &FailureId) -> Option<&ViolationReport> {
+        self.conclusive_violations().find(|violation| violation.failure_id() == *failure)
     }
 
     /// The lines about the state at the first violation that has any.

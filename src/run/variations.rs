@@ -1,10 +1,11 @@
 //! The answer to "is it fixed?", for a recorded failure whose own run no longer fails.
 
+use elara_base::primitives::printable::printable_line;
 use elara_base::words::count_of;
-use elara_scenario::expectations::FailureRate;
+use elara_scenario::expectations::{FailureId, FailureRate};
 use serde::Serialize;
 
-use crate::report::RunVerdict;
+use crate::report::{RunReport, RunVerdict};
 
 /// With fewer checked variations than this, the verdict is *unknown*.
 const CHECKED_MIN: u64 = 10;
@@ -13,21 +14,90 @@ const CHECKED_MIN: u64 = 10;
 /// pass may be luck.
 const CONVINCING_FAILURES: u64 = 5;
 
+/// A signature comes from a file that anybody may have edited, so sentences quote only this many
+/// characters of it.
+const QUOTED_MAX: usize = 300;
+
+/// How a failure of the current code relates to a recorded one, from the least alike to the same.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Recurrence {
+    /// It is another failure.
+    Other,
+    /// It differs only in a position within one source file. The signature of a Rust panic is its
+    /// position, which any edit above it changes. But it may also be another panic in that file.
+    Moved,
+    /// It is the recorded failure.
+    Same,
+}
+
+impl Recurrence {
+    /// That of the violation of a run that is most like the recorded failure. `None` if the run has
+    /// no conclusive violation.
+    #[must_use]
+    pub fn in_run(run: &RunReport, recorded: &FailureId) -> Option<Self> {
+        run.conclusive_violations().map(|found| Self::of(&found.failure_id(), recorded)).max()
+    }
+
+    fn of(found: &FailureId, recorded: &FailureId) -> Self {
+        if found == recorded {
+            Self::Same
+        } else if without_positions(found) == without_positions(recorded) {
+            Self::Moved
+        } else {
+            Self::Other
+        }
+    }
+
+    /// The verdict on a fix, without a full stop. `fails` is a clause that says which runs fail.
+    #[must_use]
+    pub fn verdict(self, fails: &str, recorded: &FailureId) -> String {
+        let recorded = printable_line(&recorded.to_string(), QUOTED_MAX);
+        match self {
+            Self::Same => format!("Not fixed: {fails}"),
+            Self::Moved => format!(
+                "Not fixed: {fails}, assuming that the recorded failure `{recorded}` has only \
+                 moved in the source"
+            ),
+            Self::Other => {
+                format!("Another failure: {fails}, but not with the recorded failure `{recorded}`")
+            }
+        }
+    }
+}
+
+/// Reduces each position such as `src/node.rs:12:5` to the name of its file. The folder goes too,
+/// because that of a dependency differs between machines and versions.
+fn without_positions(failure: &FailureId) -> FailureId {
+    let file_or_word = |word: &str| match word.split_once(".rs:") {
+        Some((path, _)) => format!("{}.rs", path.rsplit(['/', '\\']).next().unwrap_or(path)),
+        None => word.to_owned(),
+    };
+    let signature = failure
+        .signature
+        .as_ref()
+        .map(|signature| signature.split(' ').map(file_or_word).collect::<Vec<_>>().join(" "));
+    FailureId { checker: failure.checker.clone(), signature }
+}
+
 /// The results of the variations of a recorded failure.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct VariationReport {
     /// The number of variations that were run.
     pub runs: u64,
-    /// Those with a violation.
+    /// Those that fail as [`recurrence`](Self::recurrence) says.
     pub failed: u64,
     /// Those in which the recorded property was not checked.
     pub unknown: u64,
     /// Whether the search was stopped before its end.
     pub interrupted: bool,
-    /// The checker of the recorded failure, if the variations have only violations of others.
+    /// How near the failing variations come to the recorded failure, at best; `None` if none fails.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub not_violated: Option<String>,
+    pub recurrence: Option<Recurrence>,
+    /// The recorded failure.
+    #[serde(skip)]
+    pub failure: FailureId,
     /// The rate that the record states.
     #[serde(skip)]
     pub recorded: Option<FailureRate>,
@@ -60,24 +130,18 @@ impl VariationReport {
     #[must_use]
     pub fn lines(&self) -> Vec<String> {
         let (failed, all) = (self.failed, count_of(self.runs, "variation"));
-        let verdict = match (self.verdict(), &self.not_violated) {
-            (RunVerdict::Violation, None) => {
-                format!("Not fixed: it still fails in {failed} of {all}.")
-            }
-            (RunVerdict::Violation, Some(checker)) => {
-                format!("Another failure: {failed} of {all} fail, though none violates {checker}.")
-            }
-            (RunVerdict::Unknown, _) => format!("Unknown: {}.", self.doubt().unwrap_or_default()),
-            (RunVerdict::Ok, _) => {
-                let unknown = (self.unknown > 0)
-                    .then(|| format!(", of which {} could not be checked", self.unknown));
-                return vec![
-                    format!("Ok: not reproduced in {all}{}.", unknown.unwrap_or_default()),
-                    self.worth(),
-                ];
-            }
-        };
-        vec![verdict]
+        if let Some(recurrence) = self.recurrence {
+            let still = if recurrence == Recurrence::Other { "" } else { " still" };
+            let fails = format!("it{still} fails in {failed} of {all}");
+            return vec![recurrence.verdict(&fails, &self.failure) + "."];
+        }
+        if let Some(doubt) = self.doubt() {
+            return vec![format!("Unknown: {doubt}.")];
+        }
+
+        let unknown =
+            (self.unknown > 0).then(|| format!(", of which {} could not be checked", self.unknown));
+        vec![format!("Ok: not reproduced in {all}{}.", unknown.unwrap_or_default()), self.worth()]
     }
 
     fn worth(&self) -> String {
@@ -94,5 +158,35 @@ impl VariationReport {
             " So this may be luck; sweep the original scenario too."
         };
         format!("With the recorded code, {failed} of {runs} failed.{doubt}")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn id(text: &str) -> FailureId {
+        let mut parts = text.splitn(2, ": ").map(str::to_owned);
+        FailureId { checker: parts.next().unwrap(), signature: parts.next() }
+    }
+
+    #[test]
+    fn only_a_position_in_the_same_source_file_may_move() {
+        use Recurrence::{Moved, Other, Same};
+        for (recorded, found, expected) in [
+            ("durability", "durability", Same),
+            ("durability", "progress", Other),
+            ("panic: src/a.rs:7:5", "panic: src/a.rs:7:5", Same),
+            ("panic: src/a.rs:7:5", "panic: src/a.rs:19:9", Moved),
+            ("panic: /ann/log-1.0/a.rs:7:5", r"panic: C:\bob\log-1.1\a.rs:7:5", Moved),
+            ("panic: src/a.rs:7:5", "panic: src/b.rs:7:5", Other),
+            ("panic: src/a.rs:7:5", "panic", Other),
+            ("logs: panicked at a.rs:7:5", "exit: panicked at a.rs:8:5", Other),
+            ("exit: code 1 (panicked at a.rs:7:5)", "exit: code 1 (panicked at a.rs:8:5)", Moved),
+            ("exit: code 1 (panicked at a.rs:7:5)", "exit: code 2 (panicked at a.rs:8:5)", Other),
+            ("exit: code 1 (KeyError: #)", "exit: code 1 (IndexError: #)", Other),
+        ] {
+            assert_eq!(Recurrence::of(&id(found), &id(recorded)), expected, "{recorded}, {found}");
+        }
     }
 }

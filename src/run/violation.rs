@@ -1,6 +1,7 @@
 //! A violation as reports show it: in words, and with its status.
 
 use elara_checkers::{Property, Severity, Violation};
+use elara_scenario::expectations::FailureId;
 use serde::Serialize;
 
 /// A violation that a checker found.
@@ -57,10 +58,9 @@ impl ViolationReport {
         matches!(self.status, ViolationStatus::Excused(_))
     }
 
-    /// Whether another violation, of any run, is the same failure: it has the same checker and the
-    /// same signature.
+    /// Its identity, which it shares with the violations of the same failure in other runs.
     #[must_use]
-    pub fn is_same_failure(&self, other: &Self) -> bool {
-        (&self.checker, &self.found.signature) == (&other.checker, &other.found.signature)
+    pub fn failure_id(&self) -> FailureId {
+        FailureId { checker: self.checker.clone(), signature: self.found.signature.clone() }
     }
 }

@@ -1,6 +1,7 @@
 //! The keys for the verdict on a run: checkers, coverage, the expected verdict, paired runs, and
 //! the recorded failure.
 
+use std::fmt;
 use std::time::Duration;
 
 use elara_base::primitives::digest::Digest;
@@ -110,11 +111,31 @@ impl PairedRun {
     }
 }
 
+/// The identity of a failure. Two violations, of any runs, are the same failure if their ids are
+/// equal.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct FailureId {
+    /// The checker that found the violation.
+    pub checker: String,
+    /// Tells apart the bugs that this checker finds, such as panics at different places. `None` if
+    /// the checker does not tell them apart.
+    pub signature: Option<String>,
+}
+
+impl fmt::Display for FailureId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.signature {
+            Some(signature) => write!(f, "{}: {signature}", self.checker),
+            None => f.write_str(&self.checker),
+        }
+    }
+}
+
 /// A recorded failure.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RecordedFailure {
-    /// The checker that found it.
-    pub checker: String,
+    /// Its checker and its signature.
+    pub id: FailureId,
     /// The digest of the run.
     pub digest: String,
     /// The version of elara that found it.
@@ -347,7 +368,9 @@ impl Object for RecordedFailure {
     fn keys(&mut self, keys: &mut Keys<'_>) {
         keys.object("the failure", "The failure that this file records.");
         let name = Codec { schema: || reference("name"), ..TEXT };
-        keys.key("checker", "the checker that found it").required(&mut self.checker, name);
+        keys.key("checker", "the checker that found it").required(&mut self.id.checker, name);
+        keys.key("signature", "what tells it from other failures of that checker")
+            .omit_none(&mut self.id.signature, TEXT);
         keys.key("digest", "the digest of the run").required(&mut self.digest, TEXT);
         keys.key("elara", "the version of elara that found it").required(&mut self.elara, TEXT);
         keys.key("command", "the command that found it").required(&mut self.command, TEXT);

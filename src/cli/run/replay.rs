@@ -11,6 +11,7 @@ use elara_report::Exit;
 use elara_run::inputs::{changed_inputs, fingerprint};
 use elara_run::repeat::{Repetition, ReplayMismatch};
 use elara_run::report::{RunReport, RunVerdict};
+use elara_run::variations::Recurrence;
 use elara_scenario::Scenario;
 use elara_scenario::expectations::RecordedFailure;
 
@@ -98,6 +99,9 @@ fn compare_with_record(
         terminal.notice(&format!("this is not the run that {name} records: {reason}"));
     } else if let Some(changes) = changed_inputs(run) {
         terminal.notice(&format!("this is the recorded run, although {changes}"));
+    }
+    if run.fails() && Recurrence::in_run(run, &recorded.id) == Some(Recurrence::Other) {
+        terminal.notice(&Recurrence::Other.verdict("the recorded run fails", &recorded.id));
     }
     Ok(match mismatch {
         None | Some(ReplayMismatch::Changed(_)) => Exit::AsExpected,

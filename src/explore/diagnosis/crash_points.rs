@@ -255,7 +255,7 @@ fn explain(
     });
     let traced = RunOptions { keep_events: true, ..RunOptions::default() };
     let run: RunReport = subject.reruns.report(&scenario, traced).ok()?;
-    let found = run.conclusive_violations().find(|it| it.is_same_failure(failure))?;
+    let found = run.violation_of(&failure.failure_id())?;
     let explanation = Explanation::of(&scenario, &run, found);
     let message =
         if explanation.checker == found.checker { &explanation.violation } else { &found.message };

@@ -115,8 +115,9 @@ impl<'a> Reruns<'a> {
     }
 
     fn verdict(&self, run: &RunReport) -> StateVerdict {
-        let counts =
-            |found: &&ViolationReport| self.failure.is_none_or(|it| it.is_same_failure(found));
+        let counts = |found: &&ViolationReport| {
+            self.failure.is_none_or(|it| it.failure_id() == found.failure_id())
+        };
         if let Some(found) = violations_by_harm(run).into_iter().find(counts) {
             return StateVerdict::Failed(complaint(run, found, &found.message));
         }

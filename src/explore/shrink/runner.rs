@@ -361,7 +361,11 @@ impl<'a> CandidateRunner<'a> {
     fn run(&self, scenario: Scenario, stop: &(dyn Fn() -> bool + Sync)) -> Option<FailingRun> {
         let report = self.report_of(&scenario, stop)?;
         let found = violation_by(&report, &self.checker)?;
-        if self.original.as_ref().is_some_and(|original| !original.is_same_failure(found)) {
+        if self
+            .original
+            .as_ref()
+            .is_some_and(|original| original.failure_id() != found.failure_id())
+        {
             return None;
         }
         Some(FailingRun { scenario, report })

@@ -8,6 +8,7 @@ use elara_run::options::RunOptions;
 use elara_run::repeat::Repeater;
 use elara_run::report::RunVerdict;
 use elara_run::systems::System;
+use elara_run::variations::Recurrence;
 use elara_run::{RunError, run_on};
 
 use crate::failure::{failure_scenario, variation_file_name};
@@ -73,9 +74,12 @@ fn problem(system: &dyn System, file: &str) -> Result<Vec<String>, RunError> {
     if let Some(difference) = run.difference_notice() {
         return Ok(vec![difference]);
     }
-    if run.fails() {
+    if run.fails()
+        && let Some(recurrence) = Recurrence::in_run(&run, &failure.id)
+    {
+        let verdict = recurrence.verdict("the recorded run fails", &failure.id);
         let mut lines = explain_run(system, scenario, &mut run, None);
-        lines.push(format!("Not fixed: the recorded run fails ({})", replay_hint(scenario, file)));
+        lines.push(format!("{verdict} ({})", replay_hint(scenario, file)));
         return Ok(lines);
     }
     let found = search(system, (scenario, failure), &|| false, &mut |_| {})?;

@@ -37,7 +37,7 @@ fn explained(name: &str) -> (RunReport, Explanation) {
         .expect("shipped");
     let scenario = Scenario::parse(&file, &bytes, &[]).expect("it is valid");
     let system = shipped(&scenario.system).expect("it comes with elara");
-    let checker = &scenario.failure.as_ref().expect("it records a failure").checker;
+    let checker = &scenario.failure.as_ref().expect("it records a failure").id.checker;
     let replay = explain(system, &scenario, checker).expect("it fails");
     (replay.report, replay.explanation)
 }

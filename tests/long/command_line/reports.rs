@@ -114,7 +114,7 @@ fn no_report_of_a_search_or_a_test_has_an_id() {
     let (mut wrong, mut raw) = (Vec::new(), 0);
     for file in records() {
         let mut scenario = common::load(&file);
-        let checker = scenario.failure.take().expect("it records a failure").checker;
+        let checker = scenario.failure.take().expect("it records a failure").id.checker;
         scenario.expect = Expectation::Ok;
         // With all checkers there are first broken rules too.
         let all = Scenario { checks: Checks::default(), ..scenario.clone() };

@@ -191,7 +191,7 @@ fn an_explanation_keeps_the_order_of_a_node_and_blames_no_deposed_leader_for_an_
 fn explained_wrongly(pattern: &str, causes: &[&str]) -> Option<String> {
     let scenario = common::load(&format!("scenarios/without/{pattern}.json"));
     let system = shipped(&scenario.system).expect("it comes with elara");
-    let checker = &scenario.failure.as_ref().expect("it records a failure").checker;
+    let checker = &scenario.failure.as_ref().expect("it records a failure").id.checker;
     let explanation = explain(system, &scenario, checker).expect("it fails").explanation;
     let text = explanation.lines().join("\n");
     let is_short = SHORT.contains(&scenario.system.description.name);

@@ -17,6 +17,8 @@ struct Transfer {
     is_atomic: bool,
     recovered: usize,
     journal: Option<Journal>,
+    /// Gets the number of recovered records, and may panic.
+    check: Option<fn(usize)>,
 }
 
 impl Node for Transfer {
@@ -26,6 +28,9 @@ impl Node for Transfer {
     fn on_start(&mut self, ctx: &mut Context<'_, Self>) {
         let (journal, records) = Journal::open(&mut ctx.disk(), "halves").expect("no disk fails");
         (self.journal, self.recovered) = (Some(journal), records.len());
+        if let Some(check) = self.check {
+            check(self.recovered);
+        }
         ctx.set_timer(0, Duration::from_millis(100));
     }
 
@@ -45,6 +50,10 @@ impl Node for Transfer {
 fn transfers(other_steps: u64, is_atomic: bool) -> OwnSystem<Transfer> {
     OwnSystem::new(move |_| Transfer { other_steps, is_atomic, ..Transfer::default() })
         .always("atomic", |nodes| nodes.iter().all(|node| node.recovered != 1))
+}
+
+fn transfers_that_check(other_steps: u64, check: fn(usize)) -> OwnSystem<Transfer> {
+    OwnSystem::new(move |_| Transfer { other_steps, check: Some(check), ..Transfer::default() })
 }
 
 #[test]
@@ -70,6 +79,87 @@ fn a_bug_that_an_edit_has_moved_is_found_again_and_a_fix_passes() {
         let message = failure_of(|| expect_fixed(&edited, record));
         assert!(message.contains("still fails in ") && fails(saved_file(&message)), "{message}");
         expect_fixed(&transfers(other_steps, true), record);
+    }
+}
+
+#[test]
+fn a_panic_that_has_moved_is_not_fixed_and_another_failure_is_not_taken_for_it() {
+    let json = r#"{ "elara": 1, "name": "moving", "system": { "kind": "own" },
+        "cluster": { "nodes": 1 },
+        "workload": { "clients": [] }, "faults": [{ "at": "100.35ms", "crash": "n1" }],
+        "duration": "1s" }"#;
+    let buggy = transfers_that_check(3, |recovered| assert_ne!(recovered, 1));
+    let scenario = elara::scenario::parse(&buggy, json).expect("it is valid");
+    let message = failure_of(|| expect_ok_on(&buggy, &scenario, 1..=1));
+    let record = saved_file(&message);
+    let verdict = |system: &OwnSystem<Transfer>| failure_of(|| expect_fixed(system, record));
+    assert!(verdict(&buggy).contains("Not fixed: the recorded run fails ("));
+
+    // With another number of steps, only variations fail.
+    for (other_steps, fails) in [(3, "the recorded run fails"), (5, "fails in ")] {
+        let moved = verdict(&transfers_that_check(other_steps, |halves| assert_ne!(halves, 1)));
+        for part in ["Not fixed: ", fails, "assuming that the recorded failure `panic: tests"] {
+            assert!(moved.contains(part), "{moved}");
+        }
+    }
+
+    let elsewhere = transfers_that_check(3, |recovered| {
+        if recovered == 1 {
+            // This panics in a file of the standard library.
+            _ = Duration::from_secs_f64(-1.0);
+        }
+    });
+    let other = verdict(&elsewhere);
+    assert!(other.contains("Another failure: the recorded run fails, but not with"), "{other}");
+    assert!(!other.contains("Not fixed"), "{other}");
+}
+
+/// An echo node that runs `BUG` at each request.
+#[cfg(target_os = "linux")]
+const ECHO: &str = r#"
+import json, os, sys
+dice = os.urandom(1)[0] % 3
+for line in sys.stdin:
+    request = json.loads(line)
+    body = request["body"]
+    if body["type"] == "echo":
+        BUG
+    body = dict(body, type=body["type"] + "_ok", in_reply_to=body["msg_id"])
+    print(json.dumps({"src": request["dest"], "dest": request["src"], "body": body}), flush=True)
+"#;
+
+#[cfg(target_os = "linux")]
+#[test]
+fn a_second_exception_of_a_program_is_not_reported_as_the_first() {
+    let place = Place::new();
+    let scenario = json!({
+        "elara": 1, "name": "echo", "cluster": { "nodes": 1 }, "duration": "1s",
+        "system": { "kind": "program", "options": { "command": "python3 -S echo.py" } },
+        "workload": {
+            "kind": "echo", "clients": [{ "count": 1 }], "think": "300ms", "until": "quiet"
+        }
+    });
+    place.write("echo.json", &scenario.to_string());
+    let elara = |bug: &str, arguments: &str| {
+        place.write("echo.py", &ECHO.replace("BUG", bug));
+        let output = place.command(arguments).env("ELARA_TRUST", "1").output().expect("it runs");
+        let printed = [output.stdout, output.stderr].concat();
+        (output.status.code(), String::from_utf8_lossy(&printed).into_owned())
+    };
+
+    let (code, printed) = elara("[][0]", "shrink echo.json --seed 1 --runs 2 -o record.json");
+    assert_eq!(code, Some(0), "{printed}");
+    let record: Json = serde_json::from_str(&place.read("record.json")).expect("it is JSON");
+    let signature = record["failure"]["signature"].as_str().expect("an exit has one");
+    assert!(signature.contains("IndexError"), "{signature}");
+
+    for (bug, expected) in [
+        ("pass\n        if dice == 1: [][0]", "Not fixed: it still fails in "),
+        ("if dice == 1: 1 / 0", "Another failure: it fails in "),
+        ("1 / 0", "Another failure: the recorded run fails, but not with the recorded failure"),
+    ] {
+        let (code, printed) = elara(bug, "replay record.json");
+        assert!(code == Some(1) && printed.contains(expected), "{bug}: {printed}");
     }
 }
 

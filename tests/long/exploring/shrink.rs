@@ -160,8 +160,8 @@ fn replays(system: &dyn System, shrunk: &Shrunk) {
     assert_eq!(read, shrunk.scenario);
     let report = run_on(system, &read, &RunOptions::default()).expect("it runs");
     let failure = read.failure.expect("it is a record");
+    assert!(report.violation_of(&failure.id).is_some());
     assert_eq!((report.verdict, report.digest), (RunVerdict::Violation, failure.digest));
-    assert!(report.violations.iter().any(|found| found.checker == failure.checker));
 }
 
 #[test]

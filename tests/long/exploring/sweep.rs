@@ -216,7 +216,7 @@ fn a_failure_that_was_written_down_is_the_same_run_again() {
         let again = run_on(&counters(), &read, &RunOptions::default()).expect("it can be run");
         let recorded = read.failure.expect("it is a record");
         assert_eq!((&again.digest, &again.seed), (&recorded.digest, &failure.seed));
-        assert_eq!(again.violations[0].checker, recorded.checker);
+        assert_eq!(again.violations[0].failure_id(), recorded.id);
         assert_eq!(recorded.command, failure.replay);
     }
 }

@@ -175,18 +175,21 @@ fn is_of(record: &Scenario, paired: &[(String, Scenario)]) -> bool {
 fn is_clear(record: &Scenario, pattern: &str, paired: &[(String, Scenario)]) -> bool {
     let failure = record.failure.as_ref().expect("it records a failure");
     let is_noticed = |checker: &str| severity(checker) < Severity::NoAnswer;
-    is_noticed(&failure.checker) || !is_noticed(&clearest(pattern, paired).1.checker)
+    is_noticed(&failure.id.checker) || !is_noticed(&clearest(pattern, paired).1.checker)
 }
 
 /// The record as it would be written now; `None` if its run does not fail any more.
 fn explained_again(record: &Scenario) -> Option<Scenario> {
     let failure = record.failure.as_ref().expect("it records a failure");
     let system = shipped(&record.system).expect("it comes with elara");
-    let explained = explain(system, record, &failure.checker).ok()?;
+    let explained = explain(system, record, &failure.id.checker).ok()?;
+    let found = explained.report.violations.iter().find(|it| it.checker == failure.id.checker);
+    let id = found.expect("it was explained").failure_id();
     let explanation = explained.explanation;
     assert!(explanation.lines().len() <= SENTENCES_MAX, "too long: {explanation:#?}");
     let settings = Some(record.settings_digest());
-    let failure = RecordedFailure { digest: explained.report.digest, settings, ..failure.clone() };
+    let failure =
+        RecordedFailure { id, digest: explained.report.digest, settings, ..failure.clone() };
     Some(Scenario {
         about: explanation.summary().join(" "),
         failure: Some(failure),

@@ -18,7 +18,7 @@ use elara_base::system::OptionValue;
 use elara_checkers::ServiceLevel;
 use elara_scenario::Scenario;
 use elara_scenario::expectations::{
-    Checks, Expectation, FailureRate, PairedRun, RecordedFailure, WatchedMinority,
+    Checks, Expectation, FailureId, FailureRate, PairedRun, RecordedFailure, WatchedMinority,
 };
 use elara_scenario::systems::SystemChoice;
 use elara_simulation::client::script::ScriptedOperation;
@@ -509,7 +509,7 @@ fn judged() -> BoxedStrategy<Scenario> {
         messages_max,
     });
     let failure = "\\PC{0,20}".prop_map(|text| RecordedFailure {
-        checker: "panic".into(),
+        id: FailureId { checker: "panic".into(), signature: text.is_ascii().then(|| text.clone()) },
         digest: text.clone(),
         elara: text.clone(),
         shrunk: text.is_empty(),
