@@ -360,13 +360,17 @@ fn build_explanation(
             |it| matches!(&it.fault, Fault::PowerFailure(failure) if !failure.loses.is_empty()),
         );
     let effort = if is_reduced { DiagnosisEffort::Whole } else { DiagnosisEffort::Brief };
-    add_diagnosis(
+    let diagnosed = add_diagnosis(
         job.system,
         &job.scenario,
         report,
         &mut explanation,
         (effort, &interrupt::is_interrupted),
     );
+    // The violation is certain, so it is reported all the same.
+    if let Err(error) = diagnosed {
+        program.terminal.notice(&format!("the search for a missing fsync has failed: {error}"));
+    }
     Some(explanation)
 }
 

@@ -245,7 +245,9 @@ fn run_without_patterns(
         naive: naive.map(|ablation| ablation.about).collect::<Vec<_>>().join(" "),
         violates: pair.violates.clone(),
         within_seeds: pair.within_seeds,
-        off_result: run.map(|mut run| describe(system, scenario, &mut run, pair, &options.command)),
+        off_result: run
+            .map(|mut run| describe(system, scenario, &mut run, pair, &options.command))
+            .transpose()?,
         also,
         ..AblationRow::default()
     })
@@ -261,8 +263,8 @@ fn describe(
     run: &mut RunReport,
     pair: &PairedRun,
     command: &str,
-) -> RunWithoutPattern {
-    let traced = traced(system, scenario, run);
+) -> Result<RunWithoutPattern, RunError> {
+    let traced = traced(system, scenario, run)?;
     let violation = expected_violation(traced.as_ref().unwrap_or(run), pair)
         .expect("the run was chosen for it");
     let from_explanation =
@@ -273,7 +275,7 @@ fn describe(
         });
     let off = pair.off.join(" --without ");
     let replay = format!("{command} --without {off} --seed {}", run.seed);
-    RunWithoutPattern {
+    Ok(RunWithoutPattern {
         // Seeds are tried in order, starting at 1.
         runs_to_find: run.seed,
         seed: run.seed,
@@ -281,5 +283,5 @@ fn describe(
         message: from_explanation.unwrap_or_else(|| violation.message.clone()),
         replay: if command.is_empty() { String::new() } else { replay },
         difference: run.difference_notice(),
-    }
+    })
 }

@@ -4,6 +4,7 @@
 //! search keeps no traces. So the few runs that a report shows are repeated with one.
 
 use elara_explanation::Explanation;
+use elara_run::RunError;
 use elara_run::options::RunOptions;
 use elara_run::repeat::{Repeater, Repetition};
 use elara_run::report::{RunReport, ViolationReport};
@@ -34,35 +35,32 @@ pub struct Account {
 impl Account {
     /// The account of a run of this scenario, or of its `reduced` run. Repeats that with its trace.
     /// If the repetition differs, `run` records that, and the account has the checkers' own words.
-    #[must_use]
+    ///
+    /// # Errors
+    /// If this machine can no longer run the nodes.
     pub fn repeating(
         system: &dyn System,
         scenario: &Scenario,
         run: &mut RunReport,
         mut reduced: Option<&mut ReducedRun>,
-    ) -> Self {
+    ) -> Result<Self, RunError> {
         let traced = if let Some(reduced) = &mut reduced {
-            let traced = traced(system, &reduced.scenario, &mut reduced.run);
+            let traced = traced(system, &reduced.scenario, &mut reduced.run)?;
             run.difference = run.difference.take().or_else(|| reduced.run.difference.clone());
             traced
         } else {
-            traced(system, scenario, run)
+            traced(system, scenario, run)?
         };
-        let Some(traced) = traced else { return Self::of(run, None) };
+        let Some(traced) = traced else { return Ok(Self::of(run, None)) };
         let (scenario, mut explanation) = match reduced {
             Some(reduced) => (&reduced.scenario, reduced.explanation(&traced)),
             None => (scenario, Explanation::of_first(scenario, &traced)),
         };
         if let Some(explanation) = &mut explanation {
-            add_diagnosis(
-                system,
-                scenario,
-                &traced,
-                explanation,
-                (DiagnosisEffort::Brief, &|| false),
-            );
+            let effort = DiagnosisEffort::Brief;
+            add_diagnosis(system, scenario, &traced, explanation, (effort, &|| false))?;
         }
-        Self::of(&traced, explanation.as_ref())
+        Ok(Self::of(&traced, explanation.as_ref()))
     }
 
     /// The account of a run with its trace and its explanation. Without an explanation, it has the
@@ -106,17 +104,19 @@ pub fn also_violated(run: &RunReport, checker: &str) -> Option<String> {
     (!others.is_empty()).then(|| format!("Also violated: {}.", others.join(", ")))
 }
 
-/// Repeats a run of this scenario with its trace. `None` if it has no violation, or if the same
-/// run cannot be made again: a violation is reported even without its explanation.
+/// Repeats a run of this scenario with its trace. `None` if it has no violation, or if the
+/// repetition differs or is cut short: a violation is reported even without its explanation.
 pub(super) fn traced(
     system: &dyn System,
     scenario: &Scenario,
     run: &mut RunReport,
-) -> Option<RunReport> {
-    run.conclusive_violations().next()?;
-    let options = RunOptions::default().explaining(run);
-    match Repeater::new(system, scenario).repeat(run, &options) {
-        Ok(Repetition::Same(traced)) => Some(traced),
-        Ok(Repetition::CutShort(_) | Repetition::Different) | Err(_) => None,
+) -> Result<Option<RunReport>, RunError> {
+    if run.conclusive_violations().next().is_none() {
+        return Ok(None);
     }
+    let options = RunOptions::default().explaining(run);
+    Ok(match Repeater::new(system, scenario).repeat(run, &options)? {
+        Repetition::Same(traced) => Some(traced),
+        Repetition::CutShort(_) | Repetition::Different => None,
+    })
 }

@@ -10,7 +10,7 @@
 //! of any one of them is missing. The explanation is about the one that has answered a client.
 
 pub mod crash_points;
-mod reruns;
+mod states;
 mod steps;
 mod subject;
 mod unwritten;
@@ -29,17 +29,18 @@ use elara_crash_test::reduction::{ListedLoss, are_too_many_for_servers, reduce};
 use elara_crash_test::step::DiskStep;
 use elara_crash_test::subject::{CrashPoint, StateVerdict, Subject};
 use elara_explanation::Explanation;
-use elara_run::expand;
 use elara_run::options::RunOptions;
 use elara_run::report::{Fact, RunReport};
 use elara_run::systems::System;
+use elara_run::{RunError, expand};
 use elara_scenario::Scenario;
 use elara_simulation::world::fault::Target;
 
-use crate::diagnosis::reruns::Reruns;
+use crate::diagnosis::states::StateTrials;
 use crate::diagnosis::steps::StepMoment;
 use crate::diagnosis::subject::{ScenarioSubject, SubjectMode};
 use crate::losses::{self, listed_outage};
+use crate::trials::TrialBudget;
 
 /// The work of a brief diagnosis, in events of nodes in Rust: a fraction of a second.
 const BRIEF_EVENTS: u64 = 600_000;
@@ -48,9 +49,9 @@ const RUNS_MIN: u64 = 12;
 /// The runs of a brief diagnosis, however short they are.
 const BRIEF_RUNS_MAX: u64 = 100;
 /// The runs of any diagnosis.
-const RUNS_MAX: usize = 2_000;
+const RUNS_MAX: u64 = 2_000;
 /// The runs of a diagnosis of real servers. Each takes seconds, and they follow each other.
-const SERVER_RUNS_MAX: usize = 21;
+const SERVER_RUNS_MAX: u64 = 21;
 /// The number of nodes that are diagnosed, and of further losses that are named.
 const NODES_MAX: usize = 3;
 
@@ -75,25 +76,51 @@ pub(crate) fn event_cost(system: &dyn System) -> u64 {
 
 /// Adds [`Explanation::experiments`] to the explanation of a run of this scenario, if its violation
 /// needs a loss. Returns the finding, if a mistake was found.
+///
+/// # Errors
+/// If this machine can no longer run the nodes.
 pub fn add_diagnosis(
     system: &dyn System,
     scenario: &Scenario,
     run: &RunReport,
     explanation: &mut Explanation,
     (effort, stop): (DiagnosisEffort, &(dyn Fn() -> bool + Sync)),
-) -> Option<CrashFinding> {
-    let failure = run.conclusive_violations().find(|it| it.checker == explanation.checker)?;
+) -> Result<Option<CrashFinding>, RunError> {
+    let explained = run.conclusive_violations().find(|it| it.checker == explanation.checker);
+    let Some((violation, runs)) = explained.zip(runs_max(system, run, effort)) else {
+        return Ok(None);
+    };
+
+    // A run without the failure may be far longer than the one that it has ended.
+    let events = (effort == DiagnosisEffort::Brief).then(|| 3 * BRIEF_EVENTS / event_cost(system));
+    let budget = TrialBudget { runs, events, ..TrialBudget::until(stop) };
+    StateTrials::scope(system, Some(&violation.failure_id()), budget, |trials| {
+        add_experiments(trials, (scenario, run), explanation, effort)
+    })
+}
+
+/// The number of runs for the diagnosis of a run; `None` if it gets none.
+fn runs_max(system: &dyn System, run: &RunReport, effort: DiagnosisEffort) -> Option<u64> {
     let has_servers = run.overview.has_servers;
-    let runs_max = match effort {
-        DiagnosisEffort::Whole if has_servers => SERVER_RUNS_MAX,
-        DiagnosisEffort::Whole => RUNS_MAX,
+    match effort {
+        DiagnosisEffort::Whole if has_servers => Some(SERVER_RUNS_MAX),
+        DiagnosisEffort::Whole => Some(RUNS_MAX),
         // The start of a server takes long, however few events it has.
-        DiagnosisEffort::Brief if has_servers => return None,
+        DiagnosisEffort::Brief if has_servers => None,
         DiagnosisEffort::Brief => {
             let runs = BRIEF_EVENTS / (run.events * event_cost(system)).max(1);
-            (runs >= RUNS_MIN).then_some(runs.min(BRIEF_RUNS_MAX) as usize)?
+            (runs >= RUNS_MIN).then_some(runs.min(BRIEF_RUNS_MAX))
         }
-    };
+    }
+}
+
+fn add_experiments(
+    trials: &StateTrials<'_>,
+    (scenario, run): (&Scenario, &RunReport),
+    explanation: &mut Explanation,
+    effort: DiagnosisEffort,
+) -> Option<CrashFinding> {
+    let has_servers = run.overview.has_servers;
     let expanded = expand(scenario, run);
     let scenario = Scenario { seed: run.seed, without: run.without.clone(), ..expanded };
     // A later power failure may cause the same failure again, but the explanation is not about that
@@ -103,10 +130,9 @@ pub fn add_diagnosis(
     lost.retain(|it| {
         listed_outage(all, it.fault, it.node).is_some_and(|it| all[it].at <= explanation.at)
     });
-    let mut reruns = Reruns::new(system, Some(failure), runs_max, stop);
     if has_servers {
         explanation.experiments.extend(unwritten::next_durable_file(
-            &reruns,
+            trials,
             &scenario,
             run,
             explanation,
@@ -119,20 +145,17 @@ pub fn add_diagnosis(
     {
         return None;
     }
-    // A run without the failure may be far longer than the one that it has ended.
-    reruns.events_max =
-        (effort == DiagnosisEffort::Brief).then(|| 3 * BRIEF_EVENTS / event_cost(system));
-    let cause = LossCause::reduced(&reruns, &scenario, lost.clone())?;
+    let cause = LossCause::reduced(trials, &scenario, lost.clone())?;
     if !may_explain(explanation, run, &cause.losses, explanation.at)
         || cause.has_faulty_disk()
         || cause.is_chance()
     {
         return None;
     }
-    let is_cause_known = !reruns.is_exhausted();
-    let diagnosis = cause.diagnose(effort).filter(|_| !reruns.is_exhausted()).map(|(it, _)| it);
+    let is_cause_known = !trials.has_ended();
+    let diagnosis = cause.diagnose(effort).filter(|_| !trials.has_ended()).map(|(it, _)| it);
     // The runs of servers may suffice only for the losses.
-    if reruns.is_exhausted() && !(has_servers && is_cause_known) {
+    if trials.has_ended() && !(has_servers && is_cause_known) {
         return None;
     }
     let preface = if diagnosis.as_ref().is_some_and(|it| it.losses.is_empty()) {
@@ -174,7 +197,7 @@ fn may_explain(
 
 /// A failure with only the losses that it needs.
 pub(crate) struct LossCause<'a> {
-    reruns: &'a Reruns<'a>,
+    trials: &'a StateTrials<'a>,
     /// The scenario that lists them.
     pub scenario: Scenario,
     pub losses: Vec<ListedLoss>,
@@ -185,17 +208,17 @@ pub(crate) struct LossCause<'a> {
 impl<'a> LossCause<'a> {
     /// Reduces the losses of a failing scenario. `None` if it does not fail when they are listed.
     pub fn reduced(
-        reruns: &'a Reruns<'a>,
+        trials: &'a StateTrials<'a>,
         scenario: &Scenario,
         lost: Vec<ListedLoss>,
     ) -> Option<Self> {
         let losses = reduce(lost, false, &mut |lists| {
-            lists.iter().position(|it| reruns.fails(&losses::with_only(scenario, it)))
+            lists.iter().position(|it| trials.fails(&losses::with_only(scenario, it)))
         })?;
         let scenario = losses::with_only(scenario, &losses);
         let options = RunOptions { keep_events: true, ..RunOptions::default() };
-        let run = reruns.report(&scenario, options).ok()?;
-        Some(Self { reruns, scenario, losses, run })
+        let run = trials.report(&scenario, options)?;
+        Some(Self { trials, scenario, losses, run })
     }
 
     /// Whether a disk has lost data that it had reported as synced. An added sync would only hide
@@ -214,7 +237,7 @@ impl<'a> LossCause<'a> {
         RESTART_DELAYS[..count].iter().any(|delay| {
             let failure = losses::power_failure(&mut lossless, first.fault).expect("it has losses");
             failure.restart = restart.map(|it| Distribution::Constant(it.upper_bound() + *delay));
-            self.reruns.fails(&lossless)
+            self.trials.fails(&lossless)
         })
     }
 
@@ -261,8 +284,8 @@ impl<'a> LossCause<'a> {
         failure.target = Target::of(&span.nodes);
         failure.loses.retain(|(node, _)| span.nodes.contains(node));
         let is_sound = !steps.is_empty() && steps.iter().all(|step| step.error.is_none());
-        let (reruns, mode) = (self.reruns, SubjectMode::Diagnosis);
-        is_sound.then_some(ScenarioSubject { reruns, scenario, fault, mode, moments, steps })
+        let (trials, mode) = (self.trials, SubjectMode::Diagnosis);
+        is_sound.then_some(ScenarioSubject { trials, scenario, fault, mode, moments, steps })
     }
 
     fn diagnose_node(

@@ -9,7 +9,8 @@
 //!                             variations <-- shrink <-- recorded failures         merge of shards
 //! ```
 //!
-//! Paired runs (`ablate.rs`) repeat a sweep with a pattern on and off.
+//! Paired runs (`ablate.rs`) repeat a sweep with a pattern on and off. Every search that asks
+//! whether another scenario has the same failure runs it through `trials.rs`.
 //!
 //! **This crate is internal to elara.** Any release may change it; depend on `elara` instead.
 
@@ -29,4 +30,5 @@ pub mod summary;
 pub mod sweep;
 pub mod shrink;
 pub mod testing;
+mod trials;
 pub mod variations;

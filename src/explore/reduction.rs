@@ -16,9 +16,10 @@ use elara_explanation::Explanation;
 use elara_explanation::faults::why_no_effect;
 use elara_run::minimize::minimize;
 use elara_run::options::RunOptions;
-use elara_run::report::{FaultOrigin, FaultSpan, RunReport, ViolationReport};
+use elara_run::pool::Pool;
+use elara_run::report::{FaultOrigin, FaultSpan, RunReport};
 use elara_run::systems::System;
-use elara_run::{expand, run_valid};
+use elara_run::{RunError, expand};
 use elara_scenario::Scenario;
 use elara_simulation::world::fault::Fault;
 use elara_simulation::world::nemesis::HealScope;
@@ -27,6 +28,7 @@ use crate::diagnosis::event_cost;
 use crate::failure::{Failure, violations_by_harm};
 use crate::shrink::explicit::fix_stream_ids;
 use crate::shrink::for_single_run;
+use crate::trials::{MakeCandidate, TrialBudget, Trials};
 
 /// The work for one failure, in events of nodes in Rust: about a second.
 const EVENTS: u64 = 2_000_000;
@@ -97,13 +99,19 @@ pub(crate) fn fault_classes(run: &RunReport) -> SortedSet<String> {
 impl ReducedRun {
     /// Reduces a failing run of this scenario. The result depends on real time only if `stop` does.
     /// `None` if there is nothing to remove, or no rerun could be made.
+    ///
+    /// # Errors
+    /// If this machine can no longer run the nodes.
     pub fn of(
         system: &dyn System,
         scenario: &Scenario,
         run: &RunReport,
-        stop: &(dyn Fn() -> bool + Sync),
-    ) -> Option<Self> {
-        let (worst, failure) = (*violations_by_harm(run).first()?, Failure::of(run)?);
+        (pool, stop): (Pool, &(dyn Fn() -> bool + Sync)),
+    ) -> Result<Option<Self>, RunError> {
+        let worst = violations_by_harm(run).first().map(|worst| worst.failure_id());
+        let Some((worst, Failure { cause, .. })) = worst.zip(Failure::of(run)) else {
+            return Ok(None);
+        };
         let expanded = for_single_run(&expand(scenario, run));
         let mut listed = Scenario { seed: run.seed, without: run.without.clone(), ..expanded };
         fix_stream_ids(&mut listed);
@@ -123,15 +131,17 @@ impl ReducedRun {
         };
         let has_script = system.description().other_hosts.iter().any(|host| host.is_script);
         let keeps_stated = has_script || scenario.watch.is_some();
-        let mut reducer =
-            Reducer { system, stop, worst, failure, keeps_stated, tried: SortedSet::new(), best };
-        if faults_before > 0 {
-            reducer.heal_all_nodes();
-            reducer.remove_classes();
-            reducer.remove_single_faults();
-        }
-        reducer.best.was_stopped = stop();
-        (reducer.best.reruns > 0).then_some(reducer.best)
+        let budget = TrialBudget { runs: reruns_max, pool, ..TrialBudget::until(stop) };
+        let reduced = Trials::scope(system, Some(&worst), budget, |trials| {
+            let mut reducer = Reducer { trials, cause, keeps_stated, best };
+            if faults_before > 0 {
+                reducer.heal_all_nodes();
+                reducer.remove_classes();
+                reducer.remove_single_faults();
+            }
+            Self { was_stopped: stop(), reruns: trials.runs(), ..reducer.best }
+        })?;
+        Ok((reduced.reruns > 0).then_some(reduced))
     }
 
     /// Its explanation, from a repetition with a trace.
@@ -164,16 +174,11 @@ impl ReducedRun {
 }
 
 struct Reducer<'a> {
-    system: &'a dyn System,
-    stop: &'a (dyn Fn() -> bool + Sync),
-    /// The violation and the first broken rule that a rerun must have.
-    worst: &'a ViolationReport,
-    failure: Failure,
+    trials: &'a Trials<'a>,
+    /// The cause that a rerun must have: its first broken rule.
+    cause: String,
     /// Whether the checks rely on the faults that the scenario states, so that these must stay.
     keeps_stated: bool,
-    /// The lists of faults that were run, by the ids of their random streams, and whether the
-    /// quiet phase healed only a core.
-    tried: SortedSet<(Vec<Option<u64>>, bool)>,
     best: ReducedRun,
 }
 
@@ -184,7 +189,8 @@ impl Reducer<'_> {
         let quiet =
             run.overview.health.quiet_since().filter(|_| run.overview.health.core().is_some());
         if quiet.is_some_and(|since| since.as_nanos() <= violated_at(run)) {
-            self.fails(Scenario { tail: Some(HealScope::All), ..scenario.clone() });
+            let healed = Scenario { tail: Some(HealScope::All), ..scenario.clone() };
+            self.keep_first(1, &|_| Some(healed.clone()));
         }
     }
 
@@ -205,10 +211,8 @@ impl Reducer<'_> {
         // Half of the reruns are left for the single faults.
         let alone =
             classes.chunks(1).filter(|_| classes.len() > 1).take(self.best.reruns_max as usize / 2);
-        [&[][..]]
-            .into_iter()
-            .chain(alone)
-            .any(|kept| self.fails_with(&scenario, &of_classes(kept)));
+        let lists: Vec<Vec<u32>> = [&[][..]].into_iter().chain(alone).map(of_classes).collect();
+        self.keep_first_list(&scenario, lists.len(), &|index| lists[index].clone());
     }
 
     fn remove_single_faults(&mut self) {
@@ -217,52 +221,57 @@ impl Reducer<'_> {
         // `minimize` removes from the end, and the earliest faults are the likeliest to be idle.
         all.reverse();
         minimize(all.len(), &mut |count, list| {
-            (0..count).position(|candidate| {
-                let kept: Vec<u32> =
-                    list(candidate).into_iter().map(|position| all[position]).collect();
-                self.fails_with(&scenario, &kept)
+            self.keep_first_list(&scenario, count, &|index| {
+                list(index).into_iter().map(|position| all[position]).collect()
             })
         });
     }
 
-    /// Reruns a scenario with the faults at these positions.
-    fn fails_with(&mut self, scenario: &Scenario, kept: &[u32]) -> bool {
-        let listed = (0..).zip(&scenario.faults).filter(|(position, fault)| {
-            kept.contains(position) || self.keeps_stated && !fault.can_be_held_back
-        });
-        let candidate = Scenario {
-            faults: listed.map(|(_, fault)| fault.clone()).collect(),
-            ..scenario.clone()
-        };
-        candidate.faults != scenario.faults && self.fails(candidate)
+    /// Like [`keep_first`](Self::keep_first), for a scenario with only some of its faults. `list`
+    /// returns their positions.
+    fn keep_first_list(
+        &mut self,
+        scenario: &Scenario,
+        count: usize,
+        list: &(dyn Fn(usize) -> Vec<u32> + Sync),
+    ) -> Option<usize> {
+        let keeps_stated = self.keeps_stated;
+        self.keep_first(count, &|index| {
+            let kept = list(index);
+            let listed = (0..).zip(&scenario.faults).filter(|(position, fault)| {
+                kept.contains(position) || keeps_stated && !fault.can_be_held_back
+            });
+            let faults: Vec<_> = listed.map(|(_, fault)| fault.clone()).collect();
+            (faults != scenario.faults).then(|| Scenario { faults, ..scenario.clone() })
+        })
     }
 
-    /// Runs a candidate, and keeps it if it fails in the same way.
-    fn fails(&mut self, candidate: Scenario) -> bool {
-        if self.best.reruns == self.best.reruns_max || (self.stop)() {
-            return false;
-        }
-        let ids = candidate.faults.iter().map(|fault| fault.stream_id).collect();
-        let is_new = self.tried.insert((ids, candidate.tail == Some(HealScope::Core)));
-        if !is_new || candidate.validate().is_err() {
-            return false;
-        }
-        let run = run_valid(self.system, &candidate, &RunOptions::default(), self.stop);
-        let Some(run) = run.ok().filter(|run| !run.is_partial()) else { return false };
-        self.best.reruns += 1;
-        // A node that a removed fault had kept down may be switched off instead: a new fault.
-        let was_off = |node| switched_off(&self.best.run).any(|off| off == node);
-        if !switched_off(&run).all(was_off) {
-            return false;
-        }
-        let is_alike = Failure::of(&run).is_some_and(|failure| failure.cause == self.failure.cause)
-            && violations_by_harm(&run)
-                .first()
-                .is_some_and(|worst| worst.failure_id() == self.worst.failure_id());
+    /// Returns the index of the first candidate that fails in the same way, and keeps it unless it
+    /// has more faults than the best one.
+    fn keep_first(&mut self, count: usize, make: MakeCandidate<'_>) -> Option<usize> {
+        let valid = |index| make(index).filter(|candidate| candidate.validate().is_ok());
+        let (index, (candidate, run)) =
+            self.trials.first((count, &valid), &RunOptions::default(), |candidate, run, _| {
+                Ok(self.is_alike(&run).then_some((candidate, run)))
+            })?;
+
         // A rerun may fail later than the best one, and so after more faults.
-        if is_alike && classes(&run).count() <= classes(&self.best.run).count() {
+        if classes(&run).count() <= classes(&self.best.run).count() {
             (self.best.scenario, self.best.run) = (candidate, run);
         }
-        is_alike
+        Some(index)
+    }
+
+    /// Whether a run that has the failure can stand for the original one in a report.
+    fn is_alike(&self, run: &RunReport) -> bool {
+        // A node that a removed fault had kept down may be switched off instead: a new fault.
+        let was_off = |node| switched_off(&self.best.run).any(|off| off == node);
+        if !switched_off(run).all(was_off) {
+            return false;
+        }
+
+        let worst = violations_by_harm(run).first().map(|worst| worst.failure_id());
+        worst.as_ref() == self.trials.failure
+            && Failure::of(run).is_some_and(|failure| failure.cause == self.cause)
     }
 }

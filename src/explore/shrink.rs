@@ -1,5 +1,5 @@
 //! Shrinks a failing run to its cause: the shortest scenario, with as little randomness as
-//! possible, in which the same checker still finds a violation.
+//! possible, that still has the same failure.
 //!
 //! ```text
 //!   failing run -> cut after the violation -> made explicit: every fault, every operation
@@ -15,8 +15,8 @@
 //!       once more -> record, explanation
 //! ```
 //!
-//! All simplifications work the same way: make a simpler candidate, run it, and keep it if the same
-//! checker finds a violation that no broken assumption explains. A candidate need not resemble the
+//! All simplifications work the same way: make a simpler candidate, run it, and keep it if it has
+//! the same failure, and no broken assumption explains that. A candidate need not resemble the
 //! original run: without one write, other messages are lost, elections may end differently, and the
 //! violation may have other details.
 //!
@@ -32,6 +32,9 @@
 //! Source: Zeller and Hildebrandt 2002, *Simplifying and Isolating Failure-Inducing Input*;
 //! `MacIver` and Donaldson 2020, *Test-Case Reduction via Test-Case Generation*, for repeating all
 //! passes until nothing changes.
+//!
+//! Why this file is long: it has the public options and result, and the few ways of trying
+//! candidates that all passes share.
 
 mod error;
 pub(crate) mod explicit;
@@ -71,6 +74,7 @@ use crate::failure::{file_name, violations_by_harm};
 use crate::shrink::explained::{ExplainedRun, explain_run};
 use crate::shrink::harsher::FaultOrigins;
 use crate::shrink::runner::{CandidateRunner, FailingRun, violation_by};
+use crate::trials::{TrialBudget, Trials};
 use crate::variations::failure_rate;
 
 /// The default limit of runs.
@@ -176,8 +180,8 @@ impl Shrunk {
 ///
 /// # Errors
 /// If the scenario cannot be run, here or in the other program; if the run does not fail, or fails
-/// in the other program too; if the nodes are not deterministic; or if it is stopped before the
-/// failure is reproduced.
+/// in the other program too; if the nodes are not deterministic; if this machine fails in any run;
+/// or if it is stopped before the failure is reproduced.
 pub fn shrink(
     system: &dyn System,
     scenario: &Scenario,
@@ -202,44 +206,40 @@ pub fn shrink(
     let violated = violated_checkers(&original);
     let requested = options.checker.clone().or(recorded);
     let checkers = requested.clone().map_or_else(|| violated.clone(), |checker| vec![checker]);
-    let mut failing = None;
     for checker in &checkers {
-        let mut runner = CandidateRunner::new(system, checker, options);
-        if let Some(best) = runner.begin_with(&start, scenario.quiet, &mut original)? {
-            runner.limit_events(original.events);
-            let name = file_name(&original);
-            let file_name =
-                format!("{}-{checker}.json", name.strip_suffix(".json").unwrap_or(&name));
-            let (seeds, seeds_max) = (1, u64::MAX);
-            failing = Some(Shrinker {
-                original: &start,
-                origins: FaultOrigins::of(&start),
-                runner,
-                best,
-                seeds,
-                seeds_max,
-                file_name,
-                options,
-            });
-            break;
+        let Some(best) =
+            FailingRun::original((system, &start), &mut original, checker, options.stop)?
+        else {
+            continue;
+        };
+        let failure = violation_by(&best.report, checker).expect("the run fails").failure_id();
+        // The original run is the first.
+        let runs = options.runs_max.saturating_sub(1);
+        let budget = TrialBudget { runs, pool: options.pool, ..TrialBudget::until(options.stop) };
+        let shrunk = Trials::scope(system, Some(&failure), budget, |trials| {
+            let Some(runner) = CandidateRunner::new(trials, &best, scenario.quiet, options)? else {
+                return Ok(None);
+            };
+            let mut shrinker = Shrinker::new(runner, (&start, &original), best, options);
+            shrinker.show_progress();
+            passes::run_all(&mut shrinker, system);
+            shrinker.runner.check_errors()?;
+            shrinker.finish(system, &violated, Size::of(&start, &original)).map(Some)
+        })??;
+        if let Some(shrunk) = shrunk {
+            return Ok(shrunk);
         }
     }
-    let Some(mut shrinker) = failing else {
-        let (seed, verdict) = (start.seed, original.verdict);
-        let violated_checker = checkers.into_iter().find(|checker| violated.contains(checker));
-        return Err(match violated_checker {
-            Some(_) if (options.stop)() => ShrinkError::Stopped,
-            Some(checker) if options.against.is_some() => {
-                ShrinkError::FailsInOtherProgram { seed, checker }
-            }
-            _ => ShrinkError::DoesNotFail { seed, checker: requested, verdict, violated },
-        });
-    };
-    let before = Size::of(&start, &original);
-    shrinker.show_progress();
-    passes::run_all(&mut shrinker, system);
-    shrinker.runner.check_errors()?;
-    shrinker.finish(system, &violated, before)
+
+    let (seed, verdict) = (start.seed, original.verdict);
+    let violated_checker = checkers.into_iter().find(|checker| violated.contains(checker));
+    Err(match violated_checker {
+        Some(_) if (options.stop)() => ShrinkError::Stopped,
+        Some(checker) if options.against.is_some() => {
+            ShrinkError::FailsInOtherProgram { seed, checker }
+        }
+        _ => ShrinkError::DoesNotFail { seed, checker: requested, verdict, violated },
+    })
 }
 
 /// Removes the parts of a scenario that only sweeps, paired runs and lessons need.
@@ -288,7 +288,22 @@ struct Shrinker<'a> {
     options: &'a ShrinkOptions<'a>,
 }
 
-impl Shrinker<'_> {
+impl<'a> Shrinker<'a> {
+    /// `run` is that of the `original` scenario with all checkers.
+    fn new(
+        mut runner: CandidateRunner<'a>,
+        (original, run): (&'a Scenario, &RunReport),
+        best: FailingRun,
+        options: &'a ShrinkOptions<'a>,
+    ) -> Self {
+        runner.limit_events(run.events);
+        let name = file_name(run);
+        let stem = name.strip_suffix(".json").unwrap_or(&name);
+        let file_name = format!("{stem}-{}.json", runner.checker());
+        let origins = FaultOrigins::of(original);
+        Self { original, origins, runner, best, seeds: 1, seeds_max: u64::MAX, file_name, options }
+    }
+
     fn best(&self) -> &Scenario {
         &self.best.scenario
     }
@@ -408,21 +423,22 @@ impl Shrinker<'_> {
         else {
             return Err(ShrinkError::NotDeterministic(Box::new(self.best.report)));
         };
-        let ShrinkOptions { pool, stop, .. } = *self.options;
+        let budget =
+            TrialBudget { pool: self.options.pool, ..TrialBudget::until(self.options.stop) };
+        let variations =
+            if complete { failure_rate(system, &scenario, &failure, budget)? } else { None };
         scenario.failure = Some(RecordedFailure {
-            id: failure.clone(),
+            id: failure,
             digest: report.digest.clone(),
             elara: report.elara.clone(),
             command: self.options.command.clone(),
             shrunk: complete,
             settings: Some(scenario.settings_digest()),
-            variations: complete
-                .then(|| failure_rate(system, &scenario, &failure, pool, stop))
-                .flatten(),
+            variations,
         });
         let ExplainedRun { report, mut explanation } = explain_run(&scenario, report, &checker)?;
         let effort = (DiagnosisEffort::Whole, self.options.stop);
-        let finding = add_diagnosis(system, &scenario, &report, &mut explanation, effort);
+        let finding = add_diagnosis(system, &scenario, &report, &mut explanation, effort)?;
         scenario.about =
             [explanation.summary(), explanation.experiments.clone()].concat().join(" ");
         scenario.inputs = record_inputs(&report);

@@ -89,7 +89,7 @@ pub struct EndedRun<'a> {
 /// A sweep that an error has ended.
 #[derive(Debug)]
 pub struct AbortedSweep {
-    /// Why a seed could not be run.
+    /// Why a seed, or a rerun of a failure, could not be run.
     pub error: RunError,
     /// The results of the seeds before it.
     pub report: Box<SweepReport>,
@@ -146,6 +146,8 @@ pub fn sweep_with_observer(
     };
     let mut new_failures = 0;
     let mut samples = Samples::new();
+    // If the machine fails in a rerun, the failure is still reported, but the sweep ends.
+    let mut rerun_error = None;
     let end = options.pool.in_order(queue.positions(), work, |_, finished| {
         let Some(finished) = finished else { return ControlFlow::Continue(()) };
         let mut failure = Failure::of(&finished.run);
@@ -165,7 +167,12 @@ pub fn sweep_with_observer(
                 if !options.reduces || failure.lacks_violation || run.difference.is_some() {
                     return (run, None);
                 }
-                let reduced = ReducedRun::of(system, scenario, &run, &|| stop().is_some());
+                let is_stopped = || stop().is_some();
+                let reduced = ReducedRun::of(system, scenario, &run, (options.pool, &is_stopped));
+                let reduced = reduced.unwrap_or_else(|error| {
+                    rerun_error = Some(error);
+                    None
+                });
                 let finished = reduced.as_ref().filter(|reduced| !reduced.was_stopped);
                 let needs = finished.map(|reduced| fault_classes(&reduced.run));
                 failure.needs = needs.or_else(|| failure.faults.is_empty().then(SortedSet::new));
@@ -173,6 +180,9 @@ pub fn sweep_with_observer(
             });
         }
         record(&mut report, finished, failure);
+        if let Some(error) = rerun_error.take() {
+            return ControlFlow::Break(Err(error));
+        }
         match options.failures_max {
             Some(max) if new_failures >= max.get() => ControlFlow::Break(Ok(Stopped::MaxFailures)),
             _ => ControlFlow::Continue(()),
@@ -183,6 +193,10 @@ pub fn sweep_with_observer(
     report.causes = group(&mut failures, options.shard.is_some(), |example| {
         let (mut run, mut reduced) = samples.take(example).expect("an example is in its sample");
         let account = Account::repeating(system, scenario, &mut run, reduced.as_mut());
+        let account = account.unwrap_or_else(|error| {
+            rerun_error.get_or_insert(error);
+            Account::of(&run, None)
+        });
         report.add_difference(&run);
         report.reduced.extend(reduced.map(|reduced| (run.seed, reduced)));
         report.examples.insert(run.seed, run);
@@ -191,9 +205,11 @@ pub fn sweep_with_observer(
     report.failures = failures;
     // If the last run reaches the limit, the sweep is complete, not stopped.
     let is_complete = report.runs + report.remembered.runs == queue.runs();
-    match end.break_value().transpose() {
-        Ok(stopped) => Ok(SweepReport { stopped: stopped.filter(|_| !is_complete), ..report }),
-        Err(error) => {
+    match (end.break_value().transpose(), rerun_error) {
+        (Ok(stopped), None) => {
+            Ok(SweepReport { stopped: stopped.filter(|_| !is_complete), ..report })
+        }
+        (Err(error), _) | (_, Some(error)) => {
             report.stopped = Some(Stopped::Error);
             Err(AbortedSweep { error, report: Box::new(report) })
         }

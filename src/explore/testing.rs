@@ -25,7 +25,7 @@ use elara_scenario::expectations::Expectation;
 use elara_scenario::{Scenario, seed};
 
 use crate::seeds::Seeds;
-use crate::sweep::{SweepOptions, is_run_twice, sweep};
+use crate::sweep::{AbortedSweep, SweepObserver, SweepOptions, is_run_twice, sweep_with_observer};
 pub use crate::testing::counterexample::ShrinkBudget;
 use crate::testing::counterexample::explain_run;
 pub use crate::testing::regressions::{expect_fixed, record_files};
@@ -102,8 +102,16 @@ pub fn expect_ok_on(system: &dyn System, scenario: &Scenario, seeds: RangeInclus
         ..SweepOptions::default()
     };
     let name = &scenario.name;
-    let report = sweep(system, scenario, &options);
-    let mut report = report.unwrap_or_else(|error| panic!("cannot run {name}: {error}"));
+    let mut observer = SweepObserver { stop: &|| None, ended: &mut |_| {} };
+    let mut report = match sweep_with_observer(system, scenario, &options, &mut observer) {
+        Ok(report) => report,
+        Err(AbortedSweep { error, report }) => {
+            let found = report.causes.first().map(|cause| {
+                format!("\nbefore that, seed {} failed: {}", cause.example.seed, cause.headline())
+            });
+            panic!("cannot run {name}: {error}{}", found.unwrap_or_default());
+        }
+    };
 
     if let Some((_, run)) = report.examples.pop_first() {
         panic!("{}", counterexample::report(system, scenario, run, ShrinkBudget::default()));

@@ -13,15 +13,14 @@ mod neighbourhood;
 use std::ops::ControlFlow::{Break, Continue};
 
 use elara_checkers::PANIC;
-use elara_run::options::RunOptions;
-use elara_run::pool::Pool;
+use elara_run::RunError;
 use elara_run::report::RunReport;
 use elara_run::systems::System;
 use elara_run::variations::{Recurrence, VariationReport};
-use elara_run::{RunError, run_valid};
 use elara_scenario::Scenario;
 use elara_scenario::expectations::{Expectation, FailureId, FailureRate, RecordedFailure};
 
+use crate::trials::{Trial, TrialBudget, TrialVerdict, Trials};
 use crate::variations::neighbourhood::Neighbourhood;
 
 /// The least number of variations that must pass.
@@ -65,88 +64,81 @@ pub fn search(
     stop: &(dyn Fn() -> bool + Sync),
     ended: &mut dyn FnMut(bool),
 ) -> Result<Variations, RunError> {
-    let around = Neighbourhood::new(system, record, &failure.id.checker, stop);
     let count = if system.runs_programs() { VARIATIONS } else { VARIATIONS_MAX };
-    let mut found = run_variations(&around, &failure.id, count, Pool::default(), ended)?;
+    let mut found = Trials::scope(system, Some(&failure.id), TrialBudget::until(stop), |trials| {
+        run_variations(trials, (record, &failure.id), count, ended)
+    })?;
     found.report.recorded = failure.variations;
     Ok(found)
 }
 
-/// How often the variations of a failing scenario fail; `None` if none could be run.
+/// How often the variations of a failing scenario have its failure; `None` if none was run.
 pub(crate) fn failure_rate(
     system: &dyn System,
     scenario: &Scenario,
     failure: &FailureId,
-    pool: Pool,
-    stop: &(dyn Fn() -> bool + Sync),
-) -> Option<FailureRate> {
-    let around = Neighbourhood::new(system, scenario, &failure.checker, stop);
-    let report =
-        run_variations(&around, failure, sample_size(system), pool, &mut |_| {}).ok()?.report;
+    budget: TrialBudget<'_>,
+) -> Result<Option<FailureRate>, RunError> {
+    let report = Trials::scope(system, Some(failure), budget, |trials| {
+        run_variations(trials, (scenario, failure), sample_size(system), &mut |_| {}).report
+    })?;
+    // The code is the recorded one, so a panic at another line is another bug.
     let failed = if report.recurrence == Some(Recurrence::Same) { report.failed } else { 0 };
-    (report.runs > 0).then_some(FailureRate { failed, runs: report.runs })
+    Ok((report.runs > 0).then_some(FailureRate { failed, runs: report.runs }))
 }
 
 fn sample_size(system: &dyn System) -> u64 {
     if system.runs_programs() { SAMPLE_OF_PROGRAMS } else { VARIATIONS }
 }
 
-/// Whether a run without a failure has checked the property of this checker.
-fn is_checked(run: &RunReport, checker: &str) -> bool {
+/// Whether a run without a failure is evidence of a fix: the checker had something to check.
+fn is_checked(Trial { verdict, run }: &Trial, checker: &str) -> bool {
     if checker == PANIC.name {
         // A shrunk record of a panic has no checker, so its runs are never ok.
-        run.stopped.is_none() && run.violations.is_empty()
+        *verdict == TrialVerdict::Gone && run.violations.is_empty()
     } else {
         run.as_expected && run.held.iter().any(|held| held == checker)
     }
 }
 
 fn run_variations(
-    around: &Neighbourhood<'_>,
-    failure: &FailureId,
+    trials: &Trials<'_>,
+    (record, failure): (&Scenario, &FailureId),
     count: u64,
-    pool: Pool,
     ended: &mut dyn FnMut(bool),
-) -> Result<Variations, RunError> {
-    let Neighbourhood { system, checker, stop, .. } = *around;
-    let work = |number| {
-        let scenario = around.variation(number);
-        match run_valid(system, &scenario, &RunOptions::default(), stop) {
-            Ok(_) if stop() => Break(Ok(())),
-            Ok(run) => Continue((scenario, run)),
-            Err(error) => Break(Err(error)),
-        }
-    };
+) -> Variations {
+    let around = Neighbourhood::new(trials, record, &failure.checker);
+    let variation = |number: usize| around.variation(number as u64);
     let mut found = Variations::default();
     found.report.failure = failure.clone();
     let mut events = 0;
-    let end = pool.in_order(count, work, |_, (scenario, run)| {
+    trials.each(count as usize, variation, |scenario, trial| {
+        let run = &trial.run;
         let report = &mut found.report;
         ended(run.fails());
         events += run.events;
         report.runs += 1;
 
         if run.fails() {
-            let recurrence = Recurrence::in_run(&run, failure);
+            let recurrence = Recurrence::in_run(run, failure);
             if recurrence > report.recurrence {
                 report.recurrence = recurrence;
                 report.failed = 0;
-                found.failing = Some((scenario, run));
+                found.failing = Some((scenario, trial.run));
             }
             report.failed += u64::from(recurrence == report.recurrence);
-        } else if !is_checked(&run, checker) {
+        } else if !is_checked(&trial, &failure.checker) {
             report.unknown += 1;
         }
 
-        let is_found =
-            report.recurrence >= Some(Recurrence::Moved) && report.runs >= sample_size(system);
+        let is_found = report.recurrence >= Some(Recurrence::Moved)
+            && report.runs >= sample_size(trials.system);
         if is_found || (events >= EVENTS_MAX && report.runs.is_multiple_of(VARIATIONS)) {
-            Break(Ok(()))
+            Break(())
         } else {
             Continue(())
         }
     });
-    end.break_value().transpose()?;
-    found.report.interrupted = found.report.runs < count && stop();
-    Ok(found)
+    found.report.interrupted = found.report.runs < count && trials.has_ended();
+    found
 }

@@ -26,7 +26,7 @@ use elara_scenario::Scenario;
 use elara_simulation::world::fault::{Fault, PowerFailure, ScheduledFault, Target};
 use elara_simulation::world::nemesis::HealScope;
 
-use crate::diagnosis::reruns::{Reruns, complaint};
+use crate::diagnosis::states::{StateTrials, complaint};
 use crate::diagnosis::steps::{self, ARMING_UNIT, StepMoment};
 use crate::diagnosis::subject::{OUTAGE, ScenarioSubject, SubjectMode};
 use crate::diagnosis::{DiagnosisEffort, LossCause, event_cost};
@@ -35,6 +35,7 @@ use crate::losses;
 use crate::shrink::explicit::fix_stream_ids;
 use crate::shrink::for_single_run;
 use crate::shrink::times::end_at;
+use crate::trials::TrialBudget;
 
 /// Without an end, a test has about this number of crash points for nodes in Rust, and fewer for
 /// programs.
@@ -97,24 +98,19 @@ pub fn crash_test_scenario(
     }
     base.faults.insert(0, ScheduledFault::new(Instant::ZERO, Fault::PowerFailure(failure)));
     let base = losses::with_only(&base, &[]);
+    let has_steps = !steps.is_empty();
     let (moments, steps) = steps.into_iter().unzip();
-    let reruns = &Reruns::new(system, None, usize::MAX, &|| false);
-    let subject = ScenarioSubject {
-        reruns,
-        scenario: base,
-        fault: 0,
-        mode: SubjectMode::Search,
-        moments,
-        steps,
-    };
-    let stop = &|| (options.stop)() || reruns.error.get().is_some();
-    let budget = options.budget / (STATE_COST * event_cost(system)) as usize;
-    let mut result = search(system, &subject, &CrashOptions { stop, budget, ..*options });
-    if let Some(error) = reruns.error.get() {
-        return Err(error.clone());
-    }
+    // The search stops between two states, so that each state that it counts has a verdict.
+    let result = StateTrials::scope(system, None, TrialBudget::until(&|| false), |trials| {
+        let mode = SubjectMode::Search;
+        let subject = ScenarioSubject { trials, scenario: base, fault: 0, mode, moments, steps };
+        let stop = &|| (options.stop)() || trials.has_ended();
+        let budget = options.budget / (STATE_COST * event_cost(system)) as usize;
+        search(system, &subject, &CrashOptions { stop, budget, ..*options })
+    });
+    let mut result = result.map_err(|error| error.message)?;
     result.report.remarks.append(&mut remarks);
-    if subject.steps.is_empty() {
+    if !has_steps {
         result
             .report
             .doubts
@@ -241,21 +237,26 @@ fn explain(
 ) -> Option<(Explained, (String, Scenario))> {
     let point = options.point(case.crash.at);
     let (scenario, _) = subject.decide(&point, &case.crash.loses);
-    let first = subject.reruns.report(&scenario, RunOptions::default()).ok()?;
-    let failure = *violations_by_harm(&first).first()?;
-    let mut reruns = Reruns::new(system, Some(failure), usize::MAX, &|| false);
-    reruns.error.clone_from(&subject.reruns.error);
-    let cause = LossCause::reduced(&reruns, &scenario, losses::of_run(&scenario, &first))?;
-    let diagnosed =
-        if cause.has_faulty_disk() { None } else { cause.diagnose(DiagnosisEffort::Whole) };
-    let (mut diagnosis, mut scenario) = diagnosed.unwrap_or_else(|| {
-        let finding = unexplained(subject, case, &cause, &reruns, &failure.checker);
-        let losses = case.crash.loses.clone();
-        (CrashDiagnosis { finding, point, losses, steps: Vec::new() }, cause.scenario.clone())
-    });
+    let first = subject.trials.report(&scenario, RunOptions::default())?;
+    let failure = violations_by_harm(&first).first()?.failure_id();
+    let diagnose = |trials: &StateTrials<'_>| {
+        let cause = LossCause::reduced(trials, &scenario, losses::of_run(&scenario, &first))?;
+        let diagnosed =
+            if cause.has_faulty_disk() { None } else { cause.diagnose(DiagnosisEffort::Whole) };
+        Some(diagnosed.unwrap_or_else(|| {
+            let finding = unexplained(subject, case, &cause, trials, &failure.checker);
+            let losses = case.crash.loses.clone();
+            (CrashDiagnosis { finding, point, losses, steps: Vec::new() }, cause.scenario.clone())
+        }))
+    };
+    let stop = || subject.trials.has_ended();
+    let (mut diagnosis, mut scenario) =
+        StateTrials::scope(system, Some(&failure), TrialBudget::until(&stop), diagnose)
+            .map_err(|error| subject.trials.abort(error))
+            .ok()??;
     let traced = RunOptions { keep_events: true, ..RunOptions::default() };
-    let run: RunReport = subject.reruns.report(&scenario, traced).ok()?;
-    let found = run.violation_of(&failure.failure_id())?;
+    let run: RunReport = subject.trials.report(&scenario, traced)?;
+    let found = run.violation_of(&failure)?;
     let explanation = Explanation::of(&scenario, &run, found);
     let message =
         if explanation.checker == found.checker { &explanation.violation } else { &found.message };
@@ -277,7 +278,7 @@ fn unexplained(
     subject: &ScenarioSubject<'_>,
     case: &CrashCase,
     cause: &LossCause<'_>,
-    reruns: &Reruns<'_>,
+    trials: &StateTrials<'_>,
     checker: &str,
 ) -> CrashFinding {
     let (moment, step) = (subject.moments[case.crash.at - 1], &subject.steps[case.crash.at - 1]);
@@ -294,7 +295,7 @@ fn unexplained(
     let fails_on = |file_system: &FileSystem| {
         let mut scenario = cause.scenario.clone();
         scenario.disk.file_system = *file_system;
-        reruns.fails(&scenario)
+        trials.fails(&scenario)
     };
     CrashFinding {
         mistake: if cause.losses.is_empty() { Mistake::NoLoss } else { Mistake::Unexplained },

@@ -13,7 +13,7 @@ use elara_scenario::Scenario;
 use elara_simulation::client::workload::WorkloadEnd;
 use elara_simulation::world::fault::Target;
 
-use crate::diagnosis::reruns::{Rerun, Reruns};
+use crate::diagnosis::states::{StateTrials, TestedState};
 use crate::diagnosis::steps::StepMoment;
 use crate::losses::power_failure;
 use crate::shrink::times::end_at;
@@ -42,7 +42,7 @@ pub(crate) enum SubjectMode {
 /// A power failure of a scenario, and the steps after which it may happen. Losses are those of the
 /// node of the last step.
 pub(crate) struct ScenarioSubject<'a> {
-    pub reruns: &'a Reruns<'a>,
+    pub trials: &'a StateTrials<'a>,
     /// Its power failures list the losses of all nodes that they may hit.
     pub scenario: Scenario,
     /// The index of the power failure among the faults.
@@ -98,7 +98,7 @@ impl ScenarioSubject<'_> {
 
     /// The scenario that decides about a state, and its run. In a search, a system that is not back
     /// soon gets all its time.
-    pub fn decide(&self, point: &CrashPoint, losses: &[Loss]) -> (Scenario, Arc<Rerun>) {
+    pub fn decide(&self, point: &CrashPoint, losses: &[Loss]) -> (Scenario, Arc<TestedState>) {
         let mut scenario = self.scenario_at(point, losses);
         let rerun = self.run(point, &scenario);
         if !matches!(rerun.tested.verdict, StateVerdict::Unknown(_)) {
@@ -117,9 +117,9 @@ impl ScenarioSubject<'_> {
         self.scenario.workload.until == WorkloadEnd::Quiet
     }
 
-    fn run(&self, point: &CrashPoint, scenario: &Scenario) -> Arc<Rerun> {
+    fn run(&self, point: &CrashPoint, scenario: &Scenario) -> Arc<TestedState> {
         let node = self.moment(point).expect("the point follows a step").node;
-        self.reruns.run(scenario, point.added_sync.clone().map(|sync| (node, sync)))
+        self.trials.test(scenario, point.added_sync.clone().map(|sync| (node, sync)))
     }
 }
 
@@ -166,14 +166,14 @@ impl Subject for ScenarioSubject<'_> {
 
     fn place(&self, step: usize) -> Option<String> {
         let StepMoment { node, caller, .. } = self.moments[step];
-        if !self.reruns.system.runs_programs() {
+        if !self.trials.system.runs_programs() {
             // The files of an async node call the disk later, from a place that helps nobody.
             let is_async = |file: &str| file.contains("src/tokio/") || file.contains("elara-tokio");
             let caller = caller.filter(|caller| !is_async(caller.file()));
             return caller.map(|caller| format!("{}:{}", caller.file(), caller.line()));
         }
         place_of_disk_call(node, self.steps[step].call, || {
-            _ = self.reruns.report(&self.scenario, RunOptions::default());
+            _ = self.trials.report(&self.scenario, RunOptions::default());
         })
     }
 }

@@ -16,7 +16,7 @@ use elara_run::options::RunOptions;
 use elara_run::report::RunReport;
 use elara_scenario::Scenario;
 
-use crate::diagnosis::reruns::Reruns;
+use crate::diagnosis::states::StateTrials;
 use crate::shrink::explicit::fix_stream_ids;
 
 /// The further run is longer by this time. Servers that sync in the background do so about once a
@@ -26,7 +26,7 @@ const PATIENCE: Duration = Duration::from_secs(2);
 /// The sentence about the next file that the server makes durable. `None` unless a single
 /// server has acknowledged the missed update, and has lost power before it wrote anything.
 pub(super) fn next_durable_file(
-    reruns: &Reruns<'_>,
+    trials: &StateTrials<'_>,
     scenario: &Scenario,
     run: &RunReport,
     explanation: &Explanation,
@@ -49,7 +49,7 @@ pub(super) fn next_durable_file(
     fix_stream_ids(&mut powered);
     powered.faults.remove(outage.index as usize);
     let other =
-        reruns.report(&powered, RunOptions { keep_events: true, ..RunOptions::default() }).ok()?;
+        trials.report(&powered, RunOptions { keep_events: true, ..RunOptions::default() })?;
     let other_words = other.words();
     let same = other_words.index().operation(update.invoked.request)?;
     let same_sent =

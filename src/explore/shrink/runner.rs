@@ -1,27 +1,24 @@
-//! Runs candidates: does a simpler scenario still fail in the same way?
+//! Decides whether a simpler scenario may take the place of the best one.
 //!
-//! Candidates run in parallel, but the result does not depend on the number of threads: the first
-//! failing candidate in their order wins, and later ones are stopped and not counted.
+//! It must have the same failure, or shrinking could slide from one bug to another. [`Trials`]
+//! tests that. The further conditions here keep the result a fair proof of the same bug.
 
-use std::ops::ControlFlow::{self, Break, Continue};
 use std::sync::OnceLock;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use elara_base::history::{Phase, functions};
-use elara_base::primitives::digest::Digest;
 use elara_base::primitives::sorted::SortedSet;
 use elara_base::primitives::time::Instant;
 use elara_run::options::RunOptions;
 use elara_run::repeat::{Repeater, Repetition};
-use elara_run::report::{RunReport, Severity, StopCause, ViolationReport, ViolationStatus};
+use elara_run::report::{RunReport, Severity, ViolationReport, ViolationStatus};
 use elara_run::systems::System;
-use elara_run::{RunErrorKind, run_valid};
 use elara_scenario::Scenario;
 use elara_scenario::expectations::Checks;
 use elara_workloads::proof::is_still_read;
 
 use crate::shrink::{ShrinkError, ShrinkOptions};
+use crate::trials::{Ended, MakeCandidate, StopRequest, Trial, TrialBudget, TrialVerdict, Trials};
 
 /// The maximal number of events of a candidate, as a multiple of the failing run's. A longer run is
 /// not simpler, and may never end.
@@ -48,6 +45,45 @@ enum Visibility {
 }
 
 impl FailingRun {
+    /// The run that shrinking begins with: that of the original scenario, if possible with only
+    /// this checker. `whole` is its run with all checkers. `None` if the checker finds nothing, or
+    /// if the search must stop.
+    pub fn original(
+        (system, scenario): (&dyn System, &Scenario),
+        whole: &mut RunReport,
+        checker: &str,
+        stop: StopRequest<'_>,
+    ) -> Result<Option<Self>, ShrinkError> {
+        let options = up_to_violation(checker);
+        let mut with_all = None;
+        if violation_by(whole, checker).is_some() {
+            let Some(report) = repeat(Repeater { system, scenario, stop }, whole, &options)? else {
+                return Ok(None);
+            };
+            with_all = Some(Self { scenario: scenario.clone(), report });
+        }
+
+        let mut only = scenario.clone();
+        // The explanation of the record must still know which checkers do not fit the system.
+        if !matches!(&only.checks, Checks::AllBut(off) if !off.iter().any(|it| it == checker)) {
+            only.checks = Checks::Only(vec![checker.to_owned()]);
+        }
+        let found = with_all.as_ref().and_then(|failing| violation_by(&failing.report, checker));
+        let failure = found.map(ViolationReport::failure_id);
+        let budget = TrialBudget::until(stop);
+        let alone = Trials::<()>::scope(system, failure.as_ref(), budget, |trials| {
+            trials.run(&only, &options)
+        })?;
+        Ok(match alone {
+            Ok(trial) if has_new_failure(&trial, checker) => {
+                Some(Self { scenario: only, report: trial.run })
+            }
+            // Other checkers can end a run or prolong its audit, so the failure may need them.
+            Ok(_) => with_all,
+            Err(Ended) => None,
+        })
+    }
+
     fn visibility(&self, checker: &str) -> Visibility {
         let found = violation_by(&self.report, checker);
         let Some(loss) = found.filter(|found| found.severity() == Severity::DataLoss) else {
@@ -69,21 +105,12 @@ impl FailingRun {
     }
 }
 
-/// Makes the candidate with this index; `None` if there is none.
-pub(super) type MakeCandidate<'a> = &'a (dyn Fn(usize) -> Option<Scenario> + Sync);
-
 /// Runs candidates for one failure.
 pub(super) struct CandidateRunner<'a> {
-    system: &'a dyn System,
-    checker: String,
-    /// The original violation. Candidates must have the same failure, or shrinking could slide from
-    /// one bug to another.
-    original: Option<ViolationReport>,
+    trials: &'a Trials<'a>,
+    checker: &'a str,
     options: &'a ShrinkOptions<'a>,
-    runs: u64,
-    events_max: Option<u64>,
-    /// The digests of the candidates that did not fail.
-    passing: SortedSet<u64>,
+    run_options: RunOptions,
     /// Whether the original scenario passes with all patterns on. If so, candidates must too.
     /// Otherwise they may fail for another reason, such as a checker that does not fit the shrunk
     /// scenario.
@@ -96,108 +123,70 @@ pub(super) struct CandidateRunner<'a> {
     error: OnceLock<ShrinkError>,
 }
 
-/// The digest of a candidate that did not fail, if it was run.
-type PassedDigest = Option<u64>;
-
-/// The reason why the search for a failing candidate ended.
-enum SearchEnd {
-    /// This candidate fails.
-    Found(usize, Box<FailingRun>),
-    /// The budget of runs or time is spent.
-    OutOfBudget,
-    /// The other program cannot run the candidate.
-    OtherProgramError(String),
-}
-
 impl<'a> CandidateRunner<'a> {
-    /// A runner for a failure that this checker finds.
-    pub fn new(system: &'a dyn System, checker: &str, options: &'a ShrinkOptions<'a>) -> Self {
-        Self {
-            system,
-            checker: checker.to_owned(),
-            original: None,
-            options,
-            runs: 0,
-            events_max: None,
-            passing: SortedSet::new(),
-            needs_ablations: false,
-            visibility: Visibility::StillRead,
-            quiet: Duration::ZERO,
-            error: OnceLock::new(),
-        }
-    }
-
-    /// Runs the original scenario, whose failure all candidates must have. `None` if it has none,
-    /// if the other program has it too, or if the search must stop. `whole` is its run with all
-    /// checkers. `stated_quiet` is its `quiet` before a swarm has shortened or prolonged that.
-    pub fn begin_with(
-        &mut self,
-        scenario: &Scenario,
+    /// A runner for simpler forms of the `original` run. `None` if the other program has its
+    /// failure too, or if the search must stop. `stated_quiet` is its `quiet` before a swarm has
+    /// shortened or prolonged that.
+    pub fn new(
+        trials: &'a Trials<'a>,
+        original: &FailingRun,
         stated_quiet: Duration,
-        whole: &mut RunReport,
-    ) -> Result<Option<FailingRun>, ShrinkError> {
-        let stop = self.options.stop;
-        let mut only = scenario.clone();
-        // The explanation of the record must still know which checkers do not fit the system.
-        if !matches!(&only.checks, Checks::AllBut(off) if !off.contains(&self.checker)) {
-            only.checks = Checks::Only(vec![self.checker.clone()]);
-        }
-        let original = if violation_by(whole, &self.checker).is_some() {
-            // Other checkers can end a run or prolong its audit, so the failure may need them.
-            self.repeat(scenario, whole, &self.run_options()).map(|report| {
-                self.original = violation_by(&report, &self.checker).cloned();
-                self.run(only, stop)
-                    .unwrap_or_else(|| FailingRun { scenario: scenario.clone(), report })
-            })
-        } else {
-            self.run(only, stop)
-        };
-        let Some(original) = original else { return self.check_errors().map(|()| None) };
+        options: &'a ShrinkOptions<'a>,
+    ) -> Result<Option<Self>, ShrinkError> {
+        let checker = &trials.failure.expect("shrinking looks for one failure").checker;
         let scenario = &original.scenario;
-        self.visibility = original.visibility(&self.checker);
-        self.original = violation_by(&original.report, &self.checker).cloned();
-        // Even if the original recovered early, a candidate may need all the time.
-        self.quiet = stated_quiet.max(scenario.quiet);
-        if !self.fails_with_original_quiet(&original, stop) {
+        let mut runner = Self {
+            trials,
+            checker,
+            options,
+            run_options: up_to_violation(checker),
+            needs_ablations: false,
+            visibility: original.visibility(checker),
+            // Even if the original recovered early, a candidate may need all the time.
+            quiet: stated_quiet.max(scenario.quiet),
+            error: OnceLock::new(),
+        };
+
+        let Ok(fails_with_quiet) = runner.fails_with_original_quiet(original, options.stop) else {
+            return Ok(None);
+        };
+        if !fails_with_quiet {
             // Further operations hide the failure, for example by overwriting a lost write.
-            self.quiet = scenario.quiet;
+            runner.quiet = scenario.quiet;
         }
-        self.needs_ablations =
-            !scenario.without.is_empty() && !self.fails_with_patterns(scenario, stop);
-        let fails_there = self.fails_in_other_program(scenario);
-        if self.must_stop() {
-            return self.check_errors().map(|()| None);
+        if !scenario.without.is_empty() {
+            let Ok(fails) = runner.fails_with_patterns(scenario, options.stop) else {
+                return Ok(None);
+            };
+            runner.needs_ablations = !fails;
         }
-        self.runs += 1;
-        Ok((!fails_there.map_err(ShrinkError::OtherProgram)?).then_some(original))
+
+        Ok(runner.passes_in_other_program(scenario)?.then_some(runner))
     }
 
-    pub const fn runs(&self) -> u64 {
-        self.runs
+    /// The number of runs: the original one and the candidates.
+    pub fn runs(&self) -> u64 {
+        1 + self.trials.runs()
     }
 
-    pub fn checker(&self) -> &str {
-        &self.checker
+    pub const fn checker(&self) -> &str {
+        self.checker
     }
 
     /// Limits later runs to a multiple of this number of events.
     pub fn limit_events(&mut self, events: u64) {
-        self.events_max = Some((events * EVENTS_GROWTH_MAX).max(EVENTS_LIMIT_MIN));
+        self.run_options.events_max = Some((events * EVENTS_GROWTH_MAX).max(EVENTS_LIMIT_MIN));
     }
 
     /// Whether the search must end, because its budget is spent or there was an error.
     pub fn must_stop(&self) -> bool {
-        self.error.get().is_some() || self.runs >= self.options.runs_max || (self.options.stop)()
+        self.error.get().is_some() || self.trials.has_ended()
     }
 
     /// Returns the error that has ended the search, if one has.
     pub fn check_errors(&self) -> Result<(), ShrinkError> {
+        self.trials.check_machine()?;
         self.error.get().cloned().map_or(Ok(()), Err)
-    }
-
-    /// Ends the search. Only the first error counts.
-    fn fail(&self, error: ShrinkError) {
-        self.error.get_or_init(|| error);
     }
 
     /// The first failing candidate of `count`, with its index.
@@ -206,169 +195,110 @@ impl<'a> CandidateRunner<'a> {
         count: usize,
         make: MakeCandidate<'_>,
     ) -> Option<(usize, FailingRun)> {
-        let mut passing = SortedSet::new();
-        let runs_left = self.options.runs_max - self.runs;
-        let first_end = AtomicU64::new(u64::MAX);
-        let end = self.options.pool.in_order(
-            count as u64,
-            |index| {
-                let stop = || first_end.load(Ordering::Relaxed) < index || (self.options.stop)();
-                let result = self.try_candidate(index as usize, make, &stop);
-                if result.is_break() {
-                    first_end.fetch_min(index, Ordering::Relaxed);
-                }
-                result
-            },
-            |_, passed: PassedDigest| {
-                // A candidate may occur twice, and even run twice in parallel, but counts once.
-                passing.extend(passed);
-                if passing.len() as u64 == runs_left {
-                    Break(SearchEnd::OutOfBudget)
-                } else {
-                    Continue(())
-                }
-            },
-        );
-        self.runs += passing.len() as u64;
-        self.passing.append(&mut passing);
-        match end {
-            Break(SearchEnd::Found(index, failing)) => {
-                self.runs += 1;
-                self.visibility = failing.visibility(&self.checker);
-                Some((index, *failing))
-            }
-            Break(SearchEnd::OtherProgramError(message)) => {
-                self.fail(ShrinkError::OtherProgram(message));
-                None
-            }
-            Break(SearchEnd::OutOfBudget) | Continue(()) => None,
+        if self.must_stop() {
+            return None;
         }
+        let (index, accepted) =
+            self.trials.first((count, make), &self.run_options, |scenario, report, cancel| {
+                let failing = FailingRun { scenario, report };
+                if !self.is_fair(&failing, cancel)? {
+                    return Ok(None);
+                }
+                // An error of the other program ends the search at this candidate too.
+                let passes = self.passes_in_other_program(&failing.scenario);
+                Ok(passes.map(|passes| passes.then_some(failing)).transpose())
+            })?;
+        let failing = self.or_end(accepted)?;
+        self.visibility = failing.visibility(self.checker);
+        Some((index, failing))
     }
 
-    fn try_candidate(
-        &self,
-        index: usize,
-        make: MakeCandidate<'_>,
-        stop: &(dyn Fn() -> bool + Sync),
-    ) -> ControlFlow<SearchEnd, PassedDigest> {
-        if self.must_stop() {
-            return Break(SearchEnd::OutOfBudget);
-        }
-        let Some(scenario) = make(index) else { return Continue(None) };
-        let digest = Digest::of_debug(&scenario);
-        if self.passing.contains(&digest) {
-            return Continue(None);
-        }
-        // Few candidates fail, so only those are validated.
-        match self.run(scenario, stop) {
-            Some(failing)
-                if failing.visibility(&self.checker) >= self.visibility
-                    && failing.scenario.validate().is_ok()
-                    && !(self.needs_ablations
-                        && self.fails_with_patterns(&failing.scenario, stop))
-                    && self.fails_with_original_quiet(&failing, stop) =>
-            {
-                match self.fails_in_other_program(&failing.scenario) {
-                    // The run with all patterns on may have been stopped before its violation.
-                    Ok(false) if self.needs_ablations && stop() => Break(SearchEnd::OutOfBudget),
-                    Ok(false) => Break(SearchEnd::Found(index, Box::new(failing))),
-                    Ok(true) => Continue(Some(digest)),
-                    // Ctrl-C may have stopped the other program too.
-                    Err(_) if self.must_stop() => Break(SearchEnd::OutOfBudget),
-                    Err(message) => Break(SearchEnd::OtherProgramError(message)),
-                }
-            }
-            _ => Continue(Some(digest)),
-        }
+    /// Repeats a failing run up to the violation, with its trace. `None` if that is impossible. If
+    /// the repetition differs, the search ends.
+    pub fn run_with_trace(&self, failing: &FailingRun) -> Option<RunReport> {
+        let options = RunOptions { keep_trace: true, ..self.run_options.clone() };
+        let (system, scenario) = (self.trials.system, &failing.scenario);
+        let repeater = Repeater { system, scenario, stop: self.options.stop };
+        self.or_end(repeat(repeater, &mut failing.report.clone(), &options))?
+    }
+
+    /// Ends the search if the result is an error. Only the first error counts.
+    fn or_end<T>(&self, result: Result<T, ShrinkError>) -> Option<T> {
+        result.map_err(|error| self.error.get_or_init(|| error)).ok()
+    }
+
+    /// Whether a candidate that has the failure shows the bug as well as the best run does.
+    fn is_fair(&self, failing: &FailingRun, cancel: StopRequest<'_>) -> Result<bool, Ended> {
+        // A new failure must not shrink to a known one.
+        Ok(violation_by(&failing.report, self.checker).is_some()
+            && failing.visibility(self.checker) >= self.visibility
+            // Few candidates fail, so only those are validated.
+            && failing.scenario.validate().is_ok()
+            && !(self.needs_ablations && self.fails_with_patterns(&failing.scenario, cancel)?)
+            && self.fails_with_original_quiet(failing, cancel)?)
     }
 
     /// A run that is cut short may only have ended before the system has done its work. One that
     /// fails before its final reads is the same with any quiet phase.
     fn fails_with_original_quiet(
         &self,
-        failing: &FailingRun,
-        stop: &(dyn Fn() -> bool + Sync),
-    ) -> bool {
-        let FailingRun { scenario, report } = failing;
-        scenario.quiet == self.quiet
+        FailingRun { scenario, report }: &FailingRun,
+        cancel: StopRequest<'_>,
+    ) -> Result<bool, Ended> {
+        if scenario.quiet == self.quiet
             || (scenario.quiet < self.quiet && report.audit() == Instant::MAX)
-            || self.run(Scenario { quiet: self.quiet, ..scenario.clone() }, stop).is_some()
-    }
-
-    /// Whether the checker finds any violation with all patterns on.
-    fn fails_with_patterns(&self, scenario: &Scenario, stop: &(dyn Fn() -> bool + Sync)) -> bool {
-        let report = self.report_of(&Scenario { without: Vec::new(), ..scenario.clone() }, stop);
-        report.is_some_and(|report| violation_by(&report, &self.checker).is_some())
-    }
-
-    fn fails_in_other_program(&self, scenario: &Scenario) -> Result<bool, String> {
-        self.options.against.map_or(Ok(false), |fails| fails(scenario, &self.checker))
-    }
-
-    /// Repeats a failing run up to the violation, with its trace. `None` if that is impossible.
-    pub fn run_with_trace(&self, failing: &FailingRun) -> Option<RunReport> {
-        let options = RunOptions { keep_trace: true, ..self.run_options() };
-        self.repeat(&failing.scenario, &mut failing.report.clone(), &options)
-    }
-
-    /// The same run again. If it differs, the search ends.
-    fn repeat(
-        &self,
-        scenario: &Scenario,
-        run: &mut RunReport,
-        options: &RunOptions,
-    ) -> Option<RunReport> {
-        let repeater = Repeater { system: self.system, scenario, stop: self.options.stop };
-        match repeater.repeat(run, options) {
-            Ok(Repetition::Same(again)) => return Some(again),
-            Ok(Repetition::CutShort(_)) => {}
-            Ok(Repetition::Different) => {
-                self.fail(ShrinkError::NotDeterministic(Box::new(run.clone())));
-            }
-            Err(error) => self.fail(error.into()),
-        }
-        None
-    }
-
-    fn run_options(&self) -> RunOptions {
-        RunOptions {
-            keep_history: true,
-            stop_at: Some(self.checker.clone()),
-            events_max: self.events_max,
-            ..RunOptions::default()
-        }
-    }
-
-    /// `None` if the scenario cannot be run, or the run was interrupted.
-    fn report_of(
-        &self,
-        scenario: &Scenario,
-        stop: &(dyn Fn() -> bool + Sync),
-    ) -> Option<RunReport> {
-        let report = match run_valid(self.system, scenario, &self.run_options(), stop) {
-            Ok(report) => report,
-            Err(error) if error.kind == RunErrorKind::Machine => {
-                self.fail(error.into());
-                return None;
-            }
-            Err(_) => return None,
-        };
-        (!report.was_stopped_by(StopCause::Interrupted)).then_some(report)
-    }
-
-    /// Runs a scenario up to the violation. `None` if there is none, if it is another failure, or
-    /// if a broken assumption explains it.
-    fn run(&self, scenario: Scenario, stop: &(dyn Fn() -> bool + Sync)) -> Option<FailingRun> {
-        let report = self.report_of(&scenario, stop)?;
-        let found = violation_by(&report, &self.checker)?;
-        if self
-            .original
-            .as_ref()
-            .is_some_and(|original| original.failure_id() != found.failure_id())
         {
-            return None;
+            return Ok(true);
         }
-        Some(FailingRun { scenario, report })
+        let restored = Scenario { quiet: self.quiet, ..scenario.clone() };
+        let trial = self.trials.run_until(&restored, &self.run_options, cancel)?;
+        Ok(has_new_failure(&trial, self.checker))
+    }
+
+    /// Whether the checker finds any violation with all patterns on, even that of another failure:
+    /// a record must pass with them.
+    fn fails_with_patterns(
+        &self,
+        scenario: &Scenario,
+        cancel: StopRequest<'_>,
+    ) -> Result<bool, Ended> {
+        let sound = Scenario { without: Vec::new(), ..scenario.clone() };
+        let trial = self.trials.run_until(&sound, &self.run_options, cancel)?;
+        Ok(violation_by(&trial.run, self.checker).is_some())
+    }
+
+    /// Whether the checker finds no violation at all in the other program, if there is one. Another
+    /// failure there could hide this one.
+    fn passes_in_other_program(&self, scenario: &Scenario) -> Result<bool, ShrinkError> {
+        let Some(fails) = self.options.against else { return Ok(true) };
+        match fails(scenario, self.checker) {
+            Ok(fails) => Ok(!fails),
+            // Ctrl-C may have stopped the other program too.
+            Err(_) if (self.options.stop)() => Ok(false),
+            Err(message) => Err(ShrinkError::OtherProgram(message)),
+        }
+    }
+}
+
+fn up_to_violation(checker: &str) -> RunOptions {
+    RunOptions { keep_history: true, stop_at: Some(checker.to_owned()), ..RunOptions::default() }
+}
+
+/// Whether a trial has the failure, and the scenario does not list that as known.
+fn has_new_failure(trial: &Trial, checker: &str) -> bool {
+    trial.verdict == TrialVerdict::Reproduced && violation_by(&trial.run, checker).is_some()
+}
+
+/// The same run again; `None` if the repetition was cut short.
+fn repeat(
+    repeater: Repeater<'_>,
+    run: &mut RunReport,
+    options: &RunOptions,
+) -> Result<Option<RunReport>, ShrinkError> {
+    match repeater.repeat(run, options)? {
+        Repetition::Same(again) => Ok(Some(again)),
+        Repetition::CutShort(_) => Ok(None),
+        Repetition::Different => Err(ShrinkError::NotDeterministic(Box::new(run.clone()))),
     }
 }
 

@@ -11,6 +11,8 @@ use elara_base::command_line::quoted;
 use elara_base::words::count_of;
 use elara_crash_test::this_test::{command_of_this_test, test_name};
 use elara_explanation::Explanation;
+use elara_run::RunError;
+use elara_run::pool::Pool;
 use elara_run::report::{NodeSymptoms, RunReport};
 use elara_run::systems::System;
 use elara_scenario::Scenario;
@@ -51,19 +53,24 @@ pub(super) fn report(
     budget: ShrinkBudget,
 ) -> String {
     run.replay = replay_command(run.seed);
-    let (mut lines, saved) = if let Some(shrunk) = try_shrink(system, scenario, &mut run, budget) {
-        let mut explanation = shrunk.explanation();
-        explanation.extend(also_violated(&shrunk.report, &shrunk.explanation.checker));
-        let lines =
-            [shortened(explanation), shrunk.report.state_lines(), counterexample(&shrunk)].concat();
-        (lines, save(&shrunk.scenario, &shrunk.file_name))
-    } else {
-        let record = failure_scenario(scenario, &run).expect("the violation was not expected");
-        let (start, may_rerun) = (WallClock::now(), may_rerun(&run, budget));
-        let reduced = ReducedRun::of(system, scenario, &run, &|| {
-            !may_rerun || start.elapsed() >= budget.time
-        });
-        (explain_run(system, scenario, &mut run, reduced), save(&record, &file_name(&run)))
+    let (mut lines, saved) = match try_shrink(system, scenario, &mut run, budget) {
+        Ok(Some(shrunk)) => {
+            let mut lines = shrunk.explanation();
+            lines.extend(also_violated(&shrunk.report, &shrunk.explanation.checker));
+            let lines = [shortened(lines), shrunk.report.state_lines(), counterexample(&shrunk)];
+            (lines.concat(), save(&shrunk.scenario, &shrunk.file_name))
+        }
+        not_shrunk => {
+            let record = failure_scenario(scenario, &run).expect("the violation was not expected");
+            let (reduced, error) =
+                match not_shrunk.and_then(|_| reduce(system, scenario, &run, budget)) {
+                    Ok(reduced) => (reduced, None),
+                    Err(error) => (None, Some(error)),
+                };
+            let mut lines = explain_run(system, scenario, &mut run, reduced);
+            lines.extend(error.map(|error| format!("not shrunk: {error}")));
+            (lines, save(&record, &file_name(&run)))
+        }
     };
     lines.extend(run.difference_notice());
     // proptest ends the message with a full stop, so the command must not come last.
@@ -75,6 +82,19 @@ fn may_rerun(run: &RunReport, budget: ShrinkBudget) -> bool {
     budget.runs > 0 && chosen_seed().is_none() && run.difference.is_none()
 }
 
+fn reduce(
+    system: &dyn System,
+    scenario: &Scenario,
+    run: &RunReport,
+    budget: ShrinkBudget,
+) -> Result<Option<ReducedRun>, RunError> {
+    if !may_rerun(run, budget) {
+        return Ok(None);
+    }
+    let start = WallClock::now();
+    ReducedRun::of(system, scenario, run, (Pool::default(), &|| start.elapsed() >= budget.time))
+}
+
 /// `None` if the run is not shrunk. Real programs only have their faults reduced, because each
 /// of their runs may take seconds, and a test shows no progress.
 fn try_shrink(
@@ -82,9 +102,9 @@ fn try_shrink(
     scenario: &Scenario,
     run: &mut RunReport,
     budget: ShrinkBudget,
-) -> Option<Shrunk> {
+) -> Result<Option<Shrunk>, RunError> {
     if !may_rerun(run, budget) || system.runs_programs() {
-        return None;
+        return Ok(None);
     }
     let start = WallClock::now();
     let options = ShrinkOptions {
@@ -93,15 +113,16 @@ fn try_shrink(
         stop: &|| start.elapsed() >= budget.time,
         ..ShrinkOptions::default()
     };
-    let result = shrink(system, &Scenario { seed: run.seed, ..scenario.clone() }, &options);
-    match &result {
-        Err(ShrinkError::NotDeterministic(other)) => run.difference.clone_from(&other.difference),
+    match shrink(system, &Scenario { seed: run.seed, ..scenario.clone() }, &options) {
+        Ok(shrunk) => return Ok(Some(shrunk)),
+        Err(ShrinkError::Run(error)) => return Err(error),
+        Err(ShrinkError::NotDeterministic(other)) => run.difference = other.difference,
         Err(ShrinkError::DoesNotFail { .. }) => {
             run.difference = Some("only the first one has the violation".to_owned());
         }
-        _ => {}
+        Err(_) => {}
     }
-    result.ok()
+    Ok(None)
 }
 
 /// The explanation of a run that has a violation, and the last words of a node that is broken.
@@ -112,7 +133,14 @@ pub(super) fn explain_run(
     mut reduced: Option<ReducedRun>,
 ) -> Vec<String> {
     let mut lines = if run.recording.trace.is_empty() {
-        Account::repeating(system, scenario, run, reduced.as_mut()).explanation
+        match Account::repeating(system, scenario, run, reduced.as_mut()) {
+            Ok(account) => account.explanation,
+            Err(error) => {
+                let mut lines = Account::of(run, None).explanation;
+                lines.push(format!("not explained: {error}"));
+                lines
+            }
+        }
     } else {
         Account::of(run, Explanation::of_first(scenario, run).as_ref()).explanation
     };

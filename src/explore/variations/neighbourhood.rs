@@ -13,8 +13,6 @@ use elara_base::primitives::random::{Probability, Purpose, Stream};
 use elara_base::primitives::time::Instant;
 use elara_checkers::registry::checks_performance;
 use elara_run::options::RunOptions;
-use elara_run::run_valid;
-use elara_run::systems::System;
 use elara_scenario::Scenario;
 use elara_scenario::expectations::Checks;
 use elara_simulation::world::fault::{Fault, Trigger};
@@ -23,6 +21,7 @@ use elara_simulation::world::options::DiskOptions;
 use crate::shrink::explicit::fix_stream_ids;
 use crate::shrink::for_single_run;
 use crate::shrink::times::{event_times, map_times};
+use crate::trials::{Ended, Trial, Trials};
 
 /// A shrunk run ends at its violation, which may now come this much later.
 const SLACK: Duration = Duration::from_secs(2);
@@ -34,9 +33,7 @@ const DISTANCE_POWER_MAX: u64 = 6;
 const DRAWS_MAX: usize = 8;
 
 pub(super) struct Neighbourhood<'a> {
-    pub system: &'a dyn System,
-    pub checker: &'a str,
-    pub stop: &'a (dyn Fn() -> bool + Sync),
+    trials: &'a Trials<'a>,
     centre: Scenario,
     /// Whether a correct system may fail with other delays, or if a stated fault moves.
     is_rigid: bool,
@@ -46,12 +43,8 @@ pub(super) struct Neighbourhood<'a> {
 }
 
 impl<'a> Neighbourhood<'a> {
-    pub fn new(
-        system: &'a dyn System,
-        record: &Scenario,
-        checker: &'a str,
-        stop: &'a (dyn Fn() -> bool + Sync),
-    ) -> Self {
+    pub fn new(trials: &'a Trials<'a>, record: &Scenario, checker: &str) -> Self {
+        let system = trials.system;
         let mut centre = for_single_run(record);
         fix_stream_ids(&mut centre);
         let has_script = system.description().other_hosts.iter().any(|host| host.is_script);
@@ -66,7 +59,7 @@ impl<'a> Neighbourhood<'a> {
         // The summary of a shrunk record is about that run alone.
         centre.about.clear();
         let moments = vec![OnceLock::new(); centre.faults.len() + 1];
-        Self { system, checker, stop, centre, is_rigid, moments }
+        Self { trials, centre, is_rigid, moments }
     }
 
     /// A valid scenario, which depends only on the record, the code and `number`.
@@ -147,8 +140,11 @@ impl<'a> Neighbourhood<'a> {
                 scenario.faults.retain(|other| other.at < first_removed.at);
             }
             let options = RunOptions { keep_events: true, ..RunOptions::default() };
-            // If the machine cannot run it, the variation itself will report that.
-            let run = run_valid(self.system, &scenario, &options, self.stop).unwrap_or_default();
+            let run = match self.trials.run(&scenario, &options) {
+                Ok(Trial { run, .. }) => run,
+                // Then no further variation is run either.
+                Err(Ended) => return Vec::new(),
+            };
             let times =
                 run.recording.trace.iter().map(|event| run.overview.scenario_time(event.at));
             let mut times: Vec<_> = times.collect();
@@ -281,6 +277,7 @@ mod tests {
     use elara_run::systems::shipped;
 
     use super::*;
+    use crate::trials::TrialBudget;
 
     #[test]
     fn a_fault_before_an_operation_is_moved_into_it() {
@@ -291,16 +288,15 @@ mod tests {
             "workload": { "clients": [{ "count": 1 }],
                 "script": [{ "client": 0, "at": "20ms", "do": "read", "key": 0 }] } }"#;
         let record = Scenario::parse("a", json, &[]).unwrap();
-        let around = Neighbourhood::new(
-            shipped(&record.system).unwrap(),
-            &record,
-            "linearizability",
-            &|| false,
-        );
-        let delays = (0..5).filter_map(|turn| around.scan(turn)).map(|moved| {
-            moved.faults[0].at.since(moved.workload.script.unwrap()[0].at).as_micros()
+        let system = shipped(&record.system).unwrap();
+        let delays = Trials::scope(system, None, TrialBudget::until(&|| false), |trials| {
+            let around = Neighbourhood::new(trials, &record, "linearizability");
+            let delays = (0..5).filter_map(|turn| around.scan(turn)).map(|moved| {
+                moved.faults[0].at.since(moved.workload.script.unwrap()[0].at).as_micros()
+            });
+            delays.collect::<Vec<_>>()
         });
-        let delays: Vec<_> = delays.collect();
+        let delays = delays.unwrap();
         assert!(delays.contains(&500) && delays.contains(&1_500), "{delays:?}");
     }
 }

@@ -14,5 +14,6 @@ mod shrink_causes;
 mod explanation;
 mod true_explanations;
 mod sweep;
+mod trials;
 mod animations;
 mod lessons;

@@ -67,7 +67,7 @@ static COUNTERS: Description = Description {
     ..Description::new("counters")
 };
 
-fn counters() -> impl System {
+pub(super) fn counters() -> impl System {
     OwnSystem::described(&COUNTERS, |_, _| Counter(None, 0)).checker(never_twice)
 }
 
@@ -89,7 +89,7 @@ fn scenario() -> Scenario {
     scenario
 }
 
-fn pool(jobs: usize) -> Pool {
+pub(super) fn pool(jobs: usize) -> Pool {
     Pool::new(NonZeroUsize::new(jobs).expect("at least one"))
 }
 

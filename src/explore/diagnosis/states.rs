@@ -1,0 +1,114 @@
+//! Judges the run of a scenario as one state of a crash test.
+
+use std::sync::Arc;
+
+use elara_base::node::unsynced::AddedSync;
+use elara_base::primitives::ids::NodeId;
+use elara_base::trace::Stage;
+use elara_crash_test::subject::{Complaint, StateVerdict, Tested};
+use elara_run::options::RunOptions;
+use elara_run::report::{NodePowerLoss, RunReport, ViolationReport};
+use elara_scenario::Scenario;
+
+use crate::failure::violations_by_harm;
+use crate::losses::listed_outage;
+use crate::trials::{Ended, Trial, TrialVerdict, Trials};
+
+/// The trials of a diagnosis or of a crash test.
+pub(crate) type StateTrials<'a> = Trials<'a, TestedState>;
+
+/// The parts of a run that a diagnosis needs.
+pub(crate) struct TestedState {
+    pub tested: Tested,
+    power_losses: Vec<NodePowerLoss>,
+}
+
+impl TestedState {
+    /// The outcome of the fault with this index for a node; `None` if it has not hit the node.
+    pub fn outage(&self, fault: usize, node: NodeId) -> Option<&NodePowerLoss> {
+        listed_outage(&self.power_losses, fault, node).map(|position| &self.power_losses[position])
+    }
+}
+
+impl StateTrials<'_> {
+    pub fn fails(&self, scenario: &Scenario) -> bool {
+        matches!(self.test(scenario, None).tested.verdict, StateVerdict::Failed(_))
+    }
+
+    pub fn test(
+        &self,
+        scenario: &Scenario,
+        added_sync: Option<(NodeId, AddedSync)>,
+    ) -> Arc<TestedState> {
+        let options = RunOptions { added_sync, ..self.up_to_failure() };
+        self.cached(scenario, &options, |state, trial| {
+            let (verdict, power_losses) = match trial {
+                Ok(trial) => (self.state_verdict(&trial), trial.run.overview.power_losses),
+                Err(Ended) => (StateVerdict::Unknown("the test was stopped".into()), Vec::new()),
+            };
+            TestedState { tested: Tested { state, verdict }, power_losses }
+        })
+    }
+
+    /// Runs a scenario up to the failure. `None` if the trials have ended.
+    pub fn report(&self, scenario: &Scenario, options: RunOptions) -> Option<RunReport> {
+        if self.has_ended() {
+            return None;
+        }
+        let options = RunOptions { stop_at: self.up_to_failure().stop_at, ..options };
+        self.run(scenario, &options).ok().map(|trial| trial.run)
+    }
+
+    fn up_to_failure(&self) -> RunOptions {
+        let stop_at = self.failure.map(|failure| failure.checker.clone());
+        RunOptions { stop_at, ..RunOptions::default() }
+    }
+
+    fn state_verdict(&self, Trial { verdict, run }: &Trial) -> StateVerdict {
+        let failed = |found: Option<&ViolationReport>| {
+            let found = found.expect("the run has reproduced it");
+            StateVerdict::Failed(complaint(run, found, &found.message))
+        };
+        match (verdict, self.failure) {
+            (TrialVerdict::Reproduced, Some(failure)) => failed(run.violation_of(failure)),
+            (TrialVerdict::Reproduced, None) => failed(violations_by_harm(run).first().copied()),
+            (TrialVerdict::Gone, Some(_)) => StateVerdict::Passed,
+            (TrialVerdict::Unchecked(reason), Some(_)) => StateVerdict::Unknown(reason.clone()),
+            (_, None) => {
+                doubt_about_recovery(run).map_or(StateVerdict::Passed, StateVerdict::Unknown)
+            }
+        }
+    }
+}
+
+/// A violation as the objection to a state.
+pub(crate) fn complaint(run: &RunReport, found: &ViolationReport, message: &str) -> Complaint {
+    let ended = run.symptoms.iter().find(|it| it.symptoms.has_ended);
+    Complaint {
+        message: format!("Violation: {message} ({}).", found.checker),
+        output: ended.map(|it| it.symptoms.standard_error.clone()).unwrap_or_default(),
+    }
+}
+
+/// The reason why a run without a violation does not show that the system has recovered. A run that
+/// is cut short leaves some checkers without anything to check, so its clients are the witnesses.
+fn doubt_about_recovery(run: &RunReport) -> Option<String> {
+    let vacuous: Vec<String> = run
+        .nothing_to_check
+        .iter()
+        .map(|(checker, reason)| format!("{checker}: {reason}"))
+        .collect();
+    if let Some(reason) = run.unknown_because.iter().find(|reason| !vacuous.contains(reason)) {
+        return Some(reason.clone());
+    }
+    let overview = &run.overview;
+    if let Some(down) =
+        overview.health.downtimes().iter().find(|it| it.to.as_nanos() == run.virtual_ns)
+    {
+        return Some(format!("{} is down at the end", overview.name(down.node)));
+    }
+    let mut healed = overview.phases.iter().skip_while(|phase| phase.stage != Stage::Quiet);
+    let has_served = healed.any(|phase| phase.operations.ok > 0);
+    (!has_served && !run.unknown_because.is_empty())
+        .then(|| "no operation succeeded after the restart".to_owned())
+}

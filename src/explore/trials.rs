@@ -1,0 +1,309 @@
+//! Runs the candidates of a search: scenarios that may or may not have a known failure.
+//!
+//! Shrinking, reduction, diagnosis and variations make their own candidates, and add their own
+//! conditions. What they share is here: the test for the same failure, the budget, the cache, and
+//! the order of parallel results.
+//!
+//! No result depends on the number of threads. Candidates run in parallel, but they are counted and
+//! cached in their order. Those after the one that ends a search are cancelled and forgotten.
+//!
+//! If the real machine fails, a candidate has neither passed nor failed, and the whole search is
+//! worthless. So [`Trials`] exist only inside [`Trials::scope`], which returns that error in place
+//! of the search's result. A search may treat [`Ended`] like any other end, and cannot lose it.
+
+use std::ops::ControlFlow::{self, Break, Continue};
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
+
+use elara_base::primitives::digest::Digest;
+use elara_base::primitives::sorted::{SortedMap, SortedSet};
+use elara_run::options::RunOptions;
+use elara_run::pool::Pool;
+use elara_run::report::{FailureId, RunReport, RunVerdict, StopCause};
+use elara_run::systems::System;
+use elara_run::{RunError, RunErrorKind, run_valid};
+use elara_scenario::Scenario;
+
+/// Called before and during a run; returns whether to stop it.
+pub(crate) type StopRequest<'a> = &'a (dyn Fn() -> bool + Sync);
+
+/// Makes the candidate with this index; `None` if there is none.
+pub(crate) type MakeCandidate<'a> = &'a (dyn Fn(usize) -> Option<Scenario> + Sync);
+
+/// The work that a search may do.
+#[derive(Clone, Copy)]
+pub(crate) struct TrialBudget<'a> {
+    /// The number of distinct candidates for [`Trials::first`] and [`Trials::cached`].
+    pub runs: u64,
+    /// The events of all runs together. Only for searches that make one run after the other: in
+    /// parallel, it would depend on timing which run reaches the limit.
+    pub events: Option<u64>,
+    pub pool: Pool,
+    pub stop: StopRequest<'a>,
+}
+
+impl<'a> TrialBudget<'a> {
+    /// All cores, and no limit but `stop`.
+    pub fn until(stop: StopRequest<'a>) -> Self {
+        Self { runs: u64::MAX, events: None, pool: Pool::default(), stop }
+    }
+}
+
+/// The run of a candidate.
+pub(crate) struct Trial {
+    pub verdict: TrialVerdict,
+    /// If the candidate does not fit the system, this is an empty run whose verdict is unknown.
+    pub run: RunReport,
+}
+
+/// Whether a run has the failure. Whatever the answer is, it may have other failures too.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum TrialVerdict {
+    Reproduced,
+    Gone,
+    /// It lacks the failure, but that proves nothing, for this reason: a clause.
+    Unchecked(String),
+}
+
+/// A run was not made, or was cut short: the budget is spent, the search was stopped, or the
+/// machine has failed.
+#[derive(Debug)]
+pub(crate) struct Ended;
+
+/// The runs of one search. `T` is what [`cached`](Self::cached) keeps of a run.
+pub(crate) struct Trials<'a, T = ()> {
+    pub system: &'a dyn System,
+    /// The failure to look for; `None`: any violation.
+    pub failure: Option<&'a FailureId>,
+    budget: TrialBudget<'a>,
+    ledger: Mutex<Ledger<T>>,
+    machine_error: OnceLock<RunError>,
+}
+
+/// The work so far. Candidates are known by their digests.
+struct Ledger<T> {
+    runs: u64,
+    events: u64,
+    rejected: SortedSet<u64>,
+    cached: SortedMap<u64, Arc<T>>,
+}
+
+impl<'a, T: Send + Sync> Trials<'a, T> {
+    /// Calls `search` with new trials.
+    ///
+    /// # Errors
+    /// If the machine has failed in any run, whatever `search` has returned.
+    pub fn scope<R>(
+        system: &'a dyn System,
+        failure: Option<&'a FailureId>,
+        budget: TrialBudget<'a>,
+        search: impl FnOnce(&Self) -> R,
+    ) -> Result<R, RunError> {
+        let ledger =
+            Ledger { runs: 0, events: 0, rejected: SortedSet::new(), cached: SortedMap::new() };
+        let ledger = Mutex::new(ledger);
+        let trials = Self { system, failure, budget, ledger, machine_error: OnceLock::new() };
+        let result = search(&trials);
+        trials.check_machine().map(|()| result)
+    }
+
+    /// The number of candidates that count against the budget.
+    pub fn runs(&self) -> u64 {
+        self.ledger().runs
+    }
+
+    /// Whether no further candidate can be tried, so that some may have been left out.
+    pub fn has_ended(&self) -> bool {
+        self.runs() >= self.budget.runs || self.events_left() == Some(0) || self.is_stopped()
+    }
+
+    /// Returns the error that [`scope`](Self::scope) will return, if there is one by now.
+    pub fn check_machine(&self) -> Result<(), RunError> {
+        self.machine_error.get().cloned().map_or(Ok(()), Err)
+    }
+
+    /// Ends the search with an error of the machine. Only the first error counts.
+    pub fn abort(&self, error: RunError) -> Ended {
+        self.machine_error.get_or_init(|| error);
+        Ended
+    }
+
+    /// Makes one run on this thread. It is not cached, and does not count as a candidate.
+    pub fn run(&self, scenario: &Scenario, options: &RunOptions) -> Result<Trial, Ended> {
+        self.run_until(scenario, options, &|| false)
+    }
+
+    /// Like [`run`](Self::run), for a run that `cancel` may stop too.
+    pub fn run_until(
+        &self,
+        scenario: &Scenario,
+        options: &RunOptions,
+        cancel: StopRequest<'_>,
+    ) -> Result<Trial, Ended> {
+        let stop = || cancel() || self.is_stopped();
+        let events_left = self.events_left();
+        if stop() || events_left == Some(0) {
+            return Err(Ended);
+        }
+
+        let events_max = options.events_max.into_iter().chain(events_left).min();
+        let options = RunOptions { events_max, ..options.clone() };
+        match run_valid(self.system, scenario, &options, &stop) {
+            Ok(run) if run.was_stopped_by(StopCause::Interrupted) => Err(Ended),
+            Ok(run) => {
+                self.ledger().events += run.events;
+                Ok(Trial { verdict: self.verdict(&run), run })
+            }
+            Err(error) if error.kind == RunErrorKind::Machine => Err(self.abort(error)),
+            Err(RunError { message, .. }) => {
+                let run = RunReport {
+                    verdict: RunVerdict::Unknown,
+                    unknown_because: vec![message.clone()],
+                    ..RunReport::default()
+                };
+                Ok(Trial { verdict: TrialVerdict::Unchecked(message), run })
+            }
+        }
+    }
+
+    /// Runs a candidate on this thread, unless it has run before with the same added sync. Returns
+    /// what `summarize` has made of its digest and its trial: whole reports would fill the memory.
+    pub fn cached(
+        &self,
+        candidate: &Scenario,
+        options: &RunOptions,
+        summarize: impl FnOnce(u64, Result<Trial, Ended>) -> T,
+    ) -> Arc<T> {
+        let digest = Digest::of_debug(&(candidate, &options.added_sync));
+        if let Some(known) = self.ledger().cached.get(&digest) {
+            return Arc::clone(known);
+        }
+
+        let trial = if self.has_ended() { Err(Ended) } else { self.run(candidate, options) };
+        let summary = Arc::new(summarize(digest, trial));
+        let mut ledger = self.ledger();
+        if ledger.cached.insert(digest, Arc::clone(&summary)).is_none() {
+            ledger.runs += 1;
+        }
+        summary
+    }
+
+    /// Finds the first of `count` candidates that has the failure, and of which `accept` makes a
+    /// result. Returns its index and that result; `None` if there is none, or the search has ended.
+    ///
+    /// `accept` gets the request that cancels its own runs. A candidate that was rejected is never
+    /// run again, so `accept` must not become more lenient from call to call.
+    pub fn first<A: Send>(
+        &self,
+        (count, make): (usize, MakeCandidate<'_>),
+        options: &RunOptions,
+        accept: impl Fn(Scenario, RunReport, StopRequest<'_>) -> Result<Option<A>, Ended> + Sync,
+    ) -> Option<(usize, A)> {
+        if self.has_ended() {
+            return None;
+        }
+
+        let work = |index: usize, cancel: StopRequest<'_>| {
+            let Some(candidate) = make(index) else { return Ok(Continue(None)) };
+            let digest = Digest::of_debug(&candidate);
+            if self.ledger().rejected.contains(&digest) {
+                return Ok(Continue(None));
+            }
+            let Trial { verdict, run } = self.run_until(&candidate, options, cancel)?;
+            if verdict == TrialVerdict::Reproduced
+                && let Some(accepted) = accept(candidate, run, cancel)?
+            {
+                return Ok(Break((index, accepted)));
+            }
+            Ok(Continue(Some(digest)))
+        };
+        let found = self.in_order(count, work, |rejected| {
+            // A candidate may occur twice, and even run twice in parallel, but counts once.
+            let mut ledger = self.ledger();
+            if rejected.is_some_and(|digest| ledger.rejected.insert(digest)) {
+                ledger.runs += 1;
+            }
+            if ledger.runs < self.budget.runs { Continue(()) } else { Break(()) }
+        });
+        self.ledger().runs += u64::from(found.is_some());
+        found
+    }
+
+    /// Runs `count` scenarios, and passes them to `consume` in order and on this thread, until it
+    /// breaks or the search is stopped. They are not cached, and do not count as candidates.
+    pub fn each(
+        &self,
+        count: usize,
+        make: impl Fn(usize) -> Scenario + Sync,
+        mut consume: impl FnMut(Scenario, Trial) -> ControlFlow<()>,
+    ) {
+        let work = |index: usize, cancel: StopRequest<'_>| {
+            let scenario = make(index);
+            let trial = self.run_until(&scenario, &RunOptions::default(), cancel)?;
+            Ok(ControlFlow::<(), _>::Continue((scenario, trial)))
+        };
+        self.in_order(count, work, |(scenario, trial)| consume(scenario, trial));
+    }
+
+    /// Like [`Pool::in_order`], but cancels the work on all items after the last one that is
+    /// needed. Returns the value with which `work` breaks.
+    fn in_order<V: Send, B: Send>(
+        &self,
+        count: usize,
+        work: impl Fn(usize, StopRequest<'_>) -> Result<ControlFlow<B, V>, Ended> + Sync,
+        mut consume: impl FnMut(V) -> ControlFlow<()>,
+    ) -> Option<B> {
+        assert!(self.budget.events.is_none(), "parallel runs cannot share a budget of events");
+        let last_needed = AtomicUsize::new(usize::MAX);
+        let end_at = |index: u64, value| {
+            last_needed.fetch_min(index as usize, Ordering::Relaxed);
+            value
+        };
+        let end = self.budget.pool.in_order(
+            count as u64,
+            |index| {
+                let cancel = || last_needed.load(Ordering::Relaxed) < index as usize;
+                match work(index as usize, &cancel) {
+                    Ok(result) => result.map_break(|found| end_at(index, Some(found))),
+                    Err(Ended) => Break(end_at(index, None)),
+                }
+            },
+            |index, value| consume(value).map_break(|()| end_at(index, None)),
+        );
+        end.break_value().flatten()
+    }
+
+    fn verdict(&self, run: &RunReport) -> TrialVerdict {
+        let found = match self.failure {
+            Some(failure) => run.violation_of(failure),
+            None => run.conclusive_violations().next(),
+        };
+        if found.is_some() {
+            return TrialVerdict::Reproduced;
+        }
+        if let Some(stop) = &run.stopped {
+            return TrialVerdict::Unchecked(stop.to_string());
+        }
+
+        // A checker reports only its first violation, which may hide the one that we look for.
+        let Some(FailureId { checker, .. }) = self.failure else { return TrialVerdict::Gone };
+        let is_open = run.violations.iter().chain(&run.withdrawn).any(|it| it.checker == *checker)
+            || run.overview.undecided.contains(&checker.as_str());
+        if is_open {
+            return TrialVerdict::Unchecked(format!("{checker} has no verdict about this failure"));
+        }
+        TrialVerdict::Gone
+    }
+
+    fn is_stopped(&self) -> bool {
+        self.machine_error.get().is_some() || (self.budget.stop)()
+    }
+
+    fn events_left(&self) -> Option<u64> {
+        self.budget.events.map(|most| most.saturating_sub(self.ledger().events))
+    }
+
+    fn ledger(&self) -> MutexGuard<'_, Ledger<T>> {
+        self.ledger.lock().expect("nothing panics while it has the lock")
+    }
+}

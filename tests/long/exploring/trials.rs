@@ -1,0 +1,174 @@
+//! The searches that rerun a failure: their results do not depend on threads, and none of them
+//! hides an error of the machine.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use elara_base::node::host::Host;
+use elara_base::system::{Description, SystemConfig};
+use elara_checkers::Checker;
+use elara_crash_test::search::CrashOptions;
+use elara_explore::diagnosis::crash_points::crash_test_scenario;
+use elara_explore::seeds::Seeds;
+use elara_explore::shrink::{ShrinkOptions, shrink};
+use elara_explore::sweep::{SweepObserver, SweepOptions, sweep, sweep_with_observer};
+use elara_explore::testing::{ShrinkBudget, expect_ok_on, hold};
+use elara_explore::variations::search;
+use elara_run::systems::System;
+use elara_scenario::Scenario;
+
+use super::sweep::{counters, pool};
+use crate::common::failure_of;
+
+const ERROR: &str = "this machine has run out of processes";
+
+/// Counters on a machine that fails in one run, and then works again.
+struct Flaky {
+    failing_run: u64,
+    runs: AtomicU64,
+}
+
+impl System for Flaky {
+    fn description(&self) -> &'static Description {
+        counters().description()
+    }
+
+    fn host(&self, config: SystemConfig) -> Box<dyn Host> {
+        counters().host(config)
+    }
+
+    fn checkers(&self, config: &SystemConfig) -> Vec<Box<dyn Checker>> {
+        counters().checkers(config)
+    }
+
+    fn check_machine(&self) -> Result<(), String> {
+        let run = self.runs.fetch_add(1, Ordering::Relaxed);
+        if run == self.failing_run { Err(ERROR.to_owned()) } else { Ok(()) }
+    }
+}
+
+/// Lets the machine fail in the first run of `work`, then in the one that is `step` runs later, and
+/// so on. The text that `work` returns must have the error. Returns its text without any error.
+fn report_each_error(step: usize, work: impl Fn(&Flaky) -> String) -> String {
+    for failing_run in (0..u64::MAX).step_by(step) {
+        let system = Flaky { failing_run, runs: AtomicU64::new(0) };
+        let text = work(&system);
+        if system.runs.into_inner() <= failing_run {
+            assert!(failing_run > 5, "there were hardly any reruns: {text}");
+            return text;
+        }
+        assert!(text.contains(ERROR), "the error of run {failing_run} is lost: {text}");
+    }
+    unreachable!("the work has a last run")
+}
+
+/// A failure that needs a power failure with a loss, and none of the other faults.
+fn failing() -> Scenario {
+    let text = r#"{
+        "elara": 1, "name": "flaky", "system": { "kind": "counters" }, "cluster": { "nodes": 1 },
+        "workload": { "clients": [{ "count": 1 }], "operations": { "increment": 1 },
+            "think": "40ms", "timeout": "50ms" },
+        "faults": [
+            { "at": "20ms", "pause": "n1", "for": "5ms" },
+            { "at": "60ms", "crash": "n1", "restart": "5ms" },
+            { "at": "90ms", "pause": "n1", "for": "5ms" },
+            { "at": "200ms", "power-failure": "n1", "restart": "5ms" }
+        ],
+        "checks": { "only": ["never-twice"] }, "duration": "400ms", "quiet": "100ms"
+    }"#;
+    let scenario = elara::scenario::parse(&counters(), text).expect("it is valid");
+    let options = SweepOptions { seeds: Seeds { from: 1, to: 20 }, ..SweepOptions::default() };
+    let report = sweep(&counters(), &scenario, &options).expect("it runs");
+    Scenario { seed: report.failures[0].seed, ..scenario }
+}
+
+#[test]
+fn reductions_do_not_depend_on_threads() {
+    let swept = |jobs| {
+        let seeds = Seeds { from: 1, to: 20 };
+        let options =
+            SweepOptions { seeds, pool: pool(jobs), reduces: true, ..SweepOptions::default() };
+        sweep(&counters(), &failing(), &options).expect("it runs")
+    };
+    let alone = swept(1);
+    let experiments = alone.causes[0].diagnosis.join(" ");
+    assert!(experiments.contains("with only 1 of its 4 faults"), "{experiments}");
+    for jobs in [2, 3, 8] {
+        assert_eq!(swept(jobs), alone, "{jobs} threads");
+    }
+}
+
+#[test]
+fn a_sweep_reports_its_failure_and_an_error_in_any_rerun() {
+    let scenario = failing();
+    let seeds = Seeds { from: scenario.seed, to: scenario.seed };
+    let options = SweepOptions { seeds, reduces: true, ..SweepOptions::default() };
+    let text = report_each_error(1, |system| {
+        let mut observer = SweepObserver { stop: &|| None, ended: &mut |_| {} };
+        match sweep_with_observer(system, &scenario, &options, &mut observer) {
+            Ok(report) => report.causes[0].diagnosis.join(" "),
+            Err(aborted) => {
+                assert_eq!(aborted.report.causes.len() as u64, aborted.report.runs);
+                aborted.error.message
+            }
+        }
+    });
+    assert!(text.contains("reruns") && text.contains("Missing fsync"), "{text}");
+}
+
+#[test]
+fn shrinking_ends_at_an_error_in_any_run() {
+    let scenario = failing();
+    let text =
+        report_each_error(5, |system| match shrink(system, &scenario, &ShrinkOptions::default()) {
+            Ok(shrunk) => shrunk.scenario.to_json(),
+            Err(error) => error.to_string(),
+        });
+    assert!(text.contains("variations") && text.contains("Missing fsync"), "{text}");
+}
+
+#[test]
+fn variations_end_at_an_error_in_any_run() {
+    let record = shrink(&counters(), &failing(), &ShrinkOptions::default()).expect("it fails");
+    let failure = record.scenario.failure.as_ref().expect("it is a record");
+    let text = report_each_error(1, |system| {
+        match search(system, (&record.scenario, failure), &|| false, &mut |_| {}) {
+            Ok(found) => found.report.lines().join(" "),
+            Err(error) => error.message,
+        }
+    });
+    assert!(text.starts_with("Not fixed"), "{text}");
+}
+
+#[test]
+fn a_crash_test_ends_at_an_error_in_any_run() {
+    let mut scenario = failing();
+    scenario.faults.clear();
+    let until = Some(Duration::from_millis(100));
+    let text = report_each_error(3, |system| {
+        match crash_test_scenario(system, &scenario, until, &CrashOptions::default()) {
+            Ok(tested) => tested.report.lines().join(" "),
+            Err(error) => error,
+        }
+    });
+    assert!(text.contains("Missing fsync"), "{text}");
+}
+
+#[test]
+fn a_failed_test_names_its_violation_and_an_error_in_any_rerun() {
+    let scenario = failing();
+    // Without shrinking, the reruns are those of the explanation.
+    for runs in [0, 10] {
+        report_each_error(1, |system| {
+            let budget = ShrinkBudget { runs, ..ShrinkBudget::default() };
+            let message = hold(system, &scenario, budget).expect_err("it fails");
+            assert!(message.contains("never-twice") || system.failing_run == 0, "{message}");
+            message
+        });
+    }
+
+    // The sweep runs its first seed twice, and then again for the explanation.
+    let system = Flaky { failing_run: 2, runs: AtomicU64::new(0) };
+    let message = failure_of(|| expect_ok_on(&system, &scenario, scenario.seed..=scenario.seed));
+    assert!(message.contains(ERROR) && message.contains("never-twice"), "{message}");
+}
