@@ -29,6 +29,7 @@
 
 mod config;
 pub mod deployment;
+mod host_profile;
 pub mod inputs;
 mod lower_bound;
 mod times;
@@ -41,6 +42,7 @@ use crate::history::functions;
 use crate::primitives::file_system::FileSystem;
 use crate::primitives::ids::NodeId;
 pub use crate::system::config::SystemConfig;
+pub use crate::system::host_profile::{HostProfile, RunCost, Visibility};
 pub use crate::system::lower_bound::{LowerBound, TooLow};
 pub use crate::system::times::{LatencyBounds, TimeBounds};
 
@@ -49,7 +51,7 @@ pub use crate::system::times::{LatencyBounds, TimeBounds};
 pub const RECOVERY_INTERRUPTED: &str = "recovery.interrupted";
 
 /// The coverage point with which a node reports that the cluster is set up: see
-/// [`Description::has_setup`].
+/// [`HostProfile::has_setup`].
 pub const SETUP_DONE: &str = "setup.done";
 
 /// The coverage point of a call to one of Maelstrom's services. It counts as two messages.
@@ -61,9 +63,6 @@ pub const THREAD_STARVED: &str = "kernel.thread-starved";
 
 /// The name of the system whose nodes are programs for Maelstrom.
 pub const PROGRAM_HOST: &str = "program";
-
-/// The name of the system of each scenario with `servers`.
-pub const SERVERS_HOST: &str = "servers";
 
 /// The description of a system.
 #[derive(Clone, Copy)]
@@ -92,10 +91,9 @@ pub struct Description {
     pub standard_functions: &'static [&'static str],
     /// Your own workloads, which its scenarios can name besides those of elara: `&[&MY_WORKLOAD]`.
     pub workloads: &'static [&'static dyn OwnWorkload],
-    /// Whether clients and random faults wait until a node has reached the coverage point
-    /// [`SETUP_DONE`].
+    /// The kind of host that runs its nodes.
     #[doc(hidden)]
-    pub has_setup: bool,
+    pub host: HostProfile,
     /// The number of keys that it tells apart. Clients use no more than these; with 0, the key of
     /// each operation is nil.
     pub keys_max: u64,
@@ -202,7 +200,7 @@ impl Description {
             arguments: &[],
             standard_functions: &functions::STANDARD,
             workloads: &[],
-            has_setup: false,
+            host: HostProfile::RUST_NODES,
             file_system: FileSystem::Posix,
             keys_max: u64::MAX,
             first_node_number: None,

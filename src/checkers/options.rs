@@ -20,8 +20,8 @@ pub struct CheckerOptions {
     pub client_timeout: Duration,
     /// Whether clients never retry an update whose outcome is unknown.
     pub once: bool,
-    /// Whether the nodes are real servers.
-    pub has_servers: bool,
+    /// Whether the clocks are set right at the end of the faults.
+    pub corrects_clocks: bool,
     /// The bound of `bounded-staleness`: the maximum age of a bounded read.
     pub staleness_bound: Duration,
     /// The bounds of all other checkers.
@@ -49,7 +49,7 @@ impl CheckerOptions {
             progress_within: within,
             client_timeout: within,
             once: false,
-            has_servers: false,
+            corrects_clocks: false,
             staleness_bound: Duration::from_millis(500),
             bounds: Bounds::all(within),
             lossless: true,

@@ -30,7 +30,7 @@ pub fn stop_for_debugger(
     (scenario, system): (&Scenario, &dyn System),
     terminal: &Terminal,
 ) -> Result<Exit, Failure> {
-    if !system.runs_programs() {
+    if !system.description().host.has_processes {
         return Err(Failure::Other(format!(
             "`--debug` is only for real programs, and these nodes run inside this process; start \
              the replay in a debugger, or see the state of {name} with `--report run.html --at {}`",

@@ -161,7 +161,8 @@ impl<'a> Program<'a> {
         name: &str,
         scenario: &Scenario,
     ) -> Result<&'a dyn System, Failure> {
-        let mut simulated = self.systems.iter().copied().filter(|it| !it.runs_programs());
+        let mut simulated =
+            self.systems.iter().copied().filter(|it| !it.description().host.has_processes);
         let system = simulated.find(|it| it.description() == scenario.system.description);
         system.filter(|_| scenario.commands().is_empty()).ok_or_else(|| {
             let command = self.run_command(name, &[], &[]);

@@ -54,7 +54,7 @@ struct Job<'a> {
 impl Job<'_> {
     /// Whether the user's code runs inside this process.
     fn runs_own_code(&self) -> bool {
-        !self.system.runs_programs() && !is_built_in(self.system.description())
+        !self.system.description().host.has_processes && !is_built_in(self.system.description())
     }
 
     /// Whether a second run would repeat the user's output, and hit their breakpoints again.

@@ -35,7 +35,7 @@ impl LiveOutput {
         system: &dyn System,
     ) -> Result<Self, Failure> {
         let needs_programs = |what: &str| {
-            system.runs_programs().then_some(()).ok_or_else(|| {
+            system.description().host.has_processes.then_some(()).ok_or_else(|| {
                 Failure::Other(format!(
                     "{} runs no real programs, so it has no {what}; \
                      `--trace trace.jsonl` writes its messages and disk operations",

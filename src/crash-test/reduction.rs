@@ -26,14 +26,14 @@ pub type FirstFailing<'a> = &'a mut dyn FnMut(&[Vec<ListedLoss>]) -> Option<usiz
 /// The fewest and simplest of these losses that fail; `None` if not even all of them do. The last
 /// call that finds a failing list is the one with the result.
 ///
-/// With `has_servers`, many losses are only reduced by whole files. Replicas have the same files,
-/// so all disks lose a file or none does.
+/// With `has_slow_start`, many losses are only reduced by whole files. Replicas have the same
+/// files, so all disks lose a file or none does.
 pub fn reduce(
     losses: Vec<ListedLoss>,
-    has_servers: bool,
+    has_slow_start: bool,
     first_failing: FirstFailing<'_>,
 ) -> Option<Vec<ListedLoss>> {
-    let are_too_many = |losses: &[ListedLoss]| has_servers && are_too_many_for_servers(losses);
+    let are_too_many = |losses: &[ListedLoss]| has_slow_start && are_too_many_for_servers(losses);
     let mut guesses = vec![Vec::new()];
     // Most failures need only the loss of data.
     let data = losses.iter().filter(|it| it.loss.part.bytes().is_some());

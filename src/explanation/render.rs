@@ -124,7 +124,7 @@ impl Renderer<'_> {
         let (message, sender) = (self.words.message(arrival, kind), self.words.endpoint(from));
         // A server may be doing anything while a packet arrives.
         let overview = &self.run.overview;
-        (!overview.has_servers && (from.0 as usize) < overview.cluster.size())
+        (!overview.host().is_black_box() && (from.0 as usize) < overview.cluster.size())
             .then(|| format!(" while handling {message} from {sender}"))
     }
 
@@ -206,7 +206,7 @@ impl Renderer<'_> {
 
     /// Whether an operation is a test command, which may take as long as the run.
     fn is_command(&self, line: &HistoryEvent) -> bool {
-        self.run.overview.has_servers && line.operation.function == functions::RUN
+        self.run.overview.host().has_client_programs && line.operation.function == functions::RUN
     }
 
     /// The end of an operation. The failure of a command is a step of its own, after the faults.
@@ -223,12 +223,12 @@ impl Renderer<'_> {
         if self.transactions.iter().any(|named| named.begin.number == operation.begin.number) {
             subject = format!("{subject} (T{})", transaction_number(self.transactions, operation));
         }
-        let has_servers = self.run.overview.has_servers;
+        let has_client_programs = self.run.overview.host().has_client_programs;
         if self.is_command(operation.invoked) {
             if operation.invoked.operation.value == Value::Nil {
                 clause = "starts its command".into();
             }
-        } else if has_servers
+        } else if has_client_programs
             && let servers @ [_, ..] = &servers::contacted(self.words, operation)[..]
         {
             let names = servers.iter().map(|server| self.words.endpoint(*server));
@@ -264,7 +264,7 @@ impl Renderer<'_> {
             .filter(|_| !self.is_command(invoked));
         // The client of a server is a program, and may return what no server has sent.
         let node = match self.words.index().event(end.cause).map(|arrival| &arrival.fact) {
-            Some(Fact::Delivered { from, .. }) if !self.run.overview.has_servers => {
+            Some(Fact::Delivered { from, .. }) if !self.run.overview.host().has_client_programs => {
                 Some(self.words.endpoint(*from))
             }
             _ => None,

@@ -2,6 +2,7 @@
 
 use elara_base::history::{EndedBy, Lateness, Operation};
 use elara_base::primitives::ids::{ClientId, Generation, GroupId, LogIndex, NodeId};
+use elara_base::system::{Description, HostProfile};
 use elara_checkers::CheckerOptions;
 use elara_run::report::{
     Claim, DiskAction, DiskError, Endpoint, Event, FaultSpan, HistoryEvent, LossReason, Membership,
@@ -285,8 +286,10 @@ fn of_many_disks_the_loss_of_the_failing_node_is_shown() {
 
 #[test]
 fn the_result_of_a_client_program_is_not_put_into_the_mouth_of_a_server() {
+    static SERVERS: Description =
+        Description { host: HostProfile::REAL_SERVERS, ..Description::new("servers") };
     let mut made = HandMade::new();
-    made.run.overview.has_servers = true;
+    made.run.overview.system = Some(&SERVERS);
     made.run.overview.waiting.push((NodeId(1), "a client".into()));
     made.wrong_read();
     assert_eq!(made.sentences(), ["c0 reads key 1, contacting n1, and gets -1 after 5 ms"]);

@@ -71,7 +71,7 @@ pub enum DiagnosisEffort {
 
 /// The processor time of an event, roughly, as a multiple of that of a node in Rust.
 pub(crate) fn event_cost(system: &dyn System) -> u64 {
-    if system.runs_programs() { 20 } else { 1 }
+    if system.description().host.has_slow_events() { 20 } else { 1 }
 }
 
 /// Adds [`Explanation::experiments`] to the explanation of a run of this scenario, if its violation
@@ -101,12 +101,12 @@ pub fn add_diagnosis(
 
 /// The number of runs for the diagnosis of a run; `None` if it gets none.
 fn runs_max(system: &dyn System, run: &RunReport, effort: DiagnosisEffort) -> Option<u64> {
-    let has_servers = run.overview.has_servers;
+    let has_slow_start = run.overview.host().has_slow_start();
     match effort {
-        DiagnosisEffort::Whole if has_servers => Some(SERVER_RUNS_MAX),
+        DiagnosisEffort::Whole if has_slow_start => Some(SERVER_RUNS_MAX),
         DiagnosisEffort::Whole => Some(RUNS_MAX),
         // The start of a server takes long, however few events it has.
-        DiagnosisEffort::Brief if has_servers => None,
+        DiagnosisEffort::Brief if has_slow_start => None,
         DiagnosisEffort::Brief => {
             let runs = BRIEF_EVENTS / (run.events * event_cost(system)).max(1);
             (runs >= RUNS_MIN).then_some(runs.min(BRIEF_RUNS_MAX))
@@ -120,7 +120,7 @@ fn add_experiments(
     explanation: &mut Explanation,
     effort: DiagnosisEffort,
 ) -> Option<CrashFinding> {
-    let has_servers = run.overview.has_servers;
+    let has_slow_start = run.overview.host().has_slow_start();
     let expanded = expand(scenario, run);
     let scenario = Scenario { seed: run.seed, without: run.without.clone(), ..expanded };
     // A later power failure may cause the same failure again, but the explanation is not about that
@@ -130,7 +130,7 @@ fn add_experiments(
     lost.retain(|it| {
         listed_outage(all, it.fault, it.node).is_some_and(|it| all[it].at <= explanation.at)
     });
-    if has_servers {
+    if run.overview.host().is_black_box() {
         explanation.experiments.extend(unwritten::next_durable_file(
             trials,
             &scenario,
@@ -141,7 +141,7 @@ fn add_experiments(
     // A rule that is broken before any loss points to another bug.
     let first_mistake = explanation.first_mistake().map_or(explanation.at, |step| step.at);
     if !may_explain(explanation, run, &lost, first_mistake)
-        || (has_servers && are_too_many_for_servers(&lost))
+        || (has_slow_start && are_too_many_for_servers(&lost))
     {
         return None;
     }
@@ -155,7 +155,7 @@ fn add_experiments(
     let is_cause_known = !trials.has_ended();
     let diagnosis = cause.diagnose(effort).filter(|_| !trials.has_ended()).map(|(it, _)| it);
     // The runs of servers may suffice only for the losses.
-    if trials.has_ended() && !(has_servers && is_cause_known) {
+    if trials.has_ended() && !(has_slow_start && is_cause_known) {
         return None;
     }
     let preface = if diagnosis.as_ref().is_some_and(|it| it.losses.is_empty()) {
@@ -233,7 +233,8 @@ impl<'a> LossCause<'a> {
         let Some(first) = self.losses.first() else { return false };
         let mut lossless = losses::with_only(&self.scenario, &[]);
         let restart = losses::power_failure(&mut lossless, first.fault).and_then(|it| it.restart);
-        let count = if self.run.overview.has_servers { 1 } else { RESTART_DELAYS.len() };
+        let count =
+            if self.run.overview.host().has_slow_start() { 1 } else { RESTART_DELAYS.len() };
         RESTART_DELAYS[..count].iter().any(|delay| {
             let failure = losses::power_failure(&mut lossless, first.fault).expect("it has losses");
             failure.restart = restart.map(|it| Distribution::Constant(it.upper_bound() + *delay));
@@ -258,7 +259,7 @@ impl<'a> LossCause<'a> {
         let mut subjects: Vec<ScenarioSubject<'_>> = subjects.collect();
         subjects.sort_by_key(|subject| !subject.moments.iter().any(|it| it.is_reply));
         // Each run of servers takes seconds.
-        let count = if self.run.overview.has_servers { 1 } else { NODES_MAX };
+        let count = if self.run.overview.host().has_slow_start() { 1 } else { NODES_MAX };
         subjects.into_iter().take(count).find_map(|subject| self.diagnose_node(subject, effort))
     }
 

@@ -117,7 +117,7 @@ impl ReducedRun {
         fix_stream_ids(&mut listed);
         let reruns_max = match EVENTS / (run.events * event_cost(system)).max(1) {
             // The start of a server takes long, however few events it has.
-            _ if run.overview.has_servers => RERUNS_MIN,
+            _ if run.overview.host().has_slow_start() => RERUNS_MIN,
             affordable => affordable.clamp(RERUNS_MIN, RERUNS_MAX),
         };
         let faults_before = classes(run).count();

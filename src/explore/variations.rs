@@ -64,7 +64,8 @@ pub fn search(
     stop: &(dyn Fn() -> bool + Sync),
     ended: &mut dyn FnMut(bool),
 ) -> Result<Variations, RunError> {
-    let count = if system.runs_programs() { VARIATIONS } else { VARIATIONS_MAX };
+    let count =
+        if system.description().host.has_slow_events() { VARIATIONS } else { VARIATIONS_MAX };
     let mut found = Trials::scope(system, Some(&failure.id), TrialBudget::until(stop), |trials| {
         run_variations(trials, (record, &failure.id), count, ended)
     })?;
@@ -88,7 +89,7 @@ pub(crate) fn failure_rate(
 }
 
 fn sample_size(system: &dyn System) -> u64 {
-    if system.runs_programs() { SAMPLE_OF_PROGRAMS } else { VARIATIONS }
+    if system.description().host.has_slow_events() { SAMPLE_OF_PROGRAMS } else { VARIATIONS }
 }
 
 /// Whether a run without a failure is evidence of a fix: the checker had something to check.

@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use elara_base::node::host::Host;
 use elara_base::node::unsynced::FileSystem;
+use elara_base::system::deployment::USUAL_KINDS;
 use elara_base::system::{
-    Assumption, Description, OptionKind, OptionSchema, PROGRAM_HOST, SERVERS_HOST, SystemConfig,
+    Assumption, Description, HostProfile, OptionKind, OptionSchema, PROGRAM_HOST, SystemConfig,
 };
 use elara_checkers::Checker;
 use elara_checkers::exit::ExitChecker;
@@ -34,7 +35,7 @@ impl ProgramHost {
         if let Some((deployment, clients)) = config.deployment() {
             return servers::host(deployment, clients);
         }
-        if *self.0 == SERVICE {
+        if !self.0.host.is_defined_by_workload {
             return ProgramSettings::of_service(config.text(PROGRAM)).host();
         }
         let settings = ProgramSettings {
@@ -50,10 +51,10 @@ impl ProgramHost {
     /// Creates the checkers of the programs of a run; without a workload, all that a run can have.
     #[must_use]
     pub fn own_checkers(self, config: &SystemConfig) -> Vec<Box<dyn Checker>> {
-        let has_servers = *self.0 == SERVERS;
+        let host = self.0.host;
         let deployment = config.deployment().map(|(deployment, _)| deployment);
         let mut checkers: Vec<Box<dyn Checker>> = Vec::new();
-        if has_servers && ["", COMMANDS.name].contains(&config.workload()) {
+        if host.has_client_programs && ["", COMMANDS.name].contains(&config.workload()) {
             checkers
                 .push(Box::new(CommandsSucceed::of(deployment.map_or("", |it| &it.client.run))));
         }
@@ -61,11 +62,11 @@ impl ProgramHost {
         checkers.push(Box::new(
             deployment.map_or_else(ExitChecker::default, |it| ExitChecker::of_servers(it.recovery)),
         ));
-        if has_servers {
+        if host.is_black_box() {
             checkers.extend(of_servers(deployment));
         }
-        if *self.0 != SERVICE && config.workload() != COMMANDS.name {
-            checkers.push(Box::new(WellFormed::new(has_servers)));
+        if host.is_defined_by_workload && config.workload() != COMMANDS.name {
+            checkers.push(Box::new(WellFormed::new(host.has_client_programs)));
             checkers.push(Box::new(EachFunctionSucceeds::default()));
         }
         checkers
@@ -124,7 +125,7 @@ pub static MAELSTROM: Description = Description {
     options: &[PROGRAM_OPTION, SERVICE_DELAY, TOPOLOGY],
     generation_name: "term",
     message_names: &[PACKET_NAMES],
-    has_setup: true,
+    host: HostProfile::MAELSTROM_PROGRAMS,
     first_node_number: Some(0),
     promises: Some(&["progress"]),
     relies_on: &[Assumption::FixedMembers, Assumption::NoWipedDisks],
@@ -134,10 +135,14 @@ pub static MAELSTROM: Description = Description {
 
 /// Real servers.
 pub static SERVERS: Description = Description {
-    name: SERVERS_HOST,
+    name: "servers",
     about: "Real servers and their clients: `elara new --server NAME`.",
     text: "Their scenario has the keys `servers` and `clients` instead of `system`.",
     options: &[],
+    host: HostProfile::REAL_SERVERS,
+    // Whether they can repair a wiped disk is for the scenario to say, by its faults.
+    relies_on: &[Assumption::FixedMembers],
+    survives: USUAL_KINDS,
     ..MAELSTROM
 };
 
@@ -148,6 +153,7 @@ pub static SERVICE: Description = Description {
     text: "The test of a service writes its scenario: when it fails, or with `write_scenario`. The \
         program is the test itself.",
     options: &[PROGRAM_OPTION],
+    host: HostProfile::TRACED_SERVICES,
     generation_name: "term",
     message_names: &[PACKET_NAMES],
     relies_on: &[Assumption::FixedMembers, Assumption::NoWipedDisks],

@@ -67,7 +67,7 @@ fn line(run: &RunReport, words: &Words<'_>, event: &Event) -> Option<(String, St
             return Some((words.endpoint(words.endpoint_of(event)?), format!("| {}", note.text)));
         }
         Fact::Incident(it) => it.kind == IncidentKind::Assertion || it.client.is_some(),
-        Fact::History(_) => run.overview.has_servers,
+        Fact::History(_) => run.overview.host().has_client_programs,
         Fact::Disk { error, .. } => matches!(error, Some(error) if error.is_fault()),
         Fact::Upgraded(_)
         | Fact::Damaged(_)

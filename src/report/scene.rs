@@ -218,7 +218,7 @@ impl Scene {
             faults: spans::faults(run),
             absences: spans::absences(run),
             views: overview.views.clone(),
-            has_partial_roles: run.overview.has_servers,
+            has_partial_roles: run.overview.host().is_black_box(),
             roles: spans::roles(&select(Interest::ELECTIONS), run),
             operations: operations::operations(run, index, focus, violation),
             around_ns: focus,

@@ -226,7 +226,7 @@ fn answer(run: &RunReport, explanation: Option<&Explanation>) -> String {
 /// The verdict, which run it was, and what the first line has no room for.
 fn head(run: &RunReport, explanation: Option<&Explanation>, style: Style) -> String {
     let cluster = &run.overview.cluster;
-    let noun = if run.overview.has_servers { "server" } else { "node" };
+    let noun = if run.overview.host().has_client_programs { "server" } else { "node" };
     let mut parts = vec![run.system.clone(), count_of(cluster.size() as u64, noun)];
     parts.push(format!("seed {}", run.seed));
     // Reports count from the first start, and the scenario from this time.

@@ -124,7 +124,7 @@ fn built_in(
     let needs = |what: &str| Err(RunError::new(format!("{name} needs {what}")));
     let fits = match entry.applies_to {
         // Only the user can know that the terms in the logs of servers are those of one election.
-        _ if property == ELECTION_SAFETY && scenario.system.deployment.is_some() => {
+        _ if property == ELECTION_SAFETY && scenario.host().is_black_box() => {
             if is_listed && scenario.has_leaders_without_terms() {
                 return needs("the term as the first group of each pattern `leader`");
             }
@@ -132,7 +132,7 @@ fn built_in(
         }
         _ if property == FRESH_READS && allows_stale_reads(scenario) => false,
         // The logs of servers claim only roles.
-        AppliesTo::EverySystem if scenario.system.deployment.is_some() => property == PANIC,
+        AppliesTo::EverySystem if scenario.host().is_black_box() => property == PANIC,
         // It needs operations in the quiet phase.
         _ if property == PROGRESS
             && (workload.until == WorkloadEnd::Quiet || workload.kind == Some(COMMANDS)) =>
@@ -217,7 +217,7 @@ pub(super) fn options(scenario: &Scenario, config: &SystemConfig) -> CheckerOpti
         voters: (!reconfigured).then(|| voters(scenario, config).len()),
         progress_within: within,
         client_timeout: scenario.workload.timeout,
-        has_servers: scenario.system.deployment.is_some(),
+        corrects_clocks: scenario.host().is_supervised,
         once: scenario.workload.once,
         bounds,
         // To a node whose time limits are too short, a late message is a lost one.
@@ -287,7 +287,7 @@ fn time_limit(scenario: &Scenario, config: &SystemConfig, lost_attempts: u32) ->
     };
     let (workload, recovery) = (&scenario.workload, time_bounds(scenario, config).recovery);
     // The client of a real server tries no other one, and TCP repeats what is lost.
-    if scenario.system.deployment.is_some() {
+    if scenario.host().has_client_programs {
         return recovery + workload.timeout;
     }
     let attempt = workload.backoff.max(match scenario.system.description.sessions {

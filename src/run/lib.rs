@@ -44,7 +44,6 @@ use std::time::Duration;
 use elara_base::node::Detached;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::time::Instant;
-use elara_base::system::deployment;
 use elara_base::trace::{Endpoint, FaultKind};
 use elara_base::words::Words;
 use elara_checkers::PANIC;
@@ -216,12 +215,18 @@ pub fn detach_at(
     .map(|(detached, _)| detached)
 }
 
-/// The names of all machines, by endpoint. Clients have machines only if the nodes are real
-/// servers.
+/// The names of all machines, by endpoint. Clients have machines only if they are programs.
 #[must_use]
 pub fn machine_names(scenario: &Scenario) -> Vec<String> {
-    let (nodes, clients) = (&scenario.cluster.names, scenario.workload.groups().count());
-    let count = nodes.len() + if scenario.system.deployment.is_some() { clients + 1 } else { 0 };
+    let nodes = &scenario.cluster.names;
+    let clients = scenario.workload.groups().count();
+
+    // Each client program has a machine, and so does the administrator.
+    let mut count = nodes.len();
+    if scenario.host().has_client_programs {
+        count += clients + 1;
+    }
+
     let words = Words::of_cluster(nodes, clients);
     (0..count as u32).map(|number| words.endpoint(Endpoint(number))).collect()
 }
@@ -268,7 +273,7 @@ fn with_simulation<T>(
 ) -> Result<(T, Option<RunInputs>), RunError> {
     system.check_machine().map_err(RunError::of_machine)?;
     let run = || simulate(system, scenario, options, then);
-    if !system.runs_programs() {
+    if !scenario.host().has_processes {
         return Ok((run()?, None));
     }
 
@@ -339,14 +344,11 @@ fn simulate<T>(
     let assumptions = Assumptions {
         voters: checker_selection::voters(scenario, &config),
         repair: checker_selection::progress_within(scenario, &config),
-        relies_on: match scenario.system.deployment {
-            Some(_) => deployment::ASSUMPTIONS,
-            None => scenario.system.description.relies_on,
-        },
+        relies_on: scenario.system.description.relies_on,
         clocks_understate: scenario.clock.may_exceed_bound(scenario.length()),
     };
     let mut simulation = simulation_options(system, scenario, options);
-    (simulation.runs_programs, simulation.swarm) = (system.runs_programs(), swarm);
+    simulation.swarm = swarm;
     simulation.audit_max = audit_timeout(scenario, assumptions.repair);
     if scenario.budget == Budget::Assumptions {
         simulation.budget = Some(assumptions.clone());
@@ -373,7 +375,7 @@ fn simulate<T>(
 /// It is three recovery times: to recover if there was no quiet phase, for the last operations, and
 /// for the reads. Real servers are expensive to run, and get only the two that `progress` needs.
 fn audit_timeout(scenario: &Scenario, recovery: Duration) -> Duration {
-    let recoveries = if scenario.system.deployment.is_some() { 2 } else { 3 };
+    let recoveries = if scenario.host().has_slow_start() { 2 } else { 3 };
     let timeout = recoveries * recovery;
     if scenario.has_eventual_level() {
         timeout.max(2 * checker_selection::patience(scenario))
@@ -391,7 +393,7 @@ fn simulation_options(
     let states_from = if is_lesson {
         Some(Instant::ZERO)
     } else {
-        options.states_from.filter(|_| !system.runs_programs())
+        options.states_from.filter(|_| !scenario.host().has_processes)
     };
     let recording = match options {
         RunOptions { keep_trace: true, .. } if states_from.is_some() => RecordingLevel::Snapshots,
@@ -414,6 +416,7 @@ fn simulation_options(
     SimulationOptions {
         seed: options.seed.unwrap_or(scenario.seed),
         cluster: scenario.cluster.clone(),
+        host: scenario.host(),
         deployment: scenario.system.deployment.clone(),
         network: scenario.network.clone(),
         disk: scenario.disk,
@@ -425,7 +428,6 @@ fn simulation_options(
         duration: scenario.duration,
         quiet: scenario.quiet,
         sessions: scenario.system.description.sessions,
-        has_setup: scenario.system.description.has_setup,
         tail: scenario.tail.unwrap_or_default(),
         recording,
         states_from,

@@ -107,15 +107,15 @@ impl Experiment {
             changes.push(format!("faults for {}", duration_text(scenario.duration)));
         }
 
-        let has_servers = scenario.system.deployment.is_some();
-        let may_end_early = if has_servers {
+        let has_slow_start = scenario.host().has_slow_start();
+        let may_end_early = if has_slow_start {
             environment::is_open(scenario, "quiet")
         } else {
             !size::is_whole(scenario, seed) && scenario.coverage.is_empty()
         };
         // Only late reads show convergence.
         swarm.ends_on_recovery &= may_end_early && !scenario.must_converge();
-        if swarm.ends_on_recovery && has_servers {
+        if swarm.ends_on_recovery && has_slow_start {
             scenario.quiet = scenario.quiet.max(RECOVERY_WITHIN);
         }
 
@@ -158,7 +158,7 @@ fn swarm_of(scenario: &Scenario, entries: &[SwarmEntry], seed: u64) -> Result<Sw
             SwarmEntry::Stated(fault) => scope.stated.push(fault.clone()),
         }
     }
-    if scope.servers.is_some() && kinds.contains(&FaultKind::Reconfigure.name()) {
+    if system.host.has_client_programs && kinds.contains(&FaultKind::Reconfigure.name()) {
         return Err(RunError::new(
             "elara does not know how these servers change their members; replace \"reconfigure\" \
              in the swarm by { \"administer\": COMMAND }",

@@ -198,7 +198,7 @@ fn waiting_evidence<'a>(
                 Observation::Remark(Text::from("is still down (").quote(reason).then(")"))
             }
             // A healthy server is blocked too, so its waits prove nothing.
-            (None, _) if overview.has_servers => return None,
+            (None, _) if overview.host().is_black_box() => return None,
             (None, Some((_, text))) if !text.is_empty() => Observation::Waits(text.into()),
             (None, _) => Observation::Remark("does not report what it waits for".into()),
         };
@@ -250,7 +250,6 @@ fn overview(context: &RunContext<'_>, outcome: &mut Outcome) -> Overview {
         expect: scenario.expect.clone(),
         cluster: scenario.cluster.clone(),
         system: Some(scenario.system.description),
-        has_servers: scenario.system.deployment.is_some(),
         has_declared_coverage_points: !outcome.declared_coverage_points.is_empty(),
         voters: context.assumptions.voters.iter().copied().collect(),
         setup_end: outcome.setup_end,

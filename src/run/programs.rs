@@ -31,10 +31,6 @@ impl System for ProgramHost {
         self.own_checkers(config)
     }
 
-    fn runs_programs(&self) -> bool {
-        true
-    }
-
     fn check_options(&self, config: &SystemConfig) -> Result<(), String> {
         hosts::check(config)
     }

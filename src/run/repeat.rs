@@ -107,7 +107,7 @@ impl<'a> Repeater<'a> {
         if run.difference.is_some() {
             return Ok(());
         }
-        let (found, sources) = if self.system.runs_programs() {
+        let (found, sources) = if self.system.description().host.has_processes {
             uncontrolled_sources(|| self.find_difference(run))
         } else {
             (self.find_difference(run), self.system.leaks().into_iter().map(String::from).collect())
@@ -142,7 +142,8 @@ impl<'a> Repeater<'a> {
             }
         }
         let knows_code = self.scenario.inputs.is_some()
-            || (is_built_in(self.system.description()) && !self.system.runs_programs());
+            || (is_built_in(self.system.description())
+                && !self.system.description().host.has_processes);
         Ok(Some(match change {
             Some(change) => ReplayMismatch::Changed(change),
             None if knows_code => ReplayMismatch::Unexplained,

@@ -240,9 +240,6 @@ pub struct Overview {
     pub cluster: Cluster,
     /// The system that ran.
     pub system: Option<&'static Description>,
-    /// Whether the nodes are real servers. Their clients are programs, and their claims come from
-    /// their logs.
-    pub has_servers: bool,
     /// The condition that each running node waits for at the end.
     pub waiting: Vec<(NodeId, String)>,
     /// Whether programs have declared coverage points during the run.

@@ -67,13 +67,6 @@ pub trait System: Sync {
         checkers.iter().map(|checker| checker.property()).chain(invariants).collect()
     }
 
-    /// Whether its nodes are real programs on elara's kernel. Their runs take far longer, and the
-    /// kernel calls their disks.
-    #[doc(hidden)]
-    fn runs_programs(&self) -> bool {
-        false
-    }
-
     /// Checks before a run that this machine can run the nodes.
     ///
     /// # Errors

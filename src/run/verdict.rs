@@ -95,7 +95,7 @@ fn account_for_known_failures(report: &mut RunReport, run: &Circumstances<'_>) {
     let is_lost = |node| run.lost_node(node).is_some_and(|lost| lost.is_unexplained);
     report.is_tolerated = report.stopped.is_none()
         && run.broken.is_none()
-        && (overview.has_servers || !others.any(is_lost));
+        && (overview.host().is_supervised || !others.any(is_lost));
 
     let names = report.known.join("`, `");
     for reason in &mut report.unknown_because {
@@ -162,7 +162,8 @@ fn add_other_results(report: &mut RunReport, run: &Circumstances<'_>) {
         overview.cluster.nodes().filter_map(|node| run.lost_node(node))
     {
         // For real servers, the checker of process exits decides whether a lost node is a failure.
-        let is_doubt = is_unexplained && !overview.has_servers && checks_liveness(scenario);
+        let is_doubt =
+            is_unexplained && !overview.host().is_supervised && checks_liveness(scenario);
         if is_doubt {
             report.unknown_because.push(text);
         } else {

@@ -229,12 +229,12 @@ impl Warnings {
             && scenario.workload.kind != Some(COMMANDS);
         let usual = progress_within(scenario, config) / RECOVERY_LIMIT_FACTOR;
         let usual =
-            if scenario.system.deployment.is_some() { usual.min(SERVERS_RECOVERY) } else { usual };
+            if scenario.host().is_black_box() { usual.min(SERVERS_RECOVERY) } else { usual };
         if has_faults && answers_clients && scenario.quiet < usual {
             let message = format!(
                 "{} usually takes longer than {} to recover from faults: if it never accepts \
                  writes again, nobody notices",
-                if scenario.system.description.has_setup {
+                if scenario.host().is_defined_by_workload {
                     "a cluster"
                 } else {
                     scenario.system.name()
@@ -270,7 +270,7 @@ impl Warnings {
         // A region includes its clients.
         let is_alone = cluster.size() == 1
             && cluster.regions.is_empty()
-            && scenario.system.deployment.is_none();
+            && !scenario.host().has_client_programs;
         for (index, scheduled) in scenario.faults.iter().enumerate() {
             let needs_peers = match &scheduled.fault {
                 Fault::Partition(cut) => !matches!(cut.shape, PartitionShape::Isolate(_)),

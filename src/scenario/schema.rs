@@ -1,7 +1,7 @@
 //! The JSON Schema (draft 2020-12) of scenario files, made from the same keys as the parser.
 
 use elara_base::primitives::sorted::SortedSet;
-use elara_base::system::{Description, OptionKind, SERVERS_HOST};
+use elara_base::system::{Description, OptionKind};
 use elara_checkers::registry;
 use serde::Serialize;
 use serde_json::{Map, Value, json};
@@ -110,7 +110,7 @@ fn system_definitions(
         .iter()
         .map(|it| it.bound.map_or(it.name.into(), |_| format!("{}=1s", it.name)))
         .collect();
-    let named = systems.iter().filter(|system| system.name != SERVERS_HOST);
+    let named = systems.iter().filter(|system| !system.host.has_client_programs);
     let ablations = systems.iter().flat_map(|system| system.ablations);
     let patterns = ablations.map(|ablation| ablation.name).collect::<SortedSet<_>>();
     let weight = number("integer", 0, WEIGHT_MAX);

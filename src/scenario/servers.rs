@@ -12,8 +12,8 @@ use std::time::Duration;
 
 use elara_base::primitives::distribution::Distribution;
 use elara_base::primitives::ids::NodeId;
+use elara_base::system::Description;
 use elara_base::system::deployment::{CommandLine, Deployment, PLACEHOLDERS, Placeholders};
-use elara_base::system::{Description, SERVERS_HOST};
 use elara_checkers::CONVERGES_WITHIN;
 use elara_simulation::client::workload::{ClientGroup, Routing, WorkloadOptions};
 use elara_simulation::world::cluster::Cluster;
@@ -185,11 +185,13 @@ fn client_keys(client: &mut CommandLine, count: &mut Option<u32>, keys: &mut Key
 }
 
 fn host(json: &Json, context: &Context<'_>) -> Decoded<&'static Description> {
-    context.systems.iter().find(|system| system.name == SERVERS_HOST).copied().ok_or_else(|| {
-        let problem =
-            Problem::at(json.get("servers").unwrap_or(json), "this program cannot run servers");
-        problem.hint("use elara's command line on Linux, on x86-64 or arm64")
-    })
+    context.systems.iter().find(|system| system.host.has_client_programs).copied().ok_or_else(
+        || {
+            let problem =
+                Problem::at(json.get("servers").unwrap_or(json), "this program cannot run servers");
+            problem.hint("use elara's command line on Linux, on x86-64 or arm64")
+        },
+    )
 }
 
 /// Checks the placeholders in all texts that may have some.

@@ -1,6 +1,7 @@
 //! The keys that say what runs, and for how long: `system` and `cluster`, or real servers.
 
 use elara_base::primitives::time::Instant;
+use elara_base::system::HostProfile;
 use elara_simulation::world::options::DiskOptions;
 use elara_workloads::commands::COMMANDS;
 
@@ -12,6 +13,13 @@ use crate::systems::SYSTEM;
 use crate::{Scenario, calm_default, workload};
 
 impl Scenario {
+    /// The kind of host that runs its nodes.
+    #[must_use]
+    #[doc(hidden)]
+    pub const fn host(&self) -> HostProfile {
+        self.system.description.host
+    }
+
     /// A scenario has either `servers` and `clients`, or `system` and `cluster`.
     pub(super) fn system_keys(&mut self, keys: &mut Keys<'_>) {
         self.server_keys(keys);
@@ -55,7 +63,7 @@ impl Scenario {
                     );
                     return Err(problem.hint("name another one; `elara list workloads` shows all"));
                 }
-                if context.workload.is_some() || description.has_setup {
+                if context.workload.is_some() || description.host.is_defined_by_workload {
                     self.workload = workload::defaults_of_kind(json, context)?;
                 } else if json.get("workload").is_some() {
                     self.workload.operations = workload::default_operations(description);

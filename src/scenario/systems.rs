@@ -6,8 +6,7 @@ use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::names::interned;
 use elara_base::system::deployment::Deployment;
 use elara_base::system::{
-    DEFAULT_DESCRIPTION, Description, OptionKind, OptionSchema, OptionValue, SERVERS_HOST,
-    SystemConfig,
+    DEFAULT_DESCRIPTION, Description, OptionKind, OptionSchema, OptionValue, SystemConfig,
 };
 use elara_simulation::world::cluster::Cluster;
 use serde_json::{Value, json};
@@ -149,7 +148,7 @@ impl Object for SystemChoice {
 const KIND: Codec<&'static Description> = Codec::new(
     || reference("name"),
     |json, context| {
-        let known = context.systems.iter().filter(|system| system.name != SERVERS_HOST);
+        let known = context.systems.iter().filter(|system| !system.host.has_client_programs);
         let known = known
             .map(|system| KnownName { name: system.name, synonyms: system.synonyms })
             .collect();
@@ -293,7 +292,7 @@ fn check_pattern(system: &Description, name: &str) -> Result<(), UnknownName> {
 /// if it lists none. The message of an assertion in a program is a coverage point too.
 fn check_coverage_point(system: &Description, name: &str) -> Result<(), UnknownName> {
     if system.coverage_points.is_empty()
-        && (is_coverage_point(name) || system.has_setup && !name.is_empty())
+        && (is_coverage_point(name) || system.host.has_processes && !name.is_empty())
         || system.reachable_coverage_points().any(|known| known == name)
     {
         return Ok(());

@@ -245,7 +245,7 @@ impl Client {
             scripted_node: None,
             pinned_node: None,
             last_completion: Instant::ZERO,
-            pace: ClientPace::new(cluster),
+            pace: ClientPace::default(),
             schedule: None,
             process: u64::from(id.0),
             process_stride: 1,

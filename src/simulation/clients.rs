@@ -120,7 +120,7 @@ impl Simulation {
     /// arrive now come first.
     pub(super) fn reset_client_connections(&mut self, node: NodeId) {
         // The programs of clients have real connections.
-        if self.options.deployment.is_some() {
+        if self.options.host.has_client_programs {
             return;
         }
         for (client, slot) in (0..).zip(&self.clients) {
@@ -242,7 +242,7 @@ impl Simulation {
         let mut invocation = None;
         for action in actions.drain(..) {
             match action {
-                Action::Send(to, request) if self.options.deployment.is_some() => {
+                Action::Send(to, request) if self.options.host.has_client_programs => {
                     self.record(cause, None, Fact::Addressed { request: request.id, to });
                     invocation = Some((cause, Input::Invocation(to, Box::new(request))));
                 }

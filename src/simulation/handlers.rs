@@ -268,7 +268,7 @@ impl Simulation {
         self.stop_node(node, stop, None);
         self.cause = outer_cause;
         let is_quiet = self.phase >= SimulationPhase::Quiet;
-        if self.options.deployment.is_some() {
+        if self.options.host.is_supervised {
             self.supervise(node);
         } else if is_quiet && self.machines[node.index()].disk_has_failed {
             self.restart_at(node, self.now + OPERATOR_RESTART_DELAY);
@@ -299,7 +299,7 @@ impl Simulation {
         self.record(cause, node, Fact::Covered(point));
         if self.waiting_for_setup.is_some() && point == SETUP_DONE {
             self.end_setup();
-        } else if self.options.runs_programs && point == THREAD_STARVED {
+        } else if self.options.host.has_processes && point == THREAD_STARVED {
             self.give_up_starved(node);
         }
     }
@@ -313,7 +313,7 @@ impl Simulation {
             let outcome = &mut self.observer.outcome;
             // A server may exit and restart harmlessly, so newer symptoms replace older ones until
             // there is a violation that disk damage does not explain.
-            if self.options.deployment.is_some()
+            if self.options.host.is_supervised
                 && outcome.violations.iter().all(|(_, found)| found.damaged.is_some())
             {
                 outcome.symptoms.remove(&node);
@@ -404,7 +404,7 @@ impl Simulation {
     fn track_claim(&mut self, node: NodeId, group: GroupId, claim: Claim) {
         // Server logs may not mention terms, so the latest server to claim leadership is the
         // leader.
-        if self.options.deployment.is_some()
+        if self.options.host.is_black_box()
             && matches!(claim, Claim::Role { role: Role::Leader, .. })
         {
             self.machines.iter_mut().for_each(|machine| _ = machine.roles.remove(&group));

@@ -219,13 +219,16 @@ impl Simulation {
         swizzle::expand(&mut options.faults, options.seed, &options.cluster, end);
         let cluster = &options.cluster;
         let seed = options.seed;
-        let clients = crate::client::create_clients(
+        let mut clients = crate::client::create_clients(
             seed,
             cluster,
             &options.workload,
             options.sessions,
             options.administrators(),
         );
+        if options.host.has_client_programs {
+            clients.iter_mut().for_each(crate::client::Client::spare_attempts);
+        }
         let machines = cluster.nodes().map(|node| SimulatedMachine::new(node, &options)).collect();
         Self {
             network: Network::new(seed, cluster, &options.network, &options.client_locations()),
@@ -251,7 +254,7 @@ impl Simulation {
                 ..Effects::default()
             },
             client_actions: Vec::new(),
-            waiting_for_setup: options.has_setup.then(Vec::new),
+            waiting_for_setup: options.host.has_setup.then(Vec::new),
             ended: false,
             checking: None,
             cause: 0,

@@ -197,8 +197,11 @@ impl Simulation {
             self.observer
                 .set_tally(is_near.then(|| Tally { after: events, counts: SortedMap::new() }));
         }
-        let interval =
-            if self.options.runs_programs { PROGRAM_CHECK_INTERVAL } else { CHECK_INTERVAL };
+        let interval = if self.options.host.has_slow_events() {
+            PROGRAM_CHECK_INTERVAL
+        } else {
+            CHECK_INTERVAL
+        };
         let thresholds = [budget.events_max / 2, budget.events_max, events + interval];
         let next = thresholds.into_iter().filter(|threshold| *threshold > events).min();
         budget.next_check = next.expect("the interval ends later");

@@ -7,8 +7,8 @@ use elara_base::node::tap::Tap;
 use elara_base::node::unsynced::AddedSync;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::time::Instant;
-use elara_base::system::SessionSupport;
 use elara_base::system::deployment::Deployment;
+use elara_base::system::{HostProfile, SessionSupport};
 use elara_checkers::invariant::StateFormat;
 
 use crate::client::workload::WorkloadOptions;
@@ -31,8 +31,9 @@ pub struct SimulationOptions {
     pub seed: u64,
     /// The nodes and regions.
     pub cluster: Cluster,
-    /// The real servers, if the nodes are such. Each client then has a machine of its own, and
-    /// nodes are supervised.
+    /// The kind of host that runs the nodes.
+    pub host: HostProfile,
+    /// The real servers, if the nodes are such.
     pub deployment: Option<Deployment>,
     /// The network.
     pub network: NetworkOptions,
@@ -48,11 +49,6 @@ pub struct SimulationOptions {
     pub workload: WorkloadOptions,
     /// Whether clients open sessions.
     pub sessions: SessionSupport,
-    /// Whether clients and random faults wait for the coverage point
-    /// [`SETUP_DONE`](elara_base::system::SETUP_DONE).
-    pub has_setup: bool,
-    /// Whether the nodes are real programs, whose events take far longer than others.
-    pub runs_programs: bool,
     /// The fault schedule.
     pub faults: Vec<ScheduledFault>,
     /// The swarm that appends faults to the schedule during the run.
@@ -92,6 +88,7 @@ impl Default for SimulationOptions {
         Self {
             seed: 0,
             cluster: Cluster::of_size(3),
+            host: HostProfile::RUST_NODES,
             deployment: None,
             network: NetworkOptions::default(),
             disk: DiskOptions::default(),
@@ -100,8 +97,6 @@ impl Default for SimulationOptions {
             cpu: CpuOptions::default(),
             workload: WorkloadOptions::default(),
             sessions: SessionSupport::None,
-            has_setup: false,
-            runs_programs: false,
             faults: Vec::new(),
             swarm: None,
             budget: None,

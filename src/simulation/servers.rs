@@ -21,7 +21,7 @@ const SETUP_STARTS_MAX: u32 = 5;
 
 impl Simulation {
     pub(super) fn start_client_machines(&mut self) {
-        if self.options.deployment.is_none() {
+        if !self.options.host.has_client_programs {
             return;
         }
         for _ in 0..self.clients.len() {
@@ -103,7 +103,7 @@ impl Simulation {
     /// take minutes, and the likely cause is in the scenario, not in the servers.
     pub(super) fn give_up_if_untested(&mut self) {
         let operations = self.observer.outcome.operations;
-        if self.options.deployment.is_some() && operations.total() > 0 && operations.ok == 0 {
+        if self.options.host.has_client_programs && operations.total() > 0 && operations.ok == 0 {
             self.give_up("no operation of a client has succeeded".to_owned());
         }
     }

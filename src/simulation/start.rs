@@ -42,7 +42,7 @@ impl Simulation {
                 self.start_node(node);
             }
         }
-        if !self.options.has_setup {
+        if !self.options.host.has_setup {
             self.start_clients();
         }
     }

@@ -13,7 +13,7 @@ use elara::system::{
     Assumption, Description, FileSystem, InvariantResult, NodeStates, System, SystemConfig,
 };
 use elara_base::node::host::{Host, Nodes};
-use elara_base::system::OtherHost;
+use elara_base::system::{HostProfile, OtherHost};
 use elara_checkers::exit::ExitChecker;
 use elara_checkers::invariant::{Invariant, StateFormat, debug_format};
 use elara_tcp::packet::PACKET_NAMES;
@@ -34,6 +34,7 @@ pub const DEFAULTS: Description = Description {
     relies_on: &[Assumption::FixedMembers, Assumption::DurableDisks, Assumption::AllNodesReturn],
     file_system: FileSystem::Ext4,
     generation_name: "term",
+    host: HostProfile::ASYNC_SERVICES,
     ..Description::new("async")
 };
 
@@ -340,14 +341,16 @@ impl<S: 'static> System for Cluster<S> {
     fn description(&self) -> &'static Description {
         // A scenario keeps its description for ever, so a few hundred bytes are leaked.
         self.whole_description.get_or_init(|| {
-            let Description { name, options, .. } = *self
-                .tracer
-                .as_ref()
-                .map_or(&self.description, |tracer| tracer.kernel.description());
+            // Your description need not be based on `DEFAULTS`, so its host does not count.
+            let Description { name, options, host, .. } = match &self.tracer {
+                Some(tracer) => *tracer.kernel.description(),
+                None => Description { host: DEFAULTS.host, ..self.description },
+            };
             let other_hosts: Vec<_> = self.other_hosts.iter().map(|(host, _)| *host).collect();
             Box::leak(Box::new(Description {
                 name,
                 options,
+                host,
                 other_hosts: other_hosts.leak(),
                 message_names: &[PACKET_NAMES],
                 first_node_number: Some(1),
@@ -400,10 +403,6 @@ impl<S: 'static> System for Cluster<S> {
 
     fn leaks(&self) -> Vec<&'static str> {
         sandbox::leaks()
-    }
-
-    fn runs_programs(&self) -> bool {
-        self.tracer.is_some()
     }
 
     fn check_machine(&self) -> std::result::Result<(), String> {

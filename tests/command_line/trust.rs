@@ -119,8 +119,6 @@ fn only_lists_and_shipped_scenarios_get_a_system_without_the_question() {
         let text = fs::read_to_string(&path).expect("a text");
         let code = text.split("#[cfg(test)]").next().expect("there is a first part");
         let code = code.replace("run::run_", "").replace("=> run::run(", "");
-        // This only asks a system that the caller has already.
-        let code = code.replace(".runs_programs()", "");
         if path.extension().is_some_and(|it| it == "rs")
             && ways.iter().any(|way| code.contains(way))
         {

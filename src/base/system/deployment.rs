@@ -13,12 +13,21 @@ use crate::primitives::ids::NodeId;
 use crate::primitives::names::INITIAL_VERSION;
 use crate::primitives::notice::NoticeKind;
 use crate::primitives::role::Role;
-use crate::system::Assumption;
 pub use crate::system::deployment::template::{PLACEHOLDERS, Placeholders};
 
-/// The assumptions about all real servers. Whether they can repair a wiped disk is for the scenario
-/// to say, by its faults.
-pub const ASSUMPTIONS: &[Assumption] = &[Assumption::FixedMembers];
+/// The default fault kinds for real programs. Any server meets these faults in production, and most
+/// servers claim to survive them.
+pub const USUAL_KINDS: &[&str] = &[
+    "crash",
+    "power-failure",
+    "pause",
+    "freeze",
+    "partition",
+    "reset-connections",
+    "slow-link",
+    "slower",
+    "clock-step",
+];
 
 /// The request that makes an administrator run [`Deployment::check`], and the name of its checker.
 pub const CHECK: &str = "check";

@@ -144,9 +144,8 @@ impl Progress {
     /// The sentence about an operation that has missed its deadline. Reports print it, and `known`
     /// matches it.
     fn describe(&self, client: ClientId, missed: &PendingOperation, run: &RunState) -> Text {
-        // Only the clocks of real servers are set right at the end of the faults.
-        let has_servers = run.options.has_servers;
-        let but = if self.has_clock_fault && !has_servers { " but those of clocks" } else { "" };
+        let is_clock_wrong = self.has_clock_fault && !run.options.corrects_clocks;
+        let but = if is_clock_wrong { " but those of clocks" } else { "" };
         let though = format!("though all faults{but} are over");
         let fate = match missed.first_end {
             None => format!("never gets a result, {though}"),

@@ -145,7 +145,8 @@ impl<'a> Selection<'a> {
                     && note.key.as_ref().is_none_or(|key| self.keys.contains(key))
             });
             let mut forms: SortedMap<String, (usize, &Event)> = SortedMap::new();
-            let lines = own.filter(|(_, note)| note.kind == NoteKind::Log && !overview.has_servers);
+            let lines = own
+                .filter(|(_, note)| note.kind == NoteKind::Log && !overview.host().is_black_box());
             for (event, note) in lines.take(LINES_MAX) {
                 forms.entry(masked(&note.text, &overview.cluster.names)).or_insert((0, event)).0 +=
                     1;
@@ -204,7 +205,7 @@ impl<'a> Selection<'a> {
             && violation.found.kind != ViolationKind::Safety;
         // A failed test does not say whether it has waited for something.
         let is_test = matches!(violation.property.name, "check" | "commands");
-        if !self.run.overview.has_servers || !(is_unanswered || is_undone || is_test) {
+        if !self.run.overview.host().is_black_box() || !(is_unanswered || is_undone || is_test) {
             return;
         }
         if let Some(job) = proof.missed.map(|job| job.invoked.operation.value.to_string()) {

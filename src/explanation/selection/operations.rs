@@ -65,7 +65,7 @@ impl<'a> Selection<'a> {
             self.pick_sightings(update, wrong);
             self.follow_packets(update);
         }
-        if !self.run.overview.has_servers
+        if !self.run.overview.host().has_client_programs
             && self.index.select(Interest::CLAIMS, self.last).is_empty()
         {
             for operation in [wrong].into_iter().chain(proof.missed) {
@@ -79,7 +79,7 @@ impl<'a> Selection<'a> {
         self.pick([operation.begin], Essential);
         self.touched.insert(end_of(operation));
         self.keys.extend(keys(&operation.invoked.operation));
-        if self.run.overview.has_servers {
+        if self.run.overview.host().has_client_programs {
             self.nodes
                 .extend(contacted(self.words, operation).iter().map(|server| NodeId(server.0)));
             let failure = operation.end.filter(|(_, ended)| {
@@ -124,7 +124,7 @@ impl<'a> Selection<'a> {
 
     /// The event in which a node has sent the answer to an operation.
     fn answer(&self, operation: &TracedOperation<'_>) -> Option<&'a Event> {
-        if self.run.overview.has_servers {
+        if self.run.overview.host().has_client_programs {
             return sent_answer(self.words, operation);
         }
         self.inputs(operation.end?.0).nth(1).filter(|sent| sent.node.is_some())

@@ -155,7 +155,7 @@ impl<'a> Selection<'a> {
             .filter(|claim| claim.fact == vote);
         self.touched.extend(votes.map(|vote| vote.number));
         self.pick([election], Linked);
-        if !self.run.overview.has_servers {
+        if !self.run.overview.host().is_black_box() {
             self.follow_handler(election);
         }
     }
@@ -171,7 +171,8 @@ impl<'a> Selection<'a> {
         let (overview, is_stuck) =
             (&self.run.overview, self.evidence.iter().any(|(fact, _)| fact.at.is_none()));
         // Only its log tells which server leads, so there the first leader is news too.
-        let is_news = overview.has_servers || is_stuck || earlier.clone().next().is_some();
+        let is_news =
+            overview.host().is_black_box() || is_stuck || earlier.clone().next().is_some();
         if is_news && !self.picked().any(is_election) {
             let deposed = earlier.rfind(|old| {
                 let mut leaders = overview.leaders.iter().filter(|span| now.at <= span.to);

@@ -47,8 +47,8 @@ struct NodeCounts<'a> {
 /// The steps of all nodes before the quiet phase, in order. The run must have its events.
 pub(crate) fn of_run(run: &RunReport) -> Vec<(StepMoment, DiskStep)> {
     let words = run.words();
-    let has_servers = run.overview.has_servers;
-    let answers = answers(&words, has_servers);
+    let has_client_programs = run.overview.host().has_client_programs;
+    let answers = answers(&words, has_client_programs);
     let mut nodes: SortedMap<NodeId, NodeCounts<'_>> = SortedMap::new();
     let mut steps = Vec::new();
     for event in
@@ -67,7 +67,7 @@ pub(crate) fn of_run(run: &RunReport) -> Vec<(StepMoment, DiskStep)> {
         counts.actions = if armed_at == counts.armed_at { counts.actions + 1 } else { 1 };
         counts.armed_at = armed_at;
         let is_reply = match event.fact {
-            Fact::Sent { .. } if has_servers => answers.contains_key(&event.number),
+            Fact::Sent { .. } if has_client_programs => answers.contains_key(&event.number),
             Fact::Sent { to, .. } => to.0 as usize >= run.overview.cluster.size(),
             _ => false,
         };
@@ -80,7 +80,9 @@ pub(crate) fn of_run(run: &RunReport) -> Vec<(StepMoment, DiskStep)> {
                 DiskStep::of_operation(*action, *error, file)
             }
             // Nothing tells which other packets of a real server promise anything.
-            _ if has_servers => answers.get(&event.number).map(|it| counts.promise(it.clone())),
+            _ if has_client_programs => {
+                answers.get(&event.number).map(|it| counts.promise(it.clone()))
+            }
             _ if is_reply => reply_clause(&words, &answers, event).map(|it| counts.promise(it)),
             _ => message_clause(&words, counts.last_vote, event).map(|it| DiskStep {
                 kind: DiskStepKind::Send(it),
@@ -102,11 +104,11 @@ impl NodeCounts<'_> {
 }
 
 /// The clause of each reply that has completed an operation, by the event in which it was sent.
-fn answers(words: &Words<'_>, has_servers: bool) -> SortedMap<u64, String> {
+fn answers(words: &Words<'_>, has_client_programs: bool) -> SortedMap<u64, String> {
     let index = words.index();
     let answer = |operation: &TracedOperation<'_>| {
         let (result, (end, _)) = (operation.succeeded()?, operation.end?);
-        let sent = if has_servers {
+        let sent = if has_client_programs {
             // A read of a server is no step: each step costs the diagnosis further runs.
             let is_update = !operation.invoked.operation.is_read();
             sent_answer(words, operation).filter(|_| is_update)?.number

@@ -166,7 +166,7 @@ impl Subject for ScenarioSubject<'_> {
 
     fn place(&self, step: usize) -> Option<String> {
         let StepMoment { node, caller, .. } = self.moments[step];
-        if !self.trials.system.runs_programs() {
+        if !self.trials.system.description().host.has_processes {
             // The files of an async node call the disk later, from a place that helps nobody.
             let is_async = |file: &str| file.contains("src/tokio/") || file.contains("elara-tokio");
             let caller = caller.filter(|caller| !is_async(caller.file()));

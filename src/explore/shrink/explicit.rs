@@ -94,7 +94,7 @@ pub(super) fn script(shrinker: &Shrinker<'_>) -> Vec<ScriptedOperation> {
     let best = shrinker.best();
     // The client of a real server sends no request of elara's, so a trace would tell nothing. Its
     // server is in its command, and must stay the same if the client gets another number.
-    if best.system.deployment.is_some() {
+    if best.host().has_client_programs {
         let servers = best.cluster.served().count() as u32;
         let to = |client: u32| Some(NodeId(client % servers));
         let invoked = shrinker.report().invoked();
@@ -121,7 +121,7 @@ pub(super) fn fix_message_fates(shrinker: &mut Shrinker<'_>, system: &dyn System
     };
     let mut explicit = network.without_randomness(delay);
     explicit.fates = fates_from_trace(&run.recording.trace, random.scenario.cluster.size());
-    if system.runs_programs() && explicit.fates.len() > FATES_OF_PROGRAMS_MAX {
+    if system.description().host.has_slow_events() && explicit.fates.len() > FATES_OF_PROGRAMS_MAX {
         return false;
     }
     if !shrinker.apply_all(vec![edit(move |scenario| scenario.network = explicit.clone())]) {
@@ -144,7 +144,7 @@ pub(super) fn fix_losses(shrinker: &mut Shrinker<'_>) -> bool {
         return false;
     }
     let lost = losses::of_run(&before, shrinker.report());
-    reduce(lost, before.system.deployment.is_some(), &mut |lists| {
+    reduce(lost, before.host().has_slow_start(), &mut |lists| {
         let all: Vec<Scenario> = lists.iter().map(|it| losses::with_only(&before, it)).collect();
         let known = all.iter().position(|it| it == shrinker.best());
         let count = known.unwrap_or(all.len());

@@ -24,12 +24,12 @@ pub(super) fn run_all(shrinker: &mut Shrinker<'_>, system: &dyn System) {
         while lists::remove_random_faults(shrinker) {}
         return;
     }
-    if system.runs_programs() {
+    if system.description().host.has_slow_events() {
         shrinker.seeds_max = SEEDS_OF_PROGRAMS;
         slow::cut(shrinker);
     }
     // However short a run of servers is, it has their start and their set-up.
-    if shrinker.best().system.deployment.is_some() {
+    if shrinker.best().host().has_slow_start() {
         slow::finish(shrinker);
     } else {
         run_passes(shrinker, system);

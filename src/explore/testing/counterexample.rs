@@ -103,7 +103,7 @@ fn try_shrink(
     run: &mut RunReport,
     budget: ShrinkBudget,
 ) -> Result<Option<Shrunk>, RunError> {
-    if !may_rerun(run, budget) || system.runs_programs() {
+    if !may_rerun(run, budget) || system.description().host.has_slow_events() {
         return Ok(None);
     }
     let start = WallClock::now();

@@ -40,9 +40,9 @@ pub struct WellFormed {
 }
 
 impl WellFormed {
-    /// The clients of real servers get no `init`.
-    pub(crate) fn new(has_servers: bool) -> Self {
-        Self { has_answered: has_servers, ..Self::default() }
+    /// Client programs get no `init`.
+    pub(crate) fn new(has_client_programs: bool) -> Self {
+        Self { has_answered: has_client_programs, ..Self::default() }
     }
 
     /// Fails if a node has left a request of the setup unanswered for too long by `now`.

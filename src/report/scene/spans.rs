@@ -150,7 +150,8 @@ pub(super) fn roles(events: &[&Event], run: &RunReport) -> Vec<SceneRole> {
         }
     }
     // The log of a server need not show that it steps down.
-    let leaders = roles.iter_mut().filter(|it| it.role == Role::Leader && run.overview.has_servers);
+    let leaders =
+        roles.iter_mut().filter(|it| it.role == Role::Leader && run.overview.host().is_black_box());
     leaders.zip(&run.overview.leaders).for_each(|(role, span)| role.to_ns = span.to.as_nanos());
     roles
 }

@@ -28,11 +28,11 @@ pub(super) fn symptoms(run: &RunReport, is_verbose: bool, page: &mut Page) {
         let Symptoms { state, standard_error, hint, threads, .. } = symptoms;
         let is_back = last_exit(node).is_some_and(|it| it.to.as_nanos() < run.virtual_ns);
         let lines = match standard_error[..] {
-            [] if run.overview.has_servers => "",
-            _ if run.overview.has_servers && is_back => {
+            [] if run.overview.host().is_black_box() => "",
+            _ if run.overview.host().is_supervised && is_back => {
                 "It was restarted after its last exit. From its log:"
             }
-            _ if run.overview.has_servers => "From the end of its log:",
+            _ if run.overview.host().is_black_box() => "From the end of its log:",
             [] => "It wrote nothing to standard error.",
             _ => "From the end of its standard error:",
         };

@@ -15,7 +15,6 @@ use elara_simulation::client::workload::Routing;
 use elara_simulation::world::nemesis::swarm::stream_of;
 
 use crate::nemesis::environment::{eager_clients, mix};
-use crate::nemesis::scope_of;
 
 /// One seed in this many keeps the whole size, for the bugs and the coverage points that need it.
 /// These take about a quarter of a sweep's time.
@@ -170,7 +169,7 @@ fn fewer_clients(scenario: &mut Scenario, stream: &mut Stream) -> Option<String>
 fn shorter(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
     let whole = scenario.duration;
     let window = whole.saturating_sub(scenario.calm).as_secs();
-    let min = if scope_of(scenario).has_programs() { PROGRAM_WINDOW_MIN } else { WINDOW_MIN };
+    let min = if scenario.host().has_processes { PROGRAM_WINDOW_MIN } else { WINDOW_MIN };
     let min = min.as_secs().max(window / spare_operations(scenario));
     scenario.duration = scenario.calm + Duration::from_secs(fraction(window, 2, min, stream)?);
     Some(format!("{} of {}", duration_text(scenario.duration), duration_text(whole)))

@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use elara_base::primitives::time::Instant;
+use elara_base::system::HostProfile;
 use elara_base::system::deployment::Deployment;
 use elara_base::words::format_duration;
 use elara_checkers::Checkers;
@@ -54,9 +55,10 @@ fn make(deployment: &Deployment) -> Made {
     let options = SimulationOptions {
         cluster: Cluster::of_servers(deployment),
         clock: ClockOptions { offset: (earlier, earlier), ..ClockOptions::default() },
-        // The clients wait for a set-up that never ends, and the quiet phase, which would start the
+        // These nodes only run one command each, without a supervisor or client programs. The
+        // clients wait for a set-up that never ends, and the quiet phase, which would start the
         // nodes again, never comes.
-        has_setup: true,
+        host: HostProfile { has_setup: true, ..HostProfile::RUST_NODES },
         duration: 2 * TIME_MAX,
         ..SimulationOptions::default()
     };

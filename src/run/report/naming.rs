@@ -2,11 +2,17 @@
 
 use elara_base::primitives::ids::{ClientId, NodeId};
 use elara_base::primitives::time::Instant;
-use elara_base::system::DEFAULT_DESCRIPTION;
+use elara_base::system::{DEFAULT_DESCRIPTION, HostProfile};
 
 use super::{BoundRole, Endpoint, Overview, Words};
 
 impl Overview {
+    /// The kind of host that has run the nodes.
+    #[must_use]
+    pub fn host(&self) -> HostProfile {
+        self.system.unwrap_or(&DEFAULT_DESCRIPTION).host
+    }
+
     /// A time of this run, as its scenario would state it. All of the set-up is at 0.
     #[must_use]
     pub fn scenario_time(&self, at: Instant) -> Instant {

@@ -79,7 +79,7 @@ impl Circumstances<'_> {
         let exit = self.recent_exit(node, end).filter(|exit| quiet <= exit.from)?;
         let previous = self.stops_of(node).take_while(|stop| *stop != exit).last();
         let previous = previous.filter(|stop| exit.from < stop.to + START_MAX);
-        let is_lost = if self.overview.has_servers {
+        let is_lost = if self.overview.host().is_supervised {
             // Its supervisor may just have started it once more.
             previous.is_some_and(|stop| {
                 stop.is_exit() && end.since(exit.to) <= exit.from.since(stop.to)

@@ -59,7 +59,7 @@ pub fn keys(target: &mut Target, intervention: &mut Intervention, keys: &mut Key
                 return check_command_text(json.get(name).unwrap_or(json), deployment);
             }
             (_, Some(_)) => return Ok(()),
-            (Intervention::ResetConnections(_), _) if context.system.get().has_setup => {
+            (Intervention::ResetConnections(_), _) if context.system.get().host.has_setup => {
                 return Ok(());
             }
             (Intervention::ResetConnections(_), _) => ("programs with sockets", "partition"),

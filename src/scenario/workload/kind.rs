@@ -155,7 +155,7 @@ impl Scenario {
     #[must_use]
     #[doc(hidden)]
     pub fn subject(&self) -> &'static str {
-        let kind = self.workload.kind.filter(|_| self.system.description.has_setup);
+        let kind = self.workload.kind.filter(|_| self.host().is_defined_by_workload);
         kind.map_or(self.system.name(), |kind| kind.name)
     }
 }

@@ -8,7 +8,6 @@ use elara_base::primitives::random::{Purpose, Stream};
 use elara_base::primitives::time::Instant;
 
 use crate::client::{Action, Client, OperationSource, State};
-use crate::world::cluster::Cluster;
 
 /// The longest pause of an eager client after an occasion.
 const HURRY: Duration = Duration::from_millis(1);
@@ -55,7 +54,8 @@ impl Occasion {
 
 #[derive(Debug, Default)]
 pub(super) struct ClientPace {
-    has_real_servers: bool,
+    /// Whether it slows down during a long outage.
+    spares_attempts: bool,
     /// Since when its operations have had no definite answer.
     unserved_since: Option<Instant>,
     /// It thinks at least until then.
@@ -71,10 +71,6 @@ pub(super) struct ClientPace {
 }
 
 impl ClientPace {
-    pub fn new(cluster: &Cluster) -> Self {
-        Self { has_real_servers: !cluster.kinds.is_empty(), ..Self::default() }
-    }
-
     /// The attempts of a long outage would be most of a run's cost, and of its history.
     pub fn on_completion(&mut self, is_definite: bool, invoked_at: Instant) {
         self.awaits_recovery &= !is_definite;
@@ -82,7 +78,9 @@ impl ClientPace {
             self.burst = 0;
         }
         self.unserved_since = self.unserved_since.or(Some(invoked_at)).filter(|_| !is_definite);
-        if let Some(since) = self.unserved_since.filter(|_| self.has_real_servers) {
+        if self.spares_attempts
+            && let Some(since) = self.unserved_since
+        {
             let beyond = invoked_at.since(since + LONG_OUTAGE);
             self.backs_off_until = invoked_at + (beyond / 4).min(LONG_OUTAGE);
         }
@@ -90,6 +88,11 @@ impl ClientPace {
 }
 
 impl Client {
+    /// Makes it slow down during a long outage, because each of its attempts is expensive.
+    pub(crate) const fn spare_attempts(&mut self) {
+        self.pace.spares_attempts = true;
+    }
+
     pub(super) fn next_random_start(&mut self, now: Instant) -> Instant {
         let stream = &mut self.workload_stream;
         if let Some(schedule) = &mut self.schedule {

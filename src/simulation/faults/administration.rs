@@ -37,7 +37,7 @@ impl Simulation {
         let mut administrators = self.options.workload.groups().count()..self.clients.len();
         administrators
             .find(is_idle)
-            .filter(|_| self.options.deployment.is_none() || self.waiting_for_setup.is_none())
+            .filter(|_| !self.options.host.has_client_programs || self.waiting_for_setup.is_none())
     }
 
     /// Adds to the successes of the command of a fault, if it has one.
@@ -69,7 +69,10 @@ impl Simulation {
     }
 
     pub(super) fn administer(&mut self, fault_id: FaultId, command: &str, server: NodeId) {
-        assert!(self.options.deployment.is_some(), "only real servers have machines for commands");
+        assert!(
+            self.options.host.has_client_programs,
+            "only real servers have machines for commands"
+        );
         let administrator = self.assign_administrator(fault_id);
         // A command that may be given up need not succeed.
         if self.scheduled_fault(fault_id).lasts.is_some() {

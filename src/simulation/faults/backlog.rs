@@ -57,7 +57,7 @@ impl Simulation {
     pub(crate) fn quiet_end_after_backlog(&self) -> Option<Instant> {
         let (quiet, end) = (self.options.quiet, self.faults.backlog_end);
         let is_long = Instant::ZERO + self.options.duration + quiet / 4 < end;
-        (is_long && !quiet.is_zero() && self.options.deployment.is_none()).then(|| end + quiet)
+        (is_long && !quiet.is_zero() && !self.options.host.has_slow_start()).then(|| end + quiet)
     }
 
     fn last_delayed_arrival(&self) -> Option<Instant> {

@@ -195,7 +195,7 @@ impl Simulation {
     /// Whether the checkers have seen enough of the quiet phase. With real servers, the final reads
     /// are repeated instead, which is cheaper than waiting.
     fn have_checkers_seen_enough(&mut self, quiet: Instant) -> bool {
-        if self.options.deployment.is_some() {
+        if self.options.host.has_slow_start() {
             return true;
         }
         // A backlog of over a quarter of the quiet phase postpones its end, also in a replay.

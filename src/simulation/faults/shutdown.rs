@@ -55,7 +55,7 @@ impl Simulation {
 
     /// Only a server that has had all of its grace is to blame for its kill.
     pub(crate) fn on_grace_over(&mut self, node: NodeId, incarnation: u32) {
-        if self.options.deployment.is_some()
+        if self.options.host.is_supervised
             && let Some(cause) = self.cause_of_stop(node, incarnation)
         {
             let text = "it still runs at the end of its grace".to_owned();

@@ -41,7 +41,7 @@ impl Simulation {
             };
             machine.disk_has_failed |= machine.pending.iter().any(|pending| fails(&pending.effect));
         }
-        if self.options.deployment.is_some() {
+        if self.options.host.is_supervised {
             self.correct_clocks();
         }
         let mut stream = Stream::new(self.options.seed, Purpose::Nemesis, CORE_STREAM, 0);
@@ -88,7 +88,7 @@ impl Simulation {
             }
         }
         // The program of a client decides for itself whether it asks other servers.
-        if self.options.deployment.is_none() {
+        if !self.options.host.has_client_programs {
             let cluster = &self.options.cluster;
             core.extend(self.options.workload.fixed_nodes(cluster.served().count()));
             // No other node can take over the work of a proxy, say.

@@ -152,7 +152,7 @@ impl Simulation {
     /// The leader of the first group that has one. The groups of servers have no order, so there
     /// it is the leader that was elected last.
     pub(crate) fn leader(&self) -> Option<NodeId> {
-        if self.options.deployment.is_some() {
+        if self.options.host.is_black_box() {
             let mut leaders = self.observer.outcome.leaders.iter();
             let last = leaders.rfind(|it| !self.options.cluster.spared.contains(&it.node))?;
             return self.leader_of(last.group);

@@ -105,7 +105,7 @@ impl Simulation {
             Claim::Role { role: Role::Leader, generation, .. } => {
                 // The log of a server may have no terms.
                 let is_old = self.faults.newest_leader_generation >= Some(generation);
-                if is_old && self.options.deployment.is_none() {
+                if is_old && !self.options.host.is_black_box() {
                     return;
                 }
                 self.faults.newest_leader_generation = Some(generation);

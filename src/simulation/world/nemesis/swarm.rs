@@ -47,8 +47,8 @@ use elara_base::primitives::digest::Digest;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::random::{Purpose, Stream};
 use elara_base::primitives::role::Role;
+use elara_base::system::Description;
 use elara_base::system::deployment::Deployment;
-use elara_base::system::{Description, OptionKind};
 use elara_base::trace::FaultKind;
 
 use crate::world::cluster::{Cluster, Region};
@@ -61,21 +61,7 @@ use crate::world::nemesis::swarm::sampler::{FaultSampler, choose, millis};
 pub(crate) use crate::world::nemesis::swarm::scheduler::{ClusterView, RoundScheduler};
 use crate::world::nemesis::{FaultWindow, HealScope, STREAM_IDS_PER_GENERATOR};
 
-/// The default fault kinds for real programs. Any server meets these faults in production, and most
-/// servers claim to survive them.
-pub const USUAL_KINDS: &[&str] = &[
-    "crash",
-    "power-failure",
-    "pause",
-    "freeze",
-    "partition",
-    "reset-connections",
-    "slow-link",
-    "slower",
-    "clock-step",
-];
-
-/// The name for all kinds that the system must survive, or for real servers the [`USUAL_KINDS`].
+/// The name for all kinds that the system must survive.
 pub const DEFAULT_KINDS: &str = "default";
 
 /// A kind of server that elects a leader is chosen this many times as often as another.
@@ -83,7 +69,7 @@ const REPLICAS_WEIGHT: usize = 6;
 
 /// The initial estimate of the reaction time of simulated nodes.
 const NODE_REACTION: Duration = millis(400);
-/// The initial estimate of the reaction time of real programs.
+/// The initial estimate of the reaction time of real programs, whose timeouts are seconds.
 const PROGRAM_REACTION: Duration = millis(1_500);
 
 /// One seed in this many has a link or a disk that is slow throughout the fault window.
@@ -128,7 +114,7 @@ impl SwarmScope {
             Some(deployment) => {
                 deployment.servers.iter().any(|kind| !kind.is_spared && kind.logs_role(role))
             }
-            None => !self.system.has_setup,
+            None => self.system.host.has_claims(),
         };
         is_shown && self.cluster.exposed().len() > 1
     }
@@ -153,17 +139,10 @@ impl SwarmScope {
         kinds
     }
 
-    /// Whether the nodes are real processes, whose timeouts are seconds.
-    #[must_use]
-    pub fn has_programs(&self) -> bool {
-        self.servers.is_some()
-            || self.system.options.iter().any(|option| option.kind == OptionKind::Command)
-    }
-
     /// The initial estimate of the *reaction time*: how long the cluster needs to recover from the
     /// loss of a node. It is capped so that even a short window has room for several failovers.
     fn reaction(&self) -> Duration {
-        let usual = if self.has_programs() { PROGRAM_REACTION } else { NODE_REACTION };
+        let usual = if self.system.host.has_processes { PROGRAM_REACTION } else { NODE_REACTION };
         usual.min(self.span() / 4).max(Duration::from_micros(1))
     }
 
@@ -249,7 +228,7 @@ impl Swarm {
         }
 
         let [patient, hasty, independent] =
-            if scope.has_programs() { [14, 1, 1] } else { [5, 7, 4] };
+            if scope.system.host.has_slow_events() { [14, 1, 1] } else { [5, 7, 4] };
         let pace = choose(
             stream,
             &[(Pace::Patient, patient), (Pace::Hasty, hasty), (Pace::Independent, independent)],

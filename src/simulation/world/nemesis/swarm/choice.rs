@@ -1,6 +1,6 @@
 //! The kinds of faults that can happen in one scenario, with their weights and their traits.
 
-use elara_base::system::deployment::ASSUMPTIONS;
+use elara_base::system::deployment::USUAL_KINDS;
 use elara_base::trace::FaultKind;
 
 use crate::world::assumptions::exclusion_reason;
@@ -9,7 +9,7 @@ use crate::world::fault::{
 };
 use crate::world::nemesis::swarm::kinds::{KINDS, SwarmKind, VictimCount};
 use crate::world::nemesis::swarm::sampler::{FaultSampler, instantaneous, millis};
-use crate::world::nemesis::swarm::{DEFAULT_KINDS, IN_FLIGHT, SwarmScope, USUAL_KINDS};
+use crate::world::nemesis::swarm::{DEFAULT_KINDS, IN_FLIGHT, SwarmScope};
 
 /// The weight of each fault point of a system, and of each stated fault.
 const CUSTOM_WEIGHT: u64 = 10;
@@ -37,10 +37,7 @@ pub struct FaultChoice {
 ///
 /// This is the only filter of random faults, for sweeps and property tests alike.
 pub fn choices(scope: &SwarmScope, named: &[&str]) -> Vec<FaultChoice> {
-    let (relies_on, usual) = match scope.servers {
-        Some(_) => (ASSUMPTIONS, USUAL_KINDS),
-        None => (scope.system.relies_on, scope.system.survives),
-    };
+    let (relies_on, usual) = (scope.system.relies_on, scope.system.survives);
     let has_defaults = named.contains(&DEFAULT_KINDS);
     let allowed = [named, if has_defaults { usual } else { &[] }].concat();
     let in_flight = IN_FLIGHT.iter().filter(|(name, _)| allowed.contains(name));

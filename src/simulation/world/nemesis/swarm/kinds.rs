@@ -110,7 +110,7 @@ pub const KINDS: &[(SwarmKind, &str, u64, VictimCount, Draw)] = &[
     }),
     // A single server is cut off from its clients.
     (SwarmKind::Isolate, "isolate", 2, Few, |sampler| {
-        let nodes = if sampler.has_servers() { 1 } else { 2 };
+        let nodes = if sampler.host().has_client_programs { 1 } else { 2 };
         partition(sampler, nodes, PartitionShape::Isolate(sampler.target()))
     }),
     (SwarmKind::OneWay, "one-way", 2, Few, |sampler| {
@@ -139,7 +139,7 @@ pub const KINDS: &[(SwarmKind, &str, u64, VictimCount, Draw)] = &[
     }),
     (SwarmKind::ResetConnections, "reset-connections", 4, Any, |sampler| {
         let reset = MachineFault::Kernel(Intervention::ResetConnections(None));
-        only_if(sampler.has_servers(), instantaneous(reset.on(sampler.target())))
+        only_if(sampler.host().is_supervised, instantaneous(reset.on(sampler.target())))
     }),
     (SwarmKind::Swizzle, "swizzle", 2, SelfSelected, |sampler| {
         let modes = [Swizzle::Cut, Swizzle::Pause, Swizzle::Crash];
@@ -175,24 +175,24 @@ pub const KINDS: &[(SwarmKind, &str, u64, VictimCount, Draw)] = &[
         let damage = FileDamage::of(sampler.target(), "*", DamageKind::Flip);
         let restart = Some(sampler.restart());
         // Damage to the last records of a log looks like a torn append to any design.
-        let offset = (!sampler.has_servers()).then(|| sampler.below(8));
+        let offset = (!sampler.host().is_black_box()).then(|| sampler.below(8));
         instantaneous(Fault::Damage(FileDamage { offset, restart, ..damage }))
     }),
     (SwarmKind::Pause, "pause", 16, Few, |sampler| machine(sampler, MachineFault::Pause)),
     (SwarmKind::Freeze, "freeze", 2, Few, |sampler| {
-        only_if(sampler.has_servers(), machine(sampler, MachineFault::Freeze))
+        only_if(sampler.host().is_supervised, machine(sampler, MachineFault::Freeze))
     }),
     (SwarmKind::KillProcess, "kill-process", 4, One, |sampler| {
         let kill = MachineFault::Kernel(Intervention::KillProcess(ANY_PROCESS));
-        only_if(sampler.has_servers(), instantaneous(kill.on(sampler.target())))
+        only_if(sampler.host().is_supervised, instantaneous(kill.on(sampler.target())))
     }),
     (SwarmKind::PauseProcess, "pause-process", 4, One, |sampler| {
         let pause = MachineFault::Kernel(Intervention::PauseProcess(ANY_PROCESS));
-        only_if(sampler.has_servers(), machine(sampler, pause))
+        only_if(sampler.host().is_supervised, machine(sampler, pause))
     }),
     (SwarmKind::PauseThread, "pause-thread", 4, One, |sampler| {
         let pause = MachineFault::Kernel(Intervention::PauseThread(ANY_PROCESS));
-        only_if(sampler.has_servers(), machine(sampler, pause))
+        only_if(sampler.host().is_supervised, machine(sampler, pause))
     }),
     (SwarmKind::SlowCpu, "slow-cpu", 2, Few, |sampler| {
         let handler = millis(sampler.up_to(20));
@@ -264,7 +264,7 @@ fn partition(sampler: &mut FaultSampler<'_>, nodes: usize, shape: PartitionShape
     let keeps_in_flight = sampler.one_in(2);
     let mut partition =
         Partition { shape, mode: PartitionMode::Cut, flapping: None, keeps_in_flight };
-    if !sampler.has_servers() {
+    if !sampler.host().is_black_box() {
         partition.mode = match sampler.below(8) {
             0 | 1 => PartitionMode::Stalled,
             2 => PartitionMode::Slowed(Distribution::Uniform(
@@ -342,7 +342,7 @@ fn power_failure(sampler: &mut FaultSampler<'_>) -> Faults {
         failure.aim = sampler.scope.reaction() / 2;
     }
     // Power may fail again during recovery. That is rarer for real servers, which start slowly.
-    if sampler.one_in(if sampler.has_servers() { 4 } else { 2 }) {
+    if sampler.one_in(if sampler.host().has_slow_start() { 4 } else { 2 }) {
         failure.again = if sampler.one_in(2) { Probability::NEVER } else { sampler.probability() };
         failure.again_within = millis(sampler.doubled(1, 9));
         failure.again_after_operations = sampler.one_in(2).then(|| 1 + sampler.varying().below(60));
@@ -359,7 +359,7 @@ fn disk(sampler: &mut FaultSampler<'_>, set: fn(&mut DiskFault, &mut FaultSample
 /// A clock step of 1 s to 3 days, forward or back. For simulated nodes, half of the steps are
 /// shorter: 2 to 512 ms.
 fn clock_step(sampler: &mut FaultSampler<'_>) -> Faults {
-    let is_short = !sampler.has_servers() && sampler.one_in(2);
+    let is_short = !sampler.host().is_black_box() && sampler.one_in(2);
     let step = if is_short {
         sampler.doubled(2 * NANOS_PER_MILLI, 8)
     } else {
@@ -369,7 +369,7 @@ fn clock_step(sampler: &mut FaultSampler<'_>) -> Faults {
     // The quiet phase corrects a server's clock. After a long step forward, the correction prolongs
     // leases, which may make the verdict unknown. A step back and its correction also test both
     // directions, without that risk.
-    if sampler.has_servers() && step > LONG_CLOCK_STEP_NANOS && !sampler.one_in(4) {
+    if sampler.host().is_supervised && step > LONG_CLOCK_STEP_NANOS && !sampler.one_in(4) {
         step = -step;
     }
     machine(sampler, MachineFault::Clock(ClockFault { step: Some(step), ..ClockFault::default() }))

@@ -156,7 +156,7 @@ pub fn draw_all(
 ) -> Vec<RoundPlan> {
     // A run of programs has time for only a few rounds, and repeats would waste them. Independent
     // faults need several kinds, so that these meet.
-    let counts = if scope.has_programs() || pace == Pace::Independent {
+    let counts = if scope.system.host.has_slow_events() || pace == Pace::Independent {
         [(1, 1), (2, 1), (4, 3), (8, 5)]
     } else {
         [(1, 2), (2, 3), (3, 2), (5, 1)]
@@ -181,7 +181,7 @@ pub fn draw_all(
 
     if pace != Pace::Independent && scope.shows(Role::Leader) && generator.one_in(3) {
         // A run of programs has too few rounds to spend half of them on this.
-        let times = if scope.has_programs() { 1 } else { rounds.len() };
+        let times = if scope.system.host.has_slow_events() { 1 } else { rounds.len() };
         rounds.extend((0..times).filter_map(|_| generator.failover()));
     }
     if let Some(round) = generator.interrupted_stall() {
@@ -245,7 +245,7 @@ impl RoundGenerator<'_> {
         }
         steps.push(self.step(self.enabled[index], steps.last()));
 
-        let weight_of_two = if self.scope.has_programs() { 1 } else { 3 };
+        let weight_of_two = if self.scope.system.host.has_slow_events() { 1 } else { 3 };
         let follow_ups = choose(self.stream, &[(0, 4), (1, 3), (2, weight_of_two)]);
         for _ in 0..follow_ups {
             let fault = *self.stream.pick(&self.enabled).expect("a seed has a kind");
@@ -377,8 +377,8 @@ impl RoundGenerator<'_> {
 
         // These factors are 0 or 1. They switch parts of the weights below on and off.
         let after_loss_of = |role| u64::from(deposes && scope.shows(role));
-        let servers = u64::from(scope.servers.is_some());
-        let claims = u64::from(!scope.system.has_setup);
+        let black_box = u64::from(scope.system.host.is_black_box());
+        let claims = u64::from(scope.system.host.has_claims());
         let restarts = u64::from(fault.restarts());
         let restarted = u64::from(previous.is_some_and(|previous| previous.fault.restarts()));
 
@@ -392,19 +392,19 @@ impl RoundGenerator<'_> {
             .and_then(|point| upon(EventFilter::CoveragePoint(point), 2));
 
         let weights = [
-            (None, 10 - 7 * servers),
+            (None, 10 - 7 * black_box),
             (Some(Trigger::Leadership), 12 * after_loss_of(Role::Leader)),
             (Some(Trigger::Election), 4 * after_loss_of(Role::Candidate)),
             (Some(Trigger::Recovery), 6 * claims * restarted),
             (Some(Trigger::Commit), claims * (3 + 6 * after_loss_of(Role::Leader))),
             (point, 3 * claims),
             (upon(EventFilter::Message("reply"), 3), 3),
-            (upon(EventFilter::Message(TCP_DATA), 12), 12 * servers),
+            (upon(EventFilter::Message(TCP_DATA), 12), 12 * black_box),
             (Some(Trigger::DiskOperation(32)), 1 + 5 * restarts),
             // File triggers are rarer for simulated nodes, where matching every path is expensive.
             (file(DiskAction::Sync), restarts),
-            (file(DiskAction::Rename), restarts * (1 + 5 * servers)),
-            (file(DiskAction::Remove), restarts * (1 + 3 * servers)),
+            (file(DiskAction::Rename), restarts * (1 + 5 * black_box)),
+            (file(DiskAction::Remove), restarts * (1 + 3 * black_box)),
         ];
         choose(self.stream, &weights)
     }

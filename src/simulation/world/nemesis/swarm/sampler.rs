@@ -6,6 +6,7 @@ use elara_base::primitives::distribution::Distribution;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::random::{Probability, Stream};
 use elara_base::primitives::time::{Instant, nanos};
+use elara_base::system::HostProfile;
 
 use crate::world::fault::{Fault, ScheduledFault, Target};
 use crate::world::nemesis::swarm::{SwarmScope, stream_of};
@@ -85,8 +86,8 @@ impl<'a> FaultSampler<'a> {
         Probability::per_million(1_000_000 >> self.below(7))
     }
 
-    pub const fn has_servers(&self) -> bool {
-        self.scope.servers.is_some()
+    pub const fn host(&self) -> HostProfile {
+        self.scope.system.host
     }
 
     /// Whether the cluster has at least this many nodes that are not spared.

@@ -51,10 +51,10 @@ impl RoundGenerator<'_> {
         };
         let last = if last.fault.restarts() && !self.one_in(4) {
             RoundStep { victims: Victims::Next, length: StepLength::Moment, ..last }
-        } else if self.scope.system.has_setup {
-            upon(Trigger::Leadership, last) // a program claims no commits
-        } else {
+        } else if self.scope.system.host.has_claims() {
             upon(Trigger::Commit, last)
+        } else {
+            upon(Trigger::Leadership, last)
         };
         Some(vec![cut, upon(Trigger::Leadership, cut), last])
     }

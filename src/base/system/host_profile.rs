@@ -1,0 +1,144 @@
+//! The kinds of hosts, described by what they have.
+//!
+//! A *host* runs the nodes of a system: as state machines, as tasks on tokio, or as processes on
+//! elara's kernel. The rest of elara never asks which of these it is. It asks the [`HostProfile`]
+//! for the property that it needs, so a new kind of host gets the right behaviour everywhere by
+//! stating its profile. That is also why a profile has no default, and why none is based on
+//! another.
+
+/// The properties of a kind of host.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[expect(clippy::struct_excessive_bools, reason = "each answers an independent question")]
+pub struct HostProfile {
+    /// The real time that a run takes.
+    pub cost: RunCost,
+    /// The parts of a node that elara can observe.
+    pub visibility: Visibility,
+    /// Whether the nodes are real processes on elara's kernel. They make system calls, get signals,
+    /// and depend on the files of this machine.
+    pub has_processes: bool,
+    /// Whether the nodes usually reach each other over TCP.
+    pub has_tcp: bool,
+    /// Whether the clients are programs. Each has a machine, and so has an administrator. They
+    /// reach the nodes over their own connections, not with elara's requests. Scenarios of such a
+    /// host have the keys `servers` and `clients`.
+    pub has_client_programs: bool,
+    /// Whether clients and random faults wait until a node has reached the coverage point
+    /// [`SETUP_DONE`](super::SETUP_DONE).
+    pub has_setup: bool,
+    /// Whether the nodes are operated as in production: a supervisor restarts a process that exits,
+    /// and expects it to obey SIGTERM in time, and NTP corrects the clocks after the faults.
+    pub is_supervised: bool,
+    /// Whether one description stands for any program. The kind of the workload then says what the
+    /// program does, and reports name that instead of the system.
+    pub is_defined_by_workload: bool,
+}
+
+/// The real time that a run takes. Searches over many runs set their budgets by it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RunCost {
+    /// An event is a function call.
+    Low,
+    /// An event takes about twenty times as long.
+    SlowEvents,
+    /// Events are slow, and even the shortest run takes seconds to start its nodes.
+    SlowStart,
+}
+
+/// The parts of a node that elara can observe.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Visibility {
+    /// Its replies to clients, and the claims with which its code reports roles and commits.
+    Claims,
+    /// Its replies to clients. Claims are rare.
+    Replies,
+    /// Only its packets, its files and its log. Roles are read from the log, which may lack terms
+    /// and need not show that a leader steps down.
+    BlackBox,
+}
+
+impl HostProfile {
+    /// State machines that implement [`Node`](crate::node::Node).
+    pub const RUST_NODES: Self = Self {
+        cost: RunCost::Low,
+        visibility: Visibility::Claims,
+        has_processes: false,
+        has_tcp: false,
+        has_client_programs: false,
+        has_setup: false,
+        is_supervised: false,
+        is_defined_by_workload: false,
+    };
+
+    /// Async services that run in the process of their test.
+    pub const ASYNC_SERVICES: Self = Self {
+        cost: RunCost::Low,
+        visibility: Visibility::Claims,
+        has_processes: false,
+        has_tcp: true,
+        has_client_programs: false,
+        has_setup: false,
+        is_supervised: false,
+        is_defined_by_workload: false,
+    };
+
+    /// Async services that run on elara's kernel.
+    pub const TRACED_SERVICES: Self = Self {
+        cost: RunCost::SlowEvents,
+        visibility: Visibility::Claims,
+        has_processes: true,
+        has_tcp: true,
+        has_client_programs: false,
+        has_setup: false,
+        is_supervised: false,
+        is_defined_by_workload: false,
+    };
+
+    /// Programs that speak Maelstrom's protocol.
+    pub const MAELSTROM_PROGRAMS: Self = Self {
+        cost: RunCost::SlowEvents,
+        visibility: Visibility::Replies,
+        has_processes: true,
+        has_tcp: false,
+        has_client_programs: false,
+        has_setup: true,
+        is_supervised: false,
+        is_defined_by_workload: true,
+    };
+
+    /// Unmodified servers with their clients: see [`deployment`](super::deployment).
+    pub const REAL_SERVERS: Self = Self {
+        cost: RunCost::SlowStart,
+        visibility: Visibility::BlackBox,
+        has_processes: true,
+        has_tcp: true,
+        has_client_programs: true,
+        has_setup: true,
+        is_supervised: true,
+        is_defined_by_workload: true,
+    };
+
+    /// Whether an event takes far longer than a function call.
+    #[must_use]
+    pub const fn has_slow_events(self) -> bool {
+        matches!(self.cost, RunCost::SlowEvents | RunCost::SlowStart)
+    }
+
+    /// Whether a run takes seconds, however few events it has.
+    #[must_use]
+    pub const fn has_slow_start(self) -> bool {
+        matches!(self.cost, RunCost::SlowStart)
+    }
+
+    /// Whether nodes usually report their roles, commits and recoveries.
+    #[must_use]
+    pub const fn has_claims(self) -> bool {
+        matches!(self.visibility, Visibility::Claims)
+    }
+
+    /// Whether elara knows a node only by its packets, its files and its log.
+    #[must_use]
+    pub const fn is_black_box(self) -> bool {
+        matches!(self.visibility, Visibility::BlackBox)
+    }
+}
