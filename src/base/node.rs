@@ -143,8 +143,8 @@ pub trait Node: Sized + 'static {
         let _ = (ticket, result, ctx);
     }
 
-    /// The kernel must carry out a part of the fault with this number. Only nodes that run
-    /// programs get this input.
+    /// The kernel must carry out a part of the fault with this number. Only nodes that have
+    /// processes or TCP connections get this input.
     #[doc(hidden)]
     fn on_intervention(
         &mut self,

@@ -126,7 +126,8 @@ pub struct Description {
     /// them.
     pub relies_on: &'static [Assumption],
     /// The kinds of faults that the system must survive, as named in a swarm (`Nemesis::Swarm`);
-    /// empty: all. A swarm draws only these, unless the scenario names other kinds.
+    /// empty: all that are common on its host. A swarm draws only these, unless the scenario names
+    /// other kinds.
     pub survives: &'static [&'static str],
     /// The fault points in the code of its nodes: see
     /// [`Machine::fault_point`](crate::node::context::Machine::fault_point).

@@ -6,10 +6,10 @@
 use std::time::Duration;
 
 use elara_base::system::PROGRAM_HOST;
-use elara_base::system::deployment::USUAL_KINDS;
 use elara_checkers::transactions::{CONSISTENCIES, Consistency};
 use elara_run::programs::programs;
 use elara_scenario::{duration_text, name_hint};
+use elara_simulation::world::nemesis::swarm::MAELSTROM_KINDS;
 use elara_workloads::Workload;
 use elara_workloads::key_value::has_registers;
 use elara_workloads::transactions::data_type;
@@ -154,7 +154,7 @@ impl Test {
         faults.sort_unstable();
         faults.dedup();
         match faults[..] {
-            [NemesisKind::Swarm] => json!({ "swarm": USUAL_KINDS }),
+            [NemesisKind::Swarm] => json!({ "swarm": MAELSTROM_KINDS }),
             [.., NemesisKind::Swarm] => {
                 json!({ "swarm": faults.iter().filter_map(|it| it.in_swarm()).collect::<Value>() })
             }

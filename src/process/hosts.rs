@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use elara_base::node::host::Host;
 use elara_base::node::unsynced::FileSystem;
-use elara_base::system::deployment::USUAL_KINDS;
 use elara_base::system::{
     Assumption, Description, HostProfile, OptionKind, OptionSchema, PROGRAM_HOST, SystemConfig,
 };
@@ -142,7 +141,18 @@ pub static SERVERS: Description = Description {
     host: HostProfile::REAL_SERVERS,
     // Whether they can repair a wiped disk is for the scenario to say, by its faults.
     relies_on: &[Assumption::FixedMembers],
-    survives: USUAL_KINDS,
+    // Any server meets these faults in production, and most servers claim to survive them.
+    survives: &[
+        "crash",
+        "power-failure",
+        "pause",
+        "freeze",
+        "partition",
+        "reset-connections",
+        "slow-link",
+        "slower",
+        "clock-step",
+    ],
     ..MAELSTROM
 };
 

@@ -10,7 +10,9 @@ use elara_base::trace::FaultKind;
 use elara_scenario::expectations::Checks;
 use elara_scenario::nemesis::swarm_kinds;
 use elara_scenario::{Scenario, duration_text, name_hint};
-use elara_simulation::world::nemesis::swarm::{DEFAULT_KINDS, Swarm, SwarmScope};
+use elara_simulation::world::nemesis::swarm::{
+    DEFAULT_KINDS, Swarm, SwarmObstacle, SwarmScope, obstacle,
+};
 use elara_simulation::world::nemesis::{self, Generator, HealScope, Nemesis, SwarmEntry, swizzle};
 
 use crate::RunError;
@@ -92,6 +94,8 @@ impl Experiment {
 
     fn draw_swarm(&mut self, kinds: &[SwarmEntry], seed: u64) -> Result<(), RunError> {
         let scenario = &mut self.scenario;
+        check_assumptions(scenario, kinds)?;
+
         let whole = scenario.clone();
         let mut changes = match scenario.system.deployment {
             Some(_) => environment::draw(scenario, seed),
@@ -138,6 +142,35 @@ impl Experiment {
     }
 }
 
+/// The kinds that a swarm names but never draws, each with its position in the list and the reason.
+pub(super) fn undrawn_kinds<'a>(
+    scenario: &Scenario,
+    entries: &'a [SwarmEntry],
+) -> Vec<(usize, &'a str, SwarmObstacle)> {
+    let scope = scope_of(scenario);
+    let undrawn = |(index, entry): (usize, &'a SwarmEntry)| match entry {
+        SwarmEntry::Named(kind) => Some((index, kind.as_str(), obstacle(&scope, kind)?)),
+        SwarmEntry::Stated(_) => None,
+    };
+    entries.iter().enumerate().filter_map(undrawn).collect()
+}
+
+/// Rejects a named kind that the system's assumptions rule out. Its runs would pass without having
+/// tested that kind.
+fn check_assumptions(scenario: &Scenario, entries: &[SwarmEntry]) -> Result<(), RunError> {
+    for (_, kind, obstacle) in undrawn_kinds(scenario, entries) {
+        if let SwarmObstacle::Assumption(assumption) = obstacle {
+            return Err(RunError::new(format!(
+                "the swarm cannot inject `{kind}`, which would break the assumption \
+                 `{assumption:?}` of {}; remove `{kind}` from the swarm, or, for your own system, \
+                 the assumption from `relies_on` in its description",
+                scenario.system.name()
+            )));
+        }
+    }
+    Ok(())
+}
+
 /// Rejects a swarm if none of its kinds of faults can happen here: its runs would test nothing.
 fn swarm_of(scenario: &Scenario, entries: &[SwarmEntry], seed: u64) -> Result<Swarm, RunError> {
     let system = scenario.system.description;
@@ -157,12 +190,6 @@ fn swarm_of(scenario: &Scenario, entries: &[SwarmEntry], seed: u64) -> Result<Sw
             SwarmEntry::Named(kind) => kinds.push(kind),
             SwarmEntry::Stated(fault) => scope.stated.push(fault.clone()),
         }
-    }
-    if system.host.has_client_programs && kinds.contains(&FaultKind::Reconfigure.name()) {
-        return Err(RunError::new(
-            "elara does not know how these servers change their members; replace \"reconfigure\" \
-             in the swarm by { \"administer\": COMMAND }",
-        ));
     }
     Swarm::draw(seed, scope, &kinds).ok_or_else(|| {
         let kinds = if kinds == [DEFAULT_KINDS] { system.survives } else { &kinds }.join(", ");

@@ -12,10 +12,12 @@ use elara_base::system::{LatencyBounds, LowerBound, ServedBy, SystemConfig, TooL
 use elara_scenario::expectations::Checks;
 use elara_scenario::{Scenario, duration_text};
 use elara_simulation::world::fault::{Fault, PartitionShape};
-use elara_simulation::world::nemesis::Nemesis;
+use elara_simulation::world::nemesis::swarm::{MAELSTROM_KINDS, SwarmObstacle};
+use elara_simulation::world::nemesis::{Nemesis, SwarmEntry};
 use elara_workloads::commands::COMMANDS;
 
 use crate::checker_selection::progress_within;
+use crate::nemesis::undrawn_kinds;
 
 /// A recovery usually takes a tenth of its time limit, which allows for several failed elections.
 const RECOVERY_LIMIT_FACTOR: u32 = 10;
@@ -304,7 +306,10 @@ impl Warnings {
             let message = "the whole run is calm: there are no random faults".to_owned();
             return self.add(&["calm", "duration"], message);
         }
-        let Nemesis::Generators(generators) = &scenario.nemesis else { return };
+        let generators = match &scenario.nemesis {
+            Nemesis::Generators(generators) => generators,
+            Nemesis::Swarm(entries) => return self.check_swarm(scenario, entries),
+        };
         for (index, generator) in generators.iter().enumerate() {
             let every = generator.every.tenth_percentile();
             if every > window && !generator.in_turn {
@@ -314,6 +319,23 @@ impl Warnings {
                      {window}: most runs have none"
                 );
                 self.add(&[&format!("nemesis[{index}].every"), "duration"], message);
+            }
+        }
+    }
+
+    /// This is no error, so that one list of kinds serves clusters of several sizes.
+    fn check_swarm(&mut self, scenario: &Scenario, entries: &[SwarmEntry]) {
+        // The command line writes this list for any number of nodes. The user has not named it.
+        if entries.iter().cloned().eq(MAELSTROM_KINDS.iter().map(|&kind| SwarmEntry::from(kind))) {
+            return;
+        }
+        for (index, kind, obstacle) in undrawn_kinds(scenario, entries) {
+            if obstacle == SwarmObstacle::SmallCluster {
+                let message = format!(
+                    "the swarm never injects `{kind}`: the cluster has too few nodes or regions \
+                     for it"
+                );
+                self.add(&[&format!("nemesis.swarm[{index}]")], message);
             }
         }
     }

@@ -5,7 +5,7 @@
 //! is the only list of the kinds: the parser, the schema, `elara list faults` and `elara explain`
 //! read it.
 
-mod intervention;
+pub(crate) mod intervention;
 mod table;
 
 use elara_base::primitives::distribution::Distribution;

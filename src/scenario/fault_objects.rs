@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use elara_base::primitives::fault_kind::FaultKind;
+use elara_base::system::Description;
 use elara_simulation::world::fault::{
     ClockFault, DiskFault, DropMessage, LinkChange, LinkFault, Target,
 };
@@ -136,16 +138,22 @@ pub fn point_keys(target: &mut Target, name: &mut &'static str, keys: &mut Keys<
 
 const POINT: Codec<&'static str> = Codec::new(
     || reference("name"),
-    |json, context| {
-        let system = context.system.get();
-        if system.fault_points.is_empty() {
-            let problem = format!("{} has no fault points", system.name);
-            return Err(Problem::at(json, problem).hint("name them in its `Description`"));
-        }
-        one_of("fault point", system.fault_points.to_vec())(json)
-    },
+    |json, context| one_of("fault point", fault_points(json, context.system.get())?.to_vec())(json),
     |name, _| json!(name),
 );
+
+/// The fault points of a system. It is an error at `json` if there are none.
+pub fn fault_points(json: &Json, system: &Description) -> Decoded<&'static [&'static str]> {
+    if !system.fault_points.is_empty() {
+        return Ok(system.fault_points);
+    }
+    let hint = if system.host.can_have(FaultKind::FaultPoint) {
+        "name them in its `Description`"
+    } else {
+        "only Rust nodes and async services that are not traced can have them"
+    };
+    Err(Problem::at(json, format!("{} has no fault points", system.name)).hint(hint))
+}
 
 pub fn cpu_keys(target: &mut Target, handler: &mut Duration, keys: &mut Keys<'_>) {
     keys.object("the slow processor", "The nodes, and how slow they are.");

@@ -98,7 +98,7 @@ pub fn upgrade_keys(upgrade: &mut Upgrade, keys: &mut Keys<'_>) {
 }
 
 /// Real servers list their versions. Other nodes interpret any name.
-fn check_version(json: &Json, version: Option<&str>, context: &Context<'_>) -> Decoded<()> {
+pub fn check_version(json: &Json, version: Option<&str>, context: &Context<'_>) -> Decoded<()> {
     let Some(deployment) = context.deployment.get() else { return Ok(()) };
     let known: SortedSet<&str> =
         deployment.servers.iter().flat_map(ServerKind::version_names).collect();

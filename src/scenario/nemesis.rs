@@ -5,7 +5,7 @@ use std::time::Duration;
 use elara_base::primitives::distribution::Distribution;
 use elara_simulation::world::assumptions::Budget;
 use elara_simulation::world::cluster::Cluster;
-use elara_simulation::world::fault::{Fault, Target};
+use elara_simulation::world::fault::{Fault, MachineFault, Target};
 use elara_simulation::world::nemesis::{Generator, HealScope, Nemesis, SwarmEntry, swarm};
 use serde_json::{Value, json};
 
@@ -13,10 +13,13 @@ use crate::codec::{Codec, FLAG};
 use crate::distribution::DISTRIBUTION;
 use crate::entries::{Variant, variant};
 use crate::error::{Decoded, Problem};
+use crate::fault::intervention::check_host;
 use crate::fault::{FAULTS, FaultSpec, Timing, duration_key, fault_keys, spec_of};
 use crate::fault_kind::find_spec;
+use crate::fault_objects::fault_points;
 use crate::json::{Json, JsonContent};
 use crate::keys::{Context, Keys};
+use crate::maintenance::check_version;
 use crate::named::Named;
 use crate::schema::{self, reference};
 use crate::suggest::KnownName;
@@ -115,8 +118,9 @@ fn read_entry(json: &Json, context: &Context<'_>) -> Decoded<SwarmEntry> {
             Some(spec) => spec.known_name(),
             None => KnownName::from(name),
         };
-        return one_of("kind of fault", entry_names().into_iter().map(known).collect())(json)
-            .map(SwarmEntry::from);
+        let name = one_of("kind of fault", entry_names().into_iter().map(known).collect())(json)?;
+        check_named_kind(json, name, context)?;
+        return Ok(name.into());
     }
     let FaultSpec { name, default_fault, .. } = find_spec(json, Timing::Generated)?;
     if !STATED_IN_SWARMS.contains(name) {
@@ -132,6 +136,26 @@ fn read_entry(json: &Json, context: &Context<'_>) -> Decoded<SwarmEntry> {
         return Err(Problem::at(json, "a swarm knows neither named roles nor `there`").hint(hint));
     }
     Ok(SwarmEntry::Stated(fault))
+}
+
+/// Rejects a kind of fault that the system cannot have, as a fault in the timeline would be
+/// rejected. The swarm would never draw it.
+fn check_named_kind(json: &Json, name: &str, context: &Context<'_>) -> Decoded<()> {
+    let Some(spec) = FAULTS.iter().find(|spec| spec.name == name) else { return Ok(()) };
+    let system = context.system.get();
+    match (spec.default_fault)() {
+        Fault::Machine { effect: MachineFault::Kernel(it), .. } => check_host(json, it, context),
+        Fault::Machine { effect: MachineFault::Point(_), .. } => {
+            fault_points(json, system).map(drop)
+        }
+        Fault::Upgrade(_) => check_version(json, None, context),
+        Fault::Reconfigure { .. } if system.host.has_client_programs => {
+            let problem = "elara does not know how these servers change their members";
+            let hint = r#"replace "reconfigure" in the swarm by { "administer": COMMAND }"#;
+            Err(Problem::at(json, problem).hint(hint))
+        }
+        _ => Ok(()),
+    }
 }
 
 /// The kinds that a swarm can be limited to: faults, and effects of faults.

@@ -5,7 +5,7 @@
 
 use crate::primitives::fault_kind::FaultKind;
 
-/// A fault within a machine that runs programs.
+/// A fault within a machine that has processes or sockets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Intervention {
     /// SIGKILL for one process in whose command line this regular expression matches.

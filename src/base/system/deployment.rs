@@ -15,20 +15,6 @@ use crate::primitives::notice::NoticeKind;
 use crate::primitives::role::Role;
 pub use crate::system::deployment::template::{PLACEHOLDERS, Placeholders};
 
-/// The default fault kinds for real programs. Any server meets these faults in production, and most
-/// servers claim to survive them.
-pub const USUAL_KINDS: &[&str] = &[
-    "crash",
-    "power-failure",
-    "pause",
-    "freeze",
-    "partition",
-    "reset-connections",
-    "slow-link",
-    "slower",
-    "clock-step",
-];
-
 /// The request that makes an administrator run [`Deployment::check`], and the name of its checker.
 pub const CHECK: &str = "check";
 

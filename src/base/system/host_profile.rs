@@ -6,6 +6,8 @@
 //! stating its profile. That is also why a profile has no default, and why none is based on
 //! another.
 
+use crate::primitives::fault_kind::FaultKind;
+
 /// The properties of a kind of host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[expect(clippy::struct_excessive_bools, reason = "each answers an independent question")]
@@ -128,6 +130,46 @@ impl HostProfile {
     #[must_use]
     pub const fn has_slow_start(self) -> bool {
         matches!(self.cost, RunCost::SlowStart)
+    }
+
+    /// Whether the nodes can have TCP connections at all. Any process may open one.
+    #[must_use]
+    pub const fn may_have_tcp(self) -> bool {
+        self.has_tcp || self.has_processes
+    }
+
+    /// Whether the nodes have what this kind of fault acts on.
+    #[must_use]
+    pub const fn can_have(self, kind: FaultKind) -> bool {
+        match kind {
+            FaultKind::ResetConnections => self.may_have_tcp(),
+            FaultKind::PauseProcess | FaultKind::PauseThread => self.has_processes,
+            // Either may end the main process, and only a supervisor starts that again.
+            FaultKind::KillProcess | FaultKind::Execute => self.is_supervised,
+            // The command runs on the administrator's machine.
+            FaultKind::Administer => self.has_client_programs,
+            // The code of a node asks the simulator for them, which another process cannot do.
+            FaultKind::FaultPoint => !self.has_processes,
+            FaultKind::Partition
+            | FaultKind::Link
+            | FaultKind::DropMessage
+            | FaultKind::Crash
+            | FaultKind::Stop
+            | FaultKind::Upgrade
+            | FaultKind::PowerFailure
+            | FaultKind::Wipe
+            | FaultKind::Restore
+            | FaultKind::Damage
+            | FaultKind::Pause
+            | FaultKind::Freeze
+            | FaultKind::Swizzle
+            | FaultKind::SlowCpu
+            | FaultKind::Disk
+            | FaultKind::Clock
+            | FaultKind::Reconfigure
+            | FaultKind::Restart
+            | FaultKind::Heal => true,
+        }
     }
 
     /// Whether nodes usually report their roles, commits and recoveries.

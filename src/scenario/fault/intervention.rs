@@ -5,8 +5,9 @@ use elara_simulation::world::fault::{Intervention, Target};
 use serde_json::json;
 
 use crate::codec::{Codec, number32};
-use crate::error::Problem;
-use crate::keys::Keys;
+use crate::error::{Decoded, Problem};
+use crate::json::Json;
+use crate::keys::{Context, Keys};
 use crate::schema;
 use crate::servers::{COMMAND, check_command_text};
 use crate::target::{FAULT_TARGET, TARGET};
@@ -22,7 +23,7 @@ pub fn keys(target: &mut Target, intervention: &mut Intervention, keys: &mut Key
     let name = intervention.kind().name();
     match intervention {
         Intervention::KillProcess(pattern) | Intervention::PauseProcess(pattern) => {
-            keys.key(name, "the servers, on each of which one process is affected")
+            keys.key(name, "the nodes, on each of which one process is affected")
                 .required(target, FAULT_TARGET);
             keys.key(
                 "matching",
@@ -32,7 +33,7 @@ pub fn keys(target: &mut Target, intervention: &mut Intervention, keys: &mut Key
             .required(pattern, EXPRESSION);
         }
         Intervention::PauseThread(pattern) => {
-            keys.key(name, "the servers, on each of which one thread is paused")
+            keys.key(name, "the nodes, on each of which one thread is paused")
                 .required(target, FAULT_TARGET);
             keys.key("matching", "a regular expression over the command line of its process")
                 .synonyms(&["process", "name", "pattern"])
@@ -54,22 +55,33 @@ pub fn keys(target: &mut Target, intervention: &mut Intervention, keys: &mut Key
         }
     }
     keys.check(|json, context| {
-        let (needed, other) = match (*intervention, context.deployment.get()) {
+        check_host(json, *intervention, context)?;
+        match (*intervention, context.deployment.get()) {
             (Intervention::Execute(_), Some(deployment)) => {
-                return check_command_text(json.get(name).unwrap_or(json), deployment);
+                check_command_text(json.get(name).unwrap_or(json), deployment)
             }
-            (_, Some(_)) => return Ok(()),
-            (Intervention::ResetConnections(_), _) if context.system.get().host.has_setup => {
-                return Ok(());
-            }
-            (Intervention::ResetConnections(_), _) => ("programs with sockets", "partition"),
-            (Intervention::KillProcess(_), _) => ("real servers", "crash"),
-            (Intervention::PauseProcess(_) | Intervention::PauseThread(_), _) => {
-                ("real servers", "pause")
-            }
-            (Intervention::Execute(_), _) => ("real servers", "damage"),
-        };
-        let hint = format!("use `{other}`, or describe the cluster with `servers` and `clients`");
-        Err(Problem::at(json, format!("`{name}` needs {needed}")).hint(hint))
+            _ => Ok(()),
+        }
     });
+}
+
+/// Rejects an intervention that the nodes of the scenario cannot carry out.
+pub fn check_host(json: &Json, intervention: Intervention, context: &Context<'_>) -> Decoded<()> {
+    let host = context.system.get().host;
+    if host.can_have(intervention.kind()) {
+        return Ok(());
+    }
+
+    let (needed, other) = match intervention {
+        Intervention::ResetConnections(_) => ("nodes with TCP connections", "partition"),
+        Intervention::PauseProcess(_) | Intervention::PauseThread(_) => ("real processes", "pause"),
+        Intervention::KillProcess(_) => ("real servers", "crash"),
+        Intervention::Execute(_) => ("real servers", "damage"),
+    };
+    let hint = if host.has_tcp && intervention.is_pause() {
+        format!("use `{other}`, or run the service with `traced`")
+    } else {
+        format!("use `{other}`, or describe the cluster with `servers` and `clients`")
+    };
+    Err(Problem::at(json, format!("`{}` needs {needed}", intervention.kind())).hint(hint))
 }

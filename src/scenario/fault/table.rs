@@ -186,7 +186,7 @@ pub const FAULTS: [FaultSpec; 26] = [
     FaultSpec {
         name: "pause-process",
         synonyms: &["stop-process"],
-        about: "One process of a real server is stopped, as by SIGSTOP; the others go on.",
+        about: "One process of a real program is stopped, as by SIGSTOP; the others go on.",
         example: r#"{ "at": "7s", "pause-process": "any", "matching": "walwriter", "for": "3s" }"#,
         has_duration: true,
         default_fault: || MachineFault::Kernel(Intervention::PauseProcess("")).on(Target::All),
@@ -194,7 +194,7 @@ pub const FAULTS: [FaultSpec; 26] = [
     FaultSpec {
         name: "pause-thread",
         synonyms: &["stall-thread", "stalled-thread"],
-        about: "One thread of a real server stalls before it writes or sends; the others go on.",
+        about: "One thread of a real program stalls before it writes or sends; the others go on.",
         example: r#"{ "at": "7s", "pause-thread": "leader", "matching": "etcd", "for": "3s" }"#,
         has_duration: true,
         default_fault: || MachineFault::Kernel(Intervention::PauseThread("")).on(Target::All),
@@ -202,7 +202,7 @@ pub const FAULTS: [FaultSpec; 26] = [
     FaultSpec {
         name: "reset-connections",
         synonyms: &["reset-connection", "tcp-reset", "reset-peer", "tcpkill"],
-        about: "The TCP connections of a program to other machines are reset at both ends.",
+        about: "The TCP connections of a node to other machines are reset at both ends.",
         example: r#"{ "at": "7s", "reset-connections": "any", "port": 5432 }"#,
         has_duration: false,
         default_fault: || {

@@ -92,14 +92,16 @@ fn swarming() -> Scenario {
 }
 
 #[test]
-fn a_swarm_that_can_draw_nothing_is_refused() {
+fn a_swarm_that_cannot_draw_its_kinds_is_refused() {
     let mut scenario = common::load("scenarios/paxos-kv/swarm.json");
-    scenario.nemesis = Nemesis::Swarm(vec!["reconfigure".into(), "wipe".into()]);
-    let reasons = elara_run::run(&scenario, &RunOptions::default()).expect_err("nothing happens");
-    assert!(
-        reasons.to_string().contains("a swarm of reconfigure, wipe draws nothing"),
-        "{reasons}"
-    );
+    for (kinds, reason) in [
+        (&["regions"][..], "a swarm of regions draws nothing"),
+        (&["stop", "wipe"], "cannot inject `wipe`, which would break the assumption"),
+    ] {
+        scenario.nemesis = Nemesis::Swarm(kinds.iter().map(|&kind| kind.into()).collect());
+        let error = elara_run::run(&scenario, &RunOptions::default()).expect_err("it is refused");
+        assert!(error.to_string().contains(reason), "{error}");
+    }
 }
 
 /// The disks of the first, the second and the third node of five rot, one a second.

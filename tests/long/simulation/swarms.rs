@@ -87,7 +87,7 @@ fn only_runs_of_the_whole_size_must_reach_the_required_coverage_points() {
 #[test]
 fn a_swarm_of_one_kind_draws_no_other_and_switches_no_node_off() {
     let kinds = "partition link drop-message crash power-failure wipe stop upgrade damage pause \
-                 slow-cpu disk clock reconfigure";
+                 freeze slow-cpu disk clock reconfigure";
     for kind in kinds.split(' ') {
         let scenario = cheap("raft-kv", &[&format!(r#"nemesis={{"swarm":["{kind}"]}}"#)]);
         for seed in 1..=20 {
@@ -175,10 +175,10 @@ fn many_seeds_draw_every_kind_and_each_run_has_a_fault_that_takes_effect() {
 
 #[test]
 fn a_swarm_leaves_out_what_the_system_cannot_bear() {
-    let scenario =
-        cheap("paxos-kv", &[r#"nemesis={"swarm":["reconfigure","wipe","restore","stop"]}"#]);
-    let mut faults = (1..=20).flat_map(|seed| as_run(&scenario, seed).faults);
-    assert!(faults.all(|it| it.fault.kind() == FaultKind::Stop));
+    let scenario = cheap("paxos-kv", &["nemesis=swarm"]);
+    let ruled_out = [FaultKind::Reconfigure, FaultKind::Wipe, FaultKind::Restore];
+    let mut faults = (1..=40).flat_map(|seed| as_run(&scenario, seed).faults);
+    assert!(faults.all(|it| !ruled_out.contains(&it.fault.kind())));
 }
 
 #[test]

@@ -54,12 +54,18 @@ use elara_base::trace::FaultKind;
 use crate::world::cluster::{Cluster, Region};
 use crate::world::fault::{Fault, MachineFault, ScheduledFault, Trigger};
 use crate::world::nemesis::swarm::choice::{FaultChoice, choices};
+pub use crate::world::nemesis::swarm::choice::{SwarmObstacle, obstacle};
 pub use crate::world::nemesis::swarm::kinds::ANY_PROCESS;
 use crate::world::nemesis::swarm::kinds::{KINDS, SwarmKind};
 use crate::world::nemesis::swarm::round::{RoundPlan, RoundStep};
 use crate::world::nemesis::swarm::sampler::{FaultSampler, choose, millis};
 pub(crate) use crate::world::nemesis::swarm::scheduler::{ClusterView, RoundScheduler};
 use crate::world::nemesis::{FaultWindow, HealScope, STREAM_IDS_PER_GENERATOR};
+
+/// The kinds that `--nemesis swarm` names for a Maelstrom program: those of real servers, except
+/// the ones that matter only to TCP.
+pub const MAELSTROM_KINDS: &[&str] =
+    &["crash", "power-failure", "pause", "partition", "slow-link", "slower", "clock-step"];
 
 /// The name for all kinds that the system must survive.
 pub const DEFAULT_KINDS: &str = "default";

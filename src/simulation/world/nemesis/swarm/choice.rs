@@ -1,6 +1,6 @@
 //! The kinds of faults that can happen in one scenario, with their weights and their traits.
 
-use elara_base::system::deployment::USUAL_KINDS;
+use elara_base::system::{Assumption, HostProfile};
 use elara_base::trace::FaultKind;
 
 use crate::world::assumptions::exclusion_reason;
@@ -9,7 +9,7 @@ use crate::world::fault::{
 };
 use crate::world::nemesis::swarm::kinds::{KINDS, SwarmKind, VictimCount};
 use crate::world::nemesis::swarm::sampler::{FaultSampler, instantaneous, millis};
-use crate::world::nemesis::swarm::{DEFAULT_KINDS, IN_FLIGHT, SwarmScope};
+use crate::world::nemesis::swarm::{DEFAULT_KINDS, IN_FLIGHT, MAELSTROM_KINDS, SwarmScope};
 
 /// The weight of each fault point of a system, and of each stated fault.
 const CUSTOM_WEIGHT: u64 = 10;
@@ -44,8 +44,8 @@ pub fn choices(scope: &SwarmScope, named: &[&str]) -> Vec<FaultChoice> {
     let in_flight: Vec<bool> = in_flight.map(|(_, keeps)| *keeps).collect();
 
     let fit = |(mut choice, example): (FaultChoice, Fault)| {
-        let is_listed =
-            has_defaults && usual.is_empty() || allowed.iter().any(|name| choice.is_called(name));
+        let is_implied = has_defaults && usual.is_empty() && choice.is_common_on(scope.system.host);
+        let is_listed = is_implied || allowed.iter().any(|name| choice.is_called(name));
         if !is_listed && choice.stated().is_none() {
             choice.keeps_in_flight = match in_flight[..] {
                 [keeps] if choice.is_partition => Some(keeps),
@@ -57,11 +57,41 @@ pub fn choices(scope: &SwarmScope, named: &[&str]) -> Vec<FaultChoice> {
     };
 
     let mut choices: Vec<_> = FaultChoice::all(scope).filter_map(fit).collect();
-    // Programs name the usual kinds, whose weights are balanced already.
-    if named != USUAL_KINDS {
+    // The weights of this list are balanced already.
+    if named != MAELSTROM_KINDS {
         share_fairly(&mut choices, named);
     }
     choices
+}
+
+/// The reason why a swarm never draws a kind of fault that a scenario names.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SwarmObstacle {
+    /// Each fault of the kind would break an assumption of the system, such as this one.
+    Assumption(Assumption),
+    /// The cluster has too few nodes or regions.
+    SmallCluster,
+}
+
+/// Why the kind with this name is never drawn; `None` if it can be.
+///
+/// The reader of scenarios has already rejected the kinds that the host cannot have.
+#[must_use]
+pub fn obstacle(scope: &SwarmScope, name: &str) -> Option<SwarmObstacle> {
+    if name == DEFAULT_KINDS {
+        return None;
+    }
+    let means_partitions = IN_FLIGHT.iter().any(|(known, _)| *known == name);
+
+    let mut obstacle = SwarmObstacle::SmallCluster;
+    for (choice, example) in FaultChoice::all(scope) {
+        if choice.is_called(name) || (means_partitions && choice.is_partition) {
+            let mut assumptions = scope.system.relies_on.iter().copied();
+            let broken = assumptions.find(|&it| exclusion_reason(&[it], &example).is_some());
+            obstacle = SwarmObstacle::Assumption(broken?);
+        }
+    }
+    Some(obstacle)
 }
 
 /// Raises the weight of each named kind that others would crowd out.
@@ -117,6 +147,17 @@ impl FaultChoice {
 
     fn is_called(&self, name: &str) -> bool {
         self.name == name || self.family.name() == name
+    }
+
+    /// Whether the kind is a default for a system that lists none under `survives`.
+    const fn is_common_on(&self, host: HostProfile) -> bool {
+        match self.kind {
+            // Without TCP, a reset finds no connection, and a freeze is just another pause.
+            SwarmKind::ResetConnections | SwarmKind::Freeze => host.has_tcp,
+            // Most programs are one process, for which these add little to `pause` and `crash`.
+            SwarmKind::KillProcess | SwarmKind::PauseProcess | SwarmKind::PauseThread => false,
+            _ => true,
+        }
     }
 
     /// Its index among the faults that the scenario states.

@@ -138,8 +138,9 @@ pub const KINDS: &[(SwarmKind, &str, u64, VictimCount, Draw)] = &[
         only_if(sampler.has_nodes(2), instantaneous(Fault::DropMessage(drop)))
     }),
     (SwarmKind::ResetConnections, "reset-connections", 4, Any, |sampler| {
-        let reset = MachineFault::Kernel(Intervention::ResetConnections(None));
-        only_if(sampler.host().is_supervised, instantaneous(reset.on(sampler.target())))
+        // Connections within a machine are spared.
+        let has_peer = sampler.scope.cluster.size() > 1 || sampler.host().has_client_programs;
+        only_if(has_peer, intervention(sampler, Intervention::ResetConnections(None)))
     }),
     (SwarmKind::Swizzle, "swizzle", 2, SelfSelected, |sampler| {
         let modes = [Swizzle::Cut, Swizzle::Pause, Swizzle::Crash];
@@ -179,20 +180,15 @@ pub const KINDS: &[(SwarmKind, &str, u64, VictimCount, Draw)] = &[
         instantaneous(Fault::Damage(FileDamage { offset, restart, ..damage }))
     }),
     (SwarmKind::Pause, "pause", 16, Few, |sampler| machine(sampler, MachineFault::Pause)),
-    (SwarmKind::Freeze, "freeze", 2, Few, |sampler| {
-        only_if(sampler.host().is_supervised, machine(sampler, MachineFault::Freeze))
-    }),
+    (SwarmKind::Freeze, "freeze", 2, Few, |sampler| machine(sampler, MachineFault::Freeze)),
     (SwarmKind::KillProcess, "kill-process", 4, One, |sampler| {
-        let kill = MachineFault::Kernel(Intervention::KillProcess(ANY_PROCESS));
-        only_if(sampler.host().is_supervised, instantaneous(kill.on(sampler.target())))
+        intervention(sampler, Intervention::KillProcess(ANY_PROCESS))
     }),
     (SwarmKind::PauseProcess, "pause-process", 4, One, |sampler| {
-        let pause = MachineFault::Kernel(Intervention::PauseProcess(ANY_PROCESS));
-        only_if(sampler.host().is_supervised, machine(sampler, pause))
+        intervention(sampler, Intervention::PauseProcess(ANY_PROCESS))
     }),
     (SwarmKind::PauseThread, "pause-thread", 4, One, |sampler| {
-        let pause = MachineFault::Kernel(Intervention::PauseThread(ANY_PROCESS));
-        only_if(sampler.host().is_supervised, machine(sampler, pause))
+        intervention(sampler, Intervention::PauseThread(ANY_PROCESS))
     }),
     (SwarmKind::SlowCpu, "slow-cpu", 2, Few, |sampler| {
         let handler = millis(sampler.up_to(20));
@@ -256,6 +252,14 @@ fn only_if(can_happen: bool, faults: Faults) -> Faults {
 
 fn machine(sampler: &FaultSampler<'_>, effect: MachineFault) -> Faults {
     sampler.lasting(effect.on(sampler.target()))
+}
+
+/// A fault that the victims' kernels carry out, if this kind of host can.
+fn intervention(sampler: &FaultSampler<'_>, intervention: Intervention) -> Faults {
+    let fault = MachineFault::Kernel(intervention).on(sampler.target());
+    let faults =
+        if intervention.is_pause() { sampler.lasting(fault) } else { instantaneous(fault) };
+    only_if(sampler.host().can_have(intervention.kind()), faults)
 }
 
 /// A partition, if the cluster has at least `nodes` nodes. Real servers get only plain cuts,
