@@ -321,6 +321,11 @@ fn simulate<T>(
     }
     let scenario = &scenario;
 
+    let scheduled_kinds = scenario.faults.iter().map(|scheduled| scheduled.fault.kind());
+    for kind in scheduled_kinds.chain(possible_kinds.iter().copied()) {
+        system.check_fault(kind).map_err(RunError::new)?;
+    }
+
     system.check_options(&config).map_err(RunError::of_machine)?;
     // Only `administer` commands can be checked here: the others may run a program that exists only
     // on a server's simulated disk.

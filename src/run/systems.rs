@@ -11,6 +11,7 @@ use elara_base::node::Node;
 use elara_base::node::host::{Host, Nodes};
 use elara_base::primitives::ids::NodeId;
 use elara_base::system::{DEFAULT_DESCRIPTION, Description, SystemConfig};
+use elara_base::trace::FaultKind;
 use elara_checkers::invariant::{
     Invariant, InvariantResult, NodeStates, StateFormat, debug_format,
 };
@@ -88,6 +89,15 @@ pub trait System: Sync {
     /// The name of the missing file or command, and the fix.
     #[doc(hidden)]
     fn check_options(&self, _config: &SystemConfig) -> Result<(), String> {
+        Ok(())
+    }
+
+    /// Checks before a run that its nodes have the code that this kind of fault calls.
+    ///
+    /// # Errors
+    /// The missing part, and the fix.
+    #[doc(hidden)]
+    fn check_fault(&self, _kind: FaultKind) -> Result<(), String> {
         Ok(())
     }
 

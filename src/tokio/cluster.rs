@@ -1,4 +1,6 @@
 //! The definition of a test: the service, its clients, other hosts, invariants and the scenario.
+//!
+//! Why this file is long: it is one builder, and most of it is the documentation of its methods.
 
 use std::any::TypeId;
 use std::marker::PhantomData;
@@ -14,6 +16,7 @@ use elara::system::{
 };
 use elara_base::node::host::{Host, Nodes};
 use elara_base::system::{HostProfile, OtherHost};
+use elara_base::trace::FaultKind;
 use elara_checkers::exit::ExitChecker;
 use elara_checkers::invariant::{Invariant, StateFormat, debug_format};
 use elara_tcp::packet::PACKET_NAMES;
@@ -30,7 +33,16 @@ use crate::{ClientContext, HostContext, IntoReply, NodeId, Operation, Result, sa
 /// the faults, and its disks are sound. Base your own on it: `Description { name, ..DEFAULTS }`.
 pub const DEFAULTS: Description = Description {
     about: "An async service, with the clients of its test.",
-    survives: &["crash", "power-failure", "pause", "partition", "link", "slower"],
+    survives: &[
+        "crash",
+        "power-failure",
+        "pause",
+        "freeze",
+        "partition",
+        "reset-connections",
+        "link",
+        "slower",
+    ],
     relies_on: &[Assumption::FixedMembers, Assumption::DurableDisks, Assumption::AllNodesReturn],
     file_system: FileSystem::Ext4,
     generation_name: "term",
@@ -411,6 +423,15 @@ impl<S: 'static> System for Cluster<S> {
 
     fn check_options(&self, config: &SystemConfig) -> std::result::Result<(), String> {
         self.tracer.as_ref().map_or(Ok(()), |tracer| tracer.kernel.check_options(config))
+    }
+
+    fn check_fault(&self, kind: FaultKind) -> std::result::Result<(), String> {
+        if kind == FaultKind::Reconfigure && self.client.is_none() {
+            return Err("`reconfigure` reaches a service through its `client` function, but this \
+                one has none; add it with `.client(..)`"
+                .into());
+        }
+        Ok(())
     }
 
     fn machine_notice(&self) -> Option<&'static str> {

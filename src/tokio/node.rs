@@ -9,6 +9,9 @@
 //!
 //! Packets leave before the disk is touched. So a service that answers before its write is complete
 //! can crash between the two, as it can on a real machine.
+//!
+//! The node also plays the part of the kernel. While the process is paused, a step runs no task,
+//! but TCP still accepts connections and acknowledges data.
 
 use std::any::Any;
 use std::cell::Cell;
@@ -21,6 +24,7 @@ use std::time::Duration;
 use elara_base::node::context::{Context, Machine};
 use elara_base::node::disk::{DiskResult, DiskTicket};
 use elara_base::node::hosted::panic_text;
+use elara_base::node::intervention::{Intervention, InterventionOrder, InterventionResult};
 use elara_base::node::{Node, Reply, Request};
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::time::{LocalTime, WallTime};
@@ -55,6 +59,12 @@ pub(crate) struct AsyncNode {
     last_error: Rc<Cell<Option<&'static str>>>,
     /// The clocks in the last step.
     clocks: (LocalTime, WallTime),
+    /// The faults that pause the process now.
+    pauses: Vec<u32>,
+    /// The requests that have arrived during a pause.
+    waiting_requests: Vec<Request>,
+    /// Whether the process was asked to stop during a pause.
+    must_stop: bool,
 }
 
 /// The only timer: the next deadline of tokio or of TCP.
@@ -74,10 +84,63 @@ impl AsyncNode {
             state: StateSlot::default(),
             last_error: Rc::default(),
             clocks: (LocalTime::ZERO, WallTime::ZERO),
+            pauses: Vec::new(),
+            waiting_requests: Vec::new(),
+            must_stop: false,
+        }
+    }
+
+    const fn is_paused(&self) -> bool {
+        !self.pauses.is_empty()
+    }
+
+    /// Lets the process catch up on its pause.
+    fn resume(&mut self, ctx: &mut Context<'_, Self>) {
+        if self.must_stop {
+            return ctx.shut_down();
+        }
+        let requests = std::mem::take(&mut self.waiting_requests);
+        self.serve(requests, ctx);
+    }
+
+    /// A step that begins with a new task for each of these requests.
+    fn serve(&mut self, requests: impl IntoIterator<Item = Request>, ctx: &mut Context<'_, Self>) {
+        let (execute, state) = (self.execute.clone(), Rc::clone(&self.state));
+        let last_error = Rc::clone(&self.last_error);
+        self.step(ctx, |process| {
+            for Request { operation, token, .. } in requests {
+                let execute = execute.as_ref().expect("other hosts refuse requests at once");
+                let reply = execute(process.host.clone(), Rc::clone(&state), operation);
+                let last_error = Rc::clone(&last_error);
+                spawn_local(async move {
+                    let reply = reply.await;
+                    last_error.set(match reply {
+                        Reply::Unknown(error) | Reply::Refused(error) => Some(error),
+                        _ => None,
+                    });
+                    Machine::current(|machine| machine.reply(token, reply));
+                });
+            }
+        });
+    }
+
+    /// A step of a paused process. `input` must not spawn tasks.
+    fn step_network(&self, ctx: &mut Context<'_, Self>, input: impl FnOnce(&Process)) {
+        self.process.network().advance(ctx.now());
+        input(&self.process);
+
+        let mut network = self.process.network();
+        network.take_output().for_each(|(to, packet)| ctx.send(to, packet));
+        if let Some(next) = network.next_timeout() {
+            wake_at(next, ctx);
         }
     }
 
     fn step(&mut self, ctx: &mut Context<'_, Self>, input: impl FnOnce(&Process)) {
+        if self.is_paused() {
+            return self.step_network(ctx, input);
+        }
+
         notice_panics();
         let Self { process, runtime, clocks, .. } = self;
         let now = ctx.now();
@@ -105,10 +168,13 @@ impl AsyncNode {
         if self.jobs.run(&mut ctx.disk()) {
             next = next.min(ctx.now() + ctx.random().duration(HANDOVER_MIN, HANDOVER_MAX));
         }
-        // With a drifting clock, rounding may fire a timer a nanosecond early. Time must still
-        // pass.
-        ctx.set_timer(Wake, next.since(ctx.now()).max(Duration::from_micros(1)));
+        wake_at(next, ctx);
     }
+}
+
+fn wake_at(time: LocalTime, ctx: &mut Context<'_, AsyncNode>) {
+    // With a drifting clock, rounding may fire a timer a nanosecond early. Time must still pass.
+    ctx.set_timer(Wake, time.since(ctx.now()).max(Duration::from_micros(1)));
 }
 
 impl Node for AsyncNode {
@@ -135,22 +201,52 @@ impl Node for AsyncNode {
     }
 
     fn on_request(&mut self, request: Request, ctx: &mut Context<'_, Self>) {
-        let Request { operation, token, .. } = request;
-        let Some(execute) = &self.execute else {
-            return ctx.reply(token, Reply::Refused("this host has no `client` function"));
-        };
-        let reply = execute(self.process.host.clone(), Rc::clone(&self.state), operation);
-        let last_error = Rc::clone(&self.last_error);
-        self.step(ctx, |_| {
-            spawn_local(async move {
-                let reply = reply.await;
-                last_error.set(match reply {
-                    Reply::Unknown(error) | Reply::Refused(error) => Some(error),
-                    _ => None,
-                });
-                Machine::current(|machine| machine.reply(token, reply));
-            });
-        });
+        if self.execute.is_none() {
+            ctx.reply(request.token, Reply::Refused("this host has no `client` function"));
+        } else if self.is_paused() {
+            self.waiting_requests.push(request);
+        } else {
+            self.serve([request], ctx);
+        }
+    }
+
+    fn on_stop(&mut self, ctx: &mut Context<'_, Self>) {
+        // As on Linux, SIGTERM waits until a stopped process continues.
+        if self.is_paused() {
+            self.must_stop = true;
+        } else {
+            ctx.shut_down();
+        }
+    }
+
+    fn on_intervention(
+        &mut self,
+        fault: u32,
+        order: InterventionOrder,
+        ctx: &mut Context<'_, Self>,
+    ) {
+        match order {
+            InterventionOrder::Begin(Intervention::ResetConnections(port), _) => {
+                let mut network = self.process.network();
+                network.advance(ctx.now());
+                let count = network.reset_connections(port);
+                drop(network);
+
+                // The result comes first, because the step may end the process.
+                ctx.machine().report_intervention(fault, InterventionResult::Reset(count));
+                self.step(ctx, |_| ());
+            }
+            InterventionOrder::Begin(other, _) => {
+                unreachable!("a valid scenario of a service has no `{}`", other.kind())
+            }
+            InterventionOrder::PauseAll => self.pauses.push(fault),
+            InterventionOrder::End => {
+                self.pauses.retain(|&other| other != fault);
+                if !self.is_paused() {
+                    self.resume(ctx);
+                }
+            }
+        }
     }
 
     fn last_messages(&mut self, is_interrupted: bool) -> Vec<(NodeId, Packet)> {

@@ -34,8 +34,8 @@ impl<S: 'static> Cluster<S> {
     ///
     /// # Panics
     /// If the nodes could not run the test as it is defined: if its functions capture variables, if
-    /// it has invariants, options, ablations or other hosts, or if the test has traced another
-    /// service under the same name.
+    /// it has invariants, options, ablations, fault points or other hosts, or if the test has
+    /// traced another service under the same name.
     #[track_caller]
     #[allow(clippy::disallowed_methods, reason = "a process learns here that it is a node")]
     pub fn traced(mut self) -> Self {
@@ -68,6 +68,8 @@ impl<S: 'static> Cluster<S> {
             "it has a `host` or a `script`; let the service choose its work by `host.index()`"
         } else if !description.options.is_empty() || !description.ablations.is_empty() {
             "options and ablations do not reach other processes; use constants"
+        } else if !description.fault_points.is_empty() {
+            "fault points do not reach other processes; remove them from the description"
         } else if *defined.entry(command.into()).or_insert(self.closures.clone()) != self.closures {
             "its nodes would run an earlier service of this test; give each its own name, with \
             `.described(&Description { name: \"second\", ..DEFAULTS })`"

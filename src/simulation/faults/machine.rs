@@ -32,7 +32,7 @@ impl Simulation {
                 }
                 MachineFault::Pause | MachineFault::Freeze => {
                     let kernel_goes_on =
-                        self.options.host.has_processes && *effect == MachineFault::Pause;
+                        self.options.host.may_have_tcp() && *effect == MachineFault::Pause;
                     if self.pause(node, fault_id, kernel_goes_on) {
                         self.faults.mark_effective(fault_id);
                     } else {

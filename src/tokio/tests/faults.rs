@@ -2,10 +2,13 @@
 
 use std::io::ErrorKind;
 
+use elara::run::{RunOptions, run_on};
+use elara_base::trace::Fact;
 use elara_tokio::fs::{self, File};
 use elara_tokio::net::{TcpListener, TcpStream, UdpSocket};
-use elara_tokio::{Cluster, Result, claims, service};
+use elara_tokio::{Cluster, Result, Value, claims, service};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::{MILLISECOND, SECOND, expect_failure, run, scripted};
@@ -67,6 +70,114 @@ fn a_connection_survives_a_partition() {
         Ok(())
     });
     cluster.expect_ok(1..=10);
+}
+
+#[test]
+fn a_reset_reaches_both_ends_and_spares_other_ports() {
+    let is_reset = async |mut stream: TcpStream| {
+        let error = timeout(SECOND, stream.read_u8()).await?.unwrap_err();
+        assert_eq!(error.kind(), ErrorKind::ConnectionReset);
+        Ok(())
+    };
+    after(r#""reset-connections": "n1""#, is_reset).expect_ok(1..=3);
+    after(r#""reset-connections": "script", "port": 7"#, is_reset).expect_ok(1..=3);
+
+    let spared = after(r#""reset-connections": "n1", "port": 8"#, async |mut stream| {
+        assert!(timeout(SECOND, stream.read_u8()).await.is_err());
+        Ok(())
+    });
+    expect_failure(&spared, &["no such connection was open"]);
+}
+
+/// Two nodes, of which n2 forwards the operations of clients to n1 over one connection.
+fn forwarding(reconnects: bool) -> Cluster<Mutex<Option<TcpStream>>> {
+    let cluster = service(async |_| {
+        tokio::task::spawn_local(echo());
+        Ok(Mutex::new(None))
+    });
+    let cluster = cluster.client(&["read"], async move |client, _| {
+        let mut connection = client.service().await.lock().await;
+        if connection.is_none() {
+            *connection = Some(TcpStream::connect("n1:7").await?);
+        }
+        let stream = connection.as_mut().expect("it is connected");
+        let answer = async {
+            stream.write_u8(1).await?;
+            stream.read_u8().await
+        };
+        let answer = answer.await;
+        if answer.is_err() && reconnects {
+            *connection = None;
+        }
+        answer.map(|_| Value::Nil)
+    });
+    cluster.nodes(2).set("workload.routing=fixed")
+}
+
+#[test]
+fn a_reset_catches_a_service_that_does_not_reconnect() {
+    let stated = ["nemesis=[]", r#"faults=[{"at": "2s", "reset-connections": "n1"}]"#];
+    let drawn = [r#"nemesis={"swarm": ["reset-connections"]}"#, "faults=[]"];
+    for [nemesis, faults] in [stated, drawn] {
+        forwarding(true).set(nemesis).set(faults).expect_ok(1..=5);
+
+        let run = run(&forwarding(false).set(nemesis).set(faults), 1);
+        assert!(run.violations.iter().any(|found| found.checker == "progress"), "{run}");
+    }
+    forwarding(false).set("nemesis=[]").expect_ok(1..=1);
+}
+
+#[test]
+fn the_default_swarm_resets_connections_unless_there_is_one_machine() {
+    let resets = |nodes| {
+        let cluster = forwarding(true).nodes(nodes).set("duration=2s");
+        let has_reset = |seed| run(&cluster, seed).overview.drawn.concat().contains("reset-conn");
+        (1..=40).any(has_reset)
+    };
+    assert!(resets(2));
+    assert!(!resets(1));
+}
+
+#[test]
+fn a_paused_node_accepts_connections_and_a_frozen_one_does_not() {
+    for (fault, accepts) in [("pause", true), ("freeze", false)] {
+        let cluster =
+            after(&format!(r#""{fault}": "n1", "for": "3s""#), async move |mut stream| {
+                let start = Instant::now();
+                sleep(100 * MILLISECOND).await;
+                assert_eq!(timeout(SECOND, TcpStream::connect("n1:7")).await.is_ok(), accepts);
+
+                stream.write_u8(2).await?;
+                assert_eq!(stream.read_u8().await?, 2);
+                assert!(start.elapsed() > 2900 * MILLISECOND);
+                Ok(())
+            });
+        cluster.expect_ok(1..=3);
+    }
+}
+
+#[test]
+fn a_paused_node_answers_its_clients_and_stops_only_when_its_last_pause_ends() {
+    let pauses = r#"{"at": "1s", "pause": "n1", "for": "1s"},
+        {"at": "1.5s", "pause": "n1", "for": "1s"}"#;
+    let cluster = |faults: &str| {
+        let cluster = service(async |_| Ok(())).client(&["read"], async |_, _| Value::Nil);
+        let cluster = cluster.nodes(1).set("workload.timeout=5s").set("workload.retry=5s");
+        cluster.set("nemesis=[]").set(format!("faults=[{faults}]"))
+    };
+
+    // The millisecond of n1's first such event after the first pause has begun.
+    let first = |faults: &str, is_such: fn(&Fact) -> bool| {
+        let cluster = cluster(faults);
+        let run = run_on(&cluster, &cluster.scenario(), &RunOptions::default().explained());
+        let events = run.expect("the scenario is valid").recording.trace;
+        let events = events.iter().filter(|event| event.node.is_some() && is_such(&event.fact));
+        events.map(|event| event.at.as_nanos() / 1_000_000).find(|&at| at > 1_000)
+    };
+
+    assert_eq!(first(pauses, |fact| matches!(fact, Fact::Sent { .. })), Some(2_500));
+    let with_stop = format!(r#"{pauses}, {{"at": "1.2s", "stop": "n1"}}"#);
+    assert_eq!(first(&with_stop, |fact| matches!(fact, Fact::Stopped(_))), Some(2_500));
 }
 
 #[test]
@@ -229,5 +340,5 @@ fn a_service_with_sockets_files_and_faults_gives_its_pinned_digest() {
 
     let run = run(&cluster.set(faults), 1);
     assert!(run.as_expected, "{:?}", run.unknown_because);
-    assert_eq!((run.digest.as_str(), run.events), ("2087506239219909", 276));
+    assert_eq!((run.digest.as_str(), run.events), ("2087506239219909", 278));
 }

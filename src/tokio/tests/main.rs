@@ -7,6 +7,9 @@
 )]
 
 mod conformance;
+// Elsewhere, `SystemTime` is the real time.
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+mod every_fault;
 mod faults;
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod sandbox;

@@ -21,7 +21,17 @@ const OPENRAFT: Description = Description {
             violates: &["panic", "progress"],
         },
     ],
-    survives: &["crash", "power-failure", "pause", "partition", "link", "slower", "reconfigure"],
+    survives: &[
+        "crash",
+        "power-failure",
+        "pause",
+        "freeze",
+        "partition",
+        "reset-connections",
+        "link",
+        "slower",
+        "reconfigure",
+    ],
     relies_on: &[Assumption::DurableDisks, Assumption::AllNodesReturn],
     nodes_min: Some(3),
     ..DEFAULTS
