@@ -211,6 +211,7 @@ pub mod explore {
     pub use elara_explore::summary::SweepReport;
     pub use elara_explore::sweep::{SweepOptions, sweep};
     pub use elara_run::pool::Pool;
+    pub use elara_run::report::FaultClass;
 }
 
 /// Scenarios as `#[test]` functions. A failure prints the shrunk counterexample, its explanation,

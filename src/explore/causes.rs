@@ -29,11 +29,11 @@ use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_base::words::join_list;
 use elara_checkers::Severity;
 use elara_run::report::ViolationReport;
+use elara_simulation::world::fault::FaultClass;
 use serde::{Deserialize, Serialize};
 
 use crate::account::Account;
 use crate::failure::Failure;
-use crate::reduction::only_delays;
 
 /// The failures of each cause that are reduced.
 pub const SAMPLE_SIZE: usize = 5;
@@ -96,7 +96,10 @@ impl CauseReport {
     pub fn needs(&self) -> String {
         match &self.example.needs {
             Some(needs) if needs.is_empty() => ", without faults".into(),
-            Some(needs) => format!(", with {} faults", join_list(needs.iter().cloned().collect())),
+            Some(needs) => format!(
+                ", with {} faults",
+                join_list(needs.iter().map(|class| class.name().to_owned()).collect())
+            ),
             None => String::new(),
         }
     }
@@ -140,9 +143,9 @@ impl<T> Samples<T> {
 
 /// Whether a failure that needs these faults may be the bug of one that needs only `fewer`. A bug
 /// that needs no fault at all must not hide one that needs a crash.
-fn may_be_the_same(needs: &SortedSet<String>, fewer: &SortedSet<String>) -> bool {
+fn may_be_the_same(needs: &SortedSet<FaultClass>, fewer: &SortedSet<FaultClass>) -> bool {
     if fewer.is_empty() {
-        return needs.iter().all(|class| only_delays(class));
+        return needs.iter().all(|class| class.only_delays());
     }
     fewer.iter().all(|class| needs.contains(class))
 }
@@ -254,10 +257,17 @@ mod tests {
         assert_eq!(cause_of("panic", None), "panic", "its message is no location");
     }
 
+    /// Reads a class as a merge reads it from the report of a shard.
+    fn class(name: &str) -> FaultClass {
+        let class: FaultClass = serde_json::from_value(name.into()).expect("it is a class");
+        assert_eq!(class.name(), name);
+        class
+    }
+
     /// The example's seed and the size of each group, if the seeds from 1 on need these faults.
     fn groups(needs: &[&str]) -> Vec<(u64, u64)> {
         let failure = |(needs, seed): (&&str, u64)| {
-            let faults: SortedSet<String> = needs.split_whitespace().map(Into::into).collect();
+            let faults: SortedSet<FaultClass> = needs.split_whitespace().map(class).collect();
             Failure { seed, needs: Some(faults.clone()), faults, ..Failure::default() }
         };
         let mut failures: Vec<Failure> = needs.iter().zip(1..).map(failure).collect();
@@ -269,26 +279,26 @@ mod tests {
 
     #[test]
     fn failures_that_need_other_faults_are_other_groups() {
-        assert_eq!(groups(&["clock", "crash", "clock"]), [(1, 2), (2, 1)]);
-        assert_eq!(groups(&["crash network", "crash"]), [(2, 2)]);
+        assert_eq!(groups(&["clock", "restart", "clock"]), [(1, 2), (2, 1)]);
+        assert_eq!(groups(&["restart network", "restart"]), [(2, 2)]);
         assert_eq!(groups(&["network", "", "power-failure"]), [(2, 2), (3, 1)]);
     }
 
     #[test]
     fn a_failure_outside_the_sample_joins_a_group_whose_faults_it_has() {
-        let needs = ["clock", "clock", "clock", "clock", "crash", "crash disk"];
+        let needs = ["clock", "clock", "clock", "clock", "restart", "restart disk"];
         assert_eq!(groups(&needs), [(1, 4), (5, 2)]);
     }
 
     #[test]
     fn a_mild_failure_with_fewer_faults_does_not_hide_a_loss_of_data() {
         let failure = |seed, severity, needs: &[&str]| {
-            let needs = Some(needs.iter().map(ToString::to_string).collect());
+            let needs = Some(needs.iter().copied().map(class).collect());
             Failure { seed, severity, needs, ..Failure::default() }
         };
         let mut failures = [
-            failure(1, Severity::InternalRule, &["crash"]),
-            failure(2, Severity::DataLoss, &["crash", "pause"]),
+            failure(1, Severity::InternalRule, &["restart"]),
+            failure(2, Severity::DataLoss, &["restart", "pause"]),
         ];
         assert_eq!(group(&mut failures, false, |_| Account::default())[0].example.seed, 2);
     }

@@ -9,6 +9,7 @@ use elara_run::inputs::record_inputs;
 use elara_run::report::{EarlyStop, Expectation, RunReport, Severity, StopCause, ViolationReport};
 use elara_scenario::Scenario;
 use elara_scenario::expectations::{FailureId, RecordedFailure};
+use elara_simulation::world::fault::FaultClass;
 use serde::{Deserialize, Serialize};
 
 use crate::causes::cause;
@@ -33,10 +34,10 @@ pub struct Failure {
     pub cause: String,
     /// The classes of the faults before its violation, such as `network` or `clock`.
     #[serde(default, skip_serializing_if = "SortedSet::is_empty")]
-    pub faults: SortedSet<String>,
+    pub faults: SortedSet<FaultClass>,
     /// Those with which it still fails when reruns remove the others; `None` if none were made.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub needs: Option<SortedSet<String>>,
+    pub needs: Option<SortedSet<FaultClass>>,
     /// Whether the run has no violation, though its scenario expects one.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[doc(hidden)]

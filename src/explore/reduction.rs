@@ -21,7 +21,7 @@ use elara_run::report::{FaultOrigin, FaultSpan, RunReport};
 use elara_run::systems::System;
 use elara_run::{RunError, expand};
 use elara_scenario::Scenario;
-use elara_simulation::world::fault::Fault;
+use elara_simulation::world::fault::{Fault, FaultClass};
 use elara_simulation::world::nemesis::HealScope;
 
 use crate::diagnosis::event_cost;
@@ -36,9 +36,6 @@ const EVENTS: u64 = 2_000_000;
 const RERUNS_MIN: u64 = 10;
 const RERUNS_MAX: u64 = 40;
 
-const NETWORK: &str = "network";
-const PAUSE: &str = "pause";
-
 /// A failing run with fewer faults.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReducedRun {
@@ -52,16 +49,6 @@ pub struct ReducedRun {
     faults_before: usize,
     reruns: u64,
     reruns_max: u64,
-}
-
-/// The class of a fault. Faults of one class can often stand in for each other.
-fn class(fault: &Fault) -> &'static str {
-    fault.traits().class.name()
-}
-
-/// Whether the faults of a class only lose or delay what chance may lose or delay too.
-pub(crate) fn only_delays(class: &str) -> bool {
-    [NETWORK, PAUSE].contains(&class)
 }
 
 /// The time of the worst violation of a run, in nanoseconds.
@@ -87,13 +74,13 @@ fn switched_off(run: &RunReport) -> impl Iterator<Item = &NodeId> {
 }
 
 /// The class of each fault by then.
-fn classes(run: &RunReport) -> impl Iterator<Item = &'static str> {
-    faults(run).map(|span| class(&span.fault))
+fn classes(run: &RunReport) -> impl Iterator<Item = FaultClass> {
+    faults(run).map(|span| span.fault.traits().class)
 }
 
 /// The classes of the faults before the worst violation of a run.
-pub(crate) fn fault_classes(run: &RunReport) -> SortedSet<String> {
-    classes(run).map(str::to_owned).collect()
+pub(crate) fn fault_classes(run: &RunReport) -> SortedSet<FaultClass> {
+    classes(run).collect()
 }
 
 impl ReducedRun {
@@ -197,14 +184,14 @@ impl Reducer<'_> {
     /// Tries no faults, and then each class alone, that of the latest fault first.
     fn remove_classes(&mut self) {
         let (scenario, run) = (self.best.scenario.clone(), self.best.run.clone());
-        let mut classes: Vec<&str> = Vec::new();
+        let mut classes: Vec<FaultClass> = Vec::new();
         for span in faults(&run) {
-            classes.retain(|known| *known != class(&span.fault));
-            classes.insert(0, class(&span.fault));
+            classes.retain(|known| *known != span.fault.traits().class);
+            classes.insert(0, span.fault.traits().class);
         }
-        let of_classes = |kept: &[&str]| -> Vec<u32> {
+        let of_classes = |kept: &[FaultClass]| -> Vec<u32> {
             let is_kept = |fault: &Fault| {
-                kept.contains(&class(fault)) || fault.is_repair() && !kept.is_empty()
+                kept.contains(&fault.traits().class) || fault.is_repair() && !kept.is_empty()
             };
             spans(&run).filter(|span| is_kept(&span.fault)).map(|span| span.index).collect()
         };
@@ -217,7 +204,8 @@ impl Reducer<'_> {
 
     fn remove_single_faults(&mut self) {
         let scenario = self.best.scenario.clone();
-        let mut all: Vec<u32> = spans(&self.best.run).map(|span| span.index).collect();
+        let listed = spans(&self.best.run).filter(|span| span.origin == FaultOrigin::Schedule);
+        let mut all: Vec<u32> = listed.map(|span| span.index).collect();
         // `minimize` removes from the end, and the earliest faults are the likeliest to be idle.
         all.reverse();
         minimize(all.len(), &mut |count, list| {

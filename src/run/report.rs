@@ -54,7 +54,7 @@ pub use elara_simulation::outcome::{
 };
 use elara_simulation::world::cluster::Cluster;
 pub use elara_simulation::world::disk::DiskStatistics;
-pub use elara_simulation::world::fault::FaultEnd;
+pub use elara_simulation::world::fault::{FaultClass, FaultEnd};
 use elara_workloads::Workload;
 use elara_workloads::level::Level;
 use serde::Serialize;
