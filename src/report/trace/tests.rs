@@ -103,11 +103,7 @@ fn next_fact(fact: &Fact) -> Option<Fact> {
         Fact::Covered(_) => Fact::FaultBegan { index: 0, kind: FaultKind::Crash },
         Fact::FaultBegan { .. } => Fact::FaultEnded { index: 0, kind: FaultKind::Crash },
         Fact::FaultEnded { .. } => Fact::FaultResumed { index: 0, kind: FaultKind::Crash },
-        Fact::FaultResumed { .. } => {
-            let mut links = LinkSet::empty(2);
-            links.insert(Endpoint(0), Endpoint(1));
-            Fact::Severed(links.into())
-        }
+        Fact::FaultResumed { .. } => Fact::Severed(one_link().into()),
         Fact::Severed(_) => Fact::CoreHealed([NodeId(0)].into()),
         Fact::CoreHealed(_) => Fact::Backlog { until: Instant::ZERO },
         Fact::Backlog { .. } => Fact::PhaseBegan(Stage::Calm),
@@ -257,4 +253,10 @@ fn a_number_that_javascript_would_round_is_a_string() {
         line.ends_with(r#"{"first":9007199254740992,"last":"18446744073709551615"}}"#),
         "{line}"
     );
+}
+
+fn one_link() -> LinkSet {
+    let mut links = LinkSet::empty(2);
+    links.insert(Endpoint(0), Endpoint(1));
+    links
 }

@@ -47,7 +47,7 @@ pub fn of(scenario: &Scenario, outcome: &Outcome, overview: &Overview) -> Vec<St
         ));
     }
     let missed = outcome.missed.iter();
-    gaps.extend(missed.map(|it| why_missed(it, scenario, overview)));
+    gaps.extend(missed.map(|it| why_missed(*it, scenario, overview)));
     let needs_reads = |(property, verdict): &(Property, Verdict)| {
         property.needs_final_reads && (property.is_required || *verdict == Verdict::Ok)
     };
@@ -80,7 +80,7 @@ pub fn why_no_fault(scenario: &Scenario, overview: &Overview) -> String {
 }
 
 /// The reason why a scheduled fault never took effect.
-pub fn why_missed(missed: &MissedFault, scenario: &Scenario, overview: &Overview) -> String {
+pub fn why_missed(missed: MissedFault, scenario: &Scenario, overview: &Overview) -> String {
     let (kind, index) = (missed.kind, missed.index);
     let reason = obstacle(index, scenario, overview);
     format!("the {kind} of faults[{index}] never took effect: {reason}")

@@ -8,7 +8,7 @@ use elara_explore::branch::{Action, branch};
 use elara_report::animation::Animation;
 use elara_report::scene::Scene;
 use elara_run::options::RunOptions;
-use elara_run::report::{Event, Fact, Phase, RunReport, RunVerdict};
+use elara_run::report::{Downtime, Event, Fact, Phase, RunReport, RunVerdict};
 use elara_scenario::Scenario;
 
 use crate::common;
@@ -84,7 +84,7 @@ impl Visit {
             let has_status = |node: &&_| {
                 let mut own = overview.health.downtimes().iter().filter(|down| down.node == **node);
                 let downtime = own.find(|down| is_now(down.from, down.to));
-                wanted.contains(&downtime.map(|down| down.is_pause()))
+                wanted.contains(&downtime.map(Downtime::is_pause))
             };
             nodes.iter().filter(has_status).map(|node| action(overview.name(*node))).collect()
         };
@@ -96,9 +96,15 @@ impl Visit {
         });
         let active = overview.faults.iter().filter(|span| is_now(span.from, span.to));
         let heals = active.map(|span| span.fault.severed_links(&overview.cluster));
-        let heals = heals.flat_map(|links| links.iter().collect::<Vec<_>>()).map(|(from, to)| {
-            Action::Heal([from, to].map(|end| vec![overview.endpoint_name(end)]))
-        });
+        let heals = heals
+            .flat_map(|links| {
+                // One action heals both directions.
+                let is_first = |&(from, to): &(_, _)| from < to || !links.contains(to, from);
+                links.iter().filter(is_first).collect::<Vec<_>>()
+            })
+            .map(|(from, to)| {
+                Action::Heal([from, to].map(|end| vec![overview.endpoint_name(end)]))
+            });
         let mut in_flight: Vec<(u64, Action)> = Vec::new();
         for event in self.past(at) {
             in_flight.retain(|(sent, _)| *sent != event.cause);
