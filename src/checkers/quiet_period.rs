@@ -125,18 +125,20 @@ impl QuietPeriod {
         Some(since.max(self.backlog_end.unwrap_or_default()))
     }
 
-    /// The longest part of a period without a fault, and without the backlog of faults.
+    /// The longest part of a period in which no fault, and no backlog of faults, could hinder a
+    /// node. The quiet phase counts only if the node is live now, and only since it has been.
     #[must_use]
-    pub fn longest_without_faults(&self, period: Range<Instant>) -> Duration {
+    pub fn longest_without_faults(&self, node: NodeId, period: Range<Instant>) -> Duration {
         let length = |part: Range<Instant>| {
-            let reaches_quiet_phase = self.phase_began().is_some_and(|began| began < part.end);
-            match self.backlog_end {
-                Some(backlog_end) if reaches_quiet_phase => {
-                    part.end.since(part.start.max(backlog_end))
-                }
-                _ => part.end.since(part.start),
-            }
+            let Some(quiet) = self.phase_began().filter(|quiet| *quiet < part.end) else {
+                return part.end.since(part.start);
+            };
+            let before_quiet = quiet.since(part.start);
+            let Some(live) = self.live_since(node) else { return before_quiet };
+            let start = part.start.max(live).max(self.backlog_end.unwrap_or_default());
+            part.end.since(start).max(before_quiet)
         };
+
         let parts = self.health.fault_free_periods(period, |_| true);
         parts.into_iter().map(length).max().unwrap_or_default()
     }
@@ -216,6 +218,7 @@ mod tests {
     use super::*;
     use crate::Bounds;
     use crate::testing::Script;
+    use elara_base::trace::FaultKind;
 
     fn at(millis: u64) -> Instant {
         Instant::from_nanos(millis * 1_000_000)
@@ -254,6 +257,14 @@ mod tests {
         let reconnected = after(&once.at(50).fault_ends(1));
         assert_eq!(reconnected.live_since(NodeId(1)), Some(at(50)));
         assert_eq!(reconnected.running_since(NodeId(1)), Some(at(1)));
+    }
+
+    #[test]
+    fn a_fault_that_outlasts_the_quiet_phase_hinders_only_the_nodes_that_are_away() {
+        let script = Script::new().start(0).start(1).at(10).fault(FaultKind::Partition);
+        let quiet = after(&script.at(100).quiet_phase().left_cut_off(1, 0));
+        let longest = |node| quiet.longest_without_faults(NodeId(node), at(2)..at(500)).as_millis();
+        assert_eq!([longest(0), longest(1)], [500 - 100, 10 - 2]);
     }
 
     #[test]

@@ -324,17 +324,23 @@ impl Health {
 
     /// The parts of a period in which no fault was active, in order. Only the kinds of faults that
     /// `counts` accepts are considered.
+    ///
+    /// No fault counts in the quiet phase. Those that remain are outside the core, and the system
+    /// must work in spite of them.
     #[must_use]
     pub fn fault_free_periods(
         &self,
         period: Range<Instant>,
         counts: impl Fn(FaultKind) -> bool,
     ) -> Vec<Range<Instant>> {
+        let quiet = self.quiet_since.unwrap_or(Instant::MAX);
+        let faults = self.fault_periods.iter().take_while(|fault| fault.from < quiet);
+
         let mut free = Vec::new();
         let mut since = period.start;
-        for fault in self.fault_periods.iter().filter(|fault| counts(fault.kind)) {
+        for fault in faults.filter(|fault| counts(fault.kind)) {
             free.push(since..fault.from.min(period.end));
-            since = since.max(fault.to);
+            since = since.max(fault.to.min(quiet));
         }
         free.push(since..period.end);
 

@@ -50,7 +50,7 @@ impl WellFormed {
         let Some(&(kind, since, limit)) = self.unanswered.get(&node) else { return Ok(()) };
         // A program may need its disk or its peers for the answer, so only time without faults
         // counts.
-        if self.quiet.longest_without_faults(since..now) < limit {
+        if self.quiet.longest_without_faults(node, since..now) < limit {
             return Ok(());
         }
 
@@ -82,6 +82,12 @@ impl Checker for WellFormed {
     }
 
     fn observe(&mut self, event: &Event) -> Result<(), Violation> {
+        // A later crash does not make up for a limit that has passed.
+        let in_time = match (&event.fact, event.node) {
+            (Fact::Stopped(_), Some(node)) => self.check_time_limit(node, event.at),
+            _ => Ok(()),
+        };
+
         self.quiet.observe(event);
         match (&event.fact, event.node) {
             (Fact::History(history), _) if self.malformed.contains(history.reason) => {
@@ -108,8 +114,6 @@ impl Checker for WellFormed {
                 self.unreadable.insert(node, (**it).clone());
             }
             (Fact::Stopped(_), Some(node)) => {
-                // A later crash does not make up for a limit that has passed.
-                let in_time = self.check_time_limit(node, event.at);
                 self.unanswered.remove(&node);
                 if let Some(Incident { text, signature, .. }) = self.unreadable.remove(&node) {
                     let message = Text::from(format!("{node} ")).quote(text);
@@ -117,11 +121,10 @@ impl Checker for WellFormed {
                         .with_signature(signature)
                         .because(event));
                 }
-                in_time?;
             }
             _ => {}
         }
-        Ok(())
+        in_time
     }
 
     fn can_continue(&self) -> bool {

@@ -234,6 +234,16 @@ fn a_program_that_hangs_after_a_restart_is_not_excused_by_faults_that_are_over()
         assert!(text.contains("n1 did not answer `init` within 10 s"), "{later}: {text}");
     }
 
+    // The nodes that the quiet phase switches off are no excuse either.
+    for seed in 1..=3 {
+        let options = format!(
+            "-w echo --node-count 3 --time-limit 2 --rate 2 --seed {seed} --set tail=core \
+             --set quiet=15s --set faults=[{crash}]"
+        );
+        let (_, text) = run("after_faults.py stale-lock", &options);
+        assert!(text.contains("within 10 s") || text.contains("n1 loses power for good"), "{text}");
+    }
+
     // It may be waiting for its peer.
     let lasting = format!(r#"{crash},{{"at":"2s","partition":["n0","n1"]}}"#);
     let (_, text) = run("after_faults.py stale-lock", &options(&lasting));
