@@ -141,6 +141,9 @@ pub struct PartitionedMinority {
     pub to: Instant,
     /// The partitioned nodes.
     pub nodes: Vec<NodeId>,
+    /// The nodes of which a majority must be out of their reach: the voters, or all nodes if the
+    /// members change.
+    pub voters: Vec<NodeId>,
     /// The clients on their side.
     pub clients: Vec<ClientId>,
     /// The maximum number of messages that a watched node may send to each peer per second.

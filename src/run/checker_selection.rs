@@ -230,6 +230,11 @@ pub(super) fn options(scenario: &Scenario, config: &SystemConfig) -> CheckerOpti
             PartitionedMinority {
                 from: watch.from,
                 to: watch.to,
+                voters: if reconfigured {
+                    cluster.members().collect()
+                } else {
+                    voters(scenario, config).into_iter().collect()
+                },
                 clients: clients_near(scenario, &nodes),
                 nodes,
                 messages_max: watch.messages_max,

@@ -142,12 +142,10 @@ impl QuietMinority {
         watch: &PartitionedMinority,
         run: &RunState,
     ) -> Result<(), Violation> {
-        let nodes = run.options.nodes;
-        let voters = run.options.voters.unwrap_or(nodes);
         for &node in &watch.nodes {
-            let side = side_of(node, severed, nodes);
-            // We know only the number of voters, so a side with as many nodes may be a majority.
-            if 2 * side.len() > voters {
+            let side = side_of(node, severed, run.options.nodes);
+            let voters = watch.voters.iter().filter(|voter| side.contains(voter)).count();
+            if 2 * voters > watch.voters.len() {
                 self.cuts.remove(&node);
                 continue;
             }
@@ -366,6 +364,7 @@ mod tests {
             from: Instant::from_nanos(100_000_000),
             to: Instant::from_nanos(2_100_000_000),
             nodes: vec![NodeId(2)],
+            voters: (0..3).map(NodeId).collect(),
             clients: vec![ClientId(9)],
             messages_max: 2,
             refused_within: std::time::Duration::from_secs(1),

@@ -135,6 +135,7 @@ mod tests {
             from: Instant::from_nanos(100_000_000),
             to: Instant::from_nanos(200_000_000),
             nodes: vec![NodeId(2)],
+            voters: (0..3).map(NodeId).collect(),
             clients: Vec::new(),
             messages_max: 0,
             refused_within: std::time::Duration::ZERO,
