@@ -158,6 +158,8 @@ impl Renderer<'_> {
         parts.extend(
             index
                 .event(began.cause)
+                // The description of a fault of the quiet phase says why it happens.
+                .filter(|cause| !matches!(cause.fact, Fact::PhaseBegan(_)))
                 .map(|trigger| match trigger.fact {
                     Fact::Disk { .. } | Fact::Note(_) => self.sentence(trigger),
                     _ => self.words.sentence(trigger),

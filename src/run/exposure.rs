@@ -28,7 +28,7 @@ pub struct Exposure {
 impl Exposure {
     pub(crate) fn of(overview: &Overview, possible: &[FaultKind], outcome: &Outcome) -> Self {
         let mut faults = SortedMap::new();
-        let begun = overview.faults.iter().map(|span| (span.fault.kind(), 1));
+        let begun = overview.scheduled_faults().map(|span| (span.fault.kind(), 1));
         for (kind, count) in possible.iter().map(|kind| (*kind, 0)).chain(begun) {
             // The first two undo faults, and a swizzle consists of others.
             if !matches!(kind, FaultKind::Restart | FaultKind::Heal | FaultKind::Swizzle) {

@@ -14,7 +14,7 @@ use elara_checkers::STEADY;
 
 use crate::faults::ScheduleIndex;
 use crate::options::ADMINISTRATORS_MAX;
-use crate::outcome::LeaderSpan;
+use crate::outcome::{FaultOrigin, LeaderSpan};
 use crate::world::fault::{Fault, ScheduledFault};
 use crate::world::nemesis::swarm::{ClusterView, PRESCHEDULED_FAULTS, RoundScheduler};
 use crate::{QueuedEvent, Simulation, SimulationPhase};
@@ -72,7 +72,8 @@ impl Simulation {
 
         // A `drop-message` fault harms nothing while it waits for its message.
         let harms = |fault: &Fault| !fault.is_repair() && !matches!(fault, Fault::DropMessage(_));
-        let mut spans = self.faults.spans.iter().rev();
+        let mut spans =
+            self.faults.spans.iter().rev().filter(|span| span.origin == FaultOrigin::Schedule);
         if spans.any(|span| invoked < span.to && harms(&span.fault))
             && client < self.options.workload.groups().count()
         {

@@ -92,6 +92,13 @@ impl Judge<'_> {
         let names_nodes = ["crash", " power", "paused", "the disk of", "the clock of"]
             .iter()
             .any(|it| fault.contains(it));
+        if fault.contains(" for good") {
+            let named = self.nodes(fault);
+            let own = self.run.recording.events_from(event.number).iter();
+            let mut own = own.filter(|it| it.node.is_some_and(|node| named.contains(&node)));
+            require(named.iter().all(|node| span.nodes.contains(node)), "it hits other nodes")?;
+            return require(!own.any(|it| matches!(it.fact, Fact::Started { .. })), "one is back");
+        }
         require(
             !names_nodes || self.nodes(fault) == span.nodes.iter().copied().collect(),
             "it hits other nodes",
