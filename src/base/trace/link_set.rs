@@ -72,6 +72,17 @@ impl LinkSet {
         }
     }
 
+    /// Removes the links of `removed` that none of the sets in `kept` has. The work for `kept` is
+    /// proportional to the removed links, not to the size of the network.
+    #[doc(hidden)]
+    pub fn remove_unless_in(&mut self, removed: &Self, kept: &[&Self]) {
+        assert_eq!(self.endpoints, removed.endpoints, "the links are of one network");
+        for (index, &word) in removed.words.iter().enumerate().filter(|(_, word)| **word != 0) {
+            let remains = kept.iter().fold(0, |all, set| all | set.words[index]);
+            self.words[index] &= !word | remains;
+        }
+    }
+
     /// Whether it has the link `from` -> `to`.
     ///
     /// # Panics

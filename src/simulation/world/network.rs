@@ -118,6 +118,8 @@ pub(crate) struct Network {
     fates: SortedMap<(Endpoint, Endpoint), LinkFates>,
     /// The active faults, in the order in which they began.
     faults: Vec<(u32, LinkEffect)>,
+    /// The links that these faults cut or stall.
+    blocked: LinkSet,
     pending_drops: Vec<(u32, PendingDrop)>,
     /// The `drop-message` faults that have dropped their message, until the event loop takes them.
     completed_drops: Vec<u32>,
@@ -139,6 +141,7 @@ impl Network {
             options: options.clone(),
             stream_names: nodes.chain(clients.iter().map(|client| client.stream_name)).collect(),
             table: vec![0; endpoints.len() * endpoints.len()],
+            blocked: LinkSet::empty(endpoints.len()),
             endpoints,
             links: Vec::new(),
             fates: fates::by_link(&options.fates, cluster.size()),
@@ -202,6 +205,9 @@ impl Network {
         assert_eq!(effect.links.endpoints(), self.endpoints.len(), "the links are of this network");
         let loses_in_flight = effect.impairment == Impairment::Cut(InFlight::Affected);
         let links = effect.links.clone();
+        if effect.impairment.blocks() {
+            self.blocked.insert_set(&links);
+        }
         self.faults.push((id, effect));
         for (from, to) in links.iter() {
             let Some(index) = self.find_link(from, to) else { continue };
@@ -220,13 +226,11 @@ impl Network {
 
     /// All links that pass no message now, because of faults or of their own options.
     pub fn severed(&self) -> LinkSet {
-        let mut severed = LinkSet::empty(self.endpoints.len());
+        let mut severed = self.blocked.clone();
         let mut lossy = self.lossy_links();
         for (_, LinkEffect { links, impairment }) in &self.faults {
-            match impairment {
-                Impairment::Cut(_) | Impairment::Stalled(_) => severed.insert_set(links),
-                Impairment::Changed(_) if impairment.severs() => lossy.insert_set(links),
-                Impairment::Changed(_) | Impairment::Slowed(_) => {}
+            if impairment.severs() && !impairment.blocks() {
+                lossy.insert_set(links);
             }
         }
 
@@ -278,6 +282,11 @@ impl Network {
         };
         let (_, effect) = self.faults.remove(index);
         assert!(!self.has_fault(id), "active faults have distinct ids");
+        if effect.impairment.blocks() {
+            let others = self.faults.iter().filter(|(_, other)| other.impairment.blocks());
+            let others: Vec<&LinkSet> = others.map(|(_, other)| &other.links).collect();
+            self.blocked.remove_unless_in(&effect.links, &others);
+        }
 
         let mut released = Vec::new();
         for (from, to) in effect.links.iter() {

@@ -26,6 +26,11 @@ pub enum Impairment {
 }
 
 impl Impairment {
+    /// Whether it cuts or stalls its links, whatever else affects them.
+    pub const fn blocks(self) -> bool {
+        matches!(self, Self::Cut(_) | Self::Stalled(_))
+    }
+
     /// Whether no message passes, unless a connection retransmits it.
     pub fn severs(self) -> bool {
         match self {
