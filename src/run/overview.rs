@@ -15,7 +15,7 @@ use elara_checkers::{CheckerOptions, Evidence, Observation, Property, Verdict, V
 use elara_scenario::Scenario;
 use elara_scenario::book::PATTERNS;
 use elara_simulation::outcome::{FaultOrigin, FaultSpan, Outcome};
-use elara_simulation::world::assumptions::{Assumptions, BrokenAssumption, PastFault};
+use elara_simulation::world::assumptions::{Assumptions, BrokenAssumption};
 
 use crate::checker_selection::patience;
 use crate::overview::partitions::sides;
@@ -104,13 +104,8 @@ fn broken_assumption(
     overview: &Overview,
     outcome: &Outcome,
 ) -> Option<BrokenAssumption> {
-    let faults = overview.faults.iter().map(|FaultSpan { fault, nodes, from, to, .. }| PastFault {
-        fault,
-        nodes,
-        from: *from,
-        to: *to,
-    });
-    let by_fault = assumptions.broken_by(&faults.collect::<Vec<_>>());
+    let by_fault =
+        assumptions.broken_by(&FaultSpan::past_faults(&overview.faults, &overview.health));
     let by_loss = outcome.silent_losses.first().map(BrokenAssumption::from);
     by_loss.into_iter().chain(by_fault).min_by_key(|broken| broken.at)
 }
@@ -177,10 +172,7 @@ impl Overview {
     /// The periods in which faults were active, in the order of their starts, each with its fault.
     #[doc(hidden)]
     pub fn fault_periods(&self) -> impl Iterator<Item = (&FaultSpan, Range<Instant>)> {
-        let spans: SortedMap<u32, &FaultSpan> =
-            self.faults.iter().map(|span| (span.index, span)).collect();
-        let periods = self.health.fault_periods().iter();
-        periods.map(move |period| (spans[&period.index], period.from..period.to))
+        FaultSpan::periods(&self.faults, &self.health)
     }
 }
 

@@ -1,5 +1,6 @@
 //! The result of a run: verdicts, counters, and the data for reports.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use elara_base::history::{HistoryEvent, Phase};
@@ -15,7 +16,7 @@ pub use elara_checkers::metrics::leadership::LeaderSpan;
 use elara_checkers::{Figure, Property, Verdict, Violation};
 use serde::{Deserialize, Serialize};
 
-use crate::world::assumptions::SilentLoss;
+use crate::world::assumptions::{PastFault, SilentLoss};
 use crate::world::disk::{DiskStatistics, PowerLoss};
 use crate::world::fault::{Fault, ScheduledFault};
 use crate::world::network::NetworkStatistics;
@@ -316,6 +317,32 @@ impl FaultSpan {
     pub const fn new(index: u32, fault: Fault, nodes: Vec<NodeId>, from: Instant) -> Self {
         let origin = FaultOrigin::Schedule;
         Self { index, origin, fault, nodes, unaffected: Vec::new(), from, to: Instant::MAX }
+    }
+
+    /// The periods in which these faults were active, in the order of their starts, each with its
+    /// fault.
+    ///
+    /// # Panics
+    /// If `health` belongs to another run.
+    pub fn periods<'a>(
+        spans: &'a [Self],
+        health: &'a Health,
+    ) -> impl Iterator<Item = (&'a Self, Range<Instant>)> {
+        let spans: SortedMap<u32, &Self> = spans.iter().map(|span| (span.index, span)).collect();
+        let periods = health.fault_periods().iter();
+        periods.map(move |period| (spans[&period.index], period.from..period.to))
+    }
+
+    /// The same periods, for the [`Assumptions`](crate::world::assumptions::Assumptions).
+    #[must_use]
+    pub fn past_faults<'a>(spans: &'a [Self], health: &'a Health) -> Vec<PastFault<'a>> {
+        let past = |(span, period): (&'a Self, Range<Instant>)| PastFault {
+            fault: &span.fault,
+            nodes: &span.nodes,
+            from: period.start,
+            to: period.end,
+        };
+        Self::periods(spans, health).map(past).collect()
     }
 }
 

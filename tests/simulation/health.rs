@@ -53,6 +53,30 @@ fn links_that_lose_every_message_are_cut() {
     assert_eq!(cuts_of("w2", &report), 0, "{report}");
 }
 
+#[test]
+fn a_node_without_a_vote_does_not_make_its_side_a_majority() {
+    let (code, report) = west_coast(&["--set", r#"system.options.members=["e1","e2","w1"]"#]);
+    assert_eq!(code, Some(0), "{report}");
+}
+
+#[test]
+fn a_disk_is_repaired_between_the_cuts_of_a_flapping_partition() {
+    let verdict = |flapping: &str| {
+        let json = format!(
+            r#"{{ "elara": 1, "name": "repair", "system": {{ "kind": "raft-kv" }},
+                "cluster": {{ "nodes": 3 }}, "workload": {{ "think": "1s" }}, "duration": "65s",
+                "faults": [
+                    {{ "at": "1s", "partition": {{ "isolate": "n3" }}, "for": "62s" {flapping} }},
+                    {{ "at": "2s", "wipe": "n1", "restart": "100ms" }},
+                    {{ "at": "55s", "wipe": "n2", "restart": "100ms" }}] }}"#
+        );
+        let scenario = Scenario::parse("repair", json.as_bytes(), &[]);
+        common::run(&scenario.unwrap_or_else(|error| panic!("{error}")), 1, &[]).verdict
+    };
+    assert_eq!(verdict(r#", "flapping": "30s""#), RunVerdict::Ok);
+    assert_eq!(verdict(""), RunVerdict::Unknown);
+}
+
 fn run(faults: &str) -> RunReport {
     let json = format!(
         r#"{{ "elara": 1, "name": "faults", "system": {{ "kind": "raft-kv" }},

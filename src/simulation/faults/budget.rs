@@ -5,7 +5,7 @@ use elara_base::primitives::time::Instant;
 
 use crate::Simulation;
 use crate::faults::ScheduleIndex;
-use crate::outcome::HeldBackFault;
+use crate::outcome::{FaultSpan, HeldBackFault};
 use crate::world::assumptions::{Assumptions, PastFault, exclusion_reason};
 use crate::world::fault::{Fault, ScheduledFault};
 
@@ -37,14 +37,8 @@ impl Simulation {
         fault: &Fault,
         nodes: &[NodeId],
     ) -> Option<String> {
-        let earlier = self.faults.spans.iter().map(|span| PastFault {
-            fault: &span.fault,
-            nodes: &span.nodes,
-            from: span.from,
-            to: span.to,
-        });
-        let next = PastFault { fault, nodes, from: self.now, to: Instant::MAX };
-        let all: Vec<PastFault<'_>> = earlier.chain([next]).collect();
+        let mut all = FaultSpan::past_faults(&self.faults.spans, &self.observer.outcome.health);
+        all.push(PastFault { fault, nodes, from: self.now, to: Instant::MAX });
         assumptions.broken_by(&all).map(|broken| broken.reason)
     }
 }

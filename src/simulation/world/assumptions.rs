@@ -60,7 +60,7 @@ pub struct Assumptions {
     pub repair: Duration,
 }
 
-/// A fault that happened.
+/// A period in which a fault was active.
 #[derive(Clone, Copy, Debug)]
 pub struct PastFault<'a> {
     /// The fault.
@@ -69,8 +69,7 @@ pub struct PastFault<'a> {
     pub nodes: &'a [NodeId],
     /// When it began.
     pub from: Instant,
-    /// When it ended; in the future while it lasts. A crash or a power failure ends when the last
-    /// of its nodes is up again.
+    /// When it ended; in the future while it lasts.
     pub to: Instant,
 }
 
