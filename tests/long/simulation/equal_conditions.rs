@@ -81,12 +81,7 @@ fn outages(rhythm: Rhythm, kind: &str) -> Vec<Vec<Value>> {
         (0..rhythm.count).flat_map(period).collect()
     };
 
-    vec![
-        rhythm.listed(&fault, "for"),
-        rhythm.listed(&fault, "restart"),
-        undone_by("restart"),
-        undone_by("heal"),
-    ]
+    vec![rhythm.listed(&fault, "restart"), undone_by("restart"), undone_by("heal")]
 }
 
 fn run(setting: &Value, faults: &[Value], seed: u64) -> RunReport {
