@@ -64,7 +64,8 @@ fn a_disk_is_repaired_between_the_cuts_of_a_flapping_partition() {
     let verdict = |flapping: &str| {
         let json = format!(
             r#"{{ "elara": 1, "name": "repair", "system": {{ "kind": "raft-kv" }},
-                "cluster": {{ "nodes": 3 }}, "workload": {{ "think": "1s" }}, "duration": "65s",
+                "cluster": {{ "nodes": 3 }}, "duration": "65s",
+                "workload": {{ "clients": [{{ "count": 1 }}], "think": "1s" }},
                 "faults": [
                     {{ "at": "1s", "partition": {{ "isolate": "n3" }}, "for": "62s" {flapping} }},
                     {{ "at": "2s", "wipe": "n1", "restart": "100ms" }},
@@ -80,7 +81,8 @@ fn a_disk_is_repaired_between_the_cuts_of_a_flapping_partition() {
 fn run(faults: &str) -> RunReport {
     let json = format!(
         r#"{{ "elara": 1, "name": "faults", "system": {{ "kind": "raft-kv" }},
-            "cluster": {{ "nodes": 3 }}, "workload": {{ "think": "300ms" }}, "checks": "safety",
+            "cluster": {{ "nodes": 3 }}, "checks": "safety",
+            "workload": {{ "clients": [{{ "count": 1 }}], "think": "300ms" }},
             "duration": "5s", "quiet": "2s", "faults": [{faults}] }}"#
     );
     let scenario = Scenario::parse("faults", json.as_bytes(), &[]);
