@@ -86,7 +86,7 @@ fn is_one_outage(overview: &Overview, span: &FaultSpan) -> bool {
 /// without power cannot lose it, and a running node cannot start.
 #[must_use]
 pub fn why_no_effect(overview: &Overview, span: &FaultSpan) -> Option<&'static str> {
-    if span.unaffected.is_empty() || span.nodes.iter().any(|it| !span.unaffected.contains(it)) {
+    if span.unaffected.is_empty() || span.nodes.iter().any(|node| !span.unaffected.contains(node)) {
         return None;
     }
 

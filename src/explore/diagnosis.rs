@@ -153,7 +153,11 @@ fn add_experiments(
         return None;
     }
     let is_cause_known = !trials.has_ended();
-    let diagnosis = cause.diagnose(effort).filter(|_| !trials.has_ended()).map(|(it, _)| it);
+    let diagnosis = match cause.diagnose(effort) {
+        Some((diagnosis, _)) if !trials.has_ended() => Some(diagnosis),
+        _ => None,
+    };
+
     // The runs of servers may suffice only for the losses.
     if trials.has_ended() && !(has_slow_start && is_cause_known) {
         return None;
@@ -285,7 +289,8 @@ impl<'a> LossCause<'a> {
         failure.target = Target::of(&span.nodes);
         failure.loses.retain(|(node, _)| span.nodes.contains(node));
         let is_sound = !steps.is_empty() && steps.iter().all(|step| step.error.is_none());
-        let (trials, mode) = (self.trials, SubjectMode::Diagnosis);
+        let trials = self.trials;
+        let mode = SubjectMode::Diagnosis;
         is_sound.then_some(ScenarioSubject { trials, scenario, fault, mode, moments, steps })
     }
 

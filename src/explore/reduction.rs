@@ -173,9 +173,10 @@ impl Reducer<'_> {
     /// Tries a quiet phase that heals all nodes, if the violation came after one that did not.
     fn heal_all_nodes(&mut self) {
         let ReducedRun { run, scenario, .. } = &self.best;
-        let quiet =
-            run.overview.health.quiet_since().filter(|_| run.overview.health.core().is_some());
-        if quiet.is_some_and(|since| since.as_nanos() <= violated_at(run)) {
+        let health = &run.overview.health;
+        let is_after_faults =
+            health.quiet_since().is_some_and(|since| since.as_nanos() <= violated_at(run));
+        if health.core().is_some() && is_after_faults {
             let healed = Scenario { tail: Some(HealScope::All), ..scenario.clone() };
             self.keep_first(1, &|_| Some(healed.clone()));
         }

@@ -287,8 +287,9 @@ impl<'a, T: Send + Sync> Trials<'a, T> {
 
         // A checker reports only its first violation, which may hide the one that we look for.
         let Some(FailureId { checker, .. }) = self.failure else { return TrialVerdict::Gone };
-        let is_open = run.violations.iter().chain(&run.withdrawn).any(|it| it.checker == *checker)
-            || run.overview.undecided.contains(&checker.as_str());
+        let is_open =
+            run.violations.iter().chain(&run.withdrawn).any(|found| found.checker == *checker)
+                || run.overview.undecided.contains(&checker.as_str());
         if is_open {
             return TrialVerdict::Unchecked(format!("{checker} has no verdict about this failure"));
         }

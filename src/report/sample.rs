@@ -195,7 +195,8 @@ fn metrics() -> Metrics {
 fn health() -> Health {
     let mut cut = LinkSet::empty(3);
     cut.insert_between(&[Endpoint(0), Endpoint(1)], &[Endpoint(2)]);
-    let (partition, power) = (FaultKind::Partition, FaultKind::PowerFailure);
+    let partition = FaultKind::Partition;
+    let power = FaultKind::PowerFailure;
     let facts = [
         (10, None, Fact::FaultBegan { index: 0, kind: partition }),
         (10, None, Fact::Severed(cut.into())),

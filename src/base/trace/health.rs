@@ -244,7 +244,8 @@ impl Health {
     #[must_use]
     pub fn downtime_at(&self, node: NodeId, at: Instant) -> Option<&Downtime> {
         let health = self.nodes.get(&node)?;
-        let begun = health.downtimes.partition_point(|&it| self.downtimes[it].from <= at);
+        let begun =
+            health.downtimes.partition_point(|&position| self.downtimes[position].from <= at);
         let latest = health.downtimes[begun.checked_sub(1)?];
 
         let downtime = &self.downtimes[latest];
@@ -459,7 +460,8 @@ mod tests {
         ]);
         health.finish(at(7));
 
-        let (paused, crashed) = (Some(Absence::Paused), Some(Absence::Down(Stop::Crash)));
+        let paused = Some(Absence::Paused);
+        let crashed = Some(Absence::Down(Stop::Crash));
         let absences: Vec<_> = (1..=7).map(|second| health.absence(NODES[0], at(second))).collect();
         assert_eq!(absences, [None, paused, crashed, crashed, None, paused, paused]);
         assert_eq!(health.downtimes().last().map(|downtime| downtime.to), Some(at(7)));
@@ -483,7 +485,8 @@ mod tests {
 
     #[test]
     fn time_is_fault_free_between_overlapping_and_resumed_faults() {
-        let (crash, clock) = (FaultKind::Crash, FaultKind::Clock);
+        let crash = FaultKind::Crash;
+        let clock = FaultKind::Clock;
         let health = health_of([
             (1, Fact::FaultBegan { index: 0, kind: crash }),
             (2, Fact::FaultBegan { index: 1, kind: clock }),

@@ -154,7 +154,7 @@ impl Words<'_> {
         }
 
         let side = |endpoints: &[Endpoint]| {
-            let names: Vec<String> = endpoints.iter().map(|it| self.endpoint(*it)).collect();
+            let names: Vec<String> = endpoints.iter().map(|end| self.endpoint(*end)).collect();
             if names.len() == 1 { names.concat() } else { format!("({})", names.join(", ")) }
         };
         let mut clauses = Vec::new();

@@ -113,7 +113,8 @@ struct QuietMinority {
 /// The nodes that can get a message to this one, directly or through others, and the node itself.
 fn side_of(node: NodeId, severed: &LinkSet, nodes: usize) -> Vec<NodeId> {
     let mut side = vec![node];
-    let mut others: Vec<NodeId> = (0..nodes as u32).map(NodeId).filter(|it| *it != node).collect();
+    let mut others: Vec<NodeId> =
+        (0..nodes as u32).map(NodeId).filter(|other| *other != node).collect();
     let mut next = 0;
     while let Some(&receiver) = side.get(next) {
         let reaches = |sender: &mut NodeId| !severed.contains((*sender).into(), receiver.into());
@@ -152,7 +153,7 @@ impl QuietMinority {
 
             // A node that joins the side may bring a newer generation or log, as a heal does.
             let before = self.cuts.remove(&node);
-            let same_cut = before.filter(|cut| side.iter().all(|it| cut.side.contains(it)));
+            let same_cut = before.filter(|cut| side.iter().all(|member| cut.side.contains(member)));
             let time_to_notice = *self.time_to_notice.get_or_insert(watch.from.since(now));
             let noticed_by = same_cut.map_or(now + time_to_notice, |cut| cut.noticed_by);
             self.cuts.insert(node, Cut { side, noticed_by });
@@ -173,7 +174,8 @@ impl QuietMinority {
             return;
         };
         let is_in_minority = self.cuts.values().any(|cut| cut.side.contains(&NodeId(to.0)));
-        let is_severed = run.quiet.health().severed(at).is_some_and(|it| it.separates(from, to));
+        let is_severed =
+            run.quiet.health().severed(at).is_some_and(|links| links.separates(from, to));
         if !is_in_minority && !is_severed {
             self.pending.remove(&client);
         }
@@ -523,7 +525,9 @@ mod tests {
             let script = Script::new().sever(links).follower(2, 3).at(200).append(2, (1, 3), 11);
             check(&end(script))
         };
-        let (deaf, mute, bridged) = ([(0, 2), (1, 2)], [(2, 0), (2, 1)], [(0, 2), (2, 0)]);
+        let deaf = [(0, 2), (1, 2)];
+        let mute = [(2, 0), (2, 1)];
+        let bridged = [(0, 2), (2, 0)];
         assert_violation(&appends(&deaf), "appends index 1");
         assert_unknown(&appends(&mute), "a majority could always reach");
         assert_unknown(&appends(&bridged), "a majority could always reach");

@@ -56,7 +56,9 @@ impl LeaderTerm {
 
     fn can_work(&self, health: &Health, at: Instant) -> bool {
         let leader = self.span.node;
-        if health.absence(leader, at).is_some() || self.stalls.iter().any(|it| it.contains(&at)) {
+        if health.absence(leader, at).is_some()
+            || self.stalls.iter().any(|stall| stall.contains(&at))
+        {
             return false;
         }
 

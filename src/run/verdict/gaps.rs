@@ -47,7 +47,7 @@ pub fn of(scenario: &Scenario, outcome: &Outcome, overview: &Overview) -> Vec<St
         ));
     }
     let missed = outcome.missed.iter();
-    gaps.extend(missed.map(|it| why_missed(*it, scenario, overview)));
+    gaps.extend(missed.map(|fault| why_missed(*fault, scenario, overview)));
     let needs_reads = |(property, verdict): &(Property, Verdict)| {
         property.needs_final_reads && (property.is_required || *verdict == Verdict::Ok)
     };

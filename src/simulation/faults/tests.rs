@@ -124,7 +124,8 @@ struct Parameters {
 
 fn fault_of(kind: FaultKind, Parameters { target, other, delay, variant }: Parameters) -> Fault {
     let restart = delay.map(Distribution::Constant);
-    let (half, all) = (Some(Probability::per_million(500_000)), Some(Probability::ALWAYS));
+    let half = Some(Probability::per_million(500_000));
+    let all = Some(Probability::ALWAYS);
     let kernel = |intervention| MachineFault::Kernel(intervention).on(target.clone());
 
     match kind {
