@@ -36,8 +36,8 @@ fn a_flapping_partition_is_three_cuts_and_the_minority_may_work_between_them() {
 
     // Without pre-vote, the West raises its generation during each cut.
     let (code, report) = west_coast(&[&flapping[..], &["--without", "pre-vote"]].concat());
-    assert!(code != Some(0) || report.contains("Violation"), "{report}");
-    assert!(report.contains("quiet-minority"), "{report}");
+    assert_eq!(code, Some(1), "{report}");
+    assert!(report.contains("is cut off and moves from generation"), "{report}");
 }
 
 #[test]
