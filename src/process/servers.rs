@@ -139,6 +139,8 @@ struct SiteState {
     page_caches: SortedMap<NodeId, PageCache>,
     /// The servers that have passed their readiness check since their last start.
     ready: SortedSet<NodeId>,
+    /// For each server, the restarts of the others since its own start.
+    restarts: SortedMap<NodeId, PeerRestarts>,
     /// The servers that have ever been ready.
     ever_ready: SortedSet<NodeId>,
     /// The kinds that are ready and set up, so that those which depend on them may start.
@@ -154,10 +156,29 @@ struct SiteState {
     early_ends: u32,
 }
 
+/// The restarts of other servers, by the clock of one server. A connection that has been silent
+/// since such a restart is half-open.
+#[derive(Default)]
+struct PeerRestarts {
+    /// The time of its latest step.
+    now: LocalTime,
+    /// For each other server, the value of `now` at its latest start.
+    by_peer: SortedMap<NodeId, LocalTime>,
+}
+
 impl Site {
     fn new(deployment: &Deployment, clients: usize) -> Self {
         let administrator = NodeId((deployment.size() + clients) as u32);
         Self { deployment: deployment.clone(), administrator, state: RefCell::default() }
+    }
+
+    /// Notes that a server has a new kernel, which knows no connections.
+    fn note_start(&self, server: NodeId) {
+        let restarts = &mut self.state.borrow_mut().restarts;
+        for other in restarts.values_mut() {
+            other.by_peer.insert(server, other.now);
+        }
+        restarts.insert(server, PeerRestarts::default());
     }
 
     /// A kind for which this one still waits.

@@ -139,7 +139,8 @@ pub struct Connection {
     acknowledge_at: Option<LocalTime>,
     retry: Option<Retry>,
     expires_at: Option<LocalTime>,
-    heard_at: LocalTime,
+    /// When the last segment arrived.
+    pub heard_at: LocalTime,
     /// The keepalive probes since then, and the time of the last.
     probes: Option<(u32, LocalTime)>,
     echo: LocalTime,

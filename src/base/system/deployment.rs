@@ -27,6 +27,9 @@ pub const TCP_DATA: &str = "tcp-data";
 /// The types of all messages that servers send.
 pub const PACKET_KINDS: [&str; 5] = ["tcp-open", TCP_DATA, "tcp-ack", "tcp-reset", "udp"];
 
+/// Part of what a server waits for, if the other end has forgotten their connection.
+pub const HALF_OPEN: &str = "a half-open connection";
+
 /// The programs of a run.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Deployment {

@@ -6,6 +6,7 @@ use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::printable::excerpt;
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_base::primitives::time::Instant;
+use elara_base::system::deployment::HALF_OPEN;
 use elara_base::words::log_lines::{Gravity, gravity, masked, message};
 use elara_run::report::{
     Claim, Event, Evidence, Fact, Interest, Membership, Note, NoteKind, Observation, Ownership,
@@ -238,16 +239,10 @@ impl<'a> Selection<'a> {
         }
     }
 
-    /// The servers that wait for one that has lost power, and so has forgotten its connections.
+    /// The servers that wait on a connection that its other end has forgotten.
     fn awaiting_restarted(&self) -> impl Iterator<Item = NodeId> {
-        let overview = &self.run.overview;
-        let has_lost_power = |name: &str| {
-            overview.power_losses.iter().any(|outage| overview.cluster.name(outage.node) == name)
-        };
-        let waiting = overview.waiting.iter();
-        waiting
-            .filter(move |(_, text)| text.split([' ', ',']).any(has_lost_power))
-            .map(|(server, _)| *server)
+        let waiting = self.run.overview.waiting.iter();
+        waiting.filter(|(_, text)| text.contains(HALF_OPEN)).map(|(server, _)| *server)
     }
 
     /// The servers of the kinds that no client talks to, such as the workers of a queue.

@@ -5,6 +5,7 @@
 
 use std::fmt::Debug;
 
+use elara_base::primitives::time::LocalTime;
 use nix::libc::{self, MSG_DONTWAIT, SO_RCVTIMEO, SO_SNDTIMEO, SOL_SOCKET};
 
 use super::common::Common;
@@ -51,6 +52,11 @@ pub(crate) trait Protocol: Debug {
     fn local_address(&self) -> Vec<u8>;
 
     fn peer_address(&self) -> Result<Vec<u8>>;
+
+    /// When the peer was last heard, if the socket has an open TCP connection.
+    fn heard_at(&self) -> Option<LocalTime> {
+        None
+    }
 
     /// Sends a whole datagram, or some bytes of a stream from `start` on. Returns their number.
     fn send(&self, call: &mut Call<'_>, message: &Outgoing<'_>, start: usize) -> Result<usize>;

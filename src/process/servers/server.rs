@@ -11,7 +11,7 @@ use elara_base::primitives::names::interned;
 use elara_base::primitives::time::LocalTime;
 use elara_base::system::deployment::{CommandLine, LogMeaning, Readiness, ServerKind};
 use elara_base::words::{format_duration, join_list};
-use elara_linux::{Kernel, ProgramEnd, StartError, TimeAccount};
+use elara_linux::{ProgramEnd, StartError, TimeAccount};
 
 use crate::guest::{Activity, Guest, GuestContext};
 use crate::program::{ProgramMessage, Timer};
@@ -79,6 +79,7 @@ impl Server {
         let reason = match started {
             Ok(guest) => {
                 (self.guest, self.silent_since) = (guest, ctx.now());
+                self.site.note_start(self.id);
                 return self.step(ctx);
             }
             Err(StartError::Disk(error)) => format!("its files cannot be read: {error}"),
@@ -89,6 +90,8 @@ impl Server {
     }
 
     pub fn step(&mut self, ctx: &mut GuestContext<'_>) {
+        self.site.state.borrow_mut().restarts.entry(self.id).or_default().now = ctx.now();
+
         let Some(step) = self.guest.step_command(ctx) else { return };
         let exceptions = self.exceptions.read(&step, ctx.now());
         let Activity { lines, mut log, end, .. } = step;
@@ -193,8 +196,9 @@ impl Server {
     }
 
     pub fn waits_for(&self) -> String {
-        let awaited = self.guest.kernel().map(Kernel::waits_for);
-        awaited.filter(|it| !it.is_empty()).map(join_list).unwrap_or_default()
+        let Some(kernel) = self.guest.kernel() else { return String::new() };
+        let awaited = kernel.waits_for(&self.site.state.borrow().restarts[&self.id].by_peer);
+        if awaited.is_empty() { String::new() } else { join_list(awaited) }
     }
 
     /// A sentence about a server that runs, but may be stuck.

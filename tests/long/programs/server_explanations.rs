@@ -95,3 +95,54 @@ fn an_explanation_names_the_file_that_the_server_had_yet_to_write() {
         "{report}"
     );
 }
+
+/// Connects to the database after some seconds, and waits for its greeting.
+const STUCK_APPLICATION: &str = r#"
+import socket, sys, threading, time
+
+def ask():
+    time.sleep(float(sys.argv[1]))
+    socket.create_connection(("db1", 7000)).recv(1)
+
+threading.Thread(target=ask).start()
+"#;
+
+/// Reports that each job is enqueued, and that none is done.
+const IDLE_CLIENT: &str = r#"
+while read -r line; do
+    case $line in *enqueue*) echo '{}' ;; *) echo '{"messages": []}' ;; esac
+done
+"#;
+
+#[test]
+fn a_connection_is_called_half_open_only_if_it_is_older_than_a_restart_of_its_peer() {
+    let folder = CrashFolder::new();
+    folder.write("app.py", STUCK_APPLICATION);
+    folder.write(
+        "db.py",
+        "import socket, signal\ns = socket.create_server(('', 7000))\nsignal.pause()",
+    );
+    folder.write("client.sh", IDLE_CLIENT);
+
+    for (connects_after, awaited) in [
+        (0, "db1 on a half-open connection (db1 forgot it when it restarted)"),
+        (2, "db1 and another thread"),
+    ] {
+        let app = runnable(&format!("python3 app.py {connects_after}"));
+        let scenario = json!({
+            "elara": 1, "name": "half-open", "duration": "3s", "recovery": "5s",
+            "servers": {
+                "app": { "run": app, "depends-on": "db" },
+                "db": { "run": runnable("python3 db.py"), "ready": { "port": 7000 } },
+            },
+            "clients": { "run": "sh client.sh", "count": 1 },
+            "workload": { "kind": "job-queue", "think": "300ms" },
+            "faults": [{ "at": "1s", "power-failure": "db1", "restart": "100ms" }],
+        });
+        folder.write("s.json", &scenario.to_string());
+
+        let report = folder.expect(1, "ELARA_TRUST=1 elara run s.json");
+        let report = report.split_whitespace().collect::<Vec<_>>().join(" ");
+        assert!(report.contains(&format!("app1 waits for data from {awaited}")), "{report}");
+    }
+}

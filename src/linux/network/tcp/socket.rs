@@ -3,6 +3,7 @@
 use std::cell::{RefCell, RefMut};
 use std::rc::Rc;
 
+use elara_base::primitives::time::LocalTime;
 use elara_tcp::connection::Phase;
 use nix::libc;
 
@@ -153,6 +154,11 @@ impl Protocol for TcpSocket {
         let mut endpoint = self.endpoint();
         ensure(endpoint.phase() == Phase::Open, ENOTCONN)?;
         Ok(address::encode(self.common.kind.domain, endpoint.connected().route.to))
+    }
+
+    fn heard_at(&self) -> Option<LocalTime> {
+        let mut endpoint = self.endpoint();
+        (endpoint.phase() == Phase::Open).then(|| endpoint.connected().heard_at)
     }
 
     fn send(&self, _call: &mut Call<'_>, message: &Outgoing<'_>, start: usize) -> Result<usize> {
