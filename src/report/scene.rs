@@ -149,6 +149,9 @@ impl Scene {
         let (events, missing) = window.events(words.index());
         scene.missing = missing;
         scene.events = events::in_words((run, &words), &events, &scene);
+        if explanation.is_some() && run.overview.played.short_list().is_some() {
+            events::remove_undelivered(&mut scene);
+        }
         events::rank(&mut scene);
         scene.states = states::of_events(run, &words, &scene.events);
         scene.plot = (!run.recording.history.is_empty()).then(|| crate::plot::of_run(run));

@@ -221,6 +221,26 @@ pub(super) fn rank(scene: &mut Scene) {
     }
 }
 
+/// Makes the picture of a list of steps its sequence diagram. Most messages of such a run never
+/// arrive, and would hide the few that do.
+pub(super) fn remove_undelivered(scene: &mut Scene) {
+    let steps: SortedSet<u64> =
+        scene.explanation.iter().flat_map(|step| step.events.iter().copied()).collect();
+
+    let mut delivered = SortedSet::new();
+    for SceneEvent { event, .. } in &scene.events {
+        if matches!(event.fact, Fact::Delivered { .. }) || steps.contains(&event.number) {
+            delivered.insert(event.cause);
+        }
+    }
+
+    scene.events.retain(|SceneEvent { event, .. }| match event.fact {
+        Fact::Sent { .. } => delivered.contains(&event.number),
+        Fact::Lost { .. } => delivered.contains(&event.cause),
+        _ => true,
+    });
+}
+
 /// The rank of an event that does not help to explain the violation. `count` is the number of
 /// events of its kind.
 fn usual_rank(fact: &Fact, count: usize) -> Rank {
