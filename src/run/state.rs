@@ -59,15 +59,28 @@ pub(crate) fn lines(dump: &StateDump, words: &Words<'_>) -> Vec<String> {
 #[must_use]
 pub fn changes(before: &str, after: &str, words: &Words<'_>) -> Vec<String> {
     let [before, after] = [before, after].map(|state| readable(state, words));
-    let rows = differences(&[&before, &after]).into_iter().map(|(path, values)| {
-        let change = match values[..] {
-            [None, new] => format!("new, {}", shown(new)),
-            [_, None] => "removed".to_owned(),
+
+    // Items that a collection has lost share a row, so that the limit hides none of them.
+    let are_removed_together = |one: &Difference<'_>, next: &Difference<'_>| {
+        let [one, next] = [one, next].map(|(path, values)| match values[1] {
+            Some(_) => None,
+            None => path.rsplit_once('[').map(|(collection, _)| collection),
+        });
+        one.is_some() && one == next
+    };
+
+    let mut rows = Vec::new();
+    for group in differences(&[&before, &after]).chunk_by(are_removed_together) {
+        let (path, values) = &group[0];
+        let change = match (&values[..], group.len() - 1) {
+            (&[None, new], _) => format!("new, {}", shown(new)),
+            ([_, None], 0) => "removed".to_owned(),
+            ([_, None], more) => format!("removed, with {more} more"),
             _ => format!("{} -> {}", shown(values[0]), shown(values[1])),
         };
-        (path, change)
-    });
-    selected(rows.collect())
+        rows.push((path.clone(), change));
+    }
+    selected(rows)
 }
 
 fn states(dump: &StateDump, words: &Words<'_>) -> (String, Vec<String>) {

@@ -1,8 +1,8 @@
-//! Rewrites what nobody can read in the text of `{:?}`: lists of bytes, node ids and nanoseconds.
+//! Rewrites what nobody can read in the text of `{:?}`: lists of bytes, ids and nanoseconds.
 
 use std::time::Duration;
 
-use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::ids::{NodeId, RequestId};
 use elara_base::words::{Words, format_duration};
 
 /// A shorter list of numbers may look like text by chance.
@@ -17,13 +17,34 @@ pub fn readable(state: &str, words: &Words<'_>) -> String {
     let timed = replace_between(&named, "LocalTime(", ')', |nanos| {
         Some(format_duration(Duration::from_nanos(nanos.parse().ok()?)))
     });
-    replace_between(&timed, "[", ']', |list| {
+    let numbered = replace_between(&timed, "RequestId { session: ", '}', request_id);
+    let short = replace_between(&numbered, "Operation { function: ", '}', operation);
+    replace_between(&short, "[", ']', |list| {
         let letter = |number: &str| number.parse().ok().filter(|byte| (b' '..=b'~').contains(byte));
         let bytes: Vec<u8> = list.split(", ").map(letter).collect::<Option<_>>()?;
         // Indices and terms are sorted, and text is not.
         let is_text = bytes.len() >= BYTES_MIN && !bytes.is_sorted();
         is_text.then(|| format!("b\"{}\"", bytes.escape_ascii()))
     })
+}
+
+/// `s0.1` for the fields of a [`RequestId`].
+fn request_id(fields: &str) -> Option<String> {
+    let (session, sequence) = fields.trim_end().split_once(", sequence: ")?;
+    Some(RequestId { session: session.parse().ok()?, sequence: sequence.parse().ok()? }.to_string())
+}
+
+/// `write(0, 10)` for the fields of an operation.
+fn operation(fields: &str) -> Option<String> {
+    let (function, rest) = fields.trim_end().split_once(", key: ")?;
+    // A text may contain anything, even the closing brace.
+    if rest.contains('"') {
+        return None;
+    }
+
+    let arguments = rest.trim_end_matches(", value: Nil").replace(", value: ", ", ");
+    let arguments = replace_between(&arguments, "Int(", ')', |number| Some(number.to_owned()));
+    Some(format!("{}({arguments})", function.trim_matches('"')))
 }
 
 fn replace_between(
@@ -47,6 +68,8 @@ fn replace_between(
 
 #[cfg(test)]
 mod tests {
+    use elara_base::history::Operation;
+
     use super::*;
 
     #[test]
@@ -57,5 +80,12 @@ mod tests {
         assert_eq!(shown(&state), r#"(n1, [b"put the key to 1234"])"#);
         let plain = format!("RaftNodeId(0) {:?} [104, 101]", (40..70).collect::<Vec<_>>());
         assert_eq!(shown(&plain), plain);
+    }
+
+    #[test]
+    fn requests_are_short() {
+        let id = RequestId { session: 2, sequence: 1 };
+        let state = format!("{:?}", (id, Operation::write(0, 10), Operation::read(0)));
+        assert_eq!(readable(&state, &Words::default()), "(s2.1, write(0, 10), read(0))");
     }
 }
