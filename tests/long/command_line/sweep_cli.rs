@@ -130,9 +130,10 @@ fn failing_seeds_are_remembered_beside_the_scenario_and_run_first() {
 }
 
 /// A sweep that would take days.
-fn endless(place: &Place) -> Child {
+fn endless(place: &Place, jobs: u32) -> Child {
     let mut command = place
         .command("sweep split.json --seeds 10000000 --keep found --out out.json --format json");
+    command.arg(format!("--jobs={jobs}"));
     let child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().expect("it starts");
     let found = place.path("found");
     while !found.exists() || fs::read_dir(&found).expect("a folder").count() < 3 {
@@ -155,7 +156,7 @@ fn whole_json(folder: &Path) {
 #[test]
 fn a_killed_sweep_leaves_no_half_written_file_and_can_be_run_again() {
     let place = Place::new();
-    let mut child = endless(&place);
+    let mut child = endless(&place, 2);
     child.kill().expect("it runs");
     child.wait().expect("it ends");
     assert!(!place.path("out.json").exists());
@@ -171,7 +172,8 @@ fn a_killed_sweep_leaves_no_half_written_file_and_can_be_run_again() {
 #[test]
 fn an_interrupted_sweep_ends_in_order_with_what_it_found() {
     let place = Place::new();
-    let child = endless(&place);
+    // With more jobs, a failure may follow the run that is cut short: see `exploring::sweep`.
+    let child = endless(&place, 1);
     crate::common::interrupt(&child);
     let output = child.wait_with_output().expect("it ends");
     assert_eq!(output.status.code(), Some(1), "{}", stderr(&output));
