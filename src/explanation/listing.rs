@@ -14,6 +14,7 @@ use elara_run::report::{
     Claim, Event, Fact, NoteKind, Observation, Phase, PlayedStep, Role, Stage, Step, Stop,
 };
 use elara_run::state::changes;
+use elara_simulation::client::step::Firings;
 
 use crate::render::Renderer;
 use crate::selection::{Selection, decisive_event};
@@ -62,7 +63,12 @@ impl<'a> Listing<'a> {
     fn step(&self, position: usize) -> ExplanationStep {
         let step = &self.steps[position].step;
         let events = self.events_of(position);
-        let main = events.iter().find(|event| is_main_event(step, event));
+        let mut candidates = events.iter().filter(|event| is_main_event(step, event));
+        let main = match step {
+            // Of several ticks, the last one has the effect.
+            Step::Timer { .. } => candidates.next_back(),
+            _ => candidates.next(),
+        };
 
         let state = node_of(step).and_then(|node| self.state_changes(node, position));
         let shows_state = state.is_some();
@@ -96,8 +102,10 @@ impl<'a> Listing<'a> {
                 Some(age) => format!("{sentence} ({age})"),
                 None => sentence,
             },
-            Step::Timer { times: 1, .. } => sentence,
-            Step::Timer { times, .. } => format!("{sentence} {times} times"),
+            Step::Timer { times: Firings::Count(count @ 2..), .. } => {
+                format!("{sentence} ({count} times in a row until now)")
+            }
+            Step::Timer { .. } => sentence,
             Step::Request { to, .. } | Step::Reconfigure { to, .. } => {
                 match self.events_of(position).iter().find(|event| is_invocation(event)) {
                     Some(begin) => format!("{} at {}", words.sentence(begin), words.node(to)),
@@ -155,11 +163,13 @@ impl<'a> Listing<'a> {
         {
             return Some(format!("stale: {origin}, in {}", words.generation(old)));
         }
+        let is_restart =
+            |event: &Event| event.node == sent.node && matches!(event.fact, Fact::Stopped(_));
+        if earlier.iter().any(|event| event.number > sent.number && is_restart(event)) {
+            return Some(format!("stale: {origin}, before its sender restarted"));
+        }
         if let Some(newer) = earlier.iter().find(|event| on_link(event) > Some(number)) {
-            return Some(format!(
-                "stale: {origin}, overtaken in step {}",
-                self.number_of(newer.number)
-            ));
+            return Some(format!("{origin}, overtaken in step {}", self.number_of(newer.number)));
         }
         (sent_in + 1 < arrives_in).then_some(origin)
     }

@@ -153,7 +153,12 @@ pub fn failure_scenario(scenario: &Scenario, run: &RunReport) -> Option<Scenario
         command: failure.replay,
         settings: Some(explicit.settings_digest()),
         variations: None,
-        swarm: scenario.swarm_settings(),
+        // Without random faults, the record is its own origin.
+        origin: if scenario.nemesis.is_none() && scenario.failure.is_none() {
+            None
+        } else {
+            scenario.origin_settings()
+        },
     };
     Some(Scenario { failure: Some(failure), inputs: record_inputs(run), ..explicit })
 }

@@ -30,7 +30,7 @@ use elara_simulation::world::nemesis::HealScope;
 use crate::diagnosis::event_cost;
 use crate::failure::{Failure, failure_scenario, file_name, violations_by_harm};
 use crate::shrink::explicit::fix_stream_ids;
-use crate::shrink::forms::in_steps;
+use crate::shrink::forms::{in_steps, mostly_waits};
 use crate::shrink::times::end_soon_after;
 use crate::shrink::{ShrinkError, ShrinkOptions, for_single_run, shrink_run};
 use crate::trials::{MakeCandidate, StopRequest, TrialBudget, Trials};
@@ -188,6 +188,10 @@ impl ReducedRun {
             Err(_) => return Ok(()),
         };
 
+        if self.scenario.steps.is_none() && mostly_waits(&shrunk.scenario) {
+            return Ok(());
+        }
+
         self.steps_before = steps.len();
         if self.scenario.steps.is_some() {
             self.needs = fault_classes(&shrunk.report);
@@ -219,7 +223,7 @@ impl ReducedRun {
 
         let failure = record.failure.as_mut().expect("it is a record");
         failure.reduced = true;
-        failure.swarm = original.swarm_settings();
+        failure.origin = original.origin_settings();
         failure.variations = self.scenario.failure.as_ref().and_then(|shrunk| shrunk.variations);
         self.scenario = record;
         Ok(true)

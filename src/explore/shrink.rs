@@ -192,18 +192,24 @@ pub fn shrink(
     options: &ShrinkOptions<'_>,
 ) -> Result<Shrunk, ShrinkError> {
     let shrunk = shrink_run(system, scenario, options, true)?;
-    let runs_max = options.runs_max.saturating_sub(shrunk.runs);
-    if shrunk.before.steps.is_some() || !shrunk.complete || !forms::mostly_waits(&shrunk.scenario) {
+    let Some(other_form) = forms::second_attempt(system, scenario, &shrunk, options.stop)? else {
         return Ok(shrunk);
-    }
+    };
 
+    let runs_max = options.runs_max.saturating_sub(shrunk.runs);
     let checker = Some(shrunk.checker.clone());
     let rest = ShrinkOptions { checker, runs_max, command: options.command.clone(), ..*options };
-    match shrink_run(system, scenario, &rest, false) {
-        Ok(timed) if timed.complete => Ok(Shrunk { runs: shrunk.runs + timed.runs, ..timed }),
-        Ok(_) | Err(ShrinkError::Stopped) => Ok(shrunk),
-        Err(error) => Err(error),
+    let mut second = match shrink_run(system, &other_form, &rest, false) {
+        Ok(second) if second.complete && !forms::mostly_waits(&second.scenario) => second,
+        Ok(_) | Err(ShrinkError::Stopped) => return Ok(shrunk),
+        Err(error) => return Err(error),
+    };
+
+    if second.after.steps.is_some() {
+        second.harsher = harsher::settings(scenario, &second.scenario);
     }
+    let Shrunk { seed, also, before, runs, file_name, .. } = shrunk;
+    Ok(Shrunk { seed, also, before, runs: runs + second.runs, file_name, ..second })
 }
 
 /// Like [`shrink`]. Without `may_change_form`, the run keeps its [form](forms).
@@ -238,17 +244,9 @@ pub(crate) fn shrink_run(
 
     if may_change_form
         && let Some(found) = checkers.first().and_then(|first| violation_by(&original, first))
+        && let Some(better) = forms::better_form(system, (&start, &original), found, options.stop)?
     {
-        let mut better = forms::better_form(system, (&start, &original), found, options.stop)?;
-        let so_far = better.as_ref().map_or(&start, |(scenario, _)| scenario);
-        if let Some(smaller) =
-            forms::on_fewest_nodes(system, (&drawing, so_far), found, options.stop)?
-        {
-            better = Some(smaller);
-        }
-        if let Some(better) = better {
-            (start, original) = better;
-        }
+        (start, original) = better;
     }
 
     for checker in &checkers {
@@ -273,7 +271,7 @@ pub(crate) fn shrink_run(
         })??;
         if let Some(mut shrunk) = shrunk {
             let failure = shrunk.scenario.failure.as_mut().expect("it is a record");
-            failure.swarm = scenario.swarm_settings();
+            failure.origin = scenario.origin_settings();
             return Ok(Shrunk { seed: scenario.seed, ..shrunk });
         }
     }

@@ -124,8 +124,9 @@ fn run_variations(
         let run = &trial.run;
         let report = &mut found.report;
         let recurrence = Recurrence::in_run(run, failure);
-        // A swarm may find any other bug of the system, which says nothing about this one.
-        let is_unrelated = !scenario.nemesis.is_none() && recurrence == Some(Recurrence::Other);
+        // The origin may find any other bug of the system, which says nothing about this one.
+        let is_unrelated =
+            around.origin_of(report.runs).is_some() && recurrence == Some(Recurrence::Other);
         let fails = run.fails() && !is_unrelated;
         ended(fails);
         events += run.events;

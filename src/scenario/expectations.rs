@@ -151,8 +151,8 @@ pub struct RecordedFailure {
     pub settings: Option<String>,
     /// How many of its variations failed when it was shrunk.
     pub variations: Option<FailureRate>,
-    /// The [settings](crate::Scenario::swarm_settings) of the swarm that has found it.
-    pub swarm: Option<serde_json::Value>,
+    /// The [settings](crate::Scenario::origin_settings) of the scenario that has found it.
+    pub origin: Option<serde_json::Value>,
 }
 
 impl crate::Scenario {
@@ -386,7 +386,7 @@ impl Object for RecordedFailure {
             .omit_none(&mut self.settings, TEXT);
         keys.key("variations", "how many variations of the run failed")
             .omit_none(&mut self.variations, object());
-        keys.key("swarm", "the settings of the swarm that found it")
-            .omit_none(&mut self.swarm, ORIGIN);
+        keys.key("origin", "the settings of the scenario that found it")
+            .omit_none(&mut self.origin, ORIGIN);
     }
 }

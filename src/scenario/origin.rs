@@ -1,9 +1,8 @@
-//! The key `failure.swarm` of a record: the settings of the swarm that has found it.
+//! The key `failure.origin` of a record: the settings of the scenario that has found it.
 //!
 //! Shrinking leaves one schedule, which an edit of the code can defeat. With these settings,
 //! `replay` can search again. They name no program, so they need no trust of their own.
 
-use elara_simulation::world::nemesis::Nemesis;
 use serde_json::{Value, json};
 
 use crate::codec::Codec;
@@ -13,9 +12,9 @@ use crate::keys::join_with_and;
 use crate::{Scenario, schema, to_value};
 
 /// The keys that a swarm or shrinking may replace. The system and the checkers are the record's.
-const KEYS: [&str; 10] = [
-    "cluster", "network", "disk", "clock", "workload", "faults", "nemesis", "calm", "duration",
-    "tail",
+const KEYS: [&str; 12] = [
+    "cluster", "roles", "network", "disk", "clock", "cpu", "workload", "faults", "nemesis", "calm",
+    "duration", "tail",
 ];
 
 pub(super) const ORIGIN: Codec<Value> = Codec::new(
@@ -24,7 +23,7 @@ pub(super) const ORIGIN: Codec<Value> = Codec::new(
         JsonContent::Object(entries) if entries.iter().all(|entry| KEYS.contains(&&*entry.key)) => {
             Ok(plain(json))
         }
-        _ => Err(Problem::expected(json, "the settings of a swarm")
+        _ => Err(Problem::expected(json, "the settings of a scenario")
             .hint(format!("write an object with some of the keys {}", join_with_and(&KEYS)))),
     },
     |settings, _| settings.clone(),
@@ -45,12 +44,15 @@ fn plain(json: &Json) -> Value {
 
 #[doc(hidden)]
 impl Scenario {
-    /// The value of `failure.swarm` for the records of this scenario. `None` if it has no swarm, or
-    /// has real programs, of which a few more seeds would find little.
+    /// The value of `failure.origin` for the records of this scenario. `None` if its other seeds
+    /// would say little: it lists steps, watches fixed nodes, or has real programs, which are slow.
     #[must_use]
-    pub fn swarm_settings(&self) -> Option<Value> {
-        if !matches!(self.nemesis, Nemesis::Swarm(_)) || self.host().has_processes {
-            return self.failure.as_ref()?.swarm.clone();
+    pub fn origin_settings(&self) -> Option<Value> {
+        if let Some(origin) = self.failure.as_ref().and_then(|failure| failure.origin.as_ref()) {
+            return Some(origin.clone());
+        }
+        if self.steps.is_some() || self.watch.is_some() || self.host().has_processes {
+            return None;
         }
 
         let mut settings = to_value(self);
@@ -58,10 +60,10 @@ impl Scenario {
         Some(settings)
     }
 
-    /// This record with the settings of its swarm. `None` if it has none that still fit.
+    /// This record with the settings of its origin. `None` if it has none that still fit.
     #[must_use]
-    pub fn with_its_swarm(&self) -> Option<Self> {
-        let settings = self.failure.as_ref()?.swarm.as_ref()?.as_object()?;
+    pub fn origin(&self) -> Option<Self> {
+        let settings = self.failure.as_ref()?.origin.as_ref()?.as_object()?;
         if self.host().has_processes {
             return None;
         }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::names::interned;
 use elara_simulation::client::script::ScriptedOperation;
-use elara_simulation::client::step::{MessageName, Step};
+use elara_simulation::client::step::{Firings, MessageName, Step};
 use serde_json::json;
 
 use crate::codec::{Codec, DURATION, FLAG, number32};
@@ -49,6 +49,22 @@ const TIMER: Codec<Arc<str>> =
     Codec::new(schema::text, |json, _| text(json).map(Arc::from), |name, _| json!(name));
 const COUNT: Codec<u32> = number32::<0, 1_000_000>();
 
+const UNTIL_SEND: &str = "until-send";
+const FIRING_COUNT: Codec<u32> = number32::<1, 100_000>();
+const FIRINGS: Codec<Firings> = Codec::new(
+    || schema::any_of([(FIRING_COUNT.schema)(), json!({ "const": UNTIL_SEND })]),
+    |json, context| match text(json) {
+        Ok(UNTIL_SEND) => Ok(Firings::UntilSend),
+        Ok(_) => Err(Problem::expected(json, "a number of firings")
+            .hint(format!("write a whole number, or \"{UNTIL_SEND}\""))),
+        Err(_) => (FIRING_COUNT.read)(json, context).map(Firings::Count),
+    },
+    |times, _| match times {
+        Firings::Count(count) => json!(count),
+        Firings::UntilSend => json!(UNTIL_SEND),
+    },
+);
+
 /// Each kind of step before its keys are read, with the key that identifies it.
 fn blank_steps() -> [(&'static str, Step); 9] {
     let node = NodeId(0);
@@ -56,7 +72,7 @@ fn blank_steps() -> [(&'static str, Step); 9] {
         MessageName { from: node, to: node, kind: "", sent_in: None, skip: 0, is_copy: false };
     [
         ("deliver", Step::Deliver(delivery)),
-        ("timer", Step::Timer { node, name: "".into(), times: 1 }),
+        ("timer", Step::Timer { node, name: "".into(), times: Firings::ONCE }),
         ("request", Step::Request { client: 0, to: node, operation: None }),
         ("retry", Step::Retry { client: 0, to: node }),
         ("reconfigure", Step::Reconfigure { to: node, members: Vec::new() }),
@@ -113,10 +129,10 @@ fn step_keys(step: &mut Step, keys: &mut Keys<'_>) {
         Step::Timer { node, name, times } => {
             keys.key("timer", "the `Debug` text of the timer that fires").required(name, TIMER);
             keys.key("on", "its node").required(node, NODE);
-            let mut repeated = (*times > 1).then_some(*times);
-            keys.key("times", "how often it fires in a row; default 1")
-                .optional(&mut repeated, number32::<1, 100_000>());
-            *times = repeated.unwrap_or(1);
+            let mut repeated = (*times != Firings::ONCE).then_some(*times);
+            keys.key("times", "how often it fires in a row, or `until-send`; default 1")
+                .optional(&mut repeated, FIRINGS);
+            *times = repeated.unwrap_or(Firings::ONCE);
         }
         Step::Request { client, to, operation } => {
             keys.key("request", "the node that gets a client's next operation").required(to, NODE);

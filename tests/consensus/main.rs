@@ -141,6 +141,74 @@ mod tests {
     }
 
     #[test]
+    fn a_failure_of_five_nodes_shrinks_to_three_and_its_ticks_fold() {
+        for (name, bug, seed, steps_max) in [
+            ("raft", "current-term-commit", 4, 25),
+            // Its primaries take turns, so the nodes must be renumbered.
+            ("vr", "last-normal-view", 4, 20),
+            // Its timeouts are random numbers of ticks.
+            ("raft-snapshots", "commit-before-read", 7, 12),
+        ] {
+            let system = all().into_iter().find(|system| system.description().name == name);
+            let system = &*system.expect("it exists");
+            let scenario = Scenario { seed, without: vec![bug.to_owned()], ..swarm_of(system) };
+
+            let shrunk = shrink(system, &scenario, &ShrinkOptions::default()).expect("it fails");
+            assert_eq!(shrunk.before.nodes, 5, "{bug}");
+            assert_eq!(shrunk.scenario.cluster.names, ["n1", "n2", "n3"], "{bug}");
+            assert!(shrunk.after.steps.is_some_and(|steps| steps <= steps_max), "{bug}");
+        }
+    }
+
+    #[test]
+    fn a_failure_on_a_slow_network_does_not_shrink_to_a_longer_run() {
+        let system = &*raft::systems().remove(0);
+        let mut scenario = swarm_of(system);
+        for change in [
+            "nemesis=[]",
+            "cluster.nodes=3",
+            r#"network={ "delay": { "exponential": "300ms" }, "loss": 0.2 }"#,
+            r#"without=["current-term-votes"]"#,
+            r#"checks={ "only": ["election-safety"] }"#,
+        ] {
+            scenario = scenario.set(change).expect("it is valid");
+        }
+
+        let seeds = (1..score::CASES).map(|seed| Scenario { seed, ..scenario.clone() });
+        let results = seeds.filter_map(|run| shrink(system, &run, &ShrinkOptions::default()).ok());
+        let results: Vec<_> = results.take(3).collect();
+        assert_eq!(results.len(), 3);
+        for shrunk in results {
+            assert!(matches!(shrunk.after.steps, Some(..=10)), "{:#?}", shrunk.explanation());
+        }
+    }
+
+    #[test]
+    fn the_seeds_of_a_records_origin_do_not_count_another_bug_as_this_one() {
+        let system = &*raft::systems().remove(0);
+        let proof = load(system, "proofs/raft/distinct-voters");
+        let shrunk = shrink(system, &proof, &ShrinkOptions::default()).expect("it fails");
+
+        // The recorded bug is fixed. The swarm finds another one, which the steps do not reach.
+        let mut record = shrunk.scenario.set(r#"checks="safety""#).expect("it is valid");
+        record.failure = shrunk.scenario.failure;
+        record.without = vec!["election-restriction".to_owned()];
+        record.failure.as_mut().expect("it is a record").origin =
+            swarm_of(system).origin_settings();
+        let origin = record.origin().expect("it has one");
+        let fails = |seed| {
+            let options = RunOptions { seed: Some(seed), ..RunOptions::default() };
+            run_on(system, &origin, &options).expect("it is valid").fails()
+        };
+        assert!((1..10).any(fails));
+
+        let file = std::env::temp_dir().join(format!("other-bug-{}.json", std::process::id()));
+        std::fs::write(&file, record.to_json()).expect("there is room");
+        expect_fixed(system, &file.to_string_lossy());
+        std::fs::remove_file(&file).expect("it was written");
+    }
+
+    #[test]
     fn no_twin_is_accused() {
         let seeds =
             std::env::var_os("SEEDS").map_or(100, |text| text.to_string_lossy().parse().unwrap());

@@ -2,9 +2,10 @@
 //! for more.
 
 use elara_base::claim::Claim;
-use elara_base::node::Node;
+use elara_base::history::Value;
 use elara_base::node::context::Context;
 use elara_base::node::disk::OpenMode;
+use elara_base::node::{Node, Reply, Request};
 use elara_base::primitives::ids::{Generation, NodeId};
 use elara_explanation::{Explanation, ExplanationStep, side_by_side};
 use elara_report::compare::{ComparedRun, Comparison, Side};
@@ -167,4 +168,65 @@ fn each_outage_of_a_power_failure_that_repeats_is_a_step() {
     let outage = outage.unwrap_or_else(|| panic!("{steps:#?}"));
     assert!(steps[outage + 1].starts_with("n1 loses 1 sector"), "{steps:#?}");
     assert_eq!(steps.iter().filter(|step| step.contains("loses power")).count(), 4, "{steps:#?}");
+}
+
+/// A register of one byte that retries a failed fsync, though that has dropped the data.
+struct Retrying;
+
+impl Node for Retrying {
+    type Message = ();
+    type Timer = ();
+
+    fn on_start(&mut self, ctx: &mut Context<'_, Self>) {
+        ctx.disk().open("value", OpenMode::Any).expect("the disk is sound");
+        ctx.disk().sync_directory("").expect("the disk is sound");
+    }
+
+    fn on_request(&mut self, request: Request, ctx: &mut Context<'_, Self>) {
+        if let Some(value) = request.operation.value.as_int() {
+            let byte = u8::try_from(value).expect("a value has one byte");
+            let file = ctx.disk().open("value", OpenMode::Any).expect("only fsyncs fail");
+            ctx.disk().append(file, &[byte]).expect("only fsyncs fail");
+            while ctx.disk().sync(file).is_err() {}
+            return ctx.reply(request.token, Reply::ok(value));
+        }
+
+        let stored = match ctx.disk().read_all("value").as_deref() {
+            Ok([.., byte @ (1..)]) => Value::Int(i64::from(*byte)),
+            _ => Value::Nil,
+        };
+        ctx.reply(request.token, Reply::ok(stored));
+    }
+}
+
+fn explanation_of_write(value: i64) -> String {
+    let json = serde_json::json!({
+        "elara": 1, "name": "retrying", "system": { "kind": "own" }, "cluster": { "nodes": 1 },
+        "disk": { "sync": "2ms" }, "duration": "1s", "checks": { "only": ["linearizability"] },
+        "workload": { "clients": [{ "count": 1 }], "keys": 1,
+            "script": [{ "client": 0, "at": "100ms", "do": "write", "key": 0, "value": value }] },
+        "faults": [
+            { "at": "50ms", "disk": { "nodes": "n1", "sync-failure": 0.5 }, "for": "51ms" },
+            { "at": "200ms", "power-failure": "n1", "restart": "100ms" },
+        ],
+    });
+    let system = OwnSystem::new(|_| Retrying);
+    let scenario = elara::scenario::parse(&system, &json.to_string()).expect("it is valid");
+
+    let options = RunOptions { keep_trace: true, ..RunOptions::default().explained() };
+    let run = run_on(&system, &scenario, &options).expect("it runs");
+    Explanation::of_first(&scenario, &run).expect("it fails").lines().join("\n")
+}
+
+#[test]
+fn an_fsync_that_succeeds_after_a_failed_one_is_a_step() {
+    let text = explanation_of_write(7);
+    let (_, later) = text.split_once("sync failed (value)").unwrap_or_else(|| panic!("{text}"));
+    assert!(later.contains("n1 syncs a file (value)") && !later.contains("not synced"), "{text}");
+}
+
+#[test]
+fn the_request_whose_handler_panics_is_a_step() {
+    let text = explanation_of_write(300);
+    assert!(text.contains("100 ms: c0 writes 300 to key 0"), "{text}");
 }

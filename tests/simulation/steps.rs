@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use elara::prelude::*;
 use elara::run::{RunOptions, RunReport, RunVerdict, run_on};
 use elara_base::trace::Stage;
+use elara_explanation::Explanation;
+use elara_report::scene::{Rank, Scene};
 use elara_run::expand;
 use elara_simulation::client::step::Step;
 
@@ -210,6 +212,24 @@ fn the_roles_of_a_closure_are_checked_like_claims() {
         .role(|node| (node.count, if node.count == 2 { Role::Leader } else { Role::Follower }));
     let run = traced(&system, &parse(&system, r#""seed": 1"#).unwrap());
     assert_eq!(run.violations[0].checker, "election-safety");
+}
+
+#[test]
+fn the_page_of_a_list_draws_its_deliveries_and_no_other_message() {
+    let system = system(&PLAIN).always("silent", |nodes| nodes.iter().all(|node| node.count < 2));
+    let steps = r#""steps": [
+        { "timer": "Tick", "on": "n1", "times": "until-send" },
+        { "deliver": "announcement", "from": "n1", "to": "n2" },
+        { "timer": "Tick", "on": "n1" }
+    ]"#;
+    let scenario = parse(&system, steps).unwrap();
+    let run = traced(&system, &scenario);
+
+    let scene = Scene::of(&run, Explanation::of_first(&scenario, &run).as_ref());
+    let sent = scene.events.iter().filter(|shown| matches!(shown.event.fact, Fact::Sent { .. }));
+    let before_violation = sent.filter(|shown| shown.event.at.as_nanos() <= scene.focus_ns);
+    assert_eq!(before_violation.map(|shown| shown.rank).collect::<Vec<_>>(), [Rank::Key]);
+    assert_eq!(scene.explanation.len(), 3);
 }
 
 #[test]

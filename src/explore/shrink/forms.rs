@@ -10,29 +10,26 @@
 
 use std::time::Duration;
 
-use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::time::Instant;
 use elara_run::options::RunOptions;
 use elara_run::report::{FaultOrigin, RunReport, ViolationReport};
 use elara_run::systems::System;
-use elara_run::{RunError, expand, run_until, survives_steps};
+use elara_run::{RunError, run_until, survives_steps};
 use elara_scenario::Scenario;
 use elara_scenario::systems::is_built_in;
 use elara_simulation::client::step::Step;
 use elara_simulation::world::fault::ScheduledFault;
-use elara_simulation::world::nemesis::Nemesis;
 
-use crate::shrink::for_single_run;
-use crate::shrink::node_removal::without_node;
-use crate::shrink::runner::{fails_among_steps, has_new_failure};
+use crate::shrink::Shrunk;
+use crate::shrink::runner::{fails_among_steps, has_new_failure, violation_by};
 use crate::shrink::steps::{from_trace, is_among_steps};
 use crate::trials::{StopRequest, TrialBudget, Trials};
 
 /// A longer list would take longer to shrink than its faults.
 const STEPS_MAX: usize = 10_000;
 
-/// The seeds that are tried on the smallest cluster.
-const SEEDS_FOR_FEWER_NODES: u64 = 64;
+/// This many timers do not hide the other steps, however few those are.
+const FEW_TIMERS: usize = 10;
 
 /// A scenario, and its run.
 type Form = (Scenario, RunReport);
@@ -54,6 +51,28 @@ pub(super) fn better_form(
         return Ok(Some(timed));
     }
     in_steps(system, (scenario, run), found, stop)
+}
+
+/// The scenario to shrink next, if the result of `original` may read better in the other form.
+///
+/// A long timed run often goes another way without its times, where its shrunk form does not.
+pub(super) fn second_attempt(
+    system: &dyn System,
+    original: &Scenario,
+    shrunk: &Shrunk,
+    stop: StopRequest<'_>,
+) -> Result<Option<Scenario>, RunError> {
+    if !shrunk.complete {
+        return Ok(None);
+    }
+    if shrunk.after.steps.is_some() {
+        let needs_time = shrunk.before.steps.is_none() && mostly_waits(&shrunk.scenario);
+        return Ok(needs_time.then(|| original.clone()));
+    }
+
+    let Some(found) = violation_by(&shrunk.report, &shrunk.checker) else { return Ok(None) };
+    let listed = in_steps(system, (&shrunk.scenario, &shrunk.report), found, stop)?;
+    Ok(listed.map(|(scenario, _)| scenario))
 }
 
 /// A list of steps that has the failure of a timed run, or of the recovery phase of a stepped one.
@@ -91,10 +110,10 @@ pub(crate) fn in_steps(
 
 /// Whether most of its steps are timers. The failure then needs time to pass, as a lease does, and
 /// one fault with a length says that better.
-pub(super) fn mostly_waits(scenario: &Scenario) -> bool {
+pub(crate) fn mostly_waits(scenario: &Scenario) -> bool {
     let Some(steps) = &scenario.steps else { return false };
-    let timers = steps.iter().filter(|step| matches!(step, Step::Timer { .. }));
-    2 * timers.count() > steps.len()
+    let timers = steps.iter().filter(|step| matches!(step, Step::Timer { .. })).count();
+    timers > FEW_TIMERS && 2 * timers > steps.len()
 }
 
 /// Whether messages or timers may be late. If not, shrinking steps would add a kind of fault.
@@ -103,37 +122,6 @@ fn may_delay(scenario: &Scenario) -> bool {
     *network != network.without_randomness(network.link.delay.tenth_percentile())
         || !network.fates.is_empty()
         || scenario.faults.iter().any(|scheduled| scheduled.fault.traits().class.only_delays())
-}
-
-/// Steps with the same failure on the smallest cluster, from another seed of the swarm.
-///
-/// Removing nodes from a list seldom works, because each quorum and each turn to lead changes.
-pub(super) fn on_fewest_nodes(
-    system: &dyn System,
-    (swarm, listed): (&Scenario, &Scenario),
-    found: &ViolationReport,
-    stop: StopRequest<'_>,
-) -> Result<Option<Form>, RunError> {
-    let Some(fewest) = swarm.system.description.nodes_min else { return Ok(None) };
-    let is_swarm = matches!(swarm.nemesis, Nemesis::Swarm(_));
-    if !is_swarm || listed.steps.is_none() || listed.cluster.size() <= fewest {
-        return Ok(None);
-    }
-
-    let mut spare = (fewest as u32..swarm.cluster.size() as u32).rev().map(NodeId);
-    let Some(small) = spare.try_fold(swarm.clone(), |larger, node| without_node(&larger, node))
-    else {
-        return Ok(None);
-    };
-    for seed in (1..=SEEDS_FOR_FEWER_NODES).take_while(|_| !stop()) {
-        let candidate = Scenario { seed, ..small.clone() };
-        if let Some((drawing, run)) = with_failure(system, candidate, found, stop)?
-            && fails_among_steps(&run, &found.checker)
-        {
-            return Ok(Some((for_single_run(&expand(&drawing, &run)), run)));
-        }
-    }
-    Ok(None)
 }
 
 /// The scenario with these steps in place of its faults, its load and its random network.

@@ -44,12 +44,15 @@ pub(super) fn settings(old: &Scenario, new: &Scenario) -> Vec<String> {
         let (old, new) = (old.upper_bound(), new.upper_bound());
         add(key, new > old, &format!("{up_to}{}", duration_text(old)), &duration_text(new));
     }
+
+    // Among steps, a client does not act by its timers.
+    let is_timed = new.steps.is_none();
     for (key, old, new) in [
         ("workload.timeout", old.workload.timeout, new.workload.timeout),
         ("workload.retry", old.workload.retry, new.workload.retry),
         ("workload.backoff", old.workload.backoff, new.workload.backoff),
     ] {
-        add(key, new < old, &duration_text(old), &duration_text(new));
+        add(key, is_timed && new < old, &duration_text(old), &duration_text(new));
     }
     found
 }
@@ -104,7 +107,7 @@ fn changes(old: &ScheduledFault, new: &ScheduledFault, scenario: &Scenario) -> V
     let would_restart = restart(old).is_some_and(|delay| delay.tenth_percentile() < time_left);
     let would_end = old.lasts.is_some_and(|lasts| lasts < time_left);
     let mut changes = vec![
-        (would_restart && restart(new).is_none(), "has no restart"),
+        (would_restart && restart(new).is_none(), "lasts until the recovery phase"),
         (would_end && new.lasts > old.lasts, "lasts longer"),
     ];
     match (&old.fault, &new.fault) {
@@ -168,6 +171,9 @@ mod tests {
         let mut origins = FaultOrigins::of(&old);
         assert!(origins.harsher(&old, &old).is_empty());
         origins.follow(&old.faults, &new.faults);
-        assert_eq!(origins.harsher(&old, &new), ["faults[0] (crash) now has no restart"]);
+        assert_eq!(
+            origins.harsher(&old, &new),
+            ["faults[0] (crash) now lasts until the recovery phase"]
+        );
     }
 }

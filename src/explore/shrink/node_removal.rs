@@ -4,7 +4,6 @@ use elara_base::primitives::ids::NodeId;
 use elara_base::system::OptionValue;
 use elara_scenario::Scenario;
 use elara_scenario::expectations::WatchedMinority;
-use elara_simulation::client::step::Step;
 use elara_simulation::world::cluster::NodeName;
 use elara_simulation::world::fault::{
     Fault, Partition, PartitionShape, ScheduledFault, Target, Trigger,
@@ -50,7 +49,7 @@ pub(super) fn without_node(scenario: &Scenario, removed: NodeId) -> Option<Scena
         entry.to = entry.to.and_then(|node| new_id(node.fixed()?, removed)).map(NodeName::Fixed);
     }
     if let Some(steps) = &mut smaller.steps {
-        *steps = steps_without(steps, removed);
+        *steps = steps::renamed(steps, |node| new_id(node, removed));
     }
     for scheduled in &mut smaller.faults {
         *scheduled = fault_without(scheduled, removed)?;
@@ -75,25 +74,6 @@ pub(super) fn map_link_ends(scenario: &mut Scenario, rename: impl Fn(LinkEnd) ->
         }
         _ => false,
     });
-}
-
-fn steps_without(steps: &[Step], removed: NodeId) -> Vec<Step> {
-    let mut renamed = steps.to_vec();
-    let mut needs_node = vec![false; steps.len()];
-    for (step, needs_node) in renamed.iter_mut().zip(&mut needs_node) {
-        if let Step::Reconfigure { members, .. } = step
-            && members.len() > 1
-        {
-            members.retain(|member| *member != removed);
-        }
-        for node in step.nodes_mut() {
-            match new_id(*node, removed) {
-                Some(id) => *node = id,
-                None => *needs_node = true,
-            }
-        }
-    }
-    steps::without(&renamed, |position| needs_node[position])
 }
 
 fn fault_without(scheduled: &ScheduledFault, removed: NodeId) -> Option<ScheduledFault> {

@@ -11,14 +11,16 @@
 //!
 //! Source: Scott et al. 2016, *Minimizing Faulty Executions of Distributed Systems*.
 
+mod nodes;
 mod trace;
 
 use elara_base::primitives::sorted::SortedSet;
 use elara_run::report::RunReport;
 use elara_scenario::Scenario;
-use elara_simulation::client::step::{MessageName, PlayedStep, Step};
+use elara_simulation::client::step::{Firings, MessageName, PlayedStep, Step};
 
 use crate::shrink::forms::length_of;
+pub(super) use crate::shrink::steps::nodes::renamed;
 pub(super) use crate::shrink::steps::trace::from_trace;
 use crate::shrink::{Shrinker, edit, lists, simplify};
 
@@ -28,6 +30,7 @@ const SHORT_LIST_MAX: usize = 64;
 /// The passes for a stepped run.
 pub(super) fn run_passes(shrinker: &mut Shrinker<'_>) {
     simplify::remove_randomness(shrinker);
+    remove_silent_timers(shrinker);
     remove_pieces(shrinker);
     lists::restore_patterns(shrinker);
     simplify::environment(shrinker);
@@ -43,6 +46,12 @@ pub(super) fn run_passes(shrinker: &mut Shrinker<'_>) {
         }
     }
 
+    // Three nodes of which one is called n5 would look like a part of a cluster.
+    let names = shrinker.original.cluster.names[..shrinker.best().cluster.size()].to_vec();
+    if shrinker.best().cluster.regions.is_empty() {
+        shrinker.apply_all(vec![edit(move |scenario| scenario.cluster.names.clone_from(&names))]);
+    }
+
     let duration = length_of(shrinker.report());
     shrinker.apply_all(vec![edit(move |scenario| scenario.duration = duration)]);
     list_played(shrinker);
@@ -56,16 +65,31 @@ pub(super) fn is_among_steps(run: &RunReport, violation_ns: u64) -> bool {
         && recovery.is_none_or(|since| violation_ns <= since.as_nanos())
 }
 
-/// The steps of the best run. Each request states its operation, which then survives the removal
-/// of others.
+/// The steps of the best run. Each request states its operation, and each tick its purpose. These
+/// then survive the removal of other steps.
 fn played(shrinker: &Shrinker<'_>) -> Vec<Step> {
+    let all = shrinker.report().overview.played.steps.iter().flatten();
+
+    // A tick is a timer that sometimes fires without a message.
+    let mut ticks = SortedSet::new();
+    for played in all.clone() {
+        if let Step::Timer { name, times, .. } = &played.step
+            && (!played.has_sent || *times != Firings::ONCE)
+        {
+            ticks.insert(name);
+        }
+    }
+
     let explicit = |played: &PlayedStep| match played.step {
         Step::Request { client, to, .. } => {
             Step::Request { client, to, operation: played.chosen.clone() }
         }
+        Step::Timer { node, ref name, .. } if played.has_sent && ticks.contains(&name) => {
+            Step::Timer { node, name: name.clone(), times: Firings::UntilSend }
+        }
         ref other => other.clone(),
     };
-    shrinker.report().overview.played.steps.iter().flatten().map(explicit).collect()
+    all.map(explicit).collect()
 }
 
 fn list_played(shrinker: &mut Shrinker<'_>) {
@@ -101,6 +125,16 @@ fn at_each_position(
     steps.len() < length
 }
 
+/// Removes all ticks that only count, at once. The next one that sends makes up for them.
+fn remove_silent_timers(shrinker: &mut Shrinker<'_>) {
+    let all = shrinker.report().overview.played.steps.as_deref().unwrap_or_default();
+    let is_silent = |position: usize| {
+        matches!(all[position], PlayedStep { step: Step::Timer { .. }, has_sent: false, .. })
+    };
+    let steps = Some(without(&played(shrinker), is_silent));
+    shrinker.keep_first([Scenario { steps, ..shrinker.best().clone() }]);
+}
+
 fn remove_pieces(shrinker: &mut Shrinker<'_>) -> bool {
     let mut is_shorter = false;
     let mut size = played(shrinker).len();
@@ -115,7 +149,7 @@ fn remove_pieces(shrinker: &mut Shrinker<'_>) -> bool {
 
 fn remove_nodes(shrinker: &mut Shrinker<'_>) -> bool {
     list_played(shrinker);
-    lists::remove_nodes(shrinker)
+    lists::remove_nodes(shrinker) || nodes::merge(shrinker)
 }
 
 /// Replaces two steps by one. A client asks the right node at once, and a node learns from any
@@ -232,7 +266,7 @@ fn in_order(steps: &[Step], order: &[usize]) -> Vec<Step> {
 }
 
 /// The list without some positions.
-pub(super) fn without(steps: &[Step], mut is_removed: impl FnMut(usize) -> bool) -> Vec<Step> {
+fn without(steps: &[Step], mut is_removed: impl FnMut(usize) -> bool) -> Vec<Step> {
     let order: Vec<usize> = (0..steps.len()).filter(|&position| !is_removed(position)).collect();
     in_order(steps, &order)
 }

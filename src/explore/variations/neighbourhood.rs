@@ -4,7 +4,7 @@
 //! run is then the same up to that fault, so they find even a window between two disk operations.
 //! The others combine random edits, which undo what the shrinker has pinned: the seed, constant
 //! delays, tight gaps between operations, and lists of lost data and lost messages. Some
-//! are new seeds of the swarm that has found the failure.
+//! are new seeds of the scenario that has found the failure.
 
 use std::sync::OnceLock;
 use std::time::Duration;
@@ -16,7 +16,7 @@ use elara_checkers::registry::checks_performance;
 use elara_run::options::RunOptions;
 use elara_scenario::Scenario;
 use elara_scenario::expectations::Checks;
-use elara_simulation::client::step::Step;
+use elara_simulation::client::step::{Firings, Step};
 use elara_simulation::world::fault::{Fault, Target, Trigger};
 use elara_simulation::world::options::DiskOptions;
 
@@ -30,7 +30,7 @@ use crate::trials::{Ended, Trial, Trials};
 const SLACK: Duration = Duration::from_secs(2);
 /// One in this many variations only moves a fault.
 const SCAN_EVERY: u64 = 3;
-/// One in this many variations is a new seed of the swarm. After an edit that renames a timer or
+/// One in this many variations is a new seed of the origin. After an edit that renames a timer or
 /// adds a round trip, nothing near the record may fail.
 const SEARCH_EVERY: u64 = 4;
 /// A random move crosses at most 2 to this power of events.
@@ -41,8 +41,8 @@ const DRAWS_MAX: usize = 8;
 pub(super) struct Neighbourhood<'a> {
     trials: &'a Trials<'a>,
     centre: Scenario,
-    /// The swarm that has found the failure.
-    swarm: Option<Scenario>,
+    /// The scenario that has found the failure.
+    origin: Option<Scenario>,
     /// Whether a correct system may fail with other delays, or if a stated fault moves.
     is_rigid: bool,
     /// For each fault: the times of all events, if it and all later faults did not happen. The last
@@ -67,24 +67,29 @@ impl<'a> Neighbourhood<'a> {
         // The summary of a shrunk record is about that run alone.
         centre.about.clear();
         let moments = vec![OnceLock::new(); centre.faults.len() + 1];
-        let swarm = record.with_its_swarm().map(|swarm| Scenario {
+        let origin = record.origin().map(|origin| Scenario {
             about: String::new(),
             coverage: Vec::new(),
-            ..swarm
+            ..origin
         });
-        Self { trials, centre, swarm, is_rigid, moments }
+        Self { trials, centre, origin, is_rigid, moments }
+    }
+
+    /// The scenario that has found the failure, if this variation is one of its seeds.
+    pub const fn origin_of(&self, number: u64) -> Option<&Scenario> {
+        if number % SEARCH_EVERY == SEARCH_EVERY - 1 { self.origin.as_ref() } else { None }
     }
 
     /// A valid scenario, which depends only on the record, the code and `number`.
     pub fn variation(&self, number: u64) -> Scenario {
         let random = &mut Stream::new(self.centre.seed, Purpose::Variation, number, 0);
-        if let Some(swarm) = &self.swarm
-            && number % SEARCH_EVERY == SEARCH_EVERY - 1
-        {
-            return Scenario { seed: random.below(1 << 32), ..swarm.clone() };
+        if let Some(origin) = self.origin_of(number) {
+            return Scenario { seed: random.below(1 << 32), ..origin.clone() };
         }
 
-        let scanned = number.is_multiple_of(SCAN_EVERY).then(|| self.scan(number / SCAN_EVERY));
+        // A scan must leave out no event, so the origin's seeds do not take its turns.
+        let turn = if self.origin.is_some() { number - number / SEARCH_EVERY } else { number };
+        let scanned = turn.is_multiple_of(SCAN_EVERY).then(|| self.scan(turn / SCAN_EVERY));
         let drawn = (0..DRAWS_MAX).map(|_| self.draw(random));
         let mut all = scanned.flatten().into_iter().chain(drawn);
         let found = all.find(|scenario| *scenario != self.centre && scenario.validate().is_ok());
@@ -235,7 +240,9 @@ fn vary_ticks(scenario: &mut Scenario, random: &mut Stream) {
     let percent = 100 + 10 * random.below(6) as u32;
     for step in steps {
         match step {
-            Step::Timer { times: times @ 2.., .. } => *times = (*times * percent).div_ceil(100),
+            Step::Timer { times: Firings::Count(count @ 2..), .. } => {
+                *count = (*count * percent).div_ceil(100);
+            }
             Step::Wait(length) => *length = *length * percent / 100,
             _ => {}
         }

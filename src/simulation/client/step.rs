@@ -30,7 +30,7 @@ pub enum Step {
         /// Its `Debug` text. If no timer has all of it, the first word is enough.
         name: Arc<str>,
         /// How often it fires in a row, if the node keeps setting it.
-        times: u32,
+        times: Firings,
     },
     /// A client gives up its current operation, if it has one, and invokes the next.
     Request {
@@ -70,6 +70,21 @@ pub enum Step {
     Wait(Duration),
 }
 
+/// How often a timer fires in one step.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Firings {
+    /// This often.
+    Count(u32),
+    /// Until its node sends a message to another. A node that counts ticks needs a random number of
+    /// them for a timeout, which changes with every other step and every edit.
+    UntilSend,
+}
+
+impl Firings {
+    /// The default.
+    pub const ONCE: Self = Self::Count(1);
+}
+
 /// Names a message in a way that survives the removal of other steps.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MessageName {
@@ -97,6 +112,8 @@ pub struct PlayedStep {
     pub first_event: u64,
     /// The operation that its client has chosen, as a script would state it.
     pub chosen: Option<Operation>,
+    /// Whether it has sent a message to another node.
+    pub has_sent: bool,
 }
 
 impl Step {

@@ -77,6 +77,10 @@ impl Stepper<'_> {
             return self.messages.hellos.push(packet);
         }
 
+        if let Some(step) = self.played().last_mut() {
+            step.has_sent = true;
+        }
+
         packet.kind = packet.content.kind(packet.kind, packet.from, &*self.simulation.host);
         let message = HeldMessage {
             from: NodeId(packet.from.0),

@@ -211,7 +211,7 @@ impl<'a> Stepper<'a> {
             return false;
         }
         let first_event = self.simulation.observer.trace.last_number() + 1;
-        self.played().push(PlayedStep { step, first_event, chosen: None });
+        self.played().push(PlayedStep { step, first_event, chosen: None, has_sent: false });
         true
     }
 

@@ -9,9 +9,12 @@ use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::Instant;
 
-use crate::client::step::{PlayedStep, Step};
+use crate::client::step::{Firings, Step};
 use crate::panics::run_node_code;
 use crate::steps::stepper::Stepper;
+
+/// A timer that has fired this often without a message is not expected to send one.
+const SILENT_TICKS_MAX: u32 = 1_000;
 
 /// A timer that is set.
 #[derive(Clone, Copy, Debug)]
@@ -28,13 +31,11 @@ pub(super) struct HeldTimers {
     set_at: Vec<Vec<Instant>>,
     /// The names of timers, by their digests.
     names: SortedMap<u64, Arc<str>>,
-    /// The number of messages that had been sent when a timer last fired.
-    sent_before_last: usize,
 }
 
 impl HeldTimers {
     pub fn new(nodes: usize) -> Self {
-        Self { set_at: vec![Vec::new(); nodes], names: SortedMap::new(), sent_before_last: 0 }
+        Self { set_at: vec![Vec::new(); nodes], names: SortedMap::new() }
     }
 }
 
@@ -80,14 +81,22 @@ impl Stepper<'_> {
     }
 
     /// Fires a timer up to this often. Returns whether it has fired at all.
-    pub fn fire(&mut self, node: NodeId, name: &str, times: u32) -> bool {
+    pub fn fire(&mut self, node: NodeId, name: &str, times: Firings) -> bool {
+        let sent_before = self.messages.all.len();
         if !self.fire_once(node, name) {
             return false;
         }
-        for _ in 1..times {
+
+        let limit = match times {
+            Firings::Count(count) => count,
+            Firings::UntilSend => SILENT_TICKS_MAX,
+        };
+        for _ in 1..limit {
             self.hold_choices();
             self.settle();
-            if !self.fire_once(node, name) {
+
+            let is_done = times == Firings::UntilSend && self.messages.all.len() > sent_before;
+            if is_done || !self.fire_once(node, name) {
                 break;
             }
         }
@@ -98,7 +107,7 @@ impl Stepper<'_> {
         let Some(timer) = self.find_timer(node, name) else { return false };
         let name = self.name_of(timer);
         self.advance_to(timer.deadline);
-        if !self.record(Step::Timer { node, name, times: 1 }) {
+        if !self.record(Step::Timer { node, name, times: Firings::ONCE }) {
             return false;
         }
         self.fold_ticks();
@@ -126,16 +135,14 @@ impl Stepper<'_> {
 
     /// Joins the last two steps if they fire the same timer, and the first has sent nothing.
     fn fold_ticks(&mut self) {
-        let sent = self.messages.all.len();
-        let was_silent = std::mem::replace(&mut self.timers.sent_before_last, sent) == sent;
-
         let played = self.played();
-        if was_silent
-            && let [.., PlayedStep { step: Step::Timer { node, name, times }, .. }, last] =
-                &mut played[..]
-            && last.step == (Step::Timer { node: *node, name: Arc::clone(name), times: 1 })
+        if let [.., previous, last] = &mut played[..]
+            && !previous.has_sent
+            && let Step::Timer { node, ref name, times: Firings::Count(ref mut count) } =
+                previous.step
+            && last.step == (Step::Timer { node, name: Arc::clone(name), times: Firings::ONCE })
         {
-            *times += 1;
+            *count += 1;
             played.pop();
         }
     }

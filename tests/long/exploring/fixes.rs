@@ -210,3 +210,30 @@ fn replay_has_one_exit_code_for_each_answer() {
     assert!(runs[2]["variations"]["failed"].as_u64() > Some(0));
     place.refused("replay record.json --debug n1@5ms", "only for real programs");
 }
+
+#[test]
+fn a_record_that_fails_only_with_its_own_seed_is_found_again_from_its_origin() {
+    // Another seed has the effect of one more random draw in a node.
+    let text = include_str!("../../../scenarios/without/current-term-commit.json");
+    let mut record: Json = serde_json::from_str(text).expect("it is JSON");
+    record["seed"] = json!(1003);
+    record["expect"] = json!("ok");
+
+    let place = Place::new();
+    place.write("moved.json", &record.to_string());
+    assert_eq!(place.elara("run moved.json").status.code(), Some(0));
+    assert_eq!(place.elara("replay moved.json").status.code(), Some(1));
+
+    record["without"] = json!([]);
+    place.write("fixed.json", &record.to_string());
+    assert_eq!(place.elara("replay fixed.json").status.code(), Some(0));
+}
+
+#[test]
+fn a_record_names_the_leader_by_its_role() {
+    let place = Place::new();
+    place.elara("shrink patterns/09-generation-clock --without generation-clock -o record.json");
+
+    let record: Json = serde_json::from_str(&place.read("record.json")).expect("it is JSON");
+    assert_eq!(record["faults"][0]["pause"], "leader", "{record:#}");
+}

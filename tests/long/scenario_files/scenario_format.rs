@@ -513,7 +513,7 @@ fn judged() -> BoxedStrategy<Scenario> {
         settings: text.is_ascii().then(|| text.clone()),
         variations: text.is_ascii().then_some(FailureRate { failed: 3, runs: 10 }),
         reduced: text.is_ascii(),
-        swarm: text.is_ascii().then(|| serde_json::json!({ "network": { "loss": 0.01 } })),
+        origin: text.is_ascii().then(|| serde_json::json!({ "network": { "loss": 0.01 } })),
         command: text,
     });
     let words = ("[a-z \"\\\\é]{0,30}x", any::<u64>(), span());

@@ -9,7 +9,7 @@ use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_base::primitives::time::Instant;
 use elara_run::report::{Event, Fact, RunReport, Stop, TraceIndex};
 use elara_simulation::client::script::ScriptedOperation;
-use elara_simulation::client::step::{MessageName, Step};
+use elara_simulation::client::step::{Firings, MessageName, Step};
 use elara_simulation::world::fault::HELLO;
 
 /// The place of a step in the list: the event after which it belongs, and its own event.
@@ -99,7 +99,7 @@ impl TraceReader<'_> {
             }
             Fact::TimerFired { .. } => {
                 let name = self.run.recording.texts.get(&event.number)?.as_str().into();
-                Some(Step::Timer { node, name, times: 1 })
+                Some(Step::Timer { node, name, times: Firings::ONCE })
             }
             Fact::Stopped(ref stop) => {
                 // A timed run that needs lost data stays timed.

@@ -6,7 +6,7 @@
 
 use elara_base::primitives::ids::NodeId;
 
-use crate::client::step::Step;
+use crate::client::step::{Firings, Step};
 use crate::steps::reigns::Scheduler;
 use crate::steps::timers::HeldTimer;
 use crate::world::nemesis::swarm::theme::Percent;
@@ -81,7 +81,7 @@ impl Scheduler<'_, '_> {
 
     fn fire(&mut self, timer: HeldTimer) {
         let name = self.stepper.name_of(timer);
-        self.step(timer.node, Step::Timer { node: timer.node, name, times: 1 });
+        self.step(timer.node, Step::Timer { node: timer.node, name, times: Firings::ONCE });
     }
 
     fn timers_of(&self, node: NodeId) -> impl Iterator<Item = HeldTimer> {
