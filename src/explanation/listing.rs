@@ -11,10 +11,9 @@ use elara_base::primitives::ids::{Generation, NodeId};
 use elara_base::primitives::time::Instant;
 use elara_base::words::format_duration;
 use elara_run::report::{
-    Claim, Event, Fact, NoteKind, Observation, Phase, PlayedStep, Role, Stage, Step, Stop,
+    Claim, Event, Fact, Firings, NoteKind, Observation, Phase, PlayedStep, Role, Stage, Step, Stop,
 };
 use elara_run::state::changes;
-use elara_simulation::client::step::Firings;
 
 use crate::render::Renderer;
 use crate::selection::{Selection, decisive_event};

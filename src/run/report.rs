@@ -31,6 +31,7 @@ use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::Instant;
 pub use elara_base::primitives::traced::Traced;
 use elara_base::system::Description;
+pub use elara_base::system::deployment::HALF_OPEN;
 pub use elara_base::trace::index::{EntryOrigin, TraceIndex, TracedOperation};
 pub use elara_base::trace::latest::latest_claims;
 pub use elara_base::trace::{
@@ -47,7 +48,7 @@ pub use elara_checkers::{
     Actor, Evidence, FigureValue, Observation, Property, Severity, Violation, ViolationKind,
 };
 pub use elara_scenario::expectations::{Expectation, FailureId};
-pub use elara_simulation::client::step::{PlayedStep, Step};
+pub use elara_simulation::client::step::{Firings, PlayedStep, Step};
 pub use elara_simulation::outcome::NodeSnapshot;
 pub use elara_simulation::outcome::{
     BoundRole, FaultOrigin, FaultSpan, HeldBackFault, LeaderSpan, NodePowerLoss, OperationCounts,

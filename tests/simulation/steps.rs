@@ -227,7 +227,7 @@ fn the_page_of_a_list_draws_its_deliveries_and_no_other_message() {
 
     let scene = Scene::of(&run, Explanation::of_first(&scenario, &run).as_ref());
     let sent = scene.events.iter().filter(|shown| matches!(shown.event.fact, Fact::Sent { .. }));
-    let before_violation = sent.filter(|shown| shown.event.at.as_nanos() <= scene.focus_ns);
+    let before_violation = sent.filter(|shown| shown.event.at.as_nanos() < scene.focus_ns);
     assert_eq!(before_violation.map(|shown| shown.rank).collect::<Vec<_>>(), [Rank::Key]);
     assert_eq!(scene.explanation.len(), 3);
 }

@@ -6,11 +6,10 @@ use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::printable::excerpt;
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_base::primitives::time::Instant;
-use elara_base::system::deployment::HALF_OPEN;
 use elara_base::words::log_lines::{Gravity, gravity, masked, message};
 use elara_run::report::{
-    Claim, Event, Evidence, Fact, Interest, Membership, Note, NoteKind, Observation, Ownership,
-    Severity, TracedOperation, ViolationKind, ViolationReport,
+    Claim, Event, Evidence, Fact, HALF_OPEN, Interest, Membership, Note, NoteKind, Observation,
+    Ownership, Severity, TracedOperation, ViolationKind, ViolationReport,
 };
 use elara_simulation::world::fault::FaultRole;
 use elara_workloads::proof::HistoryProof;

@@ -68,7 +68,7 @@ fn replace_between(
 
 #[cfg(test)]
 mod tests {
-    use elara_base::history::Operation;
+    use elara_base::history::{Operation, Value};
 
     use super::*;
 
@@ -85,7 +85,9 @@ mod tests {
     #[test]
     fn requests_are_short() {
         let id = RequestId { session: 2, sequence: 1 };
-        let state = format!("{:?}", (id, Operation::write(0, 10), Operation::read(0)));
+        let of =
+            |name: &'static str, value| Operation { function: name.into(), key: 0.into(), value };
+        let state = format!("{:?}", (id, of("write", 10.into()), of("read", Value::Nil)));
         assert_eq!(readable(&state, &Words::default()), "(s2.1, write(0, 10), read(0))");
     }
 }

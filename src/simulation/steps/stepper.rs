@@ -260,6 +260,11 @@ impl<'a> Stepper<'a> {
     }
 
     fn restart(&mut self, step: Step, node: NodeId, loses_power: bool) -> bool {
+        // Without the skipped steps, an earlier victim may not have recovered.
+        let has_skipped = self.simulation.observer.outcome.played.skipped_steps > 0;
+        if has_skipped && !self.simulation.may_stop(&[node]) {
+            return false;
+        }
         if !self.simulation.machines[node.index()].is_up || !self.record(step) {
             return false;
         }
