@@ -19,6 +19,7 @@ pub mod inodes;
 pub mod intervention;
 pub mod layout;
 pub mod note;
+pub mod script;
 pub mod state;
 pub mod tap;
 pub mod timers;

@@ -84,6 +84,9 @@ use crate::variations::failure_rate;
 /// The default limit of runs.
 pub const RUNS_MAX_DEFAULT: u64 = 20_000;
 
+const NEEDS_TASK_ORDER: &str = "With the tasks in tokio's plain order (`cpu.fifo-tasks`), this run \
+    does not fail in this way. So it may be a race between tasks.";
+
 /// Returns whether this checker finds a violation when another program runs this scenario, or why
 /// that program cannot run it.
 pub type OtherProgram<'a> = dyn Fn(&Scenario, &str) -> Result<bool, String> + Sync + 'a;
@@ -487,6 +490,9 @@ impl<'a> Shrinker<'a> {
         let ExplainedRun { report, mut explanation } = explain_run(&scenario, report, &checker)?;
         let effort = (DiagnosisEffort::Whole, self.options.stop);
         let finding = add_diagnosis(system, &scenario, &report, &mut explanation, effort)?;
+        if complete && scenario.host().has_tasks && !scenario.cpu.fifo_tasks {
+            explanation.experiments.push(NEEDS_TASK_ORDER.to_owned());
+        }
         scenario.about =
             [explanation.summary(), explanation.experiments.clone()].concat().join(" ");
         scenario.inputs = record_inputs(&report);

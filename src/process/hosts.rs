@@ -35,14 +35,15 @@ impl ProgramHost {
             return servers::host(deployment, clients);
         }
         if !self.0.host.is_defined_by_workload {
-            return ProgramSettings::of_service(config.text(PROGRAM)).host();
+            return ProgramSettings::of_service(&config.text(PROGRAM), config).host();
         }
         let settings = ProgramSettings {
             command: config.text(PROGRAM),
             protocol: Protocol::Maelstrom,
-            names: NodeNames::Listed(config.node_names().into()),
+            names: NodeNames(config.node_names().into()),
             topology: (config.workload() == BROADCAST.name).then(|| config.word("topology")),
             service_delay: config.duration_range("service-delay"),
+            decode_view: None,
         };
         settings.host()
     }
@@ -166,6 +167,7 @@ pub static SERVICE: Description = Description {
         program is the test itself.",
     options: &[PROGRAM_OPTION],
     host: HostProfile::TRACED_SERVICES,
+    first_node_number: Some(1),
     generation_name: "term",
     message_names: &[PACKET_NAMES],
     relies_on: &[Assumption::FixedMembers, Assumption::NoWipedDisks],

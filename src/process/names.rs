@@ -4,15 +4,10 @@ use std::rc::Rc;
 
 use elara_base::primitives::ids::NodeId;
 
-/// The names of the nodes of a cluster.
+/// The names of the nodes of a cluster, by id. They are those of the scenario, so a program and a
+/// report mean the same node by a name.
 #[derive(Clone, Debug)]
-pub enum NodeNames {
-    /// These, by node id. They are those of the scenario, so a program and a report mean the same
-    /// node by a name.
-    Listed(Rc<[String]>),
-    /// `n1`, `n2` and so on. A service on tokio computes them from the index of a node.
-    Numbered,
-}
+pub struct NodeNames(pub Rc<[String]>);
 
 impl NodeNames {
     /// The name of a node.
@@ -21,19 +16,13 @@ impl NodeNames {
     /// If the list has no such node.
     #[must_use]
     pub fn name(&self, node: NodeId) -> String {
-        match self {
-            Self::Listed(names) => names[node.index()].clone(),
-            Self::Numbered => format!("n{}", node.0 + 1),
-        }
+        self.0[node.index()].clone()
     }
 
     /// The node with this name, in a cluster of `size` nodes.
     #[must_use]
     pub fn node(&self, name: &str, size: usize) -> Option<NodeId> {
-        let index = match self {
-            Self::Listed(names) => names.iter().position(|other| other == name)?,
-            Self::Numbered => name.strip_prefix('n')?.parse::<usize>().ok()?.checked_sub(1)?,
-        };
+        let index = self.0.iter().position(|other| other == name)?;
         (index < size).then_some(NodeId(index as u32))
     }
 }

@@ -13,6 +13,9 @@ use crate::protocol::excerpt;
 /// The start of a reply, which distinguishes it from the other output of the service.
 const REPLY: &str = "elara-reply ";
 
+/// The start of a line with a view of the service's state, in JSON.
+pub const VIEW: &str = "elara-view ";
+
 /// The line for a request.
 #[must_use]
 pub fn encode_request(Request { token, operation, .. }: &Request) -> String {

@@ -4,6 +4,7 @@ pub(crate) mod output;
 mod routing;
 mod setup;
 
+use std::any::Any;
 use std::cell::{Cell, RefCell};
 use std::fmt;
 use std::rc::Rc;
@@ -20,6 +21,7 @@ use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::names::interned;
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::LocalTime;
+use elara_base::system::SystemConfig;
 use elara_base::words::count_of;
 use elara_base::words::log_lines::masked;
 use elara_linux::{OutputStream, Packet, PageCache, ProgramEnd, StartError};
@@ -30,6 +32,12 @@ use crate::names::NodeNames;
 use crate::program::setup::{FirstStages, Stage};
 use crate::protocol::{Message, Protocol, excerpt};
 use crate::services::Services;
+
+/// The environment variable of a service that is 1 if `cpu.fifo-tasks` is set.
+pub const FIFO_TASKS: &str = "ELARA_FIFO_TASKS";
+
+/// Turns JSON into the value that invariants see.
+pub type DecodeView = fn(&str) -> serde_json::Result<Box<dyn Any>>;
 
 /// The program of a run, and its environment.
 pub struct ProgramSettings {
@@ -44,15 +52,23 @@ pub struct ProgramSettings {
     pub topology: Option<&'static str>,
     /// The minimum and maximum delay of a message to or from a service such as `lin-kv`.
     pub service_delay: (Duration, Duration),
+    /// Reads the views of its state that a service publishes. Without it, they are ignored.
+    pub decode_view: Option<DecodeView>,
 }
 
 impl ProgramSettings {
     /// The settings of a service on tokio: it may write log lines to its output, and gets the
     /// operations of clients unchanged.
     #[must_use]
-    pub fn of_service(command: String) -> Self {
-        let (protocol, names) = (Protocol::Service, NodeNames::Numbered);
-        Self { command, protocol, names, topology: None, service_delay: Default::default() }
+    pub fn of_service(command: &str, config: &SystemConfig) -> Self {
+        Self {
+            command: format!("{FIFO_TASKS}={} {command}", u8::from(config.has_fifo_tasks())),
+            protocol: Protocol::Service,
+            names: NodeNames(config.node_names().into()),
+            topology: None,
+            service_delay: Default::default(),
+            decode_view: None,
+        }
     }
 
     /// The nodes of a run, each of which runs the program.
@@ -116,6 +132,8 @@ struct Program {
     sent: u64,
     /// How the program has failed, as a clause.
     failure: Option<&'static str>,
+    /// The latest view of its state that it has published.
+    view: Option<Box<dyn Any>>,
 }
 
 /// A message between two programs.
@@ -190,6 +208,7 @@ impl Program {
             in_flight: SortedMap::new(),
             sent: 0,
             failure: None,
+            view: None,
         }
     }
 
@@ -351,6 +370,10 @@ impl Node for Program {
 
     fn last_messages(&mut self, is_interrupted: bool) -> Vec<(NodeId, ProgramMessage)> {
         self.guest.last_messages(self.shared.borrow().page_caches.get(&self.id), is_interrupted)
+    }
+
+    fn memory(&self) -> Option<&dyn Any> {
+        self.view.as_deref()
     }
 
     fn waits_for(&self) -> String {

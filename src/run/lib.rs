@@ -3,6 +3,8 @@
 //! returns a report.
 //!
 //! **This crate is internal to elara.** Any release may change it; depend on `elara` instead.
+//!
+//! Why this file is long: it has every way to start a run, and the set-up that they share.
 
 mod display;
 mod exposure;
@@ -184,6 +186,21 @@ pub fn run_valid(
     options: &RunOptions,
     stop: &(dyn Fn() -> bool + Sync),
 ) -> Result<RunReport, RunError> {
+    system.warm_up(&|| {
+        let RunOptions { seed, ref without, events_max, .. } = *options;
+        let plain =
+            RunOptions { seed, without: without.clone(), events_max, ..RunOptions::default() };
+        _ = run_once(system, scenario, &plain, stop);
+    });
+    run_once(system, scenario, options, stop)
+}
+
+fn run_once(
+    system: &dyn System,
+    scenario: &Scenario,
+    options: &RunOptions,
+    stop: &(dyn Fn() -> bool + Sync),
+) -> Result<RunReport, RunError> {
     let (report, inputs) =
         with_enclosed_simulation(system, scenario, options, |simulation, context| {
             let outcome = simulation.run_with_progress(&mut |now| {
@@ -320,6 +337,7 @@ fn simulate<T>(
     let mut config = scenario.system.config(&without).map_err(RunError::new)?;
     config = config.with_workload(scenario.workload.kind.map_or("", |kind| kind.name));
     config = config.with_node_names(scenario.cluster.names.clone());
+    config = config.with_fifo_tasks(scenario.cpu.fifo_tasks);
     if let Some(deployment) = &scenario.system.deployment {
         config = config.with_deployment(deployment.clone(), scenario.workload.groups().count());
     }
@@ -392,8 +410,10 @@ fn simulation_options(
     let explains_steps = (options.keep_trace || options.keep_events) && scenario.steps.is_some();
     let states_from = if is_lesson || explains_steps {
         Some(Instant::ZERO)
+    } else if scenario.host().has_processes && system.state_format().is_none() {
+        None
     } else {
-        options.states_from.filter(|_| !scenario.host().has_processes)
+        options.states_from
     };
     let description = scenario.system.description;
     let explains_messages = description.has_wrapped_messages()

@@ -39,6 +39,10 @@ pub trait System: Sync {
         run();
     }
 
+    /// Precedes each run. It may call `run`, which makes that run once more and drops the result.
+    #[doc(hidden)]
+    fn warm_up(&self, _run: &dyn Fn()) {}
+
     /// The usual reasons why two runs of its nodes differ, each with its remedy.
     #[doc(hidden)]
     fn leaks(&self) -> Vec<&'static str> {

@@ -105,6 +105,8 @@ impl Object for CpuOptions {
         keys.object("the processor", "How long a node computes. Default: no time at all.");
         keys.key("handler", "how long each handler keeps its node busy")
             .defaulted(&mut self.handler, DURATION);
+        keys.key("fifo-tasks", "whether async tasks run in tokio's plain order, whatever the seed")
+            .omit_default(&mut self.fifo_tasks, FLAG);
     }
 }
 

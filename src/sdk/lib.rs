@@ -55,6 +55,13 @@ pub fn cover(name: &str) {
     send(|| ServiceClaim::CoveragePoint(name));
 }
 
+/// Whether this process is a node on elara's kernel.
+#[doc(hidden)]
+#[must_use]
+pub fn is_traced() -> bool {
+    *IS_TRACED
+}
+
 fn digest(value: &(impl Hash + ?Sized)) -> u64 {
     let mut hasher = DefaultHasher::new();
     value.hash(&mut hasher);

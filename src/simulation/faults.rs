@@ -11,6 +11,7 @@ mod network;
 mod power;
 mod roles;
 mod rounds;
+mod script;
 mod shutdown;
 mod storage;
 mod tail;
@@ -91,6 +92,8 @@ pub(super) struct Faults {
     /// The last fault that each administrator has taken, by the index of its client. A command that
     /// has ended is removed.
     tasks: SortedMap<usize, FaultId>,
+    /// The faults of scripts, by the script's host and its own number for them.
+    of_scripts: SortedMap<(NodeId, u32), FaultId>,
     /// The node at which the trigger of the current fault occurred.
     trigger_node: Option<NodeId>,
     /// The last trace event that was matched against the armed triggers.
@@ -131,15 +134,15 @@ impl Faults {
 
 impl Simulation {
     fn scheduled_fault(&self, fault_id: FaultId) -> &ScheduledFault {
-        &self.options.faults[self.faults.injected[fault_id as usize].index as usize]
+        self.options.fault(self.faults.injected[fault_id as usize].index)
     }
 
     /// Begins or arms a fault that is due. No fault begins in the recovery phase, because nothing
     /// would heal it.
     pub(super) fn on_fault_due(&mut self, index: ScheduleIndex) {
         if let Some(waiting) = &mut self.waiting_for_setup
-            && self.options.faults[index as usize].can_be_held_back
-            && !matches!(self.options.faults[index as usize].trigger, Some(Trigger::Action { .. }))
+            && self.options.fault(index).can_be_held_back
+            && !matches!(self.options.fault(index).trigger, Some(Trigger::Action { .. }))
         {
             return waiting.push(index);
         }
@@ -148,7 +151,7 @@ impl Simulation {
             return;
         }
 
-        let ScheduledFault { at, trigger, .. } = self.options.faults[index as usize];
+        let ScheduledFault { at, trigger, .. } = *self.options.fault(index);
         if at == self.now {
             self.hurry_clients(Occasion::of_fault(self.options.seed, self.stream_id(index)));
         }
@@ -175,11 +178,11 @@ impl Simulation {
         }
 
         let has_event_trigger =
-            matches!(self.options.faults[index as usize].trigger, Some(Trigger::Event { .. }));
+            matches!(self.options.fault(index).trigger, Some(Trigger::Event { .. }));
         let cause = if has_event_trigger { self.faults.trigger_event } else { 0 };
         let span = FaultSpan::new(index, fault.clone(), nodes.clone(), self.now);
         let fault_id = self.begin_span(span, cause);
-        if let Some(lasts) = self.options.faults[index as usize].lasts {
+        if let Some(lasts) = self.options.fault(index).lasts {
             self.queue.push(self.now + lasts, QueuedEvent::FaultEnds(fault_id));
         }
 
@@ -281,7 +284,7 @@ impl Simulation {
         *state = FaultState::Ended;
 
         let (index, start_event, nodes) = (*index, *start_event, nodes.clone());
-        let ScheduledFault { fault, lasts, .. } = self.options.faults[index as usize].clone();
+        let ScheduledFault { fault, lasts, .. } = self.options.fault(index).clone();
         let ended = self.end_span(fault_id).unwrap_or(start_event);
         let outer_cause = std::mem::replace(&mut self.cause, ended);
 
@@ -320,7 +323,7 @@ impl Simulation {
     /// The faults that were due, except those that only undo others, with whether each took effect.
     fn due_faults(&self) -> impl Iterator<Item = (ScheduleIndex, &ScheduledFault, bool)> {
         self.faults.took_effect.iter().filter_map(|(&index, &took_effect)| {
-            let scheduled = &self.options.faults[index as usize];
+            let scheduled = self.options.fault(index);
             (!scheduled.fault.is_repair()).then_some((index, scheduled, took_effect))
         })
     }

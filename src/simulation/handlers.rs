@@ -222,6 +222,7 @@ impl Simulation {
                 self.record(cause, Some(node), Fact::Incident(incident));
             }
             Effect::Intervened(fault, result) => self.on_intervened(node, fault, result),
+            Effect::Script(order) => self.on_script_order(node, cause, *order),
             Effect::Tap(item) => self.tap(node.into(), &item),
             Effect::Log(line) => {
                 self.observer.read_log(node, self.now, &line);

@@ -60,7 +60,7 @@ pub(super) fn totals(outcome: &Outcome, options: &SimulationOptions) -> RunTotal
     RunTotals {
         terms: outcome.leaders.iter().map(|span| term(*span, outcome, &options.cluster)).collect(),
         forced_healing: healed
-            .any(|fault| is_endless(&options.faults[fault.index as usize]))
+            .any(|fault| is_endless(options.fault(fault.index)))
             .then_some(recovery),
         messages: outcome.node_messages + 2 * service_calls,
         fsyncs: outcome.disk.syncs,

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use elara_base::node::script::FIRST_SCRIPT_FAULT;
 use elara_base::node::tap::Tap;
 use elara_base::node::unsynced::AddedSync;
 use elara_base::primitives::ids::NodeId;
@@ -52,6 +53,8 @@ pub struct SimulationOptions {
     pub sessions: SessionSupport,
     /// The fault schedule.
     pub faults: Vec<ScheduledFault>,
+    /// The faults that scripts have begun during the run.
+    pub script_faults: Vec<ScheduledFault>,
     /// The swarm that appends faults to the schedule during the run.
     pub swarm: Option<Swarm>,
     /// The steps that take the place of the faults and the load.
@@ -102,6 +105,7 @@ impl Default for SimulationOptions {
             workload: WorkloadOptions::default(),
             sessions: SessionSupport::None,
             faults: Vec::new(),
+            script_faults: Vec::new(),
             swarm: None,
             steps: None,
             budget: None,
@@ -141,6 +145,14 @@ pub enum RecordingLevel {
 }
 
 impl SimulationOptions {
+    /// The fault with this index, of the schedule or of a script.
+    pub(crate) fn fault(&self, index: u32) -> &ScheduledFault {
+        match index.checked_sub(FIRST_SCRIPT_FAULT) {
+            Some(position) => &self.script_faults[position as usize],
+            None => &self.faults[index as usize],
+        }
+    }
+
     /// The number of administrators. A client has one operation at a time, so each of their faults
     /// may need its own.
     pub(super) fn administrators(&self) -> usize {

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use elara_base::history::{HistoryEvent, Phase};
 use elara_base::node::Symptoms;
+use elara_base::node::script::FIRST_SCRIPT_FAULT;
 use elara_base::primitives::ids::{GroupId, NodeId};
 use elara_base::primitives::notice::NoticeKind;
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
@@ -353,6 +354,8 @@ pub enum FaultOrigin {
     Schedule,
     /// It is a step of a stepped run.
     Step,
+    /// The script of a test has asked for it.
+    Script,
     /// The recovery phase switched off nodes outside its core. No scenario lists this fault.
     RecoveryPhase,
 }
@@ -361,7 +364,8 @@ impl FaultSpan {
     /// A scheduled fault that has begun, and has not ended yet.
     #[must_use]
     pub const fn new(index: u32, fault: Fault, nodes: Vec<NodeId>, from: Instant) -> Self {
-        let origin = FaultOrigin::Schedule;
+        let origin =
+            if index < FIRST_SCRIPT_FAULT { FaultOrigin::Schedule } else { FaultOrigin::Script };
         Self { index, origin, fault, nodes, unaffected: Vec::new(), from, to: Instant::MAX }
     }
 

@@ -69,7 +69,11 @@ impl Simulation {
             }
             // Without its clients, a run is useless.
             Effect::Stop(Stop::Exit(reason)) => self.give_up(reason.to_owned()),
-            Effect::Send(_) | Effect::Claim(..) | Effect::Stop(_) | Effect::Intervened(..) => {
+            Effect::Send(_)
+            | Effect::Claim(..)
+            | Effect::Stop(_)
+            | Effect::Intervened(..)
+            | Effect::Script(_) => {
                 unreachable!(
                     "the caller sends messages, and the machine of a client makes no claims and is \
                      never asked to stop"

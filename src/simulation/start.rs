@@ -73,7 +73,7 @@ impl Simulation {
 
     pub(super) fn plan_fault(&mut self, index: ScheduleIndex) {
         self.plan_backup(index);
-        let fault = &self.options.faults[index as usize];
+        let fault = self.options.fault(index);
         if !is_armed_at_start(fault) {
             self.queue.push(fault.at, QueuedEvent::FaultDue(index));
         }

@@ -12,6 +12,7 @@ use crate::node::effects::{Effect, Effects, Outbox, Stop};
 use crate::node::incident::Incident;
 use crate::node::intervention::InterventionResult;
 use crate::node::note::{Note, NoteKind};
+use crate::node::script::ScriptOrder;
 use crate::node::tap::{TapInterest, Tapped};
 use crate::node::{INITIAL_VERSION, Node, Reply, ReplyToken};
 use crate::primitives::ids::{Generation, GroupId, NodeId};
@@ -386,6 +387,12 @@ impl<'a> Machine<'a> {
     #[doc(hidden)]
     pub fn report_intervention(&mut self, fault: u32, result: InterventionResult) {
         self.effects.push(Effect::Intervened(fault, result));
+    }
+
+    /// Begins or ends a fault for the script on this machine.
+    #[doc(hidden)]
+    pub fn order(&mut self, order: ScriptOrder) {
+        self.effects.push(Effect::Script(Box::new(order)));
     }
 
     /// Stops the node, because an intervention has killed its program.

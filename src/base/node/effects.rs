@@ -16,6 +16,7 @@ use crate::node::host::MessageHandle;
 use crate::node::incident::Incident;
 use crate::node::intervention::InterventionResult;
 use crate::node::note::{Note, NoteKind};
+use crate::node::script::ScriptOrder;
 use crate::node::tap::{TapInterest, Tapped};
 use crate::node::{Reply, ReplyToken};
 use crate::primitives::ids::{GroupId, NodeId};
@@ -76,6 +77,8 @@ pub enum Effect {
     Log(Box<str>),
     /// The kernel has carried out the fault with this number.
     Intervened(u32, InterventionResult),
+    /// A script begins or ends a fault.
+    Script(Box<ScriptOrder>),
     /// An item for the tap of the run.
     Tap(Box<Tapped>),
 }

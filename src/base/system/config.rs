@@ -16,6 +16,7 @@ pub struct SystemConfig {
     off: Vec<String>,
     node_names: Vec<String>,
     workload: &'static str,
+    fifo_tasks: bool,
     /// The real servers, and the number of their clients.
     deployment: Option<(Deployment, usize)>,
 }
@@ -43,7 +44,7 @@ impl SystemConfig {
             let exists = system.ablations.iter().any(|ablation| ablation.name == name);
             assert!(exists, "{system:?} has no pattern {name} to switch off");
         }
-        Self { system, options, off, node_names: Vec::new(), workload: "", deployment: None }
+        Self { options, off, ..Self::default_of(system) }
     }
 
     /// The default options, with all patterns on.
@@ -55,6 +56,7 @@ impl SystemConfig {
             off: Vec::new(),
             node_names: Vec::new(),
             workload: "",
+            fifo_tasks: false,
             deployment: None,
         }
     }
@@ -77,6 +79,20 @@ impl SystemConfig {
     #[must_use]
     pub const fn workload(&self) -> &'static str {
         self.workload
+    }
+
+    /// The same, with this value of `cpu.fifo-tasks`.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn with_fifo_tasks(self, fifo_tasks: bool) -> Self {
+        Self { fifo_tasks, ..self }
+    }
+
+    /// Whether async tasks run in the order in which they become ready.
+    #[must_use]
+    #[doc(hidden)]
+    pub const fn has_fifo_tasks(&self) -> bool {
+        self.fifo_tasks
     }
 
     /// The same, for real servers with this many clients.

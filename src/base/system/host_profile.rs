@@ -23,6 +23,8 @@ pub struct HostProfile {
     pub has_processes: bool,
     /// Whether the nodes usually reach each other over TCP.
     pub has_tcp: bool,
+    /// Whether the nodes are tasks on a runtime of elara's making, whose order a seed varies.
+    pub has_tasks: bool,
     /// Whether the clients are programs. Each has a machine, and so has an administrator. They
     /// reach the nodes over their own connections, not with elara's requests. Scenarios of such a
     /// host have the keys `servers` and `clients`.
@@ -68,6 +70,7 @@ impl HostProfile {
         visibility: Visibility::Claims,
         has_processes: false,
         has_tcp: false,
+        has_tasks: false,
         has_client_programs: false,
         has_setup: false,
         is_supervised: false,
@@ -80,6 +83,7 @@ impl HostProfile {
         visibility: Visibility::Claims,
         has_processes: false,
         has_tcp: true,
+        has_tasks: true,
         has_client_programs: false,
         has_setup: false,
         is_supervised: false,
@@ -92,6 +96,7 @@ impl HostProfile {
         visibility: Visibility::Claims,
         has_processes: true,
         has_tcp: true,
+        has_tasks: true,
         has_client_programs: false,
         has_setup: false,
         is_supervised: false,
@@ -104,6 +109,7 @@ impl HostProfile {
         visibility: Visibility::Replies,
         has_processes: true,
         has_tcp: false,
+        has_tasks: false,
         has_client_programs: false,
         has_setup: true,
         is_supervised: false,
@@ -116,6 +122,7 @@ impl HostProfile {
         visibility: Visibility::BlackBox,
         has_processes: true,
         has_tcp: true,
+        has_tasks: false,
         has_client_programs: true,
         has_setup: true,
         is_supervised: true,

@@ -23,6 +23,19 @@ pub(super) fn run_all(shrinker: &mut Shrinker<'_>, system: &dyn System) {
         return steps::run_passes(shrinker);
     }
 
+    // A long run may lose its failure with any change, so the plain order gets a second chance.
+    try_fifo_tasks(shrinker);
+    run_timed(shrinker, system);
+    try_fifo_tasks(shrinker);
+}
+
+fn try_fifo_tasks(shrinker: &mut Shrinker<'_>) {
+    if shrinker.best().host().has_tasks {
+        shrinker.apply_all(vec![edit(|scenario| scenario.cpu.fifo_tasks = true)]);
+    }
+}
+
+fn run_timed(shrinker: &mut Shrinker<'_>, system: &dyn System) {
     explicit::fix_roles(shrinker);
     // The assertions of a script may rely on all that the scenario states, even on its faults.
     if system.description().other_hosts.iter().any(|host| host.is_script) {

@@ -66,7 +66,7 @@ pub(super) fn environment(shrinker: &mut Shrinker<'_>) -> bool {
         edit(|it| it.clock = ClockOptions::default()),
         edit(|it| it.clock.drift_ppm = (0, 0)),
         edit(|it| it.clock.offset = (0, 0)),
-        edit(|it| it.cpu = CpuOptions::default()),
+        edit(|it| it.cpu.handler = CpuOptions::default().handler),
         edit(|it| it.tail = None),
     ];
     edits.extend((0..regions).rev().map(|index| {

@@ -29,9 +29,12 @@ impl Size {
     pub(super) fn of(scenario: &Scenario, run: &RunReport) -> Self {
         // A client may retry an operation many times, but the script has it once.
         let script = scenario.workload.script.as_ref();
-        let of_steps = run.overview.faults.iter().filter(|span| span.origin == FaultOrigin::Step);
+        let unlisted = run.overview.faults.iter().filter(|span| {
+            matches!(span.origin, FaultOrigin::Step | FaultOrigin::Script)
+                && !span.fault.is_repair()
+        });
         Self {
-            faults: scenario.faults.len() + of_steps.count(),
+            faults: scenario.faults.len() + unlisted.count(),
             steps: scenario.steps.as_ref().map(Vec::len),
             operations: script.map_or_else(|| run.invoked().count(), Vec::len),
             clients: lists::client_count(scenario),

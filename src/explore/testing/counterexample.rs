@@ -82,11 +82,11 @@ pub(super) fn report(
         let replay = test_command(RECORD_VARIABLE, &format!("{FOLDER}/{name}"));
         lines.push(format!("replay: {replay}"));
         lines.push(format!("the original run: {}", run.replay));
-        lines.push(save(&record, &name));
+        lines.push(save(system, &record, &name));
     } else {
         let record = failure_scenario(scenario, &run).expect("the violation was not expected");
         lines.push(format!("replay: {}", run.replay));
-        lines.push(save(&record, &file_name(&run)));
+        lines.push(save(system, &record, &file_name(&run)));
     }
     lines.join("\n")
 }
@@ -98,7 +98,8 @@ fn shrunk_lines(shrunk: &Shrunk) -> Vec<String> {
     if shrunk.after.steps.is_none() {
         lines = shortened(lines);
     }
-    [lines, shrunk.report.state_lines(), counterexample(shrunk)].concat()
+    [lines, shrunk.report.state_lines(), last_words(&shrunk.report), counterexample(shrunk)]
+        .concat()
 }
 
 fn may_rerun(run: &RunReport, budget: ShrinkBudget) -> bool {
@@ -118,15 +119,15 @@ fn reduce(
     ReducedRun::of(system, scenario, run, (Pool::default(), &|| start.elapsed() >= budget.time))
 }
 
-/// `None` if the run is not shrunk. Real programs only have their faults reduced, because each
-/// of their runs may take seconds, and a test shows no progress.
+/// `None` if the run is not shrunk. Real servers only have their faults reduced, because each
+/// of their runs takes seconds, and a test shows no progress.
 fn try_shrink(
     system: &dyn System,
     scenario: &Scenario,
     run: &mut RunReport,
     budget: ShrinkBudget,
 ) -> Result<Option<Shrunk>, RunError> {
-    if !may_rerun(run, budget) || system.description().host.has_slow_events() {
+    if !may_rerun(run, budget) || system.description().host.has_slow_start() {
         return Ok(None);
     }
     let start = WallClock::now();
@@ -167,13 +168,18 @@ pub(super) fn explain_run(
     } else {
         Account::of(run, Explanation::of_first(scenario, run).as_ref()).explanation
     };
+    lines.extend(last_words(reduced.as_ref().map_or(run, |reduced| &reduced.run)));
+    lines
+}
+
+/// The state of a program that is broken, and the end of its standard error.
+fn last_words(run: &RunReport) -> Vec<String> {
     // The nodes run the same code, so one is enough. One that has ended has the most to show.
-    let shown = reduced.as_ref().map_or(&*run, |reduced| &reduced.run);
-    let broken = shown.symptoms.iter().rev().max_by_key(|it| it.symptoms.standard_error.len());
-    if let Some(NodeSymptoms { node, symptoms }) = broken {
-        lines.push(format!("{node} {}.", symptoms.state));
-        lines.extend(symptoms.standard_error.iter().map(|line| format!("  | {line}")));
-    }
+    let broken = run.symptoms.iter().rev().max_by_key(|node| node.symptoms.standard_error.len());
+    let Some(NodeSymptoms { node, symptoms }) = broken else { return Vec::new() };
+
+    let mut lines = vec![format!("{node} {}.", symptoms.state)];
+    lines.extend(symptoms.standard_error.iter().map(|line| format!("  | {line}")));
     lines
 }
 
@@ -205,7 +211,10 @@ fn counterexample(shrunk: &Shrunk) -> Vec<String> {
     let faults = scenario.faults.iter().map(|fault| format_fault(fault, &scenario.cluster));
     lines.extend(faults.map(|fault| format!("  {fault}")));
     if scenario.faults.len() > FAULTS_MAX {
-        lines.splice(FAULTS_MAX.., [format!("  and {} more", after.faults + 1 - FAULTS_MAX)]);
+        lines.splice(
+            FAULTS_MAX..,
+            [format!("  and {} more", scenario.faults.len() + 1 - FAULTS_MAX)],
+        );
     }
     lines.extend((!harsher.is_empty()).then(|| format!("made harsher: {}", harsher.join("; "))));
     lines
@@ -230,20 +239,22 @@ fn example_option() -> Option<String> {
 }
 
 /// Saves a recorded failure, and returns the line that says where.
-pub(super) fn save(record: &Scenario, name: &str) -> String {
+pub(super) fn save(system: &dyn System, record: &Scenario, name: &str) -> String {
     let path = Path::new(FOLDER).join(name);
     let file = path.to_string_lossy();
     match write_atomically(&path, &record.to_json()) {
-        Ok(()) => format!("saved: {file} ({})", replay_hint(record, &file)),
+        Ok(()) => format!("saved: {file} ({})", replay_hint(system, record, &file)),
         Err(error) => format!("not saved: cannot write {file}: {error}"),
     }
 }
 
 /// A clause that says how to run a record.
-pub(super) fn replay_hint(record: &Scenario, file: &str) -> String {
-    // The scenario of a program names it, so elara's own command line can run it.
-    let is_for_elara =
-        is_built_in(record.system.description) || !record.system.commands().is_empty();
+pub(super) fn replay_hint(system: &dyn System, record: &Scenario, file: &str) -> String {
+    // The scenario of a program names it, so elara's own command line can run it. But that knows
+    // neither the invariants nor the scripts of a test.
+    let is_plain = system.invariants().is_empty() && system.description().other_hosts.is_empty();
+    let is_program = !record.system.commands().is_empty();
+    let is_for_elara = is_built_in(record.system.description) || is_program && is_plain;
     let own = || env::var_os(COMMAND_VARIABLE)?.into_string().ok();
     match is_for_elara.then(|| "elara".to_owned()).or_else(own) {
         Some(program) => format!("run it with `{program} replay {}`", quoted(file)),

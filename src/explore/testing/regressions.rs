@@ -79,7 +79,7 @@ fn problem(system: &dyn System, file: &str) -> Result<Vec<String>, RunError> {
     {
         let verdict = recurrence.verdict("the recorded run fails", &failure.id);
         let mut lines = explain_run(system, scenario, &mut run, None);
-        lines.push(format!("{verdict} ({})", replay_hint(scenario, file)));
+        lines.push(format!("{verdict} ({})", replay_hint(system, scenario, file)));
         return Ok(lines);
     }
     let found = search(system, (scenario, failure), &run, &|| false, &mut |_| {})?;
@@ -91,7 +91,7 @@ fn problem(system: &dyn System, file: &str) -> Result<Vec<String>, RunError> {
             run.replay.clone_from(&failure.command);
             let record = failure_scenario(&variation, &run).expect("the variation has failed");
             lines.extend(explain_run(system, &variation, &mut run, None));
-            lines.push(save(&record, &variation_file_name(file.as_ref(), &run)));
+            lines.push(save(system, &record, &variation_file_name(file.as_ref(), &run)));
         }
     }
     Ok(lines)

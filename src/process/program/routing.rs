@@ -1,6 +1,7 @@
 //! The way of messages to and from a program: other nodes, clients and services.
 
 use elara_base::node::context::Context;
+use elara_base::node::script::ORDER_LINE;
 use elara_base::node::{Reply, ReplyToken, Request};
 use elara_base::system::SERVICE_CALLED;
 use elara_workloads::messages;
@@ -54,8 +55,7 @@ impl Program {
             ));
         }
         let is_service = self.settings.protocol == Protocol::Service;
-        if is_service && let Some((token, reply)) = operations::decode_reply(line) {
-            self.answer(token, reply, ctx);
+        if is_service && self.handle_service_line(line, ctx)? {
             return Ok(());
         }
         match Message::parse(line) {
@@ -88,6 +88,27 @@ impl Program {
             }
         }
         Ok(())
+    }
+
+    /// Handles a line that `elara-tokio` has written. Returns false if it is another one.
+    fn handle_service_line(
+        &mut self,
+        line: &str,
+        ctx: &mut Context<'_, Self>,
+    ) -> Result<bool, String> {
+        let unreadable = |error| format!("wrote {}, which cannot be read: {error}", excerpt(line));
+
+        if let Some((token, reply)) = operations::decode_reply(line) {
+            self.answer(token, reply, ctx);
+        } else if let Some(view) = line.strip_prefix(operations::VIEW) {
+            let decoded = self.settings.decode_view.map(|decode| decode(view));
+            self.view = decoded.transpose().map_err(unreadable)?;
+        } else if let Some(order) = line.strip_prefix(ORDER_LINE) {
+            ctx.machine().order(serde_json::from_str(order).map_err(unreadable)?);
+        } else {
+            return Ok(false);
+        }
+        Ok(true)
     }
 
     /// As in Maelstrom, a program may pass a message on in the name of its sender.

@@ -26,8 +26,7 @@ impl Simulation {
             let position = self.faults.armed.iter().position(|armed| armed.index == index);
             return position.map(|position| self.faults.armed.remove(position)).is_none();
         }
-        let ScheduledFault { fault: Fault::PowerFailure(failure), .. } =
-            &self.options.faults[index as usize]
+        let ScheduledFault { fault: Fault::PowerFailure(failure), .. } = self.options.fault(index)
         else {
             return false;
         };

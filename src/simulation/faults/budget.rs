@@ -12,7 +12,7 @@ use crate::world::fault::{Fault, ProcessEffect, ScheduledFault};
 impl Simulation {
     /// Holds back a fault on these nodes if it would violate an assumption. Returns whether it did.
     pub(super) fn try_hold_back(&mut self, index: ScheduleIndex, nodes: &[NodeId]) -> bool {
-        let ScheduledFault { fault, can_be_held_back, .. } = &self.options.faults[index as usize];
+        let ScheduledFault { fault, can_be_held_back, .. } = self.options.fault(index);
         let Some(assumptions) = &self.options.budget else { return false };
         if !can_be_held_back {
             return false;

@@ -34,9 +34,7 @@ impl Simulation {
             if !fault.nodes.iter().any(|node| nodes.contains(node)) {
                 continue;
             }
-            if self.options.faults[fault.index as usize].fault.traits().process
-                == ProcessEffect::Stopped
-            {
+            if self.options.fault(fault.index).fault.traits().process == ProcessEffect::Stopped {
                 fault.nodes.retain(|node| !nodes.contains(node));
                 if !fault.nodes.is_empty() {
                     continue;

@@ -121,8 +121,7 @@ impl Simulation {
     fn drop_cache(&mut self, node: NodeId, fault_id: Option<FaultId>) -> PowerLoss {
         let listed = fault_id.and_then(|fault_id| {
             let injected = &mut self.faults.injected[fault_id as usize];
-            let Fault::PowerFailure(failure) = &self.options.faults[injected.index as usize].fault
-            else {
+            let Fault::PowerFailure(failure) = &self.options.fault(injected.index).fault else {
                 return None;
             };
             if injected.handled_nodes.contains(&node) {

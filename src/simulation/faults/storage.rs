@@ -26,7 +26,7 @@ impl Simulation {
     /// Plans the copies for a fault, if it is a `restore`. So only runs with this fault copy
     /// anything.
     pub(crate) fn plan_backup(&mut self, index: ScheduleIndex) {
-        let scheduled = &self.options.faults[index as usize];
+        let scheduled = self.options.fault(index);
         if let Fault::Restore { age, .. } = scheduled.fault {
             let at = Instant::ZERO + scheduled.at.since(Instant::ZERO).saturating_sub(age);
             self.queue.push(at.max(self.now), QueuedEvent::Backup(index));
@@ -36,7 +36,7 @@ impl Simulation {
     /// Copies the disks of all nodes that the target of the fault may include.
     pub(crate) fn make_backup(&mut self, index: ScheduleIndex) {
         let cluster = &self.options.cluster;
-        let named = self.options.faults[index as usize].fault.targets()[0].nodes(cluster);
+        let named = self.options.fault(index).fault.targets()[0].nodes(cluster);
         let nodes = named.unwrap_or_else(|| cluster.nodes().collect()).into_iter();
         let copies = nodes.map(|node| (node, self.machines[node.index()].copy_disk(self.now)));
         self.faults.backups.insert(index, Backup { made_at: self.now, copies: copies.collect() });

@@ -130,7 +130,7 @@ impl Simulation {
                 continue;
             }
 
-            let traits = self.options.faults[fault.index as usize].fault.traits();
+            let traits = self.options.fault(fault.index).fault.traits();
             if traits.process == ProcessEffect::Stopped {
                 fault.nodes.retain(|node| !core.contains(node));
             }

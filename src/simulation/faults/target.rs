@@ -16,7 +16,7 @@ impl Simulation {
     /// does not exist now, or if the fault can affect none of its nodes.
     pub(crate) fn resolve_targets(&self, index: ScheduleIndex) -> Option<(Fault, Vec<NodeId>)> {
         let id = self.stream_id(index);
-        let mut fault = self.options.faults[index as usize].fault.clone();
+        let mut fault = self.options.fault(index).fault.clone();
         let mut stream = Stream::new(self.options.seed, Purpose::Fault, id, 1);
         let cluster = &self.options.cluster;
         // A script that began again could repair what the fault has broken.
@@ -62,7 +62,7 @@ impl Simulation {
 
     /// Selects the fault's random streams.
     pub(crate) fn stream_id(&self, index: ScheduleIndex) -> u64 {
-        self.options.faults[index as usize].stream_id.unwrap_or_else(|| u64::from(index))
+        self.options.fault(index).stream_id.unwrap_or_else(|| u64::from(index))
     }
 
     /// The target without roles, and its nodes; `None` if it has none now. No node is drawn that

@@ -168,7 +168,7 @@ impl Simulation {
     /// Whether a fault counts this node's disk operations, because its first target may include the
     /// node.
     fn counts_operations_of(&self, index: ScheduleIndex, node: NodeId) -> bool {
-        let targets = self.options.faults[index as usize].fault.targets();
+        let targets = self.options.fault(index).fault.targets();
         targets.first().is_none_or(|target| self.may_include(target, node))
     }
 

@@ -178,6 +178,8 @@ impl ClockOptions {
 pub struct CpuOptions {
     /// The processor time of each handler, without its disk operations.
     pub handler: Duration,
+    /// Whether async tasks run in the order in which they become ready. Otherwise the seed decides.
+    pub fifo_tasks: bool,
 }
 
 /// The budget of a run. A run that exceeds it is stopped. `None`: the limit is derived from the

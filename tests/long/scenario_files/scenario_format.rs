@@ -383,7 +383,9 @@ fn machine() -> BoxedStrategy<(DiskOptions, ClockOptions, CpuOptions)> {
                 bound,
                 reset_on_boot,
             });
-    (disk, clock, span().prop_map(|handler| CpuOptions { handler })).boxed()
+    let cpu = (span(), any::<bool>())
+        .prop_map(|(handler, fifo_tasks)| CpuOptions { handler, fifo_tasks });
+    (disk, clock, cpu).boxed()
 }
 
 fn operations() -> impl Strategy<Value = Vec<(String, u32)>> {

@@ -1,0 +1,45 @@
+//! The faults that the script of a test asks for while it runs.
+
+use serde::{Deserialize, Serialize};
+
+use crate::primitives::ids::NodeId;
+
+/// The index of the first fault of a script. A swarm extends the schedule during a run, but its
+/// record lists all faults at once. Both must give each fault the same index.
+pub const FIRST_SCRIPT_FAULT: u32 = 1_000_000_000;
+
+/// The coverage point of a fault that was refused, because the recovery phase had begun.
+pub const LATE_FAULT: &str = "script.late-fault";
+
+/// The start of the line in which a traced script writes an order, in JSON.
+pub const ORDER_LINE: &str = "elara-order ";
+
+/// A request to the simulation. Each script numbers its own faults.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ScriptOrder {
+    /// A fault begins, and gets this number.
+    Begin(u32, ScriptFault),
+    /// The fault with this number ends.
+    End(u32),
+}
+
+/// A fault without a time or a length.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ScriptFault {
+    /// Packets between the two groups are lost.
+    Partition([Vec<NodeId>; 2]),
+    /// Packets from the first group to the second are lost.
+    OneWay([Vec<NodeId>; 2]),
+    /// Packets between the two groups wait.
+    Hold([Vec<NodeId>; 2]),
+    /// The processes crash.
+    Crash(Vec<NodeId>),
+    /// The machines lose power.
+    PowerFailure(Vec<NodeId>),
+    /// The processes are paused.
+    Pause(Vec<NodeId>),
+    /// The nodes start, if they are down.
+    Restart(Vec<NodeId>),
+    /// All faults end.
+    Heal,
+}

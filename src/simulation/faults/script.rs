@@ -1,0 +1,70 @@
+//! The faults of scripts. They are ordinary faults, except that no scenario lists them.
+
+use std::time::Duration;
+
+use elara_base::node::script::{FIRST_SCRIPT_FAULT, LATE_FAULT, ScriptFault, ScriptOrder};
+use elara_base::primitives::ids::NodeId;
+
+use crate::faults::{FaultId, ScheduleIndex};
+use crate::outcome::FaultOrigin;
+use crate::world::fault::{
+    Fault, MachineFault, Partition, PartitionMode, PartitionShape, PowerFailure, ScheduledFault,
+    Target,
+};
+use crate::{Simulation, SimulationPhase};
+
+impl Simulation {
+    pub(crate) fn on_script_order(&mut self, script: NodeId, cause: u64, order: ScriptOrder) {
+        match order {
+            // The checkers of liveness rely on a recovery phase without faults.
+            _ if self.phase >= SimulationPhase::Recovery => {
+                self.reach_coverage_point(Some(script), cause, LATE_FAULT);
+            }
+            ScriptOrder::Begin(number, fault) => {
+                let fault_id = self.begin_script_fault(ordinary(fault));
+                self.faults.of_scripts.insert((script, number), fault_id);
+            }
+            ScriptOrder::End(number) => self.end_fault(self.faults.of_scripts[&(script, number)]),
+        }
+    }
+
+    fn begin_script_fault(&mut self, fault: Fault) -> FaultId {
+        if self.phase < SimulationPhase::Chaos {
+            self.enter_phase(SimulationPhase::Chaos);
+        }
+
+        let index = FIRST_SCRIPT_FAULT + self.options.script_faults.len() as ScheduleIndex;
+        self.options.script_faults.push(ScheduledFault::new(self.now, fault));
+
+        let fault_id = self.faults.spans.len() as FaultId;
+        assert!(self.begin_fault(index), "a script names its nodes");
+        assert_eq!(self.faults.spans[fault_id as usize].origin, FaultOrigin::Script);
+        fault_id
+    }
+}
+
+fn ordinary(fault: ScriptFault) -> Fault {
+    let sides = |groups: [Vec<NodeId>; 2]| {
+        PartitionShape::Sides(groups.iter().map(|nodes| Target::of(nodes)).collect())
+    };
+    let partition = |shape, mode| {
+        Fault::Partition(Partition { shape, mode, flapping: None, keeps_in_flight: false })
+    };
+
+    match fault {
+        ScriptFault::Partition(groups) => partition(sides(groups), PartitionMode::Cut),
+        ScriptFault::Hold(groups) => partition(sides(groups), PartitionMode::Stalled),
+        ScriptFault::OneWay([from, to]) => {
+            let shape = PartitionShape::OneWay(Target::of(&from), Target::of(&to));
+            partition(shape, PartitionMode::Cut)
+        }
+        ScriptFault::Crash(nodes) => Fault::Crash { target: Target::of(&nodes), restart: None },
+        ScriptFault::PowerFailure(nodes) => {
+            let brief = PowerFailure::of(Target::of(&nodes), Duration::ZERO);
+            Fault::PowerFailure(PowerFailure { restart: None, ..brief })
+        }
+        ScriptFault::Pause(nodes) => MachineFault::Pause.on(Target::of(&nodes)),
+        ScriptFault::Restart(nodes) => Fault::Restart { target: Target::of(&nodes) },
+        ScriptFault::Heal => Fault::Heal { target: Target::All },
+    }
+}
