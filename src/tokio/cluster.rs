@@ -3,10 +3,11 @@
 //! Why this file is long: it is one builder, and most of it is the documentation of its methods.
 
 use std::any::TypeId;
+use std::collections::BTreeMap;
 use std::marker::PhantomData;
 use std::ops::RangeInclusive;
-use std::path::Path;
-use std::sync::{Arc, OnceLock};
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, Once, OnceLock};
 use std::{fmt, fs};
 
 use elara::checker::{Checker, When};
@@ -20,14 +21,19 @@ use elara_base::trace::FaultKind;
 use elara_checkers::exit::ExitChecker;
 use elara_checkers::invariant::{Invariant, StateFormat, debug_format};
 use elara_tcp::packet::PACKET_NAMES;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use serde_json::{Value as Json, json};
 use tracing_core::{Dispatch, Level, LevelFilter, dispatcher};
 
-use crate::host::{Execute, Main, execute_with, main_of};
+use crate::host::{Main, execute_with, main_of};
 use crate::log::NodeLog;
-use crate::node::AsyncNode;
+use crate::node::{AsyncNode, HostCode};
 use crate::returns::MainReturns;
-use crate::{ClientContext, HostContext, IntoReply, NodeId, Operation, Result, sandbox};
+use crate::view::View;
+use crate::{
+    ClientContext, HostContext, IntoReply, NodeId, Operation, Result, ScriptContext, sandbox,
+};
 
 /// The description of a service that has none: its members are fixed, all of them come back after
 /// the faults, and its disks are sound. Base your own on it: `Description { name, ..DEFAULTS }`.
@@ -63,8 +69,13 @@ pub fn service<S: 'static>(
 ) -> Cluster<S> {
     Cluster {
         closures: vec![Closure::of(&start)],
-        service: main_of(start),
-        client: None,
+        service: HostCode {
+            main: main_of(start),
+            execute: None,
+            view: None,
+            skips_destructors: false,
+        },
+        fixtures: Vec::new(),
         functions: &[],
         other_hosts: Vec::new(),
         invariants: Vec::new(),
@@ -80,14 +91,15 @@ pub fn service<S: 'static>(
     }
 }
 
-/// A [`service`] on the nodes of a cluster. `S` is the value that it returns.
+/// A [`service`] on the nodes of a cluster. `S` is the value that it returns, and `V` the
+/// [view](Self::view) of it that invariants get.
 ///
 /// It is a [`System`], so it goes wherever your own nodes go: into `elara-proptest`,
 /// `elara::testing`, `elara::explore` and `elara::cli::main`.
 #[must_use = "a cluster tests nothing until it is run, for example by `expect_ok`"]
-pub struct Cluster<S = ()> {
-    pub(crate) service: Main,
-    pub(crate) client: Option<Execute>,
+pub struct Cluster<S = (), V = S> {
+    pub(crate) service: HostCode,
+    fixtures: Vec<PathBuf>,
     pub(crate) closures: Vec<Closure>,
     functions: &'static [&'static str],
     other_hosts: Vec<(OtherHost, Main)>,
@@ -100,11 +112,11 @@ pub struct Cluster<S = ()> {
     pub(crate) tracer: Option<Tracer>,
     pub(crate) whole_description: OnceLock<&'static Description>,
     log: OnceLock<Dispatch>,
-    state_type: PhantomData<fn() -> S>,
+    state_type: PhantomData<fn() -> (S, V)>,
 }
 
 /// The facts about a function of the test that decide whether another process can repeat it.
-#[derive(Clone, Copy, PartialEq)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Closure {
     id: TypeId,
     pub captures: bool,
@@ -123,11 +135,13 @@ pub(crate) struct Tracer {
     pub kernel: &'static dyn System,
     /// Its options, with the command line of the programs.
     pub options: Json,
+    /// Creates the programs of a run.
+    pub host: Box<dyn Fn(SystemConfig) -> Box<dyn Host> + Send + Sync>,
     /// Whether this process is a node of another cluster of the same test, on its way there.
     pub is_bypassed: bool,
 }
 
-impl<S: 'static> Cluster<S> {
+impl<S: 'static, V: 'static> Cluster<S, V> {
     /// Adds clients, whose answers elara checks for linearizability. They choose from `functions`,
     /// such as `read`, `write`, `cas`, `increment` or `append`; with none, the scenario's workload
     /// decides. `execute` runs one operation, as a task on the node to which it was sent.
@@ -138,7 +152,8 @@ impl<S: 'static> Cluster<S> {
     ) -> Self {
         self.redefine();
         self.closures.push(Closure::of(&execute));
-        Self { client: Some(execute_with(execute)), functions, ..self }
+        self.service.execute = Some(execute_with(execute));
+        Self { functions, ..self }
     }
 
     /// Adds a host that runs other code than the service, such as a proxy or an object store.
@@ -152,11 +167,11 @@ impl<S: 'static> Cluster<S> {
         name: &'static str,
         start: impl AsyncFn(HostContext) -> Result<T> + Send + Sync + 'static,
     ) -> Self {
-        self.with_host(OtherHost { name, is_script: false }, main_of(start))
+        self.with_host(OtherHost { name, is_script: false }, start)
     }
 
     /// Adds a host that runs a script with assertions. The test fails if the script panics, returns
-    /// an error, or has not finished when the run ends.
+    /// an error, or has not finished when the run ends. Its argument injects faults.
     ///
     /// With a script there are no random faults by default, and they never hit its host. Shrinking
     /// removes only random faults, because the script may rely on everything else.
@@ -166,17 +181,60 @@ impl<S: 'static> Cluster<S> {
     pub fn script(
         self,
         name: &'static str,
-        script: impl AsyncFn(HostContext) -> Result + Send + Sync + 'static,
+        script: impl AsyncFn(ScriptContext<S>) -> Result + Send + Sync + 'static,
     ) -> Self {
-        self.with_host(OtherHost { name, is_script: true }, main_of(script))
+        let main = async move |host| script(ScriptContext::new(host)).await;
+        self.with_host(OtherHost { name, is_script: true }, main)
     }
 
-    fn with_host(mut self, host: OtherHost, main: Main) -> Self {
+    fn with_host<T: 'static>(
+        mut self,
+        host: OtherHost,
+        main: impl AsyncFn(HostContext) -> Result<T> + Send + Sync + 'static,
+    ) -> Self {
         self.redefine();
+        self.closures.push(Closure::of(&main));
         let is_new = self.other_hosts.iter().all(|(other, _)| other.name != host.name);
         assert!(is_new, "two hosts are called `{}`; rename one", host.name);
-        self.other_hosts.push((host, main));
+        self.other_hosts.push((host, main_of(main)));
         self
+    }
+
+    /// Lets invariants see a copy of a part of each node's state, in place of the value that the
+    /// service has returned. The invariants of a traced cluster need that.
+    ///
+    /// `view` runs on the node whenever all its tasks wait. A traced node sends the result as JSON.
+    /// While it waits for its disk, or other threads do the work, invariants see an earlier view.
+    ///
+    /// # Panics
+    /// If the cluster has an invariant already.
+    #[track_caller]
+    pub fn view<W: Serialize + DeserializeOwned + 'static>(
+        mut self,
+        view: impl Fn(&S) -> W + Send + Sync + 'static,
+    ) -> Cluster<S, W> {
+        self.redefine();
+        let is_first = self.invariants.is_empty() && self.state_format.is_none();
+        assert!(is_first, "call `view` before the invariants and `show_state`");
+        self.closures.push(Closure::of(&view));
+
+        Cluster {
+            service: HostCode { view: Some(View::new(view)), ..self.service },
+            fixtures: self.fixtures,
+            closures: self.closures,
+            functions: self.functions,
+            other_hosts: self.other_hosts,
+            invariants: self.invariants,
+            state_format: self.state_format,
+            checkers: self.checkers,
+            description: self.description,
+            changes: self.changes,
+            log_level: self.log_level,
+            tracer: self.tracer,
+            whole_description: self.whole_description,
+            log: self.log,
+            state_type: PhantomData,
+        }
     }
 
     /// Adds a safety invariant, as [`OwnSystem::always`](elara::system::OwnSystem::always) does. It
@@ -184,10 +242,10 @@ impl<S: 'static> Cluster<S> {
     pub fn always<R: InvariantResult>(
         self,
         name: &'static str,
-        holds: impl FnMut(&NodeStates<'_, S>) -> R + Clone + Send + Sync + 'static,
+        holds: impl FnMut(&NodeStates<'_, V>) -> R + Clone + Send + Sync + 'static,
     ) -> Self
     where
-        S: fmt::Debug,
+        V: fmt::Debug,
     {
         self.with_invariant(name, When::Always, holds).show_state()
     }
@@ -197,10 +255,10 @@ impl<S: 'static> Cluster<S> {
     pub fn eventually<R: InvariantResult>(
         self,
         name: &'static str,
-        holds: impl FnMut(&NodeStates<'_, S>) -> R + Clone + Send + Sync + 'static,
+        holds: impl FnMut(&NodeStates<'_, V>) -> R + Clone + Send + Sync + 'static,
     ) -> Self
     where
-        S: fmt::Debug,
+        V: fmt::Debug,
     {
         self.with_invariant(name, When::Eventually, holds).show_state()
     }
@@ -209,7 +267,7 @@ impl<S: 'static> Cluster<S> {
     pub fn sometimes<R: InvariantResult>(
         self,
         name: &'static str,
-        holds: impl FnMut(&NodeStates<'_, S>) -> R + Clone + Send + Sync + 'static,
+        holds: impl FnMut(&NodeStates<'_, V>) -> R + Clone + Send + Sync + 'static,
     ) -> Self {
         self.with_invariant(name, When::Sometimes, holds)
     }
@@ -218,16 +276,16 @@ impl<S: 'static> Cluster<S> {
     /// invariant. [`always`](Self::always) and [`eventually`](Self::eventually) imply it.
     pub fn show_state(self) -> Self
     where
-        S: fmt::Debug,
+        V: fmt::Debug,
     {
-        Self { state_format: Some(debug_format::<S>()), ..self }
+        Self { state_format: Some(debug_format::<V>()), ..self }
     }
 
     fn with_invariant<R: InvariantResult>(
         mut self,
         name: &'static str,
         when: When,
-        mut holds: impl FnMut(&NodeStates<'_, S>) -> R + Clone + Send + Sync + 'static,
+        mut holds: impl FnMut(&NodeStates<'_, V>) -> R + Clone + Send + Sync + 'static,
     ) -> Self {
         self.redefine();
         self.invariants.push(Invariant::new(name, when, move |nodes| {
@@ -258,6 +316,20 @@ impl<S: 'static> Cluster<S> {
     pub fn log_level(mut self, level: Level) -> Self {
         self.redefine();
         Self { log_level: level.into(), log: OnceLock::new(), ..self }
+    }
+
+    /// Lets the nodes read this real file or folder with `std::fs`. They can always read the files
+    /// of the system, such as `/etc`. A look at any other real path fails the test.
+    pub fn fixtures(mut self, path: impl Into<PathBuf>) -> Self {
+        self.fixtures.push(path.into());
+        self
+    }
+
+    /// Runs no destructor when a node stops, and so leaks its memory. A service needs this if two
+    /// of its destructors panic in one task, because Rust aborts then. A single panic is ignored.
+    pub const fn skip_destructors(mut self) -> Self {
+        self.service.skips_destructors = true;
+        self
     }
 
     /// Precedes each change that a traced node would have to know.
@@ -296,7 +368,7 @@ impl<S: 'static> Cluster<S> {
             "workload": { "clients": [] },
             "duration": "10s",
         });
-        if self.client.is_some() {
+        if self.service.execute.is_some() {
             scenario["workload"] = json!({
                 "clients": [{ "count": 3 }],
                 "keys": 3,
@@ -318,6 +390,13 @@ impl<S: 'static> Cluster<S> {
             Ok(scenario) => scenario,
             Err(error) => panic!("{error}"),
         }
+    }
+
+    /// The code of the hosts that come after the nodes of the service.
+    pub(crate) fn other_code(&self) -> Vec<HostCode> {
+        let HostCode { skips_destructors, .. } = self.service;
+        let mains = self.other_hosts.iter().map(|(_, main)| Arc::clone(main));
+        mains.map(|main| HostCode { main, execute: None, view: None, skips_destructors }).collect()
     }
 
     fn has_scripts(&self) -> bool {
@@ -349,7 +428,7 @@ impl<S: 'static> Cluster<S> {
     }
 }
 
-impl<S: 'static> System for Cluster<S> {
+impl<S: 'static, V: 'static> System for Cluster<S, V> {
     fn description(&self) -> &'static Description {
         // A scenario keeps its description for ever, so a few hundred bytes are leaked.
         self.whole_description.get_or_init(|| {
@@ -373,10 +452,24 @@ impl<S: 'static> System for Cluster<S> {
 
     fn host(&self, config: SystemConfig) -> Box<dyn Host> {
         if let Some(tracer) = &self.tracer {
-            return tracer.kernel.host(config);
+            return (tracer.host)(config);
         }
-        let others = self.other_hosts.iter().map(|(_, main)| Arc::clone(main)).collect();
-        in_process(config, Arc::clone(&self.service), self.client.clone(), others)
+        in_process(config, self.service.clone(), self.other_code())
+    }
+
+    /// A lazy static is built by the first run that needs it. If it has a `HashMap`, all later ones
+    /// of that run get other keys. So the first run of each service in a program does not count.
+    fn warm_up(&self, run: &dyn Fn()) {
+        static FIRST_RUNS: Mutex<BTreeMap<Vec<Closure>, Arc<Once>>> = Mutex::new(BTreeMap::new());
+        if self.tracer.is_some() {
+            return;
+        }
+
+        let mut all = FIRST_RUNS.lock().expect("nothing panics while it has the lock");
+        let first_run =
+            Arc::clone(all.entry(self.closures.clone()).or_insert_with(|| Once::new().into()));
+        drop(all);
+        first_run.call_once_force(|_| run());
     }
 
     fn enclose(&self, seed: u64, run: Box<dyn FnOnce() + Send + '_>) {
@@ -386,7 +479,7 @@ impl<S: 'static> System for Cluster<S> {
         // The self-test starts threads, which a node may not do.
         sandbox::is_available();
         let log = self.log.get_or_init(|| NodeLog::simulated(self.log_level));
-        sandbox::enclose(seed, || dispatcher::with_default(log, run));
+        sandbox::enclose(seed, &self.fixtures, || dispatcher::with_default(log, run));
     }
 
     fn checkers(&self, config: &SystemConfig) -> Vec<Box<dyn Checker>> {
@@ -421,12 +514,8 @@ impl<S: 'static> System for Cluster<S> {
         self.tracer.as_ref().map_or(Ok(()), |tracer| tracer.kernel.check_machine())
     }
 
-    fn check_options(&self, config: &SystemConfig) -> std::result::Result<(), String> {
-        self.tracer.as_ref().map_or(Ok(()), |tracer| tracer.kernel.check_options(config))
-    }
-
     fn check_fault(&self, kind: FaultKind) -> std::result::Result<(), String> {
-        if kind == FaultKind::Reconfigure && self.client.is_none() {
+        if kind == FaultKind::Reconfigure && self.service.execute.is_none() {
             return Err("`reconfigure` reaches a service through its `client` function, but this \
                 one has none; add it with `.client(..)`"
                 .into());
@@ -446,19 +535,22 @@ impl<S: 'static> System for Cluster<S> {
 }
 
 /// The hosts of a run. This is not generic, so that it is compiled with this crate's optimisation.
-fn in_process(
-    config: SystemConfig,
-    service: Main,
-    client: Option<Execute>,
-    others: Vec<Main>,
-) -> Box<dyn Host> {
-    let nodes = (config.node_names().len() - others.len()) as u32;
+fn in_process(config: SystemConfig, service: HostCode, others: Vec<HostCode>) -> Box<dyn Host> {
     let config = Arc::new(config);
-    Box::new(Nodes::new(move |id: NodeId| {
-        let host = HostContext { id, nodes, config: Arc::clone(&config) };
-        match id.0.checked_sub(nodes) {
-            None => AsyncNode::new(host, Arc::clone(&service), client.clone()),
-            Some(other) => AsyncNode::new(host, Arc::clone(&others[other as usize]), None),
-        }
+    Box::new(Nodes::new(move |id| {
+        let (host, code) = place(id, &config, &service, &others);
+        AsyncNode::new(host, code)
     }))
+}
+
+/// The context and the code of one host.
+pub(crate) fn place(
+    id: NodeId,
+    config: &Arc<SystemConfig>,
+    service: &HostCode,
+    others: &[HostCode],
+) -> (HostContext, HostCode) {
+    let nodes = (config.node_names().len() - others.len()) as u32;
+    let code = id.0.checked_sub(nodes).map_or(service, |other| &others[other as usize]);
+    (HostContext { id, nodes, config: Arc::clone(config) }, code.clone())
 }

@@ -34,14 +34,15 @@
 //! - `traced`: runs code that uses real sockets, files or threads, on Linux. It is much slower.
 //! - `axum`, `tonic`: their servers accept the sockets of this crate.
 //!
-//! Build your tests with `--cfg tokio_unstable`. Without it, `tokio::select!` cannot be seeded.
+//! Build your tests with `--cfg tokio_unstable`. Without it, `tokio::select!` cannot be seeded,
+//! and all seeds run the tasks in the same order.
 
 pub use elara_sdk as claims;
 
 #[cfg(not(feature = "simulation"))]
 mod production;
 #[cfg(not(feature = "simulation"))]
-pub use crate::production::{fs, net, task};
+pub use crate::production::{fs, net, signal, task};
 
 #[cfg(feature = "simulation")]
 mod cluster;
@@ -58,6 +59,10 @@ mod network;
 #[cfg(feature = "simulation")]
 mod node;
 #[cfg(feature = "simulation")]
+mod panics;
+#[cfg(feature = "simulation")]
+mod preemption;
+#[cfg(feature = "simulation")]
 mod process;
 #[cfg(feature = "simulation")]
 mod runtime;
@@ -66,7 +71,13 @@ mod sandbox;
 #[cfg(feature = "simulation")]
 mod returns;
 #[cfg(feature = "simulation")]
+mod script;
+#[cfg(feature = "simulation")]
+pub mod signal;
+#[cfg(feature = "simulation")]
 pub mod task;
+#[cfg(feature = "simulation")]
+mod view;
 #[cfg(all(
     feature = "traced",
     target_os = "linux",
@@ -78,6 +89,7 @@ mod traced;
 pub use {
     crate::cluster::{Cluster, DEFAULTS, service},
     crate::host::{ClientContext, HostContext, IntoReply, Result},
+    crate::script::{ActiveFault, Hosts, ScriptContext},
     elara::history::{Operation, Value},
     elara::node::{NodeId, Reply},
 };

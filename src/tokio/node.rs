@@ -17,8 +17,7 @@ use std::any::Any;
 use std::cell::Cell;
 use std::panic::{self, AssertUnwindSafe};
 use std::rc::Rc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use elara_base::node::context::{Context, Machine};
@@ -36,25 +35,31 @@ use crate::host::{Execute, HostContext, Main, StateSlot};
 use crate::network::Network;
 use crate::process::{JobQueue, Process};
 use crate::runtime::SteppedRuntime;
-use crate::{log, sandbox};
+use crate::view::View;
+use crate::{log, panics, sandbox, script};
 
 /// The time in which the result of a job comes back from another thread.
 const HANDOVER_MIN: Duration = Duration::from_micros(5);
 const HANDOVER_MAX: Duration = Duration::from_micros(50);
 
-thread_local! {
-    /// The message of the first panic in this step.
-    static PANIC: Cell<Option<String>> = const { Cell::new(None) };
+/// The functions of the test that run on one host.
+#[derive(Clone)]
+pub(crate) struct HostCode {
+    pub main: Main,
+    pub execute: Option<Execute>,
+    pub view: Option<View>,
+    pub skips_destructors: bool,
 }
 
 pub(crate) struct AsyncNode {
-    main: Main,
-    execute: Option<Execute>,
+    code: HostCode,
     process: Arc<Process>,
     jobs: JobQueue,
     /// It is built in the first step, because it reads the clock.
     runtime: Option<SteppedRuntime>,
     state: StateSlot,
+    /// The view of that state after the last step, if the test has one.
+    view: Option<Box<dyn Any>>,
     /// The reason of the last reply, if that was an error.
     last_error: Rc<Cell<Option<&'static str>>>,
     /// The clocks in the last step.
@@ -72,12 +77,12 @@ pub(crate) struct AsyncNode {
 pub(crate) struct Wake;
 
 impl AsyncNode {
-    pub fn new(host: HostContext, main: Main, execute: Option<Execute>) -> Self {
+    pub fn new(host: HostContext, code: HostCode) -> Self {
         let place = IpHost { node: host.id, nodes: host.config.node_names().len() as u32 };
         let (process, jobs) = Process::new(host, Network::new(place));
         Self {
-            main,
-            execute,
+            code,
+            view: None,
             process,
             jobs,
             runtime: None,
@@ -105,7 +110,7 @@ impl AsyncNode {
 
     /// A step that begins with a new task for each of these requests.
     fn serve(&mut self, requests: impl IntoIterator<Item = Request>, ctx: &mut Context<'_, Self>) {
-        let (execute, state) = (self.execute.clone(), Rc::clone(&self.state));
+        let (execute, state) = (self.code.execute.clone(), Rc::clone(&self.state));
         let last_error = Rc::clone(&self.last_error);
         self.step(ctx, |process| {
             for Request { operation, token, .. } in requests {
@@ -141,16 +146,20 @@ impl AsyncNode {
             return self.step_network(ctx, input);
         }
 
-        notice_panics();
-        let Self { process, runtime, clocks, .. } = self;
+        panics::install_hook();
+        let Self { process, runtime, clocks, code, state, view, .. } = self;
         let now = ctx.now();
         *clocks = (now, ctx.wall_clock().time);
         let run_tasks = || {
             let seed = || Machine::current(|machine| machine.random().word());
-            runtime.get_or_insert_with(|| SteppedRuntime::new(seed(), now)).step(now, || {
+            let is_fifo = process.host.config.has_fifo_tasks();
+            let runtime = runtime.get_or_insert_with(|| SteppedRuntime::new(seed(), is_fifo, now));
+            let next = runtime.step(now, || {
                 process.network().advance(now);
                 input(process);
-            })
+            });
+            *view = code.view.as_ref().and_then(|view| view.of(state));
+            next
         };
         let ending = log::capture(ctx.machine(), || run_code(process, *clocks, run_tasks));
         let mut next = match ending {
@@ -183,7 +192,8 @@ impl Node for AsyncNode {
 
     fn on_start(&mut self, ctx: &mut Context<'_, Self>) {
         self.process.network().seed(ctx.random().word());
-        let main = (self.main)(self.process.host.clone(), Rc::clone(&self.state));
+        script::show_state(ctx.id(), Some(&self.state));
+        let main = (self.code.main)(self.process.host.clone(), Rc::clone(&self.state));
         self.step(ctx, |_| drop(spawn_local(main)));
     }
 
@@ -201,7 +211,7 @@ impl Node for AsyncNode {
     }
 
     fn on_request(&mut self, request: Request, ctx: &mut Context<'_, Self>) {
-        if self.execute.is_none() {
+        if self.code.execute.is_none() {
             ctx.reply(request.token, Reply::Refused("this host has no `client` function"));
         } else if self.is_paused() {
             self.waiting_requests.push(request);
@@ -260,6 +270,9 @@ impl Node for AsyncNode {
     }
 
     fn memory(&self) -> Option<&dyn Any> {
+        if self.code.view.is_some() {
+            return self.view.as_deref();
+        }
         let host = &self.process.host;
         self.state.get().filter(|_| host.index() < host.nodes).map(|state| &**state)
     }
@@ -276,8 +289,13 @@ impl Node for AsyncNode {
 impl Drop for AsyncNode {
     fn drop(&mut self) {
         self.process.end();
-        if let Some(runtime) = self.runtime.take() {
-            let state = std::mem::take(&mut self.state);
+        script::show_state(self.process.host.id, None);
+
+        let Some(runtime) = self.runtime.take() else { return };
+        let state = std::mem::take(&mut self.state);
+        if self.code.skips_destructors {
+            std::mem::forget((runtime, state));
+        } else {
             _ = run_code(&self.process, self.clocks, || runtime.shut_down(state));
         }
     }
@@ -293,41 +311,14 @@ fn run_code<R>(
     let (result, escape) =
         process.enter(|| sandbox::enter(now, wall, || panic::catch_unwind(AssertUnwindSafe(run))));
     if process.has_exited() {
-        return (PANIC.take().map_or(Ok(None), Err), None);
-    }
-    let result = result.map(Some).map_err(|panic| panic_text(&*panic).to_owned());
-    (PANIC.take().map_or(result, Err), escape)
-}
-
-/// tokio catches the panic of a task. This hook sees it first, so that it can fail the run.
-/// (tokio's `UnhandledPanic::ShutdownRuntime` aborts if the tasks that it drops wake each other.)
-fn notice_panics() {
-    static IS_INSTALLED: AtomicBool = AtomicBool::new(false);
-    static INSTALLING: Mutex<()> = Mutex::new(());
-    /// If a service or another test replaces the hook, the next step installs it again.
-    struct Installed;
-    impl Drop for Installed {
-        fn drop(&mut self) {
-            IS_INSTALLED.store(false, Ordering::Release);
-        }
+        return (panics::take().map_or(Ok(None), Err), None);
     }
 
-    let is_missing = || !IS_INSTALLED.load(Ordering::Acquire);
-    let Some(_turn) = is_missing().then(|| INSTALLING.lock()).filter(|_| is_missing()) else {
-        return;
+    let result = match (panics::take(), result) {
+        (Some(message), _) => Err(message),
+        (None, Err(panic)) => Err(panic_text(&*panic).to_owned()),
+        (None, Ok(_)) if sandbox::has_unwound() => Err(panics::HIDDEN.to_owned()),
+        (None, Ok(result)) => Ok(Some(result)),
     };
-    // The hook of the simulation is installed by now. It records the place.
-    let (previous, installed) = (panic::take_hook(), Installed);
-    panic::set_hook(Box::new(move |panic| {
-        let _owned = &installed;
-        match Process::current() {
-            None => previous(panic),
-            Some(process) if process.has_exited() => {}
-            Some(_) => PANIC.set(PANIC.take().or_else(|| {
-                previous(panic);
-                Some(panic_text(panic.payload()).to_owned())
-            })),
-        }
-    }));
-    IS_INSTALLED.store(true, Ordering::Release);
+    (result, escape)
 }

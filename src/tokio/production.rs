@@ -23,5 +23,10 @@ pub mod fs {
 
 /// Blocking work.
 pub mod task {
-    pub use tokio::task::spawn_blocking;
+    pub use tokio::task::{block_in_place, spawn_blocking};
+}
+
+/// Signals.
+pub mod signal {
+    pub use tokio::signal::ctrl_c;
 }

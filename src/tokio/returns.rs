@@ -8,8 +8,9 @@ use std::collections::BTreeSet;
 use elara::checker::{
     Awaited, Checker, Event, Fact, Instant, Interest, Property, Verdict, Violation, When,
 };
+use elara_base::node::script::{FIRST_SCRIPT_FAULT, LATE_FAULT};
 use elara_base::primitives::ids::NodeId;
-use elara_base::trace::Milestone;
+use elara_base::trace::{Milestone, Stage};
 
 /// The coverage point at which a script or the start of a service has returned.
 pub(crate) const RETURNED: &str = "main.returned";
@@ -22,6 +23,8 @@ pub(crate) struct MainReturns {
     watched: u32,
     /// Those of them that run, but have no state yet.
     starting: BTreeSet<NodeId>,
+    /// The faults of scripts that are in effect.
+    active_faults: BTreeSet<u32>,
     /// Whether the run has had all its time.
     is_complete: bool,
 }
@@ -30,6 +33,12 @@ impl MainReturns {
     pub fn new(scripts: Vec<NodeId>, watched: u32) -> Self {
         Self { scripts, watched, ..Self::default() }
     }
+}
+
+/// The violation of a script that would go on without the faults that it relies on.
+fn overrun(at: Instant, script: NodeId) -> Violation {
+    let problem = format!("all faults end after `duration`, but {script} is not done with them");
+    Violation::new(at, format!("{problem}: its script hangs, or it needs a longer `duration`"))
 }
 
 impl Checker for MainReturns {
@@ -48,6 +57,16 @@ impl Checker for MainReturns {
     fn observe(&mut self, event: &Event) -> Result<(), Violation> {
         match (&event.fact, event.node) {
             (Fact::Recovery(Milestone::LimitPassed), _) => self.is_complete = true,
+            (&Fact::FaultBegan { index: index @ FIRST_SCRIPT_FAULT.., .. }, _) => {
+                self.active_faults.insert(index);
+            }
+            (Fact::FaultEnded { index, .. }, _) => _ = self.active_faults.remove(index),
+            (Fact::PhaseBegan(Stage::Recovery), _) if !self.active_faults.is_empty() => {
+                if let Some(&script) = self.scripts.first() {
+                    return Err(overrun(event.at, script));
+                }
+            }
+            (Fact::Covered(LATE_FAULT), Some(script)) => return Err(overrun(event.at, script)),
             (Fact::Started { .. }, Some(node)) if node.0 < self.watched => {
                 self.starting.insert(node);
             }

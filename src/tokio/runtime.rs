@@ -13,9 +13,9 @@ use std::task::{Poll, Waker};
 use std::time::Duration;
 
 use elara_base::primitives::time::LocalTime;
-use tokio::runtime::{Builder, Runtime};
-use tokio::task::LocalSet;
+use tokio::runtime::{Builder, LocalOptions, LocalRuntime};
 
+use crate::preemption::seed_runtime;
 use crate::sandbox;
 
 /// The resolution of tokio's timers.
@@ -43,36 +43,34 @@ pub(crate) fn end_step(idle_for: Duration) {
 }
 
 pub(crate) struct SteppedRuntime {
-    local_tasks: LocalSet,
-    runtime: Runtime,
+    runtime: LocalRuntime,
     started_at: LocalTime,
     /// The reading of tokio's clock, if it is paused.
     paused_at: Option<LocalTime>,
 }
 
 impl SteppedRuntime {
-    /// `seed` decides which branch a `select!` polls first.
-    pub fn new(#[cfg_attr(not(tokio_unstable), expect(unused))] seed: u64, now: LocalTime) -> Self {
+    /// For `seed` and `is_fifo`, see [`seed_runtime`].
+    pub fn new(seed: u64, is_fifo: bool, now: LocalTime) -> Self {
         let is_paused = !sandbox::is_active();
         let mut builder = Builder::new_current_thread();
         builder.enable_time().start_paused(is_paused);
-        #[cfg(tokio_unstable)]
-        builder.rng_seed(tokio::runtime::RngSeed::from_bytes(&seed.to_le_bytes()));
+        seed_runtime(&mut builder, seed, is_fifo);
         if is_paused {
             builder.on_thread_park(|| end_step(TICK));
         } else {
             builder.on_thread_park(|| IS_PARKING.set(true));
             builder.on_thread_unpark(|| IS_PARKING.set(false));
         }
-        let runtime = builder.build().expect("a runtime without I/O needs no resources");
+        let runtime = builder.build_local(LocalOptions::default());
+        let runtime = runtime.expect("a runtime without I/O needs no resources");
         // With this timer, tokio never sleeps without a timeout.
-        runtime.spawn(async {
+        runtime.spawn_local(async {
             loop {
                 tokio::time::sleep(Duration::from_secs(86_400)).await;
             }
         });
-        let local_tasks = LocalSet::new();
-        Self { local_tasks, runtime, started_at: now, paused_at: is_paused.then_some(now) }
+        Self { runtime, started_at: now, paused_at: is_paused.then_some(now) }
     }
 
     /// Calls `input`, which may wake or spawn tasks, and runs the tasks until all of them wait.
@@ -80,7 +78,7 @@ impl SteppedRuntime {
     pub fn step(&mut self, now: LocalTime, input: impl FnOnce()) -> LocalTime {
         let passed = self.paused_at.as_mut().map(|at| now.since(std::mem::replace(at, now)));
         IDLE_FOR.set(None);
-        let idle_for = self.local_tasks.block_on(&self.runtime, async {
+        let idle_for = self.runtime.block_on(async {
             if let Some(passed) = passed {
                 tokio::time::advance(passed).await;
             }
@@ -105,9 +103,7 @@ impl SteppedRuntime {
     pub fn shut_down<S>(self, state: S) {
         let handle = self.runtime.handle().clone();
         let _runtime = handle.enter();
-        let local_tasks = self.local_tasks.enter();
         drop(state);
-        drop(local_tasks);
         drop(self);
     }
 }

@@ -25,11 +25,13 @@
     any(target_arch = "x86_64", target_arch = "aarch64")
 ))]
 mod overrides;
+mod real_files;
+mod watchdog;
 
 use std::cell::{Cell, RefCell};
 use std::hash::RandomState;
-use std::io::{self, Write};
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::path::PathBuf;
 use std::sync::LazyLock;
 use std::thread;
 use std::time::{Duration, UNIX_EPOCH};
@@ -38,6 +40,7 @@ use elara_base::primitives::random::{Purpose, Stream};
 use elara_base::primitives::time::{EPOCH, LocalTime, WallTime};
 
 use crate::runtime;
+use crate::sandbox::watchdog::Watchdog;
 
 /// The stack of a run. Futures are large in a debug build.
 const STACK_BYTES: usize = 16 << 20;
@@ -48,6 +51,16 @@ const UPTIME: Duration = Duration::from_secs(86_400);
 /// A node that reads its clock this often in one step is spinning. tokio reads it at each yield.
 const CLOCK_READINGS_MAX: u32 = 1_000_000;
 
+/// A turn in which a task uses up its whole budget counts as this many readings. So one step can
+/// have about half a million operations on sockets and channels.
+const READINGS_PER_BUSY_TURN: u32 = 256;
+
+/// The processors that a node sees, on every machine.
+const PROCESSORS: usize = 4;
+
+/// The id of each node's process. Linux has none above 2^22, so a signal cannot reach a real one.
+const PROCESS_ID: i32 = 5_000_000;
+
 const BLOCKS: &str = "it blocks its thread; await `tokio::time::sleep` or an async channel instead";
 const SPINS: &str =
     "it spins, but virtual time passes only while all its tasks wait; put a sleep into the loop";
@@ -57,9 +70,11 @@ const NO_SANDBOX: &str = "`HashMap` order, `rand` and `std::time`, because elara
     `tokio::time`";
 const UNSEEDED: &str = "`tokio::select!` and `watch` in this build: put \
     `build.rustflags = [\"--cfg\", \"tokio_unstable\"]` into .cargo/config.toml";
-const LEAKS: [&str; 5] = [
+const LEAKS: [&str; 6] = [
     "statics and captured variables, which all nodes and runs share: keep state in the service, \
-     and initialise a lazy static before the first run",
+     and initialise a lazy static that only some seeds use when the service starts",
+    "`hashbrown`, `foldhash` and `ahash`, which seed their tables with addresses: give these the \
+     hasher `std::hash::RandomState`",
     "`futures::select!`: use `select_biased!` or `tokio::select!`",
     "`fastrand`: call `fastrand::seed(rand::random())` when the service starts",
     "a `HashMap` that an invariant or a log line creates, which changes the order of later ones: \
@@ -77,6 +92,8 @@ thread_local! {
     static CLOCKS: Cell<Option<Clocks>> = const { Cell::new(None) };
     /// The first attempt of that code to leave the simulation.
     static ESCAPE: Cell<Option<&'static str>> = const { Cell::new(None) };
+    /// Whether its stack has unwound.
+    static HAS_UNWOUND: Cell<bool> = const { Cell::new(false) };
 }
 
 #[derive(Clone, Copy, Default)]
@@ -88,15 +105,19 @@ struct Clocks {
 }
 
 /// Makes a run on a thread of its own. `HashMap` and `rand` draw their seeds once for each thread.
-pub(crate) fn enclose(seed: u64, run: impl FnOnce() + Send) {
+/// Its nodes may read the real files in `fixtures`.
+pub(crate) fn enclose(seed: u64, fixtures: &[PathBuf], run: impl FnOnce() + Send) {
+    let (watchdog, watched) = Watchdog::new();
     thread::scope(|scope| {
         let thread = thread::Builder::new().stack_size(STACK_BYTES).spawn_scoped(scope, || {
             ENTROPY.set(Some(Stream::new(seed, Purpose::Entropy, 0, 0)));
             SEED.set(seed);
-            run();
+            real_files::allow(fixtures);
+            watched.run(run);
         });
-        let ended = thread.expect("the machine can start a thread").join();
-        ended.unwrap_or_else(|panic| resume_unwind(panic));
+        let thread = thread.expect("the machine can start a thread");
+        watchdog.wait(seed);
+        thread.join().unwrap_or_else(|panic| resume_unwind(panic));
     });
 }
 
@@ -105,7 +126,7 @@ pub(crate) fn is_available() -> bool {
     static HAS_PASSED: LazyLock<bool> = LazyLock::new(|| {
         let [one, other] = [(); 2].map(|()| {
             let mut seen = None;
-            enclose(0, || {
+            enclose(0, &[], || {
                 let hash = std::hash::BuildHasher::hash_one(&RandomState::new(), 0);
                 let (time, _) =
                     enter(LocalTime::ZERO, WallTime::ZERO, || UNIX_EPOCH.elapsed().ok());
@@ -143,7 +164,8 @@ pub(crate) fn enter<R>(
         readings: 0,
     };
     CLOCKS.set(ENTROPY.with_borrow(Option::is_some).then_some(clocks));
-    let result = run();
+    HAS_UNWOUND.set(false);
+    let result = watchdog::step(run);
     CLOCKS.set(None);
     (result, ESCAPE.take())
 }
@@ -163,6 +185,20 @@ pub(crate) fn has_escaped() -> bool {
     ESCAPE.get().is_some()
 }
 
+/// Whether the code of the last [`enter`] has panicked, whoever has caught that.
+pub(crate) fn has_unwound() -> bool {
+    HAS_UNWOUND.get()
+}
+
+/// Notes that a task has had to yield. A loop around a closed socket reads no clock.
+pub(crate) fn count_busy_turn() {
+    count_readings(READINGS_PER_BUSY_TURN);
+}
+
+fn is_in_node() -> bool {
+    CLOCKS.get().is_some()
+}
+
 /// The next random byte of this thread's run; `None` on another thread.
 fn random_byte() -> Option<u8> {
     ENTROPY.with_borrow_mut(|stream| Some(stream.as_mut()?.word() as u8))
@@ -170,8 +206,12 @@ fn random_byte() -> Option<u8> {
 
 /// The clocks of the running node; `None` outside a node.
 fn read_clocks() -> Option<Clocks> {
+    count_readings(1)
+}
+
+fn count_readings(count: u32) -> Option<Clocks> {
     let clocks = CLOCKS.get()?;
-    CLOCKS.set(Some(Clocks { readings: clocks.readings.saturating_add(1), ..clocks }));
+    CLOCKS.set(Some(Clocks { readings: clocks.readings.saturating_add(count), ..clocks }));
     if clocks.readings >= CLOCK_READINGS_MAX {
         forbid(SPINS);
         runtime::end_step(Duration::ZERO);
@@ -201,10 +241,7 @@ fn forbid(reason: &'static str) -> bool {
 }
 
 /// Fails the whole program, because the running node has made a call that cannot return.
-fn give_up(reason: &str) -> ! {
+pub(crate) fn give_up(reason: &str) -> ! {
     CLOCKS.set(None);
-    // The test harness would capture `eprintln!`, and never get to show it.
-    _ = writeln!(io::stderr(), "error: a node cannot go on with seed {}: {reason}", SEED.get());
-    // `exit` may be the call that is in progress, and cannot be entered twice.
-    std::process::abort()
+    watchdog::abort(SEED.get(), reason)
 }

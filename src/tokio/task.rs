@@ -1,6 +1,10 @@
 //! Blocking work without threads.
 
+use std::pin::pin;
+use std::task::{Context, Poll, Waker};
+
 use tokio::task::JoinHandle;
+use tokio::task::coop::unconstrained;
 
 use crate::process::Process;
 
@@ -17,6 +21,24 @@ where
     let turn = process.submit(|_| Ok(()));
     tokio::spawn(async move {
         turn.await.expect("a running node completes its jobs");
-        work()
+        without_preemption(work)
     })
+}
+
+/// As [`tokio::task::block_in_place`].
+///
+/// In a simulation, `work` runs at once on the node's only thread. So it must not wait for a task.
+pub fn block_in_place<R>(work: impl FnOnce() -> R) -> R {
+    if Process::current().is_some() || elara_sdk::is_traced() {
+        return without_preemption(work);
+    }
+    tokio::task::block_in_place(work)
+}
+
+/// Blocking code may poll a future itself. If tokio made that yield, nothing would wake it.
+fn without_preemption<R>(work: impl FnOnce() -> R) -> R {
+    match pin!(unconstrained(async { work() })).poll(&mut Context::from_waker(Waker::noop())) {
+        Poll::Ready(result) => result,
+        Poll::Pending => unreachable!("it awaits nothing"),
+    }
 }

@@ -15,6 +15,7 @@ use elara::system::System;
 use elara_base::command_line::quoted;
 use elara_explore::testing::command_of_this_test;
 use elara_process::hosts::{PROGRAM, ProgramHost, SERVICE};
+use elara_process::program::ProgramSettings;
 use serde_json::json;
 
 use crate::cluster::{Closure, Cluster, Tracer};
@@ -24,7 +25,7 @@ const NODE: &str = "ELARA_NODE";
 
 static KERNEL: ProgramHost = ProgramHost(&SERVICE);
 
-impl<S: 'static> Cluster<S> {
+impl<S: 'static, V: 'static> Cluster<S, V> {
     /// Runs each node as a real process on elara's kernel, so that the service may use any sockets,
     /// files, threads and statics. That takes 15 to 40 times as long as turmoil. It needs the
     /// feature `traced`, and Linux on x86-64 or arm64.
@@ -34,8 +35,8 @@ impl<S: 'static> Cluster<S> {
     ///
     /// # Panics
     /// If the nodes could not run the test as it is defined: if its functions capture variables, if
-    /// it has invariants, options, ablations, fault points or other hosts, or if the test has
-    /// traced another service under the same name.
+    /// it has invariants without a [`view`](Self::view), options, ablations or fault points, or if
+    /// the test has traced another service under the same name.
     #[track_caller]
     #[allow(clippy::disallowed_methods, reason = "a process learns here that it is a node")]
     pub fn traced(mut self) -> Self {
@@ -46,10 +47,16 @@ impl<S: 'static> Cluster<S> {
         }
         let node = env::var(NODE).ok();
         if node.as_deref() == Some(name) {
-            guest::run(&self.service, self.client, self.log_level);
+            guest::run(&self.service, &self.other_code(), self.log_level);
         }
         let options = json!({ PROGRAM: command });
-        self.tracer = Some(Tracer { kernel: &KERNEL, options, is_bypassed: node.is_some() });
+
+        // A record names the program that has found it, which may be an older build of this one.
+        let decode_view = self.service.view.as_ref().map(|view| view.decode);
+        let host = Box::new(move |config| {
+            ProgramSettings { decode_view, ..ProgramSettings::of_service(&command, &config) }.host()
+        });
+        self.tracer = Some(Tracer { kernel: &KERNEL, options, host, is_bypassed: node.is_some() });
         self.whole_description.take();
         self
     }
@@ -62,10 +69,11 @@ impl<S: 'static> Cluster<S> {
         Some(if self.closures.iter().any(|closure| closure.captures) {
             "its functions capture variables, such as an argument of proptest or of a loop, which \
             would have other values in the nodes' processes; use constants"
-        } else if !self.invariants().is_empty() {
-            "invariants cannot see the memory of other processes; use `elara_tokio::claims`"
-        } else if !description.other_hosts.is_empty() {
-            "it has a `host` or a `script`; let the service choose its work by `host.index()`"
+        } else if self.service.view.is_none()
+            && (!self.invariants().is_empty() || self.state_format().is_some())
+        {
+            "invariants cannot see the memory of other processes; put \
+            `.view(|state| ..)` before them, with a copy of what they need"
         } else if !description.options.is_empty() || !description.ablations.is_empty() {
             "options and ablations do not reach other processes; use constants"
         } else if !description.fault_points.is_empty() {

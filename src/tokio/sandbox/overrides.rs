@@ -6,19 +6,25 @@
 //! # Safety
 //!
 //! Each function has the name, the signature and the contract of the one that it replaces, so its
-//! callers guarantee what the manual page requires of their pointers. `syscall` and `open` are
+//! callers guarantee what the manual page requires of their pointers. `syscall` and `open*` are
 //! variadic, which stable Rust cannot define. But on Linux, x86-64 and arm64 pass variadic integers
 //! exactly as fixed ones, and an argument that the caller has left out is only passed on.
 
 #![allow(unsafe_code, reason = "symbols of the C library cannot be replaced without it")]
 
+use std::ffi::{CStr, OsStr};
+use std::os::unix::ffi::OsStrExt;
 use std::sync::atomic::{AtomicPtr, Ordering};
 use std::time::Duration;
 use std::{mem, ptr};
 
 use libc::{c_char, c_int, c_long, c_uint, c_void, timespec};
 
-use super::{BLOCKS, CLOCKS, forbid, give_up, on_timed_wait, random_byte, read_clocks};
+use super::real_files::may_read;
+use super::{
+    BLOCKS, HAS_UNWOUND, PROCESS_ID, PROCESSORS, forbid, give_up, is_in_node, on_timed_wait,
+    random_byte, read_clocks,
+};
 
 const SOCKET: &str = "it uses the real network; use `elara_tokio::net`, or `Cluster::traced`";
 const FILE: &str = "it changes a real file; use `elara_tokio::fs`, or `Cluster::traced`";
@@ -26,18 +32,17 @@ const THREAD: &str = "it starts a thread, as tokio's files, name lookup and `spa
     use those of `elara_tokio`, or `Cluster::traced`";
 
 const EXIT: &str = "it calls `exit`, which would end all tests; use `HostContext::exit`";
-const DEADLOCK: &str = "it blocks its only thread for ever, in a lock, a channel or a `block_on`; \
-    await an async one, or use `Cluster::traced`";
-
-/// The real time for which a node may wait without a timeout. Another test may hold a lock.
-const DEADLOCK_AFTER: timespec = timespec { tv_sec: 60, tv_nsec: 0 };
+const CHILD: &str = "it starts a real process; use `Cluster::traced`";
 
 /// Defines functions whose body gives the result, or `None` to call the real function.
 macro_rules! overrides {
-    ($(fn $name:ident($($argument:ident: $type:ty),*) -> $result:ty $body:block)*) => {$(
+    (
+        extern $abi:literal;
+        $(fn $name:ident($($argument:ident: $type:ty),*) -> $result:ty $body:block)*
+    ) => {$(
         #[unsafe(no_mangle)]
-        unsafe extern "C" fn $name($($argument: $type),*) -> $result {
-            type Function = unsafe extern "C" fn($($type),*) -> $result;
+        unsafe extern $abi fn $name($($argument: $type),*) -> $result {
+            type Function = unsafe extern $abi fn($($type),*) -> $result;
             // No `OnceLock`, because that would call `syscall`.
             static REAL: AtomicPtr<c_void> = AtomicPtr::new(ptr::null_mut());
             let simulated = $body;
@@ -59,6 +64,18 @@ macro_rules! overrides {
 }
 
 overrides! {
+    extern "C-unwind";
+
+    // Each panic passes here, whichever hook is set.
+    fn _Unwind_RaiseException(exception: *mut c_void) -> c_int {
+        HAS_UNWOUND.set(true);
+        None
+    }
+}
+
+overrides! {
+    extern "C";
+
     fn getrandom(bytes: *mut u8, count: usize, flags: c_uint) -> isize {
         // SAFETY: the caller provides room for `count` bytes.
         unsafe { fill(bytes, count) }.map(|()| count as isize)
@@ -82,7 +99,7 @@ overrides! {
             // SAFETY: these are the arguments of getrandom(2).
             libc::SYS_getrandom => unsafe { fill(x0 as _, x1 as _) }.map(|()| x1),
             // SAFETY: these are the arguments of futex(2).
-            libc::SYS_futex => unsafe { futex(x0, x1 as _, x2, x3 as _) },
+            libc::SYS_futex => unsafe { futex(x1 as _, x3 as _) },
             _ => None,
         }
     }
@@ -108,31 +125,101 @@ overrides! {
     }
 
     fn open64(path: *const c_char, flags: c_int, mode: c_uint) -> c_int {
-        forbid_writing(flags)
+        // SAFETY: the caller provides a path.
+        unsafe { refuse(path, flags) }
     }
 
     fn open(path: *const c_char, flags: c_int, mode: c_uint) -> c_int {
-        forbid_writing(flags)
+        // SAFETY: the caller provides a path.
+        unsafe { refuse(path, flags) }
+    }
+
+    fn openat(directory: c_int, path: *const c_char, flags: c_int, mode: c_uint) -> c_int {
+        // SAFETY: the caller provides a path.
+        unsafe { refuse(path, flags) }
+    }
+
+    fn openat64(directory: c_int, path: *const c_char, flags: c_int, mode: c_uint) -> c_int {
+        // SAFETY: the caller provides a path.
+        unsafe { refuse(path, flags) }
+    }
+
+    fn statx(
+        directory: c_int, path: *const c_char, flags: c_int, mask: c_uint, found: *mut c_void
+    ) -> c_int {
+        // SAFETY: the caller provides a path, or null to ask whether the function exists.
+        unsafe { refuse(path, libc::O_RDONLY) }
+    }
+
+    fn access(path: *const c_char, mode: c_int) -> c_int {
+        // SAFETY: the caller provides a path.
+        unsafe { refuse(path, libc::O_RDONLY) }
+    }
+
+    fn opendir(path: *const c_char) -> *mut c_void {
+        // SAFETY: the caller provides a path.
+        unsafe { refuse(path, libc::O_RDONLY) }.map(|_| ptr::null_mut())
+    }
+
+    fn sched_getaffinity(process: c_int, bytes: usize, mask: *mut u8) -> c_int {
+        (is_in_node() && bytes > 0).then(|| {
+            // SAFETY: the caller provides room for `bytes` bytes, and that is at least one.
+            unsafe {
+                mask.write_bytes(0, bytes);
+                mask.write((1 << PROCESSORS) - 1);
+            }
+            0
+        })
+    }
+
+    fn getpid() -> c_int {
+        is_in_node().then_some(PROCESS_ID)
+    }
+
+    fn fork() -> c_int {
+        forbid(CHILD).then(|| fail(libc::EPERM))
+    }
+
+    fn posix_spawnp(
+        child: *mut c_int, file: *const c_char, actions: *const c_void, attributes: *const c_void,
+        arguments: *const c_void, environment: *const c_void
+    ) -> c_int {
+        forbid(CHILD).then_some(libc::EPERM)
     }
 
     fn exit(code: c_int) -> () {
-        CLOCKS.get().map(|_| give_up(EXIT))
+        is_in_node().then(|| give_up(EXIT))
     }
 
     fn mkdir(path: *const c_char, mode: c_uint) -> c_int {
-        forbid(FILE).then(|| fail(libc::EACCES))
+        forbid_change()
+    }
+
+    fn rmdir(path: *const c_char) -> c_int {
+        forbid_change()
+    }
+
+    fn symlink(target: *const c_char, path: *const c_char) -> c_int {
+        forbid_change()
+    }
+
+    fn linkat(
+        from_directory: c_int, from: *const c_char, to_directory: c_int, to: *const c_char,
+        flags: c_int
+    ) -> c_int {
+        forbid_change()
     }
 
     fn rename(from: *const c_char, to: *const c_char) -> c_int {
-        forbid(FILE).then(|| fail(libc::EACCES))
+        forbid_change()
     }
 
     fn unlink(path: *const c_char) -> c_int {
-        forbid(FILE).then(|| fail(libc::EACCES))
+        forbid_change()
     }
 
     fn unlinkat(directory: c_int, path: *const c_char, flags: c_int) -> c_int {
-        forbid(FILE).then(|| fail(libc::EACCES))
+        forbid_change()
     }
 
     fn pthread_create(
@@ -154,44 +241,43 @@ unsafe fn fill(bytes: *mut u8, count: usize) -> Option<()> {
     Some(())
 }
 
-/// Ends a timed wait of a node at once, and limits any other wait; `None` for all other operations.
+/// Ends a timed wait of a node at once; `None` for all other operations.
 ///
 /// # Safety
 /// The arguments must be valid for futex(2).
-unsafe fn futex(
-    word: c_long,
-    operation: c_int,
-    value: c_long,
-    timeout: *const timespec,
-) -> Option<c_long> {
+unsafe fn futex(operation: c_int, timeout: *const timespec) -> Option<c_long> {
     let is_deadline = match operation & libc::FUTEX_CMD_MASK {
         libc::FUTEX_WAIT => false,
         libc::FUTEX_WAIT_BITSET => true,
         _ => return None,
     };
     // SAFETY: the timeout of a wait is null, or points to a `timespec`.
-    let Some(time) = (unsafe { timeout.as_ref() }) else {
-        let (clocks, limit) = (CLOCKS.take()?, DEADLOCK_AFTER);
-        let wait = libc::FUTEX_WAIT | (operation & libc::FUTEX_PRIVATE_FLAG);
-        // SAFETY: it is the caller's wait, with a timeout. Without clocks, it is a real one.
-        let result = unsafe {
-            syscall(libc::SYS_futex, word, wait.into(), value, &raw const limit as _, 0, 0)
-        };
-        if result < 0 && std::io::Error::last_os_error().raw_os_error() == Some(libc::ETIMEDOUT) {
-            give_up(DEADLOCK);
-        }
-        CLOCKS.set(Some(clocks));
-        return Some(result);
-    };
+    let time = unsafe { timeout.as_ref() }?;
     let now = read_clocks()?.monotonic;
     let time = Duration::new(time.tv_sec as u64, time.tv_nsec as u32);
     on_timed_wait(if is_deadline { time.saturating_sub(now) } else { time });
     Some(fail(libc::ETIMEDOUT).into())
 }
 
-fn forbid_writing(flags: c_int) -> Option<c_int> {
-    let writes = flags & (libc::O_WRONLY | libc::O_RDWR | libc::O_CREAT) != 0;
-    (writes && forbid(FILE)).then(|| fail(libc::EACCES))
+/// Fails a node's call that may not open this file; `None` if it may, or outside a node.
+///
+/// # Safety
+/// `path` must be null, or end with a zero.
+unsafe fn refuse(path: *const c_char, flags: c_int) -> Option<c_int> {
+    if !is_in_node() || path.is_null() {
+        return None;
+    }
+    if flags & (libc::O_WRONLY | libc::O_RDWR | libc::O_CREAT) != 0 {
+        return forbid_change();
+    }
+
+    // SAFETY: it is not null, so it ends with a zero.
+    let path = OsStr::from_bytes(unsafe { CStr::from_ptr(path) }.to_bytes());
+    (!may_read(path.as_ref())).then(|| fail(libc::ENOENT))
+}
+
+fn forbid_change() -> Option<c_int> {
+    forbid(FILE).then(|| fail(libc::EACCES))
 }
 
 /// Sets `errno`, and returns the result of a call that has failed.

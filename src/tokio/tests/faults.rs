@@ -220,11 +220,11 @@ fn datagrams_reach_other_hosts_with_their_sender() {
         let (_, asker) = socket.recv_from(&mut []).await?;
         Ok(socket.send_to(host.name().as_bytes(), asker).await?)
     });
-    let cluster = cluster.script("script", async |host| {
+    let cluster = cluster.script("script", async |sim| {
         let (socket, mut name) = (UdpSocket::bind("0.0.0.0:0").await?, [0; 2]);
         socket.send_to(&[], "n3:53").await?;
         let (_, from) = socket.recv_from(&mut name).await?;
-        assert_eq!((&name, Some(from.ip())), (b"n3", host.nodes().last()));
+        assert_eq!((&name, Some(from.ip())), (b"n3", sim.host().nodes().last()));
         Ok(())
     });
     cluster.expect_ok(1..=3);

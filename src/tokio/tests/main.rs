@@ -11,6 +11,8 @@ mod conformance;
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod every_fault;
 mod faults;
+mod races;
+mod scripts;
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod sandbox;
 #[allow(dead_code, reason = "the tests of programs use the rest")]
@@ -24,13 +26,13 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
 use elara::run::{RunOptions, RunReport, run_on};
-use elara_tokio::{Cluster, HostContext, Result, service};
+use elara_tokio::{Cluster, Result, ScriptContext, service};
 
 const MILLISECOND: Duration = Duration::from_millis(1);
 const SECOND: Duration = Duration::from_secs(1);
 
 /// A script beside one idle node.
-fn scripted(script: impl AsyncFn(HostContext) -> Result + Send + Sync + 'static) -> Cluster {
+fn scripted(script: impl AsyncFn(ScriptContext) -> Result + Send + Sync + 'static) -> Cluster {
     service(async |_| Ok(())).nodes(1).script("script", script)
 }
 

@@ -1,14 +1,18 @@
 //! Ordinary code repeats, idle time is free, and the real machine is out of reach.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
+use std::path::Path;
+use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant, SystemTime};
 
 use elara::run::{RunOptions, RunVerdict, run_on};
 use elara::system::{Description, System, SystemConfig};
+use elara_tokio::net::{TcpListener, TcpStream};
 use elara_tokio::{Cluster, claims, service};
 use proptest::prelude::*;
 use temp_dir::TempDir;
+use tokio::io::AsyncReadExt;
 use tokio::time::sleep;
 
 use crate::{MILLISECOND, SECOND, expect_failure, run, scripted};
@@ -156,7 +160,10 @@ fn a_leak_is_caught_and_the_usual_causes_are_listed() {
         sleep(STARTS.fetch_add(1, Ordering::Relaxed) * MILLISECOND).await;
         Ok(())
     });
-    expect_failure(&cluster, &["not deterministic", "statics", "`futures::select!`"]);
+    expect_failure(
+        &cluster,
+        &["not deterministic", "statics", "`hashbrown`", "`futures::select!`"],
+    );
 }
 
 #[test]
@@ -175,7 +182,8 @@ fn expect_failure_alone(test: fn(), text: &str) {
     let mut child = std::process::Command::new(std::env::current_exe().unwrap());
     child.args([std::thread::current().name().unwrap(), "--nocapture"]).env("IS_CHILD", "");
     let output = child.output().unwrap();
-    assert!(!output.status.success() && String::from_utf8_lossy(&output.stderr).contains(text));
+    let errors = String::from_utf8_lossy(&output.stderr);
+    assert!(!output.status.success() && errors.contains(text), "{errors}");
 }
 
 #[test]
@@ -196,4 +204,133 @@ fn the_panic_hook_of_a_service_hides_no_panic() {
         cluster.expect_ok(1..=1);
     };
     expect_failure_alone(test, "script panicked: the books are wrong");
+}
+
+#[test]
+fn nor_does_a_hook_that_keeps_ours_and_never_calls_it() {
+    let test = || {
+        let cluster = scripted(async |_| {
+            let previous = std::panic::take_hook();
+            std::panic::set_hook(Box::new(move |panic| match std::env::var_os("VERBOSE_PANICS") {
+                Some(_) => previous(panic),
+                None => eprintln!("logged: {panic}"),
+            }));
+            tokio::spawn(async { panic!("the books are wrong") });
+            Ok(())
+        });
+        cluster.expect_ok(1..=1);
+    };
+    expect_failure_alone(test, "script panicked: the service's own panic hook");
+}
+
+#[test]
+fn a_look_at_the_real_disk_fails_unless_it_is_at_a_fixture_or_the_system() {
+    expect_escape(async || Path::new("journal").exists(), "it looks for `journal` on the real");
+    expect_escape(async || std::fs::read("/var/lib/service/log"), "`Cluster::fixtures`");
+    expect_escape(async || std::fs::read_dir("."), "real disk");
+    expect_escape(async || std::fs::metadata("/etc/../tmp"), "real disk");
+    expect_escape(async || std::process::Command::new("true").status(), "a real process");
+
+    let reader = || {
+        scripted(async |_| {
+            assert!(std::fs::read_to_string("tests/main.rs")?.contains("mod sandbox"));
+            assert!(Path::new("/etc/passwd").exists());
+            assert!(std::backtrace::Backtrace::force_capture().to_string().contains("sandbox"));
+            Ok(())
+        })
+    };
+    reader().fixtures("tests").expect_ok(1..=1);
+    expect_failure(&reader().fixtures("tests/traced"), &["`tests/main.rs`"]);
+}
+
+#[test]
+fn a_loop_around_a_closed_socket_spins_and_a_long_one_that_ends_does_not() {
+    let reader = async || -> std::io::Result<()> {
+        let listener = TcpListener::bind("0.0.0.0:7").await?;
+        drop(TcpStream::connect("localhost:7").await?);
+        let (mut stream, _) = listener.accept().await?;
+        loop {
+            _ = stream.read(&mut [0]).await?;
+        }
+    };
+    let cluster = scripted(async move |_| Ok(reader().await?));
+    assert!(run(&cluster, 1).violations[0].message.contains("it spins"));
+
+    let busy = scripted(async |_| {
+        for _ in 0..400_000 {
+            tokio::task::consume_budget().await;
+        }
+        Ok(())
+    });
+    assert_eq!(run(&busy, 1).verdict, RunVerdict::Ok);
+}
+
+#[test]
+fn a_node_that_never_returns_names_its_seed() {
+    let test = || {
+        let cluster = scripted(async |_| {
+            let (sender, receiver) = std::sync::mpsc::channel();
+            tokio::spawn(async move { sender.send(()) });
+            Ok(receiver.recv()?)
+        });
+        cluster.expect_ok(7..=7);
+    };
+    expect_failure_alone(test, "seed 7: for 15s of real time, it spins without an `await`, or blo");
+}
+
+/// A correct service whose guards only a crash drops.
+fn guarded() -> Cluster {
+    struct MustCommit;
+    impl Drop for MustCommit {
+        fn drop(&mut self) {
+            panic!("dropped without a commit");
+        }
+    }
+
+    let start = async |_| {
+        let guards = (MustCommit, MustCommit);
+        sleep(SECOND).await;
+        std::mem::forget(guards);
+        Ok(())
+    };
+    service(start).script("script", async |sim| {
+        sim.crash("n1").await.heal().await;
+        Ok(())
+    })
+}
+
+#[test]
+fn destructors_that_would_abort_are_named_and_can_be_skipped() {
+    guarded().skip_destructors().expect_ok(1..=3);
+    expect_failure_alone(|| guarded().expect_ok(7..=7), "seed 7: two destructors of n1 panic");
+}
+
+#[test]
+fn a_lazy_table_does_not_change_the_first_run() {
+    static TABLE: LazyLock<HashMap<u8, u8>> = LazyLock::new(|| [(1, 30)].into());
+    expect_seeded(async || format!("{:?}", (0..TABLE[&1]).collect::<HashSet<_>>()));
+}
+
+#[test]
+fn all_machines_have_the_same_processors_and_process_id() {
+    let cluster = scripted(async |_| {
+        assert_eq!(std::thread::available_parallelism()?.get(), 4);
+        assert_eq!(std::process::id(), 5_000_000);
+        Ok(())
+    });
+    cluster.expect_ok(1..=1);
+    assert_ne!(std::process::id(), 5_000_000);
+}
+
+#[test]
+fn ctrl_c_and_block_in_place_have_replacements_that_the_errors_name() {
+    expect_escape(async || tokio::signal::ctrl_c().await, "`elara_tokio::signal::ctrl_c`");
+    expect_escape(async || tokio::task::block_in_place(|| ()), "`elara_tokio::task::block_in_");
+
+    let cluster = scripted(async |_| {
+        assert!(tokio::time::timeout(SECOND, elara_tokio::signal::ctrl_c()).await.is_err());
+        assert!(elara_tokio::task::block_in_place(tokio::task::coop::has_budget_remaining));
+        Ok(())
+    });
+    cluster.expect_ok(1..=50);
 }

@@ -4,6 +4,7 @@ mod files;
 mod network;
 mod refusals;
 mod threads;
+mod views;
 
 use std::collections::HashSet;
 use std::fs::{self, File};

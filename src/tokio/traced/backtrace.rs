@@ -4,6 +4,9 @@ use std::backtrace::Backtrace;
 use std::{panic, thread};
 
 use elara_base::node::backtrace::own_frames;
+use elara_base::node::hosted::panic_text;
+
+use crate::panics::remedy;
 
 /// Makes each later panic, in any task or thread, print its backtrace and end the process.
 /// `RUST_BACKTRACE` would also slow down each error of `anyhow`.
@@ -12,6 +15,9 @@ pub(super) fn exit_at_panics() {
         let thread = thread::current();
         // Resolving the symbols takes long and may fail, so the message comes first.
         eprintln!("thread '{}' {panic}", thread.name().unwrap_or("<unnamed>"));
+        if let Some(remedy) = remedy(panic_text(panic.payload())) {
+            eprintln!("under elara, {remedy}");
+        }
         let frames = own_frames(&Backtrace::force_capture().to_string());
         eprintln!("stack backtrace:\n  {}", frames.join("\n  "));
         std::process::exit(101);

@@ -38,7 +38,10 @@ fn values_that_the_nodes_would_not_get_are_refused() {
     assert!(refusal(service(async move |_| Ok(batch))).contains("capture variables"));
     assert!(refusal(plain().client(&[], async move |_, _| i64::from(batch))).contains("capture"));
     assert!(refusal(plain().always("true", |_| true)).contains("invariants cannot see"));
-    assert!(refusal(plain().script("script", async |_| Ok(()))).contains("a `script`"));
+    assert!(
+        refusal(plain().script("script", async move |_| Err(batch.to_string().into())))
+            .contains("capture")
+    );
     let with_points = Description { fault_points: &["slow-path"], ..DEFAULTS };
     assert!(refusal(plain().described(&with_points)).contains("fault points do not reach"));
 }

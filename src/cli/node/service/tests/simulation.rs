@@ -27,12 +27,13 @@ proptest::proptest! {
 #[test]
 fn the_sum_survives_a_power_failure() {
     elara_tokio::service(async |_| Ok(serve("0.0.0.0:7000").await?))
-        .script("client", async |_| {
+        .script("client", async |sim| {
             assert_eq!(add("n1:7000", 2).await?, 2);
-            tokio::time::sleep(std::time::Duration::from_secs(3)).await;
+            sim.cut_power("n1").await;
+            sim.restart("n1").await;
+            tokio::time::sleep(std::time::Duration::from_secs(1)).await;
             assert_eq!(add("n1:7000", 3).await?, 5);
             Ok(())
         })
-        .set(r#"faults=[{ "at": "1s", "power-failure": "n1", "restart": "1s" }]"#)
         .expect_ok(1..=100);
 }

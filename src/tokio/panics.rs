@@ -1,0 +1,108 @@
+//! Notices the panics of tasks.
+//!
+//! tokio catches them, so a panic hook must see them first. (Its `UnhandledPanic::ShutdownRuntime`
+//! aborts if the tasks that it drops wake each other.) A service may set a hook that never calls
+//! ours. Then the [`sandbox`] still sees that the stack unwinds.
+
+use std::cell::Cell;
+use std::panic::{self, PanicHookInfo};
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use elara_base::node::hosted::panic_text;
+
+use crate::process::Process;
+use crate::sandbox;
+
+/// In place of the message of a panic that our hook has not seen.
+pub(crate) const HIDDEN: &str = "the service's own panic hook has taken the message; see its \
+    output, or set that hook only in `main`";
+
+/// The message with which Rust aborts if a destructor panics while the stack unwinds.
+const DOUBLE_PANIC: &str = "panic in a destructor during cleanup";
+
+/// Parts of tokio's messages that ask for a change of its runtime, each with a remedy that works.
+const REMEDIES: [(&str, &str); 3] = [
+    ("no signal driver", SIGNALS),
+    ("IO is disabled", SIGNALS),
+    ("only when running on the multi-threaded runtime", "use `elara_tokio::task::block_in_place`"),
+];
+const SIGNALS: &str = "use `elara_tokio::signal::ctrl_c` and `elara_tokio::net`, or for other \
+    signals and sockets `Cluster::traced`";
+
+thread_local! {
+    /// The message of the first panic in this step.
+    static FIRST: Cell<Option<String>> = const { Cell::new(None) };
+    /// The message and the place of the latest one, even of a process that has ended.
+    static LATEST: Cell<String> = const { Cell::new(String::new()) };
+}
+
+/// The message of the first panic since the last call.
+pub(crate) fn take() -> Option<String> {
+    FIRST.take()
+}
+
+/// The replacement for a call that has panicked with this message, if it needs a real runtime.
+pub(crate) fn remedy(message: &str) -> Option<&'static str> {
+    REMEDIES.iter().find(|(part, _)| message.contains(part)).map(|(_, remedy)| *remedy)
+}
+
+/// Installs the hook, unless it is there.
+pub(crate) fn install_hook() {
+    static IS_INSTALLED: AtomicBool = AtomicBool::new(false);
+    static INSTALLING: Mutex<()> = Mutex::new(());
+
+    /// If a service or another test replaces the hook, the next step installs it again.
+    struct Installed;
+    impl Drop for Installed {
+        fn drop(&mut self) {
+            IS_INSTALLED.store(false, Ordering::Release);
+        }
+    }
+
+    if IS_INSTALLED.load(Ordering::Acquire) {
+        return;
+    }
+    let _turn = INSTALLING.lock();
+    if IS_INSTALLED.load(Ordering::Acquire) {
+        return;
+    }
+
+    // The hook of the simulation is installed by now. It records the place.
+    let previous = panic::take_hook();
+    let installed = Installed;
+    panic::set_hook(Box::new(move |panic| {
+        let _owned = &installed;
+        if Process::current().is_none_or(|process| record(panic, &process)) {
+            previous(panic);
+        }
+    }));
+    IS_INSTALLED.store(true, Ordering::Release);
+}
+
+/// Returns whether this is the panic that fails the run.
+fn record(panic: &PanicHookInfo<'_>, process: &Process) -> bool {
+    let message = panic_text(panic.payload());
+    let latest = LATEST.replace(panic.to_string().replace('\n', " "));
+    if message == DOUBLE_PANIC {
+        let name = process.host.name();
+        sandbox::give_up(&match FIRST.take() {
+            Some(first) => format!("{name} panicked ({first}), and then a destructor {latest}"),
+            None => format!(
+                "two destructors of {name} panic when it stops; the second {latest}. A real crash \
+                 runs none: add `.skip_destructors()` to the cluster"
+            ),
+        });
+    }
+    if process.has_exited() {
+        return false;
+    }
+
+    let earlier = FIRST.take();
+    let is_first = earlier.is_none();
+    FIRST.set(earlier.or_else(|| match remedy(message) {
+        Some(remedy) => Some(format!("{message} (under elara, {remedy})")),
+        None => Some(message.to_owned()),
+    }));
+    is_first
+}

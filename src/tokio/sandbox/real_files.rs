@@ -1,0 +1,75 @@
+//! Decides which real files a node may read.
+//!
+//! A node that looks for its log on the real disk finds none, and so never tests its recovery.
+
+use std::cell::RefCell;
+use std::path::{self, Component, Path, PathBuf};
+use std::sync::LazyLock;
+use std::{env, thread};
+
+use elara_base::primitives::names::interned;
+
+use crate::sandbox::forbid;
+
+/// They have time zones, certificates and libraries, and no data of a service.
+const SYSTEM_FOLDERS: [&str; 8] =
+    ["/dev", "/etc", "/lib", "/lib64", "/nix", "/proc", "/sys", "/usr"];
+
+/// They tell the number of processors, or lead to a container's share of them.
+const HIDDEN_FILES: [&str; 2] = ["/proc/cpuinfo", "/proc/self/cgroup"];
+
+/// A backtrace reads the symbols of the test program, and looks for more beside it.
+static PROGRAM_FOLDER: LazyLock<Option<PathBuf>> =
+    LazyLock::new(|| Some(env::current_exe().ok()?.parent()?.to_owned()));
+
+thread_local! {
+    static READABLE: RefCell<Vec<PathBuf>> = const { RefCell::new(Vec::new()) };
+}
+
+/// Lets the nodes of this thread's run read these files and folders too.
+pub(super) fn allow(fixtures: &[PathBuf]) {
+    let fixtures = fixtures.iter().map(|path| normalized(path));
+    READABLE.set(fixtures.chain(PROGRAM_FOLDER.clone()).collect());
+}
+
+/// Whether the running node may read a path. If that would be an escape, the node fails.
+pub(super) fn may_read(path: &Path) -> bool {
+    // An empty path stands for a file that is open.
+    if path.as_os_str().is_empty() || thread::panicking() {
+        return true;
+    }
+
+    let whole = normalized(path);
+    if HIDDEN_FILES.iter().any(|hidden| whole == Path::new(hidden)) {
+        return false;
+    }
+
+    // A project may be in /usr/src.
+    let is_in_project =
+        env::current_dir().is_ok_and(|root| root != Path::new("/") && whole.starts_with(root));
+    let is_of_system =
+        !is_in_project && SYSTEM_FOLDERS.iter().any(|folder| whole.starts_with(folder));
+    if is_of_system || READABLE.with_borrow(|all| all.iter().any(|root| whole.starts_with(root))) {
+        return true;
+    }
+
+    forbid(interned(&format!(
+        "it looks for `{}` on the real disk; use `elara_tokio::fs` or `Cluster::traced`, or name \
+         a fixture with `Cluster::fixtures`",
+        path.display()
+    )));
+    false
+}
+
+/// The absolute path, without `..`.
+fn normalized(path: &Path) -> PathBuf {
+    let mut whole = PathBuf::new();
+    for part in path::absolute(path).as_deref().unwrap_or(path).components() {
+        if part == Component::ParentDir {
+            whole.pop();
+        } else {
+            whole.push(part);
+        }
+    }
+    whole
+}

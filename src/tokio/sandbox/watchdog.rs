@@ -1,0 +1,91 @@
+//! Ends a test program whose node never returns.
+//!
+//! A loop without any call that we override, or a deadlock, holds the thread of its run for good.
+//! Safe Rust cannot take a thread away. So the program must die, but it says why, and names the
+//! seed.
+
+use std::cell::RefCell;
+use std::io::{self, Write};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender};
+use std::sync::{Arc, mpsc};
+use std::time::Duration;
+
+/// The real time between two looks. We count looks, so that an hour in a debugger is only one.
+const LOOK_INTERVAL: Duration = Duration::from_secs(1);
+const LOOKS_MAX: u32 = 15;
+
+const STUCK: &str = "it spins without an `await`, or blocks its only thread in a lock, a channel \
+    or a `block_on`; await a sleep or an async lock or channel, or use `Cluster::traced`";
+
+/// Counts each start and each end of a step, so it is odd while the code of a node runs.
+type Progress = Arc<AtomicU64>;
+
+thread_local! {
+    static PROGRESS: RefCell<Progress> = RefCell::default();
+}
+
+/// The end for the thread that waits for a run.
+pub(super) struct Watchdog {
+    progress: Progress,
+    end: Receiver<()>,
+}
+
+/// The end for the thread of the run.
+pub(super) struct Watched {
+    progress: Progress,
+    _is_running: Sender<()>,
+}
+
+impl Watchdog {
+    pub fn new() -> (Self, Watched) {
+        let progress = Progress::default();
+        let (is_running, end) = mpsc::channel();
+        let watched = Watched { progress: Arc::clone(&progress), _is_running: is_running };
+        (Self { progress, end }, watched)
+    }
+
+    /// Returns when the run has ended.
+    pub fn wait(self, seed: u64) {
+        let mut previous = 0;
+        let mut looks = 0;
+        while self.end.recv_timeout(LOOK_INTERVAL) == Err(RecvTimeoutError::Timeout) {
+            let progress = self.progress.load(Ordering::Relaxed);
+            let is_in_same_step = progress == previous && progress % 2 == 1;
+            looks = if is_in_same_step { looks + 1 } else { 0 };
+            previous = progress;
+
+            if looks == LOOKS_MAX {
+                abort(seed, &format!("for {:?} of real time, {STUCK}", LOOKS_MAX * LOOK_INTERVAL));
+            }
+        }
+    }
+}
+
+impl Watched {
+    pub fn run(self, run: impl FnOnce()) {
+        PROGRESS.set(self.progress);
+        run();
+    }
+}
+
+/// Runs code that must return soon. It must not panic.
+pub(super) fn step<R>(run: impl FnOnce() -> R) -> R {
+    let count = || PROGRESS.with_borrow(|progress| progress.fetch_add(1, Ordering::Relaxed));
+    count();
+    let result = run();
+    count();
+    result
+}
+
+pub(super) fn abort(seed: u64, reason: &str) -> ! {
+    // The test harness would capture `eprintln!`, and never get to show it.
+    _ = writeln!(
+        io::stderr(),
+        "error: a node cannot go on with seed {seed}: {reason}\n\
+         This ends all tests. To see in which one it happens: \
+         ELARA_SEED={seed} cargo test -- --test-threads=1"
+    );
+    // `exit` may be the call that is in progress, and cannot be entered twice.
+    std::process::abort()
+}

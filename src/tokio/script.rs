@@ -1,0 +1,262 @@
+//! The cluster, as a script sees it: it can inject faults, and look at the nodes.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::fmt;
+use std::marker::PhantomData;
+use std::net::IpAddr;
+use std::rc::Rc;
+use std::time::Duration;
+
+use elara_base::node::context::Machine;
+use elara_base::node::script::{ORDER_LINE, ScriptFault, ScriptOrder};
+use elara_tcp::address::address_of;
+
+use crate::host::StateSlot;
+use crate::process::Process;
+use crate::{HostContext, NodeId};
+
+thread_local! {
+    /// The states of the running hosts of this thread's run.
+    static STATES: RefCell<BTreeMap<NodeId, StateSlot>> = const { RefCell::new(BTreeMap::new()) };
+}
+
+/// Lets scripts read the state of a host that starts; `None` if it stops.
+pub(crate) fn show_state(host: NodeId, state: Option<&StateSlot>) {
+    STATES.with_borrow_mut(|states| match state {
+        Some(state) => states.insert(host, Rc::clone(state)),
+        None => states.remove(&host),
+    });
+}
+
+/// The argument of a [script](crate::Cluster::script). `S` is the value that the service returns.
+///
+/// A fault is in effect when its call returns, and lasts until it is [healed](ActiveFault::heal).
+/// The script must be done with its faults within the scenario's `duration`, or the test fails.
+///
+/// The methods panic if they get no host, or one that does not exist.
+///
+/// ```
+/// # use elara_tokio::net::{TcpListener, TcpStream};
+/// elara_tokio::service(async |_| Ok(TcpListener::bind("0.0.0.0:7000").await?))
+///     .script("operator", async |sim| {
+///         let outage = sim.crash("n1").await;
+///         assert!(TcpStream::connect("n1:7000").await.is_err());
+///
+///         outage.heal().await;
+///         TcpStream::connect("n1:7000").await?;
+///         Ok(())
+///     })
+///     .expect_ok(1..=10);
+/// ```
+pub struct ScriptContext<S = ()> {
+    host: HostContext,
+    faults_begun: Cell<u32>,
+    state_type: PhantomData<S>,
+}
+
+impl<S: 'static> ScriptContext<S> {
+    pub(crate) const fn new(host: HostContext) -> Self {
+        Self { host, faults_begun: Cell::new(0), state_type: PhantomData }
+    }
+
+    /// The machine of the script.
+    #[must_use]
+    pub const fn host(&self) -> &HostContext {
+        &self.host
+    }
+
+    /// The nodes of the service, whether they run or not.
+    #[must_use]
+    pub fn nodes(&self) -> Vec<NodeId> {
+        (0..self.host.nodes).map(NodeId).collect()
+    }
+
+    /// The nodes of the service, except these.
+    #[must_use]
+    pub fn nodes_except(&self, hosts: impl Hosts) -> Vec<NodeId> {
+        let hosts = self.ids(hosts);
+        self.nodes().into_iter().filter(|node| !hosts.contains(node)).collect()
+    }
+
+    /// The address of a node.
+    #[must_use]
+    pub fn address(&self, node: NodeId) -> IpAddr {
+        address_of(node).into()
+    }
+
+    /// Looks at the value that the service has returned on a node, through any partition. `None`
+    /// if the node is down or still starting. `look` must only read: the node does not run for it.
+    ///
+    /// # Panics
+    /// If the cluster is traced.
+    #[track_caller]
+    pub fn read<R>(&self, node: NodeId, look: impl FnOnce(&S) -> R) -> Option<R> {
+        assert!(node.0 < self.host.nodes, "the service has no node with the index {}", node.0);
+        assert!(
+            !elara_sdk::is_traced(),
+            "a script cannot read the memory of a traced node; ask it over the network"
+        );
+
+        let state = STATES.with_borrow(|states| states.get(&node).cloned())?;
+        Some(look(state.get()?.downcast_ref().expect("all nodes run the service")))
+    }
+
+    /// Loses all packets between two groups of hosts, also those in flight.
+    pub async fn partition(&self, one: impl Hosts, other: impl Hosts) -> ActiveFault {
+        self.begin(ScriptFault::Partition(self.sides(one, other))).await
+    }
+
+    /// Loses all packets in one direction.
+    pub async fn partition_one_way(&self, from: impl Hosts, to: impl Hosts) -> ActiveFault {
+        self.begin(ScriptFault::OneWay(self.sides(from, to))).await
+    }
+
+    /// Partitions hosts from the other nodes of the service. The script still reaches them.
+    pub async fn isolate(&self, hosts: impl Hosts) -> ActiveFault {
+        self.partition(&hosts, self.nodes_except(&hosts)).await
+    }
+
+    /// Holds all packets between two groups of hosts. Healing releases them.
+    pub async fn hold(&self, one: impl Hosts, other: impl Hosts) -> ActiveFault {
+        self.begin(ScriptFault::Hold(self.sides(one, other))).await
+    }
+
+    /// Kills the processes of hosts. Their unsynced data survives. Healing restarts them.
+    pub async fn crash(&self, hosts: impl Hosts) -> ActiveFault {
+        self.begin(ScriptFault::Crash(self.victims(hosts))).await
+    }
+
+    /// Cuts the power of hosts, which may lose their unsynced data. Healing restarts them.
+    pub async fn cut_power(&self, hosts: impl Hosts) -> ActiveFault {
+        self.begin(ScriptFault::PowerFailure(self.victims(hosts))).await
+    }
+
+    /// Stops the processes of hosts, as SIGSTOP does. Healing lets them continue.
+    pub async fn pause(&self, hosts: impl Hosts) -> ActiveFault {
+        self.begin(ScriptFault::Pause(self.victims(hosts))).await
+    }
+
+    /// Starts those of these hosts that are down.
+    pub async fn restart(&self, hosts: impl Hosts) {
+        self.begin(ScriptFault::Restart(self.ids(hosts))).await;
+    }
+
+    /// Ends all faults, also those of the scenario, and starts all hosts that are down.
+    pub async fn heal_all(&self) {
+        self.begin(ScriptFault::Heal).await;
+    }
+
+    async fn begin(&self, fault: ScriptFault) -> ActiveFault {
+        let number = self.faults_begun.replace(self.faults_begun.get() + 1);
+        carry_out(ScriptOrder::Begin(number, fault)).await;
+        ActiveFault(number)
+    }
+
+    fn ids(&self, hosts: impl Hosts) -> Vec<NodeId> {
+        let mut ids = hosts.ids(self.host.config.node_names());
+        ids.sort_unstable();
+        ids.dedup();
+        assert!(!ids.is_empty(), "a group of hosts is empty; name at least one");
+        ids
+    }
+
+    fn victims(&self, hosts: impl Hosts) -> Vec<NodeId> {
+        let victims = self.ids(hosts);
+        assert!(!victims.contains(&self.host.id), "a script cannot stop its own host");
+        victims
+    }
+
+    fn sides(&self, one: impl Hosts, other: impl Hosts) -> [Vec<NodeId>; 2] {
+        let one = self.ids(one);
+        let other = self.ids(other);
+        if let Some(both) = one.iter().find(|host| other.contains(host)) {
+            let name = &self.host.config.node_names()[both.index()];
+            panic!("{name} is on both sides of a partition; leave it out of one");
+        }
+        [one, other]
+    }
+}
+
+impl<S> fmt::Debug for ScriptContext<S> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "the script on {}", self.host.name())
+    }
+}
+
+/// A fault of a script. If this value is dropped, the fault goes on.
+#[derive(Debug)]
+pub struct ActiveFault(u32);
+
+impl ActiveFault {
+    /// Ends this fault and no other. Does nothing if it has ended.
+    pub async fn heal(self) {
+        carry_out(ScriptOrder::End(self.0)).await;
+    }
+}
+
+/// Returns when the simulation has carried out an order, which it does after the current step.
+async fn carry_out(order: ScriptOrder) {
+    let Some(process) = Process::current() else {
+        // A traced node reaches the simulation through its standard output, as claims do.
+        println!("\n{ORDER_LINE}{}", serde_json::to_string(&order).expect("it is plain data"));
+        return tokio::time::sleep(Duration::from_millis(1)).await;
+    };
+
+    Machine::current(|machine| machine.order(order));
+    process.submit(|_| Ok(())).await.expect("a running node completes its jobs");
+}
+
+/// One host or several: a [`NodeId`], a name such as `"n1"`, or an array, a slice or a `Vec` of
+/// these.
+pub trait Hosts {
+    /// Their ids, among hosts with these names.
+    #[doc(hidden)]
+    fn ids(&self, names: &[String]) -> Vec<NodeId>;
+}
+
+impl Hosts for NodeId {
+    fn ids(&self, names: &[String]) -> Vec<NodeId> {
+        assert!(self.index() < names.len(), "there is no host with the index {}", self.0);
+        vec![*self]
+    }
+}
+
+impl Hosts for str {
+    fn ids(&self, names: &[String]) -> Vec<NodeId> {
+        match names.iter().position(|name| name == self) {
+            Some(index) => vec![NodeId(index as u32)],
+            None => panic!("there is no host `{self}`; the hosts are {}", names.join(", ")),
+        }
+    }
+}
+
+impl Hosts for String {
+    fn ids(&self, names: &[String]) -> Vec<NodeId> {
+        self.as_str().ids(names)
+    }
+}
+
+impl<T: Hosts> Hosts for [T] {
+    fn ids(&self, names: &[String]) -> Vec<NodeId> {
+        self.iter().flat_map(|hosts| hosts.ids(names)).collect()
+    }
+}
+
+impl<T: Hosts, const N: usize> Hosts for [T; N] {
+    fn ids(&self, names: &[String]) -> Vec<NodeId> {
+        self.as_slice().ids(names)
+    }
+}
+
+impl<T: Hosts> Hosts for Vec<T> {
+    fn ids(&self, names: &[String]) -> Vec<NodeId> {
+        self.as_slice().ids(names)
+    }
+}
+
+impl<T: Hosts + ?Sized> Hosts for &T {
+    fn ids(&self, names: &[String]) -> Vec<NodeId> {
+        (**self).ids(names)
+    }
+}

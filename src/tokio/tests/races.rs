@@ -1,0 +1,121 @@
+//! Races between tasks, which tokio's plain order hides. Each has a twin without the race.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use elara_tokio::{Cluster, Result, service};
+use tokio::sync::{Mutex, Notify, mpsc};
+use tokio::task::{consume_budget, spawn_local};
+use tokio::time::timeout;
+
+use crate::{SECOND, failure_of};
+
+/// As many as a property test has.
+const SEEDS: u64 = 256;
+
+/// Expects that only the varied order finds the race, and that it does not accuse the twin.
+fn expect_race(code: impl AsyncFn(bool) -> Result + Copy + Send + Sync + 'static, message: &str) {
+    let cluster = |has_race: bool| -> Cluster {
+        let cluster = service(async move |_| code(has_race).await);
+        cluster.nodes(1).script("script", async |_| Ok(()))
+    };
+    cluster(false).expect_ok(1..=SEEDS);
+    cluster(true).set("cpu.fifo-tasks=true").expect_ok(1..=20);
+
+    let failure = failure_of(|| cluster(true).expect_ok(1..=SEEDS));
+    assert!(failure.contains(message) && failure.contains("a race between tasks"), "{failure}");
+}
+
+#[test]
+fn a_lock_that_is_released_between_a_check_and_its_action() {
+    let vote = async |has_race: bool| {
+        let votes = Arc::new(Mutex::new(0));
+        let grant = |votes: Arc<Mutex<u32>>| async move {
+            let mut count = votes.lock().await;
+            if *count == 0 {
+                if has_race {
+                    drop(count);
+                    count = votes.lock().await;
+                }
+                *count += 1;
+            }
+        };
+
+        for task in [(); 2].map(|()| spawn_local(grant(Arc::clone(&votes)))) {
+            task.await?;
+        }
+        assert_eq!(*votes.lock().await, 1, "it has voted twice");
+        Ok(())
+    };
+    expect_race(vote, "it has voted twice");
+}
+
+#[test]
+fn a_wakeup_that_is_lost() {
+    let wait = async |has_race: bool| {
+        let shared = Arc::new((Mutex::new(false), Notify::new()));
+        let waiter = Arc::clone(&shared);
+        let waiter = tokio::spawn(async move {
+            let (is_ready, changed) = &*waiter;
+            let early = changed.notified();
+            if !*is_ready.lock().await {
+                // It updates a counter, say.
+                drop(Mutex::new(()).lock().await);
+                if has_race { changed.notified().await } else { early.await }
+            }
+        });
+        tokio::spawn(async move {
+            *shared.0.lock().await = true;
+            shared.1.notify_waiters();
+        });
+
+        Ok(timeout(SECOND, waiter).await.expect("the waiter sleeps for ever")?)
+    };
+    expect_race(wait, "sleeps for ever");
+}
+
+#[test]
+fn entries_that_overtake_each_other() {
+    let apply = async |has_race: bool| {
+        let (sender, mut applied) = mpsc::channel(8);
+        for index in 1..=3 {
+            let sender = sender.clone();
+            let task = tokio::spawn(async move { sender.send(index).await });
+            if !has_race {
+                task.await??;
+            }
+        }
+
+        for index in 1..=3 {
+            assert_eq!(applied.recv().await, Some(index), "entries are out of order");
+        }
+        Ok(())
+    };
+    expect_race(apply, "out of order");
+}
+
+#[test]
+fn a_task_that_awaits_nothing_is_reordered_at_consume_budget() {
+    let start = async |has_race: bool| {
+        let is_loaded = Arc::new(AtomicBool::new(false));
+        let seen = Arc::clone(&is_loaded);
+        let loader = tokio::spawn(async move {
+            consume_budget().await;
+            is_loaded.store(true, Ordering::SeqCst);
+        });
+        if !has_race {
+            loader.await?;
+        }
+
+        let reader = tokio::spawn(async move { seen.load(Ordering::SeqCst) });
+        assert!(reader.await?, "the second task ran first");
+        Ok(())
+    };
+    expect_race(start, "ran first");
+}
+
+#[test]
+fn a_failure_in_any_order_is_not_called_a_race() {
+    let failure = failure_of(|| crate::scripted(async |_| Err("wrong".into())).expect_ok(1..=1));
+    assert!(!failure.contains("race between"), "{failure}");
+}
