@@ -28,6 +28,13 @@ const STEPPED_DURATION_FACTOR: u32 = 4;
 const STEPPED_DURATION_MIN: Duration = Duration::from_secs(240);
 const STEPPED_DURATION_MAX: Duration = Duration::from_secs(3_600);
 
+/// The keys that a bad network replaces, and so do steps.
+const LINK_KEYS: [&str; 5] =
+    ["network.delay", "network.loss", "network.duplication", "network.corruption", "network.links"];
+/// The other keys whose values have no effect among steps.
+const TIMED_KEYS: [&str; 4] =
+    ["workload.think", "workload.eager", "workload.timeout", "network.client-delay"];
+
 /// The choices that a seed makes before its run begins.
 pub(super) struct Experiment {
     /// The scenario without its nemesis, and with all faults whose times are already known.
@@ -78,6 +85,7 @@ impl Experiment {
         if let Some(deployment) = &mut scenario.system.deployment {
             deployment.drawn.clear();
         }
+        scenario.fixed.clear();
         assert!(scenario.nemesis.is_none(), "a replay must not generate the faults again");
         Ok(experiment)
     }
@@ -106,7 +114,10 @@ impl Experiment {
         check_assumptions(&self.scenario, kinds)?;
 
         let mut swarm = swarm_of(&self.scenario, kinds, seed)?;
-        let theme = swarm.theme();
+        let is_fixed = |keys: &[&str]| keys.iter().any(|key| self.scenario.is_fixed(key));
+        let has_fixed_links = is_fixed(&LINK_KEYS);
+        let theme = if has_fixed_links || is_fixed(&TIMED_KEYS) { None } else { swarm.theme() };
+
         let mut scenario = self.scenario.clone();
         let mut changes = match scenario.system.deployment {
             Some(_) => environment::draw(&mut scenario, seed),
@@ -119,6 +130,9 @@ impl Experiment {
                 self.scenario = scenario;
             }
             _ => changes.clear(),
+        }
+        if has_fixed_links {
+            swarm.clear_weather();
         }
 
         let scenario = &mut self.scenario;
@@ -166,12 +180,17 @@ pub fn survives_steps(scenario: &Scenario) -> bool {
 fn prepare_for_steps(scenario: &mut Scenario, theme: &Theme) {
     let delay = scenario.network.link.delay.tenth_percentile();
     scenario.network = scenario.network.without_randomness(delay);
-    scenario.duration = (scenario.duration * STEPPED_DURATION_FACTOR)
-        .clamp(STEPPED_DURATION_MIN, STEPPED_DURATION_MAX);
+    if !scenario.is_fixed("duration") {
+        scenario.duration = (scenario.duration * STEPPED_DURATION_FACTOR)
+            .clamp(STEPPED_DURATION_MIN, STEPPED_DURATION_MAX);
+    }
 
     // A step can come only between disk operations that take time.
+    let needs_time = theme.interrupts_handlers()
+        && !scenario.is_fixed("disk.access")
+        && !scenario.is_fixed("disk.sync");
     for time in [&mut scenario.disk.access, &mut scenario.disk.sync] {
-        if theme.interrupts_handlers() && time.upper_bound().is_zero() {
+        if needs_time && time.upper_bound().is_zero() {
             *time = Distribution::Constant(Duration::from_micros(10));
         }
     }

@@ -9,6 +9,8 @@
 //! silently ignored. Each key is defined once, for reading, for writing and for the JSON Schema
 //! (see `keys.rs`). To add a key, add a line to the function that lists the keys of its object.
 //!
+//! Why this file is long: it lists the keys of a scenario, with their documentation.
+//!
 //! **This crate is internal to elara.** Any release may change it; depend on `elara` instead.
 
 pub mod book;
@@ -21,6 +23,7 @@ mod error;
 pub mod fault;
 mod fault_kind;
 mod fault_objects;
+mod fixed;
 mod header;
 mod inputs;
 mod json;
@@ -87,6 +90,7 @@ use crate::expectations::{
     CHECKS, Checks, EXPECTATION, Expectation, PairedRun, RecordedFailure, WatchedMinority,
 };
 use crate::fault::TIMELINE;
+pub use crate::fixed::path_covers;
 use crate::header::{read_name, read_version};
 pub use crate::keys::KeySchema;
 use crate::keys::{Keys, Object};
@@ -156,6 +160,9 @@ pub struct Scenario {
     /// Whether a step that cannot happen is skipped. Otherwise it is an error.
     #[doc(hidden)]
     pub skips_impossible_steps: bool,
+    /// The paths of the values that a swarm leaves as they are, such as `cluster.nodes`.
+    #[doc(hidden)]
+    pub fixed: Vec<String>,
     /// The time without random faults at the beginning.
     pub calm: Duration,
     /// The limits on random faults.
@@ -233,6 +240,7 @@ impl Scenario {
             nemesis: Nemesis::default(),
             steps: None,
             skips_impossible_steps: false,
+            fixed: Vec::new(),
             budget: Budget::default(),
             tail: None,
             limits: Limits::default(),
@@ -388,6 +396,8 @@ impl Scenario {
         keys.key("faults", "the faults at stated times").defaulted(&mut self.faults, TIMELINE);
         keys.check(|json, _| self.check_role_times(json));
         keys.key("nemesis", "the faults that the seed draws").defaulted(&mut self.nemesis, NEMESIS);
+        keys.key("fixed", "the paths of values that a swarm must not change; `--set` adds its own")
+            .omit_default(&mut self.fixed, fixed::PATHS);
         self.step_keys(keys);
         keys.key("calm", "no random faults before this; default a tenth of `duration`, 1s at most")
             .defaulted(&mut self.calm, CALM);

@@ -12,9 +12,9 @@ use crate::keys::join_with_and;
 use crate::{Scenario, schema, to_value};
 
 /// The keys that a swarm or shrinking may replace. The system and the checkers are the record's.
-const KEYS: [&str; 12] = [
+const KEYS: [&str; 13] = [
     "cluster", "roles", "network", "disk", "clock", "cpu", "workload", "faults", "nemesis", "calm",
-    "duration", "tail",
+    "duration", "tail", "fixed",
 ];
 
 pub(super) const ORIGIN: Codec<Value> = Codec::new(

@@ -51,6 +51,7 @@ pub(super) fn is_open(scenario: &Scenario, key: &str) -> bool {
     let is_measured = scenario.service_level.is_some() || !scenario.network.fates.is_empty();
     scenario.system.deployment.as_ref().is_some_and(|deployment| deployment.drawn.contains(&key))
         && !is_measured
+        && !scenario.is_fixed(key)
         && (has_operations || MACHINE_CHANGES.iter().any(|(other, _)| *other == key))
 }
 

@@ -43,27 +43,30 @@ const PROGRAM_WINDOW_MIN: Duration = Duration::from_secs(30);
 /// A change of the scenario. It returns a phrase for the report, unless it has changed nothing.
 pub(super) type Change = fn(&mut Scenario, &mut Stream) -> Option<String>;
 
-/// The ways to reduce a run. Each name selects a separate random stream.
-const REDUCTIONS: [(&str, Change); 9] = [
-    ("nodes", fewer_nodes),
-    ("think", slower_clients),
-    ("clients", fewer_clients),
-    ("duration", shorter),
-    ("keys", fewer_keys),
-    ("mix", mix),
-    ("eager", eager_clients),
-    ("limits", lower_limits),
-    ("delays", least_delays),
+/// A way to reduce a run: the name of its random stream, the keys that it changes, and the change.
+type Reduction = (&'static str, &'static [&'static str], Change);
+
+const CLIENTS: Reduction = ("clients", &["workload.clients"], fewer_clients);
+const KEYS: Reduction = ("keys", &["workload.keys"], fewer_keys);
+const MIX: Reduction = ("mix", &["workload.operations"], mix);
+/// It looks at each option by itself.
+const LIMITS: Reduction = ("limits", &[], lower_limits);
+
+const REDUCTIONS: [Reduction; 9] = [
+    ("nodes", &["cluster.nodes"], fewer_nodes),
+    ("think", &["workload.think"], slower_clients),
+    CLIENTS,
+    ("duration", &["duration"], shorter),
+    KEYS,
+    MIX,
+    ("eager", &["workload.think", "workload.eager"], eager_clients),
+    LIMITS,
+    ("delays", &["network.delay", "disk.sync"], least_delays),
 ];
 
 /// Those of a stepped run, whose scheduler decides about times and rates.
-const STEPPED_REDUCTIONS: [(&str, Change); 5] = [
-    ("nodes", fewer_nodes_for_steps),
-    ("clients", fewer_clients),
-    ("keys", fewer_keys),
-    ("mix", mix),
-    ("limits", lower_limits),
-];
+const STEPPED_REDUCTIONS: [Reduction; 5] =
+    [("nodes", &["cluster.nodes"], fewer_nodes_for_steps), CLIENTS, KEYS, MIX, LIMITS];
 
 /// Makes the scenario as small as this seed says. Returns a phrase for each change.
 pub(super) fn draw(scenario: &mut Scenario, seed: u64, theme: Option<&Theme>) -> Vec<String> {
@@ -77,10 +80,12 @@ pub(super) fn draw(scenario: &mut Scenario, seed: u64, theme: Option<&Theme>) ->
         Some(_) => &STEPPED_REDUCTIONS,
         None => &REDUCTIONS,
     };
-    let mut changes: Vec<String> = reductions
-        .iter()
-        .filter_map(|(name, reduce)| reduce(scenario, &mut stream_of(seed, name)))
-        .collect();
+    let mut changes = Vec::new();
+    for (name, keys, reduce) in reductions {
+        if !keys.iter().any(|key| scenario.is_fixed(key)) {
+            changes.extend(reduce(scenario, &mut stream_of(seed, name)));
+        }
+    }
     if (theme.is_some() || !changes.is_empty())
         && !std::mem::take(&mut scenario.coverage).is_empty()
     {
@@ -220,6 +225,9 @@ fn lower_limits(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> 
         let whole = config.number(option.name);
         let halvings = LIMIT_HALVINGS_MAX * if whole <= SMALL_LIMIT_MAX { 2 } else { 1 };
         let Some(lower) = fraction(whole, halvings, min, stream) else { continue };
+        if scenario.is_fixed(&format!("system.options.{}", option.name)) {
+            continue;
+        }
         scenario.system.options.retain(|(name, _)| name != option.name);
         scenario.system.options.push((option.name.to_owned(), value(lower)));
         changes.push(format!("{} {lower} of {whole}", option.name));

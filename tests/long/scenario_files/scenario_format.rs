@@ -528,6 +528,7 @@ fn judged() -> BoxedStrategy<Scenario> {
             };
             Scenario {
                 steps: None,
+                fixed: vec!["cluster.nodes".to_owned(); seed as usize % 2],
                 skips_impossible_steps: seed.is_multiple_of(2),
                 branches: Vec::new(),
                 known: Vec::new(),

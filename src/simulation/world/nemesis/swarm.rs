@@ -312,6 +312,11 @@ impl Swarm {
         Some(Theme::draw(self.seed, allowed))
     }
 
+    /// Leaves the network as the scenario states it, except in the rounds.
+    pub const fn clear_weather(&mut self) {
+        self.weather = None;
+    }
+
     fn allows(&self, kind: SwarmKind) -> bool {
         self.choices.iter().any(|choice| choice.kind == kind)
     }

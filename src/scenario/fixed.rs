@@ -1,0 +1,38 @@
+//! The key `fixed`. To a swarm, the sizes in a file are limits, and most seeds draw less. But who
+//! asks for nine nodes on the command line wants to learn about nine nodes.
+
+use elara_simulation::world::nemesis::Nemesis;
+use serde_json::json;
+
+use crate::codec::Codec;
+use crate::values::{list_of, text};
+use crate::{Scenario, schema};
+
+pub(super) const PATHS: Codec<Vec<String>> = Codec::new(
+    || schema::list(&schema::text()),
+    |json, _| list_of(|json| text(json).map(str::to_owned))(json),
+    |paths, _| json!(paths),
+);
+
+/// Whether the value at one path contains that at another, or is the same.
+#[must_use]
+pub fn path_covers(outer: &str, inner: &str) -> bool {
+    inner.strip_prefix(outer).is_some_and(|rest| rest.is_empty() || rest.starts_with(['.', '[']))
+}
+
+#[doc(hidden)]
+impl Scenario {
+    /// Keeps its swarm from changing the values of these assignments, each `PATH=VALUE`.
+    pub fn fix(&mut self, assignments: &[String]) {
+        if matches!(self.nemesis, Nemesis::Swarm(_)) {
+            let parts = assignments.iter().filter_map(|assignment| assignment.split_once('='));
+            self.fixed.extend(parts.map(|(path, _)| path.trim().to_owned()));
+        }
+    }
+
+    /// Whether the value at a path is fixed, or any part of it.
+    #[must_use]
+    pub fn is_fixed(&self, path: &str) -> bool {
+        self.fixed.iter().any(|fixed| path_covers(fixed, path) || path_covers(path, fixed))
+    }
+}
