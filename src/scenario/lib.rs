@@ -290,6 +290,14 @@ impl Scenario {
         if !overrides.is_empty() {
             // With overrides, the run is no longer the recorded one.
             (scenario.failure, scenario.inputs) = (None, None);
+        } else if let Some(merged) = origin::merged_tree(&tree)
+            && let Err(problem) = read(&merged, systems, Path::new(file))
+        {
+            // The rest of the record need not fit its origin, but a typo must not end the search.
+            let error = document.error(&tree, problem);
+            if path_covers("failure.origin", &error.path) {
+                return Err(error);
+            }
         }
         if !overrides.iter().all(|it| lesson::keeps_captions(it)) {
             scenario.lesson.iter_mut().for_each(Lesson::drop_captions);

@@ -6,8 +6,9 @@
 use serde_json::{Value, json};
 
 use crate::codec::Codec;
+use crate::entries::entries;
 use crate::error::Problem;
-use crate::json::{Json, JsonContent};
+use crate::json::{Json, JsonContent, shorten};
 use crate::keys::join_with_and;
 use crate::{Scenario, schema, to_value};
 
@@ -18,16 +19,38 @@ const KEYS: [&str; 13] = [
 ];
 
 pub(super) const ORIGIN: Codec<Value> = Codec::new(
-    || schema::map(Some(KEYS.to_vec()), &json!({})),
-    |json, _| match &json.content {
-        JsonContent::Object(entries) if entries.iter().all(|entry| KEYS.contains(&&*entry.key)) => {
-            Ok(plain(json))
+    || {
+        let mut settings = schema::map(Some(KEYS.to_vec()), &Value::Null);
+        for key in KEYS {
+            settings["properties"][key] = json!({ "$ref": format!("#/properties/{key}") });
         }
-        _ => Err(Problem::expected(json, "the settings of a scenario")
-            .hint(format!("write an object with some of the keys {}", join_with_and(&KEYS)))),
+        settings
+    },
+    |json, _| {
+        let entries = entries(json, "the settings of a scenario")?;
+        if let Some(entry) = entries.iter().find(|entry| !KEYS.contains(&&*entry.key)) {
+            let problem = format!("unknown key `{}` in the origin", shorten(&entry.key));
+            let hint = format!("its keys are {}", join_with_and(&KEYS));
+            return Err(Problem::at_id(entry.id, problem).hint(hint));
+        }
+        Ok(plain(json))
     },
     |settings, _| settings.clone(),
 );
+
+/// The tree of a record with the settings of its origin in place of its own; `None` without any.
+pub(super) fn merged_tree(record: &Json) -> Option<Json> {
+    let origin = record.get("failure")?.get("origin")?;
+    let (JsonContent::Object(own), JsonContent::Object(settings)) =
+        (&record.content, &origin.content)
+    else {
+        return None;
+    };
+
+    let is_replaced = |key: &str| KEYS.contains(&key) || ["steps", "failure"].contains(&key);
+    let kept = own.iter().filter(|entry| !is_replaced(&entry.key));
+    Some(Json { content: JsonContent::Object(kept.chain(settings).cloned().collect()), ..*record })
+}
 
 fn plain(json: &Json) -> Value {
     match &json.content {

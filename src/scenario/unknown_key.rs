@@ -128,9 +128,9 @@ fn collect_objects<'s>(
     entries: &mut Vec<&'s Value>,
 ) {
     let Some(depth_left) = depth_left.checked_sub(1) else { return };
-    if let Some(definition) = schema["$ref"].as_str().and_then(|name| name.strip_prefix('#')) {
-        let definition = root.pointer(definition).expect("a reference is to a definition");
-        collect_objects(root, definition, depth_left, objects, entries);
+    // Other references are those of a record's origin, which only repeats the top level.
+    if let Some(name) = schema["$ref"].as_str().and_then(|name| name.strip_prefix("#/$defs/")) {
+        collect_objects(root, &root["$defs"][name], depth_left, objects, entries);
     }
     if schema["properties"].is_object() {
         objects.push(schema);
