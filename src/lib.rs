@@ -188,6 +188,7 @@ pub mod scenario {
 /// One run of a scenario, and its report.
 pub mod run {
     pub use elara_run::options::RunOptions;
+    pub use elara_run::report::metrics::FunctionMetrics;
     pub use elara_run::report::{
         FailureId, Latency, LatencyScope, MessageCounts, Metrics, OperationCounts, Ratio,
         RunRecording, RunReport, RunVerdict, ServiceMetrics, TimeSpan, ViolationReport,

@@ -6,6 +6,7 @@
 
 mod detection;
 mod histogram;
+mod lag;
 pub mod leadership;
 pub mod named;
 mod outages;
@@ -13,12 +14,14 @@ mod service;
 
 use std::time::Duration;
 
+use elara_base::claim::Claim;
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::{Instant, nanos};
 use elara_base::trace::{Event, Fact, Health, Interest, Milestone, Stage};
 use serde::{Deserialize, Serialize, Serializer};
 
 use crate::metrics::detection::DetectionMeter;
+use crate::metrics::lag::LagMeter;
 pub use crate::metrics::service::{MeasuredClients, ServiceMeter, is_answer};
 
 /// The metrics of a run. One that does not apply to it is `None`.
@@ -30,6 +33,14 @@ pub struct Metrics {
     pub service: ServiceMetrics,
     /// The service for each group of clients, by its name. Empty unless there are several.
     pub groups: SortedMap<String, ServiceMetrics>,
+    /// The service for each kind of operation, by its name. Empty unless there are several.
+    pub functions: SortedMap<String, FunctionMetrics>,
+    /// The elections that a leader won after the first of its group, until the end of the load.
+    pub elections: Option<u64>,
+    /// The most log entries by which a replica was behind another in applying them, until then.
+    pub follower_lag: Option<u64>,
+    /// The acknowledged writes that the checker `durability` has found lost.
+    pub lost_writes: Option<u64>,
     /// The time without a leader since the first election, in nanoseconds. A leader that is paused
     /// or cannot reach a majority does not count. Of several replication groups, the worst.
     pub leaderless_ns: Option<u64>,
@@ -48,12 +59,22 @@ pub struct Metrics {
     pub fsyncs_per_operation: Option<Ratio>,
 }
 
+/// The service for one kind of operation, such as `write`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct FunctionMetrics {
+    /// As [`ServiceMetrics::longest_outage`].
+    pub longest_outage: Option<TimeSpan>,
+    /// As [`ServiceMetrics::latency_ns`], without operations that were due but never invoked.
+    pub latency_ns: Latency,
+}
+
 /// The service that some clients got.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct ServiceMetrics {
-    /// The period in which the measured operations were due: from the run's first answer or fault
-    /// until its final reads.
+    /// The period in which the measured operations were due: from the start of the service, or the
+    /// first fault, until the recovery phase.
     pub measured: TimeSpan,
     /// The number of these operations.
     pub measured_operations: u64,
@@ -68,6 +89,8 @@ pub struct ServiceMetrics {
     pub longest_outage: Option<TimeSpan>,
     /// The same between two successful operations that are not reads.
     pub longest_write_outage: Option<TimeSpan>,
+    /// The updates that have certainly failed, and not because of the state, as a CAS can.
+    pub refused_writes: u64,
     /// The operations that the latencies cover.
     pub latency_of: LatencyScope,
     /// The latency over the whole period.
@@ -187,17 +210,21 @@ pub struct Meter {
     /// The part that measures the clients' operations.
     pub service: ServiceMeter,
     detection: DetectionMeter,
+    lag: LagMeter,
 }
 
 impl Meter {
     /// The classes of events that it needs.
-    pub const INTEREST: Interest =
-        Interest::HISTORY.and(Interest::FAULTS).and(Interest::PROTOCOL_CLAIMS);
+    pub const INTEREST: Interest = Interest::HISTORY
+        .and(Interest::FAULTS)
+        .and(Interest::PROTOCOL_CLAIMS)
+        .and(Interest::ENTRIES)
+        .and(Interest::APPLIED);
 
     /// A meter for a run with these clients.
     #[must_use]
     pub fn new(clients: MeasuredClients) -> Self {
-        Self { service: ServiceMeter::new(clients), detection: DetectionMeter::default() }
+        Self { service: ServiceMeter::new(clients), ..Self::default() }
     }
 
     /// Observes an event, which `health` includes already.
@@ -209,6 +236,11 @@ impl Meter {
             Fact::FaultBegan { .. } | Fact::FaultResumed { .. } | Fact::FaultEnded { .. } => {
                 self.service.on_fault_change(event.at, health);
             }
+            &Fact::Claimed(Claim::Apply { index, .. } | Claim::Snapshot { index, .. }) => {
+                if let (Some(node), None) = (event.node, self.service.recovery_phase) {
+                    self.lag.on_applied(event.group, node, index);
+                }
+            }
             _ => self.detection.observe(event),
         }
     }
@@ -217,8 +249,10 @@ impl Meter {
     #[must_use]
     pub fn finish(self, end: Instant, totals: &RunTotals, health: &Health) -> Metrics {
         let invocations = self.service.invocations();
-        let (mut service, mut groups) = self.service.finish(end);
-        let (leaderless_ns, mut failover) = leadership::measure(&totals.terms, health, end);
+        let load_end = self.service.recovery_phase.unwrap_or(end);
+        let Metrics { mut service, mut groups, functions, .. } = self.service.finish(end);
+        let (leaderless_ns, mut failover) = leadership::measure(&totals.terms, health, load_end);
+
         let services = groups.values_mut().chain([&mut service]);
         let outages = services
             .flat_map(|clients| [&mut clients.longest_outage, &mut clients.longest_write_outage]);
@@ -230,6 +264,10 @@ impl Meter {
         Metrics {
             service,
             groups,
+            functions,
+            elections: leadership::elections(&totals.terms, load_end),
+            follower_lag: self.lag.finish(),
+            lost_writes: None,
             leaderless_ns,
             failover,
             first_detection: detection.first,

@@ -13,6 +13,8 @@ use crate::{
 pub const PANIC: Property = PANICS.property;
 /// After the faults, every operation is answered in time.
 pub const PROGRESS: Property = histories::progress::ENTRY.property;
+/// No acknowledged write is lost.
+pub const DURABILITY: Property = log::durability::ENTRY.property;
 /// No term has two leaders.
 pub const ELECTION_SAFETY: Property = log::election_safety::ENTRY.property;
 

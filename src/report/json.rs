@@ -70,8 +70,9 @@ mod tests {
         let documented = "elara scenario system seed without verdict as-expected violations \
             unknown-because held nothing-to-check digest virtual-ns wall-ns events messages disk \
             faults held-back exposure operations measured measured-operations availability \
-            throughput longest-outage longest-write-outage latency-of latency-ns \
+            throughput longest-outage longest-write-outage refused-writes latency-of latency-ns \
             latency-before-faults-ns latency-during-faults-ns latency-after-faults-ns groups \
+            functions elections follower-lag lost-writes \
             leaderless-ns failover first-detection full-detection false-suspicions \
             messages-per-operation fsyncs-per-operation coverage never-reached replay";
         assert_eq!(keys, documented.split(' ').collect::<Vec<_>>());

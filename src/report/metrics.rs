@@ -35,6 +35,10 @@ fn decimal(digits: u64, decimals: usize) -> String {
 /// The label of a metric. That of a percentile says if it leaves operations out. `scope` is `None`
 /// if only some of the runs do.
 pub fn label(metric: &Metric, scope: Option<LatencyScope>) -> String {
+    if metric.name == named::FOLLOWER_LAG.name {
+        return format!("{} in log entries", metric.label);
+    }
+
     let note = match scope {
         _ if !metric.is_percentile() => "",
         Some(LatencyScope::All) => "",
@@ -113,20 +117,35 @@ pub fn summary(metrics: &Metrics, page: &mut Page) {
     page.wrapped_field("Detection", &detection(metrics));
 }
 
-/// All metrics of a run as rows of cells. Each group of clients has a column, under a heading.
+/// All metrics of a run as rows of cells. Each group of clients has a column, under a heading, and
+/// each kind of operation has rows.
 pub fn cells(metrics: &Metrics) -> Vec<Vec<String>> {
-    let heading =
-        [String::new(), "all".to_owned()].into_iter().chain(metrics.groups.keys().cloned());
-    let rows = METRICS.iter().filter_map(|metric| {
-        let whole =
-            [label(metric, Some(metrics.service.latency_of)), value_text(metric.of(metrics)?)];
-        let groups = metrics
-            .groups
-            .values()
-            .map(|group| metric.of_group(group).map(value_text).unwrap_or_default());
-        Some(whole.into_iter().chain(groups).collect())
-    });
-    (!metrics.groups.is_empty()).then(|| heading.collect()).into_iter().chain(rows).collect()
+    let scope = Some(metrics.service.latency_of);
+    let mut rows = Vec::new();
+    if !metrics.groups.is_empty() {
+        let names = metrics.groups.keys().cloned();
+        rows.push([String::new(), "all".to_owned()].into_iter().chain(names).collect());
+    }
+
+    for metric in METRICS {
+        let Some(whole) = metric.of(metrics) else { continue };
+        let mut row = vec![label(metric, scope), value_text(whole)];
+        for group in metrics.groups.values() {
+            row.push(metric.of_group(group).map(value_text).unwrap_or_default());
+        }
+        rows.push(row);
+    }
+
+    for (part, service) in metrics.parts() {
+        let Some(function) = part.strip_prefix(named::FUNCTIONS) else { continue };
+        for metric in METRICS {
+            let Some(value) = metric.of_group(&service) else { continue };
+            let mut row = vec![format!("{function}: {}", label(metric, scope)), value_text(value)];
+            row.resize(2 + metrics.groups.len(), String::new());
+            rows.push(row);
+        }
+    }
+    rows
 }
 
 /// Aligns cells in columns: the first to the left, and the others to the right.

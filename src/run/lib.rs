@@ -49,6 +49,7 @@ use elara_base::system::Assumption;
 use elara_base::trace::{Endpoint, FaultKind};
 use elara_base::words::Words;
 use elara_checkers::PANIC;
+use elara_checkers::registry::DURABILITY;
 use elara_scenario::expectations::Expectation;
 use elara_scenario::systems::is_built_in;
 use elara_scenario::{Scenario, ScenarioError};
@@ -201,7 +202,7 @@ fn run_once(
     options: &RunOptions,
     stop: &(dyn Fn() -> bool + Sync),
 ) -> Result<RunReport, RunError> {
-    let (report, inputs) =
+    let (mut report, inputs) =
         with_enclosed_simulation(system, scenario, options, |simulation, context| {
             let outcome = simulation.run_with_progress(&mut |now| {
                 options.progress.reached(now);
@@ -220,7 +221,17 @@ fn run_once(
         let fix = "Correct the step, or set `skip-impossible-steps`";
         return Err(RunError::new(format!("{problem}. {fix}")));
     }
+
+    report.metrics.lost_writes = lost_writes(&report);
     Ok(RunReport { inputs, ..report })
+}
+
+/// `None` if the checker `durability` has no verdict.
+fn lost_writes(run: &RunReport) -> Option<u64> {
+    match run.violations.iter().find(|found| found.checker == DURABILITY.name) {
+        Some(loss) => Some(loss.found.requests.len() as u64),
+        None => run.held.iter().any(|held| held == DURABILITY.name).then_some(0),
+    }
 }
 
 /// Runs a valid scenario up to `time`, and hands the real processes of a node or a client over to a

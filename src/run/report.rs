@@ -26,6 +26,7 @@ pub use elara_base::node::note::{Note, NoteKind};
 pub use elara_base::node::state::{ShownState, StoredKey, StoredVersion};
 pub use elara_base::node::unsynced::{ChangeKind, LostPart};
 pub use elara_base::node::{Reply, StackFrame, Symptoms, ThreadPlace};
+use elara_base::primitives::ids::LogIndex;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::Instant;
@@ -297,7 +298,8 @@ pub struct Overview {
     /// The condition of the cluster over time: downtimes, cuts, and the periods of faults.
     pub health: Health,
     /// The nodes that started with a log on their disk, and when they last finished replaying it.
-    pub replayed: SortedMap<NodeId, Instant>,
+    /// Beside the time is the last index of that log.
+    pub replayed: SortedMap<NodeId, (Instant, LogIndex)>,
     /// The leaders over time.
     pub leaders: Vec<LeaderSpan>,
     /// The names of the client groups: a region, or `clients`.

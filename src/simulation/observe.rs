@@ -194,7 +194,8 @@ impl Observer {
                 }
             }
             Fact::Claimed(Claim::Recovered { last, .. }) if last.0 > 0 => {
-                self.outcome.replayed.insert(event.node.expect("only nodes make claims"), event.at);
+                let node = event.node.expect("only nodes make claims");
+                self.outcome.replayed.insert(node, (event.at, *last));
             }
             Fact::Stopped(_) => {
                 self.end_leadership(event.node.expect("only nodes stop"), None, event.at);

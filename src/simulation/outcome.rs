@@ -6,6 +6,7 @@ use std::time::Duration;
 use elara_base::history::{HistoryEvent, Phase};
 use elara_base::node::Symptoms;
 use elara_base::node::script::FIRST_SCRIPT_FAULT;
+use elara_base::primitives::ids::LogIndex;
 use elara_base::primitives::ids::{GroupId, NodeId};
 use elara_base::primitives::notice::NoticeKind;
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
@@ -114,7 +115,8 @@ pub struct Outcome {
     /// The condition of the cluster over time.
     pub health: Health,
     /// The nodes that started with a log on their disk, and when they last finished replaying it.
-    pub replayed: SortedMap<NodeId, Instant>,
+    /// Beside the time is the last index of that log.
+    pub replayed: SortedMap<NodeId, (Instant, LogIndex)>,
     /// Operations over time, for each group of clients.
     pub timeline: Vec<Vec<TimelineStep>>,
     /// The duration of one step of the timeline.

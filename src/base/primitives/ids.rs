@@ -114,6 +114,13 @@ impl RequestId {
     pub const fn client_session(self) -> u64 {
         self.session & !Self::READ
     }
+
+    /// The client that has made the request. Its id is the upper half of each of its sessions.
+    #[must_use]
+    #[doc(hidden)]
+    pub const fn client(self) -> ClientId {
+        ClientId((self.client_session() >> 32) as u32)
+    }
 }
 
 impl fmt::Display for RequestId {

@@ -8,10 +8,8 @@
 //! the share of slow answers. The longest outage of the run's [metrics](crate::metrics) therefore
 //! has a limit of its own.
 //!
-//! The service starts with the first answer or the first fault.
-//! From then until the recovery phase, each operation that
-//! is due counts. Refused and abandoned operations count as unanswered, and so do answers that
-//! leave the outcome unknown.
+//! Each operation that is due in the window of the metrics counts. Refused and abandoned operations
+//! count as unanswered, and so do answers that leave the outcome unknown.
 
 use std::time::Duration;
 
@@ -63,11 +61,7 @@ struct ServiceLevelChecker {
 impl ServiceLevelChecker {
     fn on_completion(&mut self, event: &HistoryEvent, run: &RunState) {
         let is_answer = is_answer(event);
-        let pending = self.pending.remove(&event.client);
-        if is_answer {
-            self.started_at.get_or_insert(event.at);
-        }
-        let Some(invocation) = pending else { return };
+        let Some(invocation) = self.pending.remove(&event.client) else { return };
         let latency = event.at.since(invocation.due());
         self.answered += u64::from(is_answer && run.recovery.phase_began().is_none());
         let is_in_time =
@@ -104,8 +98,12 @@ fn long_outage(outage: TimeSpan, limit: Duration, end: Instant) -> Violation {
 
 impl BuiltInChecker for ServiceLevelChecker {
     fn observe(&mut self, event: &Event, run: &RunState) -> Result<(), Violation> {
+        let started_at = run.meter.service.start;
+        if started_at != self.started_at {
+            *self = Self { started_at, ..Self::default() };
+        }
+
         match &event.fact {
-            Fact::FaultBegan { .. } => _ = self.started_at.get_or_insert(event.at),
             Fact::History(history) if history.phase != Phase::Invoke => {
                 self.on_completion(history, run);
             }

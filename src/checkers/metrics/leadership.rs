@@ -5,7 +5,7 @@ use elara_base::trace::Health;
 use std::ops::Range;
 
 use elara_base::primitives::ids::{Generation, GroupId, NodeId};
-use elara_base::primitives::sorted::SortedMap;
+use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_base::primitives::time::Instant;
 
 use crate::metrics::TimeSpan;
@@ -73,7 +73,15 @@ impl LeaderTerm {
     }
 }
 
-/// The time without a leader in the worst group, in nanoseconds, and the longest failover.
+/// The terms that begin before `end`, without the first of each group; `None` without any.
+pub(super) fn elections(terms: &[LeaderTerm], end: Instant) -> Option<u64> {
+    let begun = terms.iter().filter(|term| term.span.from < end);
+    let groups: SortedSet<GroupId> = begun.clone().map(|term| term.span.group).collect();
+    (!groups.is_empty()).then(|| (begun.count() - groups.len()) as u64)
+}
+
+/// The time without a leader until `end` in the worst group, in nanoseconds, and the longest
+/// failover.
 pub(super) fn measure(
     terms: &[LeaderTerm],
     health: &Health,
@@ -87,6 +95,7 @@ pub(super) fn measure(
     }
     let (mut leaderless_ns, mut failover) = (None, None);
     for mut periods in groups.into_values() {
+        periods.retain(|(from, ..)| *from < end);
         periods.sort_unstable();
         let Some(&(_, mut led_until, mut last_term)) = periods.first() else { continue };
         let mut total_ns = 0;

@@ -6,7 +6,7 @@ use elara_base::primitives::sorted::SortedMap;
 use serde::{Deserialize, Serialize};
 
 use crate::metrics::histogram::{Histogram, logarithmic_bucket};
-use crate::metrics::{Latency, MILLION, Metrics, Ratio, ServiceMetrics, TimeSpan};
+use crate::metrics::{FunctionMetrics, Latency, MILLION, Metrics, Ratio, ServiceMetrics, TimeSpan};
 
 /// The unit of a metric. Values are whole numbers, so their sum does not depend on their order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -66,6 +66,10 @@ impl From<Ratio> for Measurement {
 
 const fn time(value: u64) -> Measurement {
     Measurement { unit: MetricUnit::Nanoseconds, value, is_lower_bound: false }
+}
+
+fn count(number: Option<u64>) -> Option<Measurement> {
+    Some(Ratio::of(number?, 1)?.into())
 }
 
 fn share(ratio: Ratio) -> Measurement {
@@ -143,6 +147,8 @@ metrics! {
         Clients(|clients| {
             Some(clients.availability.and(Ratio::of(clients.measured_operations, 1))?.into())
         });
+    REFUSED_WRITES "refused-writes" "refused writes"
+        Clients(|clients| count(clients.longest_write_outage.and(Some(clients.refused_writes))));
     THROUGHPUT "throughput" "successes per second"
         Clients(|clients| Some(clients.throughput?.into()));
     P50 "p50-ns" "p50" Clients(|clients| p50(clients.latency_ns));
@@ -161,26 +167,45 @@ metrics! {
         Clients(|clients| p99(clients.latency_after_faults_ns));
     FAILOVER "failover-ns" "failover" Cluster(|run| Some(run.failover?.into()));
     LEADERLESS "leaderless-ns" "time without a leader" Cluster(|run| run.leaderless_ns.map(time));
+    ELECTIONS "elections" "elections" Cluster(|run| count(run.elections));
+    FOLLOWER_LAG "follower-lag" "follower lag" Cluster(|run| count(run.follower_lag));
+    LOST_WRITES "lost-writes" "lost writes" Cluster(|run| count(run.lost_writes));
     FIRST_DETECTION "first-detection-ns" "first detection"
         Cluster(|run| Some(run.first_detection?.into()));
     FULL_DETECTION "full-detection-ns" "full detection"
         Cluster(|run| Some(run.full_detection?.into()));
-    FALSE_SUSPICIONS "false-suspicions" "false suspicions"
-        Cluster(|run| Some(Ratio::of(run.false_suspicions?, 1)?.into()));
+    FALSE_SUSPICIONS "false-suspicions" "wrongly declared failed"
+        Cluster(|run| count(run.false_suspicions));
     MESSAGES "messages-per-operation" "messages per operation"
         Cluster(|run| Some(run.messages_per_operation?.into()));
     FSYNCS "fsyncs-per-operation" "fsyncs per operation"
         Cluster(|run| Some(run.fsyncs_per_operation?.into()));
 }
 
+/// The start of the name of a [part](Metrics::parts) that is a kind of operation.
+pub const FUNCTIONS: &str = "functions.";
+
 impl Metrics {
-    /// Each value with its key: the name of its metric, after `GROUP.` if it is that of a group.
+    /// The service for each group of clients, and then for each kind of operation.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn parts(&self) -> Vec<(String, ServiceMetrics)> {
+        let mut parts = Vec::from_iter(self.groups.clone());
+        for (name, &FunctionMetrics { longest_outage, latency_ns }) in &self.functions {
+            let service = ServiceMetrics { longest_outage, latency_ns, ..Default::default() };
+            parts.push((format!("{FUNCTIONS}{name}"), service));
+        }
+        parts
+    }
+
+    /// Each value with its key: the name of its metric, after `PART.` if it is that of a part.
     #[must_use]
     #[doc(hidden)]
     pub fn by_key(&self) -> Vec<(String, Measurement)> {
         let whole =
             METRICS.iter().filter_map(|metric| Some((metric.name.to_owned(), metric.of(self)?)));
-        let groups = self.groups.iter().flat_map(|(group, service)| {
+        let parts = self.parts();
+        let groups = parts.iter().flat_map(|(group, service)| {
             let entry = move |metric: &Metric| {
                 Some((format!("{group}.{}", metric.name), metric.of_group(service)?))
             };

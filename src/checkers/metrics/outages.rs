@@ -5,6 +5,8 @@
 //! of it, and otherwise only its longest wait counts. A wait begins with an invocation, and lasts
 //! until any answer, also beyond refusals and timeouts.
 
+use std::time::Duration;
+
 use elara_base::primitives::time::Instant;
 
 use crate::metrics::TimeSpan;
@@ -74,6 +76,11 @@ impl OutageFinder {
         let Some(wait @ TimeSpan { is_unfinished, .. }) = self.longest_wait.take() else { return };
         let outage = gap.filter(|gap| gap.length_ns <= 2 * wait.length_ns).unwrap_or(wait);
         TimeSpan { is_unfinished, ..outage }.offer_to(&mut self.longest);
+    }
+
+    /// The length of the unfinished wait; zero without one.
+    pub fn current_wait(&self, now: Instant) -> Duration {
+        now.since(self.waiting_since.unwrap_or(now))
     }
 
     /// The last moment at which a client was waiting, in a run with this end.

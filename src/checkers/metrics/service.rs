@@ -1,11 +1,13 @@
 //! Measures the service that clients get.
 //!
-//! The first election is no outage, so the measurement restarts with the first answer or fault. It
-//! ends with the final reads, which are no part of the load.
+//! All figures have one *window*. The first election is no outage, so the window opens with the
+//! first answer or the first fault. But a node may answer reads before it has a leader. So if the
+//! first update has waited for half of the window so far, its answer opens the window anew. It
+//! closes with the load, when the recovery phase begins.
 
 use std::time::Duration;
 
-use elara_base::history::{EndedBy, Fails, HistoryEvent, Phase, functions};
+use elara_base::history::{EndedBy, Fails, FunctionName, HistoryEvent, Phase, functions};
 use elara_base::primitives::ids::ClientId;
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::{Instant, nanos};
@@ -13,7 +15,9 @@ use elara_base::trace::Health;
 
 use crate::metrics::histogram::Histogram;
 use crate::metrics::outages::{Ending, OutageFinder};
-use crate::metrics::{Latency, LatencyScope, Ratio, ServiceMetrics, TimeSpan};
+use crate::metrics::{
+    FunctionMetrics, Latency, LatencyScope, Metrics, Ratio, ServiceMetrics, TimeSpan,
+};
 
 /// Whether an operation has succeeded, or the state has made it fail, as that of a CAS can.
 #[must_use]
@@ -49,6 +53,7 @@ struct Counts {
     weight: u64,
     answered_weight: u64,
     successes: u64,
+    refused_writes: u64,
     /// By [`FaultPhase`].
     latencies: [Histogram; 3],
 }
@@ -63,15 +68,32 @@ impl Outages {
     }
 }
 
+/// An operation that was invoked before the end of the load.
+#[derive(Clone, Copy, Debug)]
+struct Call {
+    /// Its intended start.
+    due: Instant,
+    is_read: bool,
+    /// An index into [`ServiceMeter::functions`].
+    function: usize,
+}
+
+/// The figures of one kind of operation.
+#[derive(Debug)]
+struct FunctionMeter {
+    name: FunctionName,
+    outages: OutageFinder,
+    latencies: Histogram,
+}
+
 #[derive(Clone, Debug, Default)]
 struct ClientState {
     group: usize,
-    /// The intended start of its current operation, and whether that is a read.
-    current: Option<(Instant, bool)>,
+    current: Option<Call>,
     /// The end of its last measured operation.
     last_end: Option<Instant>,
-    /// At a fixed rate: the intended starts of its operations since the last answer.
-    unanswered: Vec<Instant>,
+    /// At a fixed rate: its operations whose latency still grows.
+    unanswered: Vec<Call>,
 }
 
 /// Measures the operations of clients.
@@ -81,7 +103,11 @@ pub struct ServiceMeter {
     clients: Vec<ClientState>,
     groups: Vec<(Counts, Outages)>,
     outages: Outages,
-    start: Option<Instant>,
+    functions: Vec<FunctionMeter>,
+    /// The start of the window.
+    pub(crate) start: Option<Instant>,
+    /// Whether an update or a fault has fixed that.
+    is_start_final: bool,
     /// Whether an update has succeeded in the recovery phase; `None` if none was tried.
     has_updated_in_recovery: Option<bool>,
     /// The end of the latest fault; [`Instant::MAX`] during a fault, and `None` before the first.
@@ -103,7 +129,10 @@ impl ServiceMeter {
 
     /// Records that a fault has begun, resumed or ended.
     pub(super) fn on_fault_change(&mut self, at: Instant, health: &Health) {
-        self.start_at(at);
+        if self.start.is_none() {
+            self.start_at(at);
+        }
+        self.is_start_final = true;
         self.last_fault_end = Some(health.fault_free_since(at).unwrap_or(Instant::MAX));
     }
 
@@ -130,18 +159,33 @@ impl ServiceMeter {
         }
     }
 
+    fn on_answer(&mut self, at: Instant, call: Call) {
+        let is_first_update = !call.is_read && !std::mem::replace(&mut self.is_start_final, true);
+        let [_, updates] = &self.outages.0;
+        let opens = self
+            .start
+            .is_none_or(|start| is_first_update && 2 * updates.current_wait(at) >= at.since(start));
+        if opens && self.recovery_phase.is_none() {
+            self.start_at(at);
+        }
+    }
+
+    /// Opens the window, and forgets all before it.
     fn start_at(&mut self, at: Instant) {
-        if self.start.is_none() {
-            self.start = Some(at);
-            for client in &mut self.clients {
-                client.unanswered.clear();
-                client.last_end = None;
-            }
-            self.outages.0.iter_mut().for_each(|finder| finder.restart(at));
-            for (counts, outages) in &mut self.groups {
-                *counts = Counts::default();
-                outages.0.iter_mut().for_each(|finder| finder.restart(at));
-            }
+        self.start = Some(at);
+        for client in &mut self.clients {
+            client.unanswered.clear();
+            client.last_end = None;
+        }
+
+        self.outages.0.iter_mut().for_each(|finder| finder.restart(at));
+        for (counts, outages) in &mut self.groups {
+            *counts = Counts::default();
+            outages.0.iter_mut().for_each(|finder| finder.restart(at));
+        }
+        for function in &mut self.functions {
+            function.outages.restart(at);
+            function.latencies = Histogram::default();
         }
     }
 
@@ -164,36 +208,52 @@ impl ServiceMeter {
             // As in Maelstrom, a commit is a part of its poll.
             self.invocations += u64::from(function != functions::COMMIT_OFFSETS);
             if self.recovery_phase.is_none() {
-                let is_read = event.operation.is_read();
-                client.current = Some((event.due(), is_read));
-                self.update_outages(group, is_read, |finder| finder.on_invocation(event.at));
+                let function = self.index_of(function);
+                let call = Call { due: event.due(), is_read: event.operation.is_read(), function };
+                self.clients[index].current = Some(call);
+                self.update_outages(group, call, |finder| finder.on_invocation(event.at));
             }
-        } else if let Some((due, is_read)) = client.current.take() {
+        } else if let Some(call) = client.current.take() {
             let ending = match event.phase {
                 Phase::Ok => Ending::Success,
                 _ if is_answer(event) => Ending::Conflict,
                 _ => Ending::Unanswered,
             };
             if ending != Ending::Unanswered {
-                self.start_at(event.at);
+                self.on_answer(event.at, call);
             }
-            self.update_outages(group, is_read, |finder| finder.on_ending(event.at, ending));
-            self.count(index, due, event.at, ending);
+            self.update_outages(group, call, |finder| finder.on_ending(event.at, ending));
+            self.count(index, call, event.at, ending);
+
+            let is_refused = ending == Ending::Unanswered && event.phase == Phase::Fail;
+            if is_refused && !call.is_read && self.is_measured(call.due) {
+                self.groups[group].0.refused_writes += 1;
+            }
         }
     }
 
-    fn update_outages(&mut self, group: usize, is_read: bool, update: impl Fn(&mut OutageFinder)) {
+    fn index_of(&mut self, name: FunctionName) -> usize {
+        self.functions.iter().position(|known| known.name == name).unwrap_or_else(|| {
+            let outages = OutageFinder::default();
+            self.functions.push(FunctionMeter { name, outages, latencies: Histogram::default() });
+            self.functions.len() - 1
+        })
+    }
+
+    fn update_outages(&mut self, group: usize, call: Call, update: impl Fn(&mut OutageFinder)) {
         // Without load, a gap between successes means nothing.
         if self.recovery_phase.is_some() {
             return;
         }
-        self.outages.seeing(is_read).iter_mut().for_each(&update);
+        update(&mut self.functions[call.function].outages);
+        self.outages.seeing(call.is_read).iter_mut().for_each(&update);
         if self.groups.len() > 1 {
-            self.groups[group].1.seeing(is_read).iter_mut().for_each(&update);
+            self.groups[group].1.seeing(call.is_read).iter_mut().for_each(&update);
         }
     }
 
-    fn count(&mut self, client: usize, due: Instant, at: Instant, ending: Ending) {
+    fn count(&mut self, client: usize, call: Call, at: Instant, ending: Ending) {
+        let due = call.due;
         if !self.is_measured(due) {
             return;
         }
@@ -211,19 +271,27 @@ impl ServiceMeter {
         }
         counts.successes += u64::from(ending == Ending::Success);
         if has_rate {
-            self.clients[client].unanswered.push(due);
+            self.clients[client].unanswered.push(call);
             if ending != Ending::Unanswered {
-                self.end_waits(client, at);
+                // An answer to a read does not show that updates work again.
+                self.end_waits(client, at, |waiting| waiting.is_read || !call.is_read);
             }
         } else if ending == Ending::Success {
-            self.add_latency(group, due, at);
+            self.end_call(group, call, at);
         }
     }
 
-    fn end_waits(&mut self, client: usize, at: Instant) {
-        while let Some(due) = self.clients[client].unanswered.pop() {
-            self.add_latency(self.clients[client].group, due, at);
+    fn end_waits(&mut self, client: usize, at: Instant, ends: impl Fn(&Call) -> bool) {
+        let mut waiting = std::mem::take(&mut self.clients[client].unanswered);
+        for call in waiting.extract_if(.., |call| ends(call)) {
+            self.end_call(self.clients[client].group, call, at);
         }
+        self.clients[client].unanswered = waiting;
+    }
+
+    fn end_call(&mut self, group: usize, call: Call, at: Instant) {
+        self.functions[call.function].latencies.add(nanos(at.since(call.due)));
+        self.add_latency(group, call.due, at);
     }
 
     fn add_latency(&mut self, group: usize, due: Instant, now: Instant) {
@@ -244,24 +312,22 @@ impl ServiceMeter {
         self.outages.0[0].longest(self.recovery_phase.unwrap_or(end))
     }
 
-    /// The metrics of all clients, and those of each group if there are several.
-    pub(super) fn finish(
-        mut self,
-        end: Instant,
-    ) -> (ServiceMetrics, SortedMap<String, ServiceMetrics>) {
+    /// The metrics of all clients, and those of each group and each function if there are several.
+    pub(super) fn finish(mut self, end: Instant) -> Metrics {
         let last = self.outages.0[0].last_activity(self.recovery_phase.unwrap_or(end));
         for client in 0..self.clients.len() {
-            if let Some((due, _)) = self.clients[client].current {
-                self.count(client, due, end, Ending::Unanswered);
-                self.end_waits(client, end);
+            if let Some(call) = self.clients[client].current {
+                self.count(client, call, end, Ending::Unanswered);
+                self.end_waits(client, end, |_| true);
             }
-            self.end_waits(client, last);
+            self.end_waits(client, last, |_| true);
         }
         let mut all = Counts::default();
         for (counts, _) in &self.groups {
             all.operations += counts.operations;
             all.weight += counts.weight;
             all.answered_weight += counts.answered_weight;
+            all.refused_writes += counts.refused_writes;
             all.successes += counts.successes;
             all.latencies.iter_mut().zip(&counts.latencies).for_each(|(sum, more)| sum.merge(more));
         }
@@ -269,19 +335,26 @@ impl ServiceMeter {
         let groups = groups.map(|((name, _), (counts, outages))| {
             (name.clone(), self.metrics(counts, outages, end))
         });
-        (self.metrics(&all, &self.outages, end), groups.collect())
+        let service = self.metrics(&all, &self.outages, end);
+
+        let mut functions = SortedMap::new();
+        if self.functions.len() > 1 {
+            for FunctionMeter { name, outages, latencies } in &self.functions {
+                let own = outages.longest(service.measured.end());
+                let longest_outage = at_least(own, service.longest_outage);
+                let latency_ns = percentiles(latencies);
+                functions.insert(name.to_string(), FunctionMetrics { longest_outage, latency_ns });
+            }
+        }
+        Metrics { service, groups: groups.collect(), functions, ..Metrics::default() }
     }
 
     fn metrics(&self, counts: &Counts, outages: &Outages, end: Instant) -> ServiceMetrics {
         let start = self.start.unwrap_or_default();
         let end = self.recovery_phase.unwrap_or(end);
         let active_ns = nanos(self.outages.0[0].last_activity(end).since(start));
-        let [longest_outage, mut longest_write_outage] =
-            outages.0.map(|finder| finder.longest(end));
-        // No write succeeds while all clients are stuck in reads, though none is waiting.
-        if let Some((outage, _)) = longest_outage.zip(longest_write_outage) {
-            outage.offer_to(&mut longest_write_outage);
-        }
+        let [longest_outage, of_writes] = outages.0.map(|finder| finder.longest(end));
+        let longest_write_outage = at_least(of_writes, longest_outage);
         let mut whole = Histogram::default();
         counts.latencies.iter().for_each(|stage| whole.merge(stage));
         let [before, during, after] = counts.latencies.each_ref().map(percentiles);
@@ -293,6 +366,7 @@ impl ServiceMeter {
                 .filter(|_| counts.operations > 0),
             longest_outage,
             longest_write_outage,
+            refused_writes: counts.refused_writes,
             latency_of: if self.options.has_rate {
                 LatencyScope::All
             } else {
@@ -304,6 +378,15 @@ impl ServiceMeter {
             latency_after_faults_ns: after,
         }
     }
+}
+
+/// The outage of some operations, given that of all. No write succeeds while all clients are stuck
+/// in reads, though no write is waiting.
+fn at_least(mut own: Option<TimeSpan>, of_all: Option<TimeSpan>) -> Option<TimeSpan> {
+    if let (Some(_), Some(outage)) = (own, of_all) {
+        outage.offer_to(&mut own);
+    }
+    own
 }
 
 fn percentiles(histogram: &Histogram) -> Latency {

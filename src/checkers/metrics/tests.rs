@@ -96,6 +96,26 @@ fn at_a_fixed_rate_an_abandoned_operation_lasts_until_the_next_answer() {
 }
 
 #[test]
+fn an_early_read_does_not_make_the_first_election_an_outage() {
+    let script = call(Script::new().invoke(2, write(2)), read(), 1).at(500).ok(2, 2);
+    let service = measure(&call(script, write(3), 3)).service;
+    assert_eq!(service.measured.start(), at(500));
+    assert_eq!(service.longest_write_outage, Some(span(500, 502)));
+
+    // If the write is never answered, that is one.
+    let stuck = measure(&call(Script::new().invoke(2, write(2)), read(), 1));
+    assert!(stuck.functions["write"].longest_outage.unwrap().length_ns > 990 * MILLION);
+}
+
+#[test]
+fn at_a_fixed_rate_a_read_does_not_end_the_wait_of_a_write() {
+    let script = call(started().at(200).invoke(1, write(2)).at(250).info(1), read(), 1);
+    let functions = measure_with(&call(script.at(599), write(3), 3), true).functions;
+    assert_eq!(functions["write"].latency_ns.max, 400 * MILLION);
+    assert_eq!(functions["read"].latency_ns.max, MILLION);
+}
+
+#[test]
 fn an_operation_that_overlaps_a_fault_counts_as_during_it() {
     let script =
         call(started(), read(), 1).invoke(1, read()).fault(FaultKind::Partition).fault_ends(0);

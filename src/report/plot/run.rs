@@ -34,7 +34,7 @@ pub fn of_run(run: &RunReport) -> String {
     let mut plot = Plot::new(&format!("{}, seed {}", run.scenario, run.seed), &summary);
     let points = points(run);
     if points.is_empty() {
-        plot.line(("step", 13), "No operation of a client has ended.");
+        plot.line(("step", 13), "No measured operation has ended.");
     } else {
         plot.legend(&OUTCOMES.map(|(_, name)| name.to_owned()));
         latency(run, &points, &mut plot);
@@ -57,6 +57,9 @@ fn points(run: &RunReport) -> Vec<Point> {
             points.push(Point { due, end: event.at, phase: event.phase });
         }
     }
+
+    let window = run.metrics.service.measured;
+    points.retain(|point| (window.start()..window.end()).contains(&point.due));
     points
 }
 
