@@ -48,7 +48,8 @@ pub enum Action {
     Resume(String),
     /// Cuts the power of all nodes, for about a second.
     PullPlug,
-    /// Cuts the links between two sets of nodes. Clients still reach both.
+    /// Cuts the links between two sets of nodes. If both are regions, their clients are cut off
+    /// too. Other clients still reach both.
     Cut([Vec<String>; 2]),
     /// Heals the links between two sets of nodes, and no others.
     Heal([Vec<String>; 2]),
@@ -109,7 +110,13 @@ pub fn branch(
 
     let mut branch = Branch { scenario, run, at: at.min(healed) };
     // The spans of the run refer to faults by index, so an action ends them before any is removed.
-    let faults = branch.take(action)?;
+    let faults = match action {
+        // The node has stopped in the recovery phase, whose beginning has started it.
+        Action::Restart(name) if healed < at && branch.absence(branch.node(name)?).is_none() => {
+            Vec::new()
+        }
+        _ => branch.take(action)?,
+    };
     branch.keep_past();
     let mut scenario = branch.scenario;
     scenario.faults.extend(faults);
@@ -140,11 +147,7 @@ impl<'a> Branch<'a> {
                 let [min, max] = POWER_RETURNS;
                 power_failure(Target::All, Some(Distribution::Uniform(min, max)))
             }
-            Action::Cut(sides) => {
-                let side =
-                    |nodes: Vec<_>| Target::List(nodes.into_iter().map(Target::Node).collect());
-                cut(PartitionShape::Sides(self.sides(sides)?.map(side).into()))
-            }
+            Action::Cut(sides) => cut(PartitionShape::Sides(self.targets(&self.sides(sides)?))),
             Action::Heal(sides) => return self.heal(&self.sides(sides)?),
             Action::Resume(name) => return Ok(self.resume(self.node_if(name, &is_paused)?)),
             Action::Read(name) | Action::Write(name) => {
@@ -186,6 +189,20 @@ impl<'a> Branch<'a> {
             names.iter().map(|name| self.node(name)).collect()
         };
         Ok([nodes(&sides[0])?, nodes(&sides[1])?])
+    }
+
+    /// The regions that have just these nodes, or else the nodes.
+    fn targets(&self, sides: &[Vec<NodeId>; 2]) -> Vec<Target> {
+        let region_of = |side: &Vec<NodeId>| {
+            let mut regions = self.scenario.cluster.regions.iter().map(|region| &region.nodes);
+            regions.position(|all| all.len() == side.len() && all.iter().all(|n| side.contains(n)))
+        };
+        let list = |side: &Vec<_>| Target::List(side.iter().copied().map(Target::Node).collect());
+
+        match sides.each_ref().map(region_of) {
+            [Some(one), Some(other)] => vec![Target::Region(one), Target::Region(other)],
+            _ => sides.iter().map(list).collect(),
+        }
     }
 
     fn past(&self) -> &'a [Event] {

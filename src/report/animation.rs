@@ -15,6 +15,7 @@ mod answers;
 mod beliefs;
 mod clocks;
 mod cluster;
+mod consequence;
 mod files;
 mod flights;
 mod keys;
@@ -77,6 +78,8 @@ pub struct Animation {
     roles: Vec<SceneRole>,
     absences: Vec<SceneAbsence>,
     cuts: Vec<CutLinks>,
+    /// The links that the scenario's network lacks. No fault has cut them, so no action heals them.
+    dead_links: Vec<[usize; 2]>,
 }
 
 /// The links that a partition cuts, as pairs of lanes.
@@ -270,6 +273,7 @@ impl Animation {
             roles: scene.roles.clone(),
             absences: scene.absences.clone(),
             cuts: cut_links(run),
+            dead_links: dead_links(run),
             captions,
             is_lesson,
             places,
@@ -284,6 +288,19 @@ impl Panel {
         let changes = &self.changes[..self.changes.partition_point(|(from, _)| *from <= frame)];
         changes.last().into_iter().flat_map(|(_, shapes)| shapes).map(|shape| &*self.shapes[*shape])
     }
+}
+
+fn dead_links(run: &RunReport) -> Vec<[usize; 2]> {
+    let overview = &run.overview;
+    let Some(severed) = overview.health.severed(Instant::ZERO) else { return Vec::new() };
+
+    let mut links = Vec::from_iter(severed.iter());
+    links.retain(|(from, to)| (from.0.max(to.0) as usize) < overview.cluster.size());
+    for span in overview.faults.iter().filter(|span| span.from == Instant::ZERO) {
+        let by_fault = span.fault.severed_links(&overview.cluster);
+        links.retain(|&(from, to)| !by_fault.contains(from, to));
+    }
+    links.iter().map(|(from, to)| [from.0 as usize, to.0 as usize]).collect()
 }
 
 fn cut_links(run: &RunReport) -> Vec<CutLinks> {

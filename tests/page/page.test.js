@@ -9,6 +9,7 @@ import { after, before, test } from "node:test";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { inflateSync } from "node:zlib";
 import { chromium } from "playwright-core";
+import { barriers } from "./accessibility.js";
 
 const root = fileURLToPath(new URL("../..", import.meta.url));
 const folder = mkdtempSync(join(tmpdir(), "elara-page-"));
@@ -523,4 +524,13 @@ test("the search finds the content of messages, and the state shows what an even
   await page.locator(".nodes [aria-pressed=false]").first().click();
   assert.ok((await page.locator(".fields tr").count()) > 0);
   assert.equal(await page.locator(".fields ins").count(), 0);
+});
+
+test("axe-core finds nothing serious in any kind of page", async (context) => {
+  const found = [];
+  for (const name of ["vote", "check", "sweep", "settings", "lesson", "shrink"]) {
+    const page = await open(context, name);
+    found.push(...(await barriers(page)).map((barrier) => `${name}: ${barrier}`));
+  }
+  assert.deepEqual(found, []);
 });

@@ -10,6 +10,7 @@ import { after, before, test } from "node:test";
 import { pathToFileURL } from "node:url";
 import { inflateSync } from "node:zlib";
 import { chromium } from "playwright-core";
+import { barriers } from "./accessibility.js";
 
 const file = process.env.PLAYGROUND;
 const servers = [];
@@ -301,7 +302,7 @@ test("space plays, also after a click on a button, and at the chosen speed", asy
 
 // `tests/long/exploring/branches.rs` has 500 such sequences, without a browser.
 test("labels have room in each lesson, and random clicks give no error", async (context) => {
-  const page = await open(context, "#read-index");
+  const page = await open(context, "#west-coast");
   const names = readdirSync("../../scenarios/lessons").map((name) => name.replace(".json", ""));
   let state = 1;
   const below = (limit) => (state = (state * 48271) % 2147483647) % limit;
@@ -328,7 +329,9 @@ test("labels have room in each lesson, and random clicks give no error", async (
 
 test("the switch keeps the time, and an animation that is paused stays so", async (context) => {
   for (const reducedMotion of ["reduce", "no-preference"]) {
-    const page = await open(context, "#adopt", 1280, { reducedMotion });
+    const page = await open(context, "#heartbeat", 1280, { reducedMotion });
+    // Until a visitor changes it, each side of a lesson begins at its first step.
+    await act(page, page.locator(".plug"));
     const seconds = async () => parseFloat(await page.locator("#stage time").innerText());
     await drag(page, 0.3);
     const before = await seconds();
@@ -555,3 +558,9 @@ if (file)
     const runs = Array.from({ length: 100 }, (_, seed) => ["patterns/11-paxos", `seed=${seed}`]);
     assert.deepEqual(await inBrowser(page, runs), natively(runs));
   });
+
+test("axe-core finds nothing serious in a lesson with a selected node", async (context) => {
+  const page = await open(context, "#west-coast");
+  await page.locator(".target.node").first().click();
+  assert.deepEqual(await barriers(page), []);
+});

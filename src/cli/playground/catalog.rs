@@ -19,13 +19,16 @@ use crate::{Failure, files};
 const LESSONS: &str = "lessons";
 /// The lessons before those of the book's patterns.
 const STORIES: [&str; 2] = ["west-coast", "power-failure"];
-/// The first lessons after those of the book, in reading order. The other further patterns follow.
-const FIRST_FURTHER: [&str; 6] = [
+/// The lessons after those of the book, in reading order.
+const FURTHER: [&str; 9] = [
     "durable-vote",
     "randomized-timeout",
     "election-restriction",
     "current-term-commit",
+    "pre-vote",
     "duelling-proposers",
+    "fencing-token",
+    "swim",
     "lsm-tree",
 ];
 
@@ -51,7 +54,6 @@ struct Entry {
     subject: String,
     about: String,
     intro: String,
-    effect: &'static str,
     naive: &'static str,
     rule: String,
     file: Option<String>,
@@ -107,6 +109,11 @@ fn select(
     if let Some(lesson) = lesson.filter(|_| !is_own) {
         return Ok((lesson.name.clone(), None));
     }
+    // A pattern without a lesson has a counterexample.
+    let counterexample = format!("{WITHOUT}/{pattern}");
+    if !is_own && program.shipped.text(&counterexample).is_some() {
+        return Ok((counterexample, None));
+    }
     let text = files::read_scenario(name, &program.shipped).map_err(|failure| {
         let is_unknown = !is_own && !path.exists() && !path.with_extension("json").exists();
         similar_lessons(name, lessons).filter(|_| is_unknown).map_or(failure, |question| {
@@ -153,12 +160,10 @@ fn system(system: &Description) -> Value {
 
 /// The lessons whose scenarios this program has, in the order of the contents.
 fn lessons(scenarios: &[(String, Scenario)]) -> Vec<Entry> {
-    let (book, further): (Vec<&Pattern>, Vec<&Pattern>) =
-        PATTERNS.iter().partition(|it| matches!(it.origin, PatternOrigin::Chapter(_)));
-    let others = further.iter().map(|it| it.name).filter(|name| !FIRST_FURTHER.contains(name));
+    let book = PATTERNS.iter().filter(|it| matches!(it.origin, PatternOrigin::Chapter(_)));
     let names = (STORIES.iter().map(|name| (*name, "stories")))
-        .chain(book.iter().map(|it| (it.name, "book")))
-        .chain(FIRST_FURTHER.into_iter().chain(others).map(|name| (name, "further")));
+        .chain(book.map(|it| (it.name, "book")))
+        .chain(FURTHER.map(|name| (name, "further")));
     names.filter_map(|(name, part)| entry(name, part, scenarios)).collect()
 }
 
@@ -167,9 +172,8 @@ fn entry(
     part: &'static str,
     scenarios: &[(String, Scenario)],
 ) -> Option<Entry> {
-    let find = |wanted: String| scenarios.iter().find(|(path, _)| *path == wanted);
-    let written = find(format!("{LESSONS}/{name}"));
-    let (path, scenario) = written.or_else(|| find(format!("{WITHOUT}/{name}")))?;
+    let wanted = format!("{LESSONS}/{name}");
+    let (path, scenario) = scenarios.iter().find(|(path, _)| *path == wanted)?;
     let own = PATTERNS.iter().find(|it| it.name == name);
     let is_off = |pattern: &&Pattern| scenario.without.iter().any(|off| off == pattern.name);
     let pattern = own.or_else(|| PATTERNS.iter().find(is_off))?;
@@ -179,10 +183,6 @@ fn entry(
         Some(PatternOrigin::Publication(publication)) => (None, Some(publication)),
         None => (None, None),
     };
-    let (intro, effect) = match written {
-        Some(_) => (scenario.about.clone(), ""),
-        None => (patterns::part(pattern, "Problem"), pattern.effect),
-    };
     let title = scenario.lesson.as_ref().map(|it| it.title.clone()).filter(|it| !it.is_empty());
     Some(Entry {
         name: name.to_owned(),
@@ -191,8 +191,7 @@ fn entry(
         title: title.unwrap_or_else(|| patterns::title(pattern)),
         subject: patterns::title(pattern),
         about: own.map_or(&*scenario.about, |it| it.about).to_owned(),
-        intro,
-        effect,
+        intro: scenario.about.clone(),
         naive: ablations.iter().find(|it| it.name == pattern.name)?.about,
         rule: patterns::part(pattern, "Rule"),
         file: patterns::file(pattern),

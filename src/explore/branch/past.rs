@@ -87,13 +87,21 @@ impl Branch<'_> {
         scenario.duration = end.since(Instant::ZERO);
         scenario.calm = scenario.calm.min(scenario.duration);
         if let Some(script) = &mut scenario.workload.script {
-            let was_added = |at| at == old_last_moment && at > self.at;
-            script.retain(|entry| entry.at < end && !was_added(entry.at));
+            // The operations that an earlier action has added below move with the horizon.
+            for entry in script.iter_mut() {
+                if entry.at == old_last_moment && entry.at > self.at {
+                    entry.at = last_moment(end);
+                }
+            }
+            script.retain(|entry| entry.at < end);
         }
 
         for operation in self.missing_operations() {
             let entry = ScriptedOperation { client: 0, at: last_moment(end), to: None, operation };
-            self.scenario.workload.script.get_or_insert_default().push(entry);
+            let script = self.scenario.workload.script.get_or_insert_default();
+            if !script.contains(&entry) {
+                script.push(entry);
+            }
         }
     }
 

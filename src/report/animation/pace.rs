@@ -11,7 +11,7 @@ use serde::Serialize;
 
 use crate::animation::flights::Traffic;
 use crate::animation::narration::Narration;
-use crate::animation::{Caption, Painter, Script};
+use crate::animation::{Caption, Painter, Script, consequence};
 
 /// The number of frames that changes get, at most.
 const CHANGES_MAX: usize = 240;
@@ -167,7 +167,10 @@ fn verdict(script: &Script<'_>, frame: usize) -> Caption {
         (RunVerdict::Violation, violation) => violation,
     };
     let is_wrong = script.run.verdict == RunVerdict::Violation;
-    Caption { frame, text: verdict.to_owned(), is_wrong, sets_scene: false }
+
+    let mut sentences = if is_wrong { Vec::new() } else { consequence::sentences(script) };
+    sentences.push(verdict.to_owned());
+    Caption { frame, text: sentences.join(". "), is_wrong, sets_scene: false }
 }
 
 /// Moments within the first replays of logs after restarts. A replay takes almost no virtual time,

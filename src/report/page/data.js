@@ -67,8 +67,8 @@ import { firstWhere } from "./dom.js";
  *   coverage: Record<string, number>, faults: Record<string, number>, "never-reached": string[],
  *   notices?: Record<string, number>, stopped?: string, setting?: string[], remembered: { runs:
  *   number } }} Sweep
- * @typedef {{ sweep: Sweep[], examples: RunPage[][], metrics: string[][][], plot: string }}
- *   SweepPage
+ * @typedef {{ sweep: Sweep[], examples: RunPage[][], metrics: string[][][], plot: string,
+ *   comparison: string }} SweepPage
  * @typedef {RunPage | ComparePage | CheckPage | SweepPage} Page
  */
 

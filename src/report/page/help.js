@@ -91,7 +91,7 @@ export function help() {
   const symbols = SYMBOLS.map(([shapes, about]) => {
     const sample = draw(
       "svg",
-      { width: 44, height: 20, "aria-hidden": true },
+      { width: 44, height: 20, "aria-hidden": "true" },
       ...shapes.map(([name, d]) => draw("path", { class: name, d })),
     );
     return make("div", {}, make("dt", {}, sample), make("dd", {}, about));

@@ -40,6 +40,7 @@ export function historyView(all, words, at) {
     {
       class: "scroller",
       tabindex: 0,
+      role: "group",
       "aria-label": "Operations, each from its invocation to its end",
       scroll: () => refresh(),
     },

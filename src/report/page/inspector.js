@@ -33,15 +33,16 @@ function absenceOf({ animation, ns }, node) {
 }
 
 /**
- * For each link between two sides, whether it is cut.
+ * For each link between two sides that an action can change, whether it is cut.
  * @param {Inspection} now
  * @param {Spot[][]} sides
  */
 function linksCut({ animation, ns }, [one, other]) {
   const cut = activeAt(animation.cuts, ns).flatMap(({ links }) => links);
-  return one.flatMap((from) =>
-    other.map((to) => cut.some((ends) => ends.includes(from.lane) && ends.includes(to.lane))),
-  );
+  /** @param {number[][]} links @param {Spot[]} pair */
+  const has = (links, pair) => links.some((ends) => pair.every(({ lane }) => ends.includes(lane)));
+  const pairs = one.flatMap((from) => other.map((to) => [from, to]));
+  return pairs.filter((pair) => !has(animation["dead-links"], pair)).map((pair) => has(cut, pair));
 }
 
 /**
@@ -68,22 +69,24 @@ export function clusterButtons(now) {
 
   /** @param {Spot[][]} sides @param {string[]} names @param {string} kind @param {string} style */
   const linkButton = (sides, names, kind, style) => {
-    const [verb, sign] = linksCut(now, sides).every(Boolean) ? ["Heal", "+"] : ["Cut", "✂"];
+    const links = linksCut(now, sides);
+    if (links.length === 0) return [];
+    const [verb, sign] = links.every(Boolean) ? ["Heal", "+"] : ["Cut", "✂"];
     const click = () => act({ [verb.toLowerCase()]: namesOf(sides) });
     const attributes = { class: `target ${kind}`, style, click };
     const text = kind === "regions" ? `${sign} ${verb}` : sign;
-    return button(`${verb} the link ${names.join(" – ")}`, attributes, text);
+    return [button(`${verb} the link ${names.join(" – ")}`, attributes, text)];
   };
   const regions = [...new Set(nodes.flatMap(({ region }) => region ?? []))];
   if (regions.length === 2) {
     const sides = regions.map((name) => nodes.filter(({ region }) => region === name));
     // Under the links between the regions, where it hides no message.
-    buttons.push(linkButton(sides, regions, "regions", place(PANEL_WIDTH / 2, height - 22)));
+    buttons.push(...linkButton(sides, regions, "regions", place(PANEL_WIDTH / 2, height - 22)));
   }
   for (const [index, one] of nodes.entries()) {
     for (const other of nodes.slice(index + 1)) {
       const middle = place((one.x + other.x) / 2, (one.y + other.y) / 2);
-      buttons.push(linkButton([[one], [other]], [one.name, other.name], "cut", middle));
+      buttons.push(...linkButton([[one], [other]], [one.name, other.name], "cut", middle));
     }
   }
   const disabled = nodes.every((node) => absenceOf(now, node)?.["is-pause"] === false);

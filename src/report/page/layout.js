@@ -105,7 +105,7 @@ export function layout(known, view) {
   return {
     heights,
     silences,
-    stretches: stretches(heights, shown),
+    stretches: stretches(heights, shown, known.missing),
     height: top + MARGIN,
     /** The middle of an event's line. @param {number} index */
     middle: (index) => (index >= events.length ? top : tops[index] + heights[index] / 2),
@@ -142,14 +142,15 @@ function gather(heights, most) {
  * The stretches of events that are too low for texts, but together high enough for a summary.
  * @param {Float64Array} heights
  * @param {Uint8Array} shown
+ * @param {Known["missing"]} missing no stretch spans such a gap, which has a note of its own
  */
-function stretches(heights, shown) {
+function stretches(heights, shown, missing) {
   /** @type {{ from: number, to: number }[]} */
   const found = [];
   let [from, sum] = [0, 0];
   for (let index = 0; index <= heights.length; index++) {
     const isEnd = index === heights.length || heights[index] >= WORDS_MIN;
-    if (isEnd || sum >= NOTE_MAX) {
+    if (isEnd || sum >= NOTE_MAX || missing.has(index)) {
       if (sum >= NOTE_MIN) found.push({ from, to: index });
       [from, sum] = [isEnd ? index + 1 : index, 0];
     }

@@ -109,7 +109,15 @@ export function sweepPage(element, page, hooks, signal) {
   );
   // Settings are run to be compared. Other sweeps look for failures, so these come first.
   const isComparison = page.sweep.some((sweep) => sweep.setting);
-  if (isComparison) element.append(plot);
+  if (isComparison) {
+    const paths = page.sweep[0].setting?.map((assignment) => assignment.split("=")[0]) ?? [];
+    const scenarios = [...new Set(page.sweep.map((sweep) => sweep.scenario))].join(", ");
+    element.append(
+      make("header", {}, make("h1", {}, `${scenarios}, by ${paths.join(" and ")}`)),
+      make("pre", { class: "wide", tabindex: 0 }, page.comparison),
+      plot,
+    );
+  }
   for (const [position, sweep] of page.sweep.entries()) {
     const examples = page.examples[position] ?? [];
     const { causes, failures } = sweep;
@@ -126,7 +134,8 @@ export function sweepPage(element, page, hooks, signal) {
         : `${counted(sweep.runs, "run")}, and none failed`;
     const without = sweep.without.length > 0 ? ` · without ${sweep.without.join(", ")}` : "";
     const title = [sweep.scenario, ...(sweep.setting ?? []), sweep.system].join(" · ");
-    element.append(heading(verdict, what, [` · ${title}${without}`], ""));
+    const headline = sweep.setting ? `With ${sweep.setting.join(" and ")}: ${what}` : what;
+    element.append(heading(verdict, headline, [` · ${title}${without}`], ""));
     const rows = causes
       .slice(0, ROWS_MAX)
       .map(({ cause, runs, example, message, reduced, "first-broken": rule }, index) =>

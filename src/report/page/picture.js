@@ -36,7 +36,7 @@ export function picture(known, view, actions) {
   const { events, lanes, scene, violation } = known;
   const lasting = bands(known);
   const messages = sentMessages(known);
-  const drawing = draw("svg", { "aria-hidden": true });
+  const drawing = draw("svg", { "aria-hidden": "true" });
   const rows = make("div", { class: "rows" });
   const sheet = make("div", { class: "sheet" }, rows, drawing);
   const space = make("div", { class: "space" }, sheet);

@@ -18,7 +18,7 @@ import { clusterButtons, inspect } from "./inspector.js";
  *   states: import("./data.js").StateChange[], "states-end-ns": number | null,
  *   roles: (TimeSpan & { lane: number, text: string })[],
  *   absences: (TimeSpan & { lane: number, text: string, "is-pause": boolean })[],
- *   cuts: (TimeSpan & { links: number[][] })[] }} Animation
+ *   cuts: (TimeSpan & { links: number[][] })[], "dead-links": number[][] }} Animation
  * @typedef {{ from: number, to: number, ms: number[], ns: number[] | null, "is-lost": boolean,
  *   label: string, event: number, number: number, "in-flight-ns": number[], name: string,
  *   fields: [string, string][] }} Flight
@@ -112,7 +112,7 @@ export function player(animations, options, signal) {
     );
   };
 
-  const dots = draw("svg", { class: "dots", "aria-hidden": true });
+  const dots = draw("svg", { class: "dots", "aria-hidden": "true" });
   const caption = make("p", { class: "caption", role: "status" });
   const targets = make("div");
   const sections = ["title", "actions", "content"].map((name) => make("div", { class: name }));

@@ -9,7 +9,7 @@ import { linkTo } from "./address.js";
  * contents.
  *
  * @typedef {{ name: string, part: string, scenario: string, title: string, subject: string, about:
- *   string, intro: string, effect: string, naive: string, rule: string, file: string | null,
+ *   string, intro: string, naive: string, rule: string, file: string | null,
  *   chapter: number | null, publication: string | null }} Lesson
  */
 /** @typedef {{ pattern: string, about: string }} Ablation */
@@ -72,7 +72,6 @@ export function introduce(lesson, { lessons: all, program }) {
     piece(id).replaceChildren(...(text ? [make("b", {}, lead), ...parts] : []));
   };
   write("problem", "", lesson.intro || lesson.about);
-  write("effect", `With ${lesson.subject}: `, lesson.effect);
   write("naive", `Without ${lesson.subject}: `, lesson.naive);
   write("rule", "The rule: ", lesson.rule);
   const chapter = `Chapter ${lesson.chapter} of Unmesh Joshi, Patterns of Distributed Systems. `;

@@ -49,6 +49,8 @@ const touched = new Set();
 let running = new AbortController();
 /** @type {import("../page/player.js").Choices} */
 const choices = { speed: 1, selected: {} };
+/** The time of the action that has led to this run. Undoing it goes back to that moment. */
+let actedAt = 0;
 /** The timer that removes the notice. */
 let notice = 0;
 /** The animations on the stage: the digests of their runs, and what stops them. */
@@ -96,7 +98,7 @@ async function go({ name, text, side }, { set = [], keep = true, from = 0 } = {}
     scenario: JSON.parse(data.scenario ?? ""),
   };
   if (!outline) current.shown = shown;
-  if (keep) await remember(signal);
+  if (keep) await remember(from, signal);
   if (signal.aborted) return;
   editor.show(text ?? data.scenario ?? "");
   introduce(lesson, catalog);
@@ -285,13 +287,15 @@ const fileOf = (name) =>
 
 /**
  * Puts what is shown into the address, as a step that can be undone.
+ * @param {number} from the time of the action that has led here, or 0
  * @param {AbortSignal} signal
  */
-async function remember(signal) {
+async function remember(from, signal) {
   const address = await addressOf(current);
   const changes = history.state?.changes ?? 0;
   if (address !== location.hash && !signal.aborted)
-    history.pushState({ changes: changes + 1 }, "", address);
+    history.pushState({ changes: changes + 1, from }, "", address);
+  actedAt = from;
 }
 
 /** The page of the run, if the visitor has opened it. */
@@ -437,6 +441,8 @@ async function visit() {
     () => undefined,
   );
   if (signal.aborted) return;
+  const from = place?.name === current.name ? actedAt : 0;
+  actedAt = history.state?.from ?? 0;
   if (place && (place.name !== current.name || !current.data)) {
     // The text of a lesson can be read while the simulator runs.
     current = { name: place.name };
@@ -444,7 +450,7 @@ async function visit() {
     introduce(lessons.get(place.name), catalog);
     stage([], [], 0);
   }
-  if (place) return go(place, { keep: false });
+  if (place) return go(place, { keep: false, from });
   tell("A part of this address was lost on its way. Ask for it again, or choose a scenario.", true);
   settle();
 }
@@ -479,6 +485,7 @@ async function share() {
 const move = (by) => change([`seed=${BigInt(byId("seed").value) + by}`]);
 
 byId("scenario").onchange = () => go({ name: byId("scenario").value });
+byId("skip").onclick = () => byId("stage").querySelector(".player")?.focus();
 byId("reset").onclick = startOver;
 byId("seed").onchange = () => change([`seed=${byId("seed").value.trim()}`]);
 byId("earlier").onclick = () => move(-1n);

@@ -19,15 +19,10 @@ const ACTIONS_MAX: u64 = 5;
 /// The number of variants of [`Action`].
 const KINDS: usize = 11;
 
-/// The files of all lessons. A pattern without a written one has its counterexample.
+/// The files of all lessons.
 fn lessons() -> Vec<String> {
     let mut lessons = common::shipped();
     lessons.retain(|file| file.contains("/lessons/"));
-    for pattern in elara_patterns::PATTERNS {
-        if !lessons.contains(&format!("scenarios/lessons/{}.json", pattern.name)) {
-            lessons.push(format!("scenarios/without/{}.json", pattern.name));
-        }
-    }
     lessons
 }
 
@@ -235,13 +230,11 @@ fn visit_at_random(lesson: &Visit, seed: u64) {
 
 #[test]
 fn random_sequences_of_actions_keep_the_past_and_break_nothing() {
-    // Some counterexamples have thousands of operations, so the written lessons get most sequences.
-    let count = |file: &String| if file.contains("/lessons/") { 12 } else { 3 };
     let lessons = lessons();
-    assert!(lessons.iter().map(count).sum::<usize>() >= SEQUENCES);
+    let count = SEQUENCES.div_ceil(lessons.len());
     check_all((0..).zip(&lessons), |(first_seed, file)| {
         let lesson = Visit::with_pattern(file);
-        for seed in (first_seed..).step_by(lessons.len()).take(count(file)) {
+        for seed in (first_seed..).step_by(lessons.len()).take(count) {
             visit_at_random(&lesson, seed);
         }
     });
@@ -263,6 +256,32 @@ fn a_crash_of_the_leader_shows_a_failover_and_the_lessons_own_crash_is_gone() {
         assert!(captions.contains("n1 crashes. ") && captions.contains("becomes leader"), "{name}");
         assert_eq!(crashed.scenario.faults.len(), 1, "{name}");
     }
+}
+
+#[test]
+fn a_write_succeeds_only_on_a_side_with_a_majority_and_the_caption_says_why() {
+    let lesson = Visit::with_pattern("scenarios/lessons/west-coast.json");
+    let after = |visit: &Visit, action| {
+        let last = visit.scenario.branches.last().expect("it has an action");
+        visit.act(Instant::from_nanos(last.as_nanos() + 1_000_000), &action)
+    };
+    let assert_tells = |visit: &Visit, parts: &[&str]| {
+        let captions = visit.captions_before(Instant::MAX).join("\n");
+        assert!(parts.iter().all(|part| captions.contains(part)), "{captions}");
+    };
+
+    let sides = ["e1 e2 e3", "w1 w2"].map(|side| side.split(' ').map(Into::into).collect());
+    let cut = lesson.act(lesson.time(0), &Action::Cut(sides));
+    let west = after(&cut, Action::Write("w1".into()));
+    assert_tells(&west, &["does not succeed", "has 2 of 5 nodes: no majority"]);
+    assert_tells(&after(&cut, Action::Write("e1".into())), &[" succeeds"]);
+
+    let four = lesson.act(lesson.time(0), &Action::Crash("w1".into()));
+    let three = after(&four, Action::Crash("w2".into()));
+    let write = Action::Write("e1".into());
+    assert_tells(&after(&three, write.clone()), &[" succeeds", "3 of 5 nodes there is a majority"]);
+    let two = after(&three, Action::Crash("e3".into()));
+    assert_tells(&after(&two, write), &["does not succeed", "2 of 5 nodes there is no majority"]);
 }
 
 #[test]

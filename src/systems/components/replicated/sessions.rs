@@ -205,7 +205,8 @@ impl<S: StateMachine> StateMachine for Sessions<S> {
             it.results.iter().map(move |(&sequence, outcome)| {
                 let result =
                     outcome.as_ref().map_or_else(ToString::to_string, |it| it.0.to_string());
-                Text::quotation(format!("{} returned {result}", RequestId { session, sequence }))
+                let client = RequestId { session, sequence }.client();
+                Text::quotation(format!("c{}'s request {sequence} returned {result}", client.0))
             })
         });
         [self.state.variables(), vec![("sessions", saved.collect())]].concat()
