@@ -36,7 +36,7 @@ use crate::watch::WatchArguments;
 const EXAMPLES: &str = "\
 Examples:
   elara run west-coast-partition             run a shipped scenario
-  elara new my                               write my.json, a scenario to start from
+  elara new my-cluster                       write a scenario to start from
   elara run my.json --seed 7                 run your own, with another seed
   elara playground my.json                   ... as an animation in the browser
   elara watch my.json                        ... and again after each change
@@ -89,10 +89,13 @@ const DEBUGGING: &str = "Debugging";
 const LIMITS: &str = "Limits";
 const GLOBAL: &str = "Global options";
 
+/// Deterministic simulation testing of distributed systems
+///
 /// Finds bugs in distributed systems by deterministic simulation testing with fault injection:
 /// network partitions, crashes, power loss and clock skew. The same seed always gives the same run
 #[derive(Debug, Parser)]
 #[command(name = "elara", version, before_help = EXAMPLES)]
+#[command(after_help = "For editors and shells: the commands schema, completions and man.")]
 pub struct Arguments {
     #[command(subcommand)]
     pub command: Option<Command>,
@@ -115,37 +118,44 @@ pub struct Arguments {
 pub enum Command {
     /// Run scenarios, once each
     Run(RunArguments),
-    /// Open lessons and scenarios as animations in the browser, and inject faults with a click
+    /// Animate lessons in the browser, and inject faults with a click
     Playground(PlaygroundArguments),
-    /// Run scenarios, and again whenever a scenario or a program has changed
+    /// Run scenarios again whenever they or their programs change
     Watch(WatchArguments),
-    /// Run a failing seed or a recorded failure again; after a change of the code, tell whether the
-    /// bug is fixed
+    /// Run a failure again, and tell whether its bug is fixed
     Replay(ReplayArguments),
     /// Run scenarios under many seeds, on all cores
     Sweep(SweepArguments),
-    /// Test crash consistency: cut the power at every step of a command, and name the missing fsync
+    /// Cut the power at every step of a command; name the missing fsync
     CrashTest(CrashTestArguments),
     /// Merge the results of the shards of a sweep or a crash test
     Merge(MergeArguments),
-    /// Reduce a failure to a small counterexample, and write it to a file
+    /// Reduce a failure to a small counterexample
     Shrink(ShrinkArguments),
-    /// Show where two runs diverge: with and without a pattern, two scenarios, two seeds
+    /// Show where two runs diverge, as with and without a pattern
     Compare(CompareArguments),
-    /// Show that patterns are needed: clean with them, a violation without them
+    /// Show that a pattern is needed: find a violation without it
     Ablate(AblateArguments),
-    /// Check recorded histories: of elara, of Jepsen, or of your own tests
+    /// Check histories of elara, of Jepsen, or of your own tests
     Check(CheckArguments),
-    /// List systems, patterns, checkers, models, faults, workloads and scenarios
+    /// List systems, patterns, checkers, faults, workloads and more
     List(ListArguments),
-    /// Explain a system, a pattern, a checker, a model, a fault, a workload or a scenario
+    /// Explain a name from `elara list`, or a word in a report
     Explain(ExplainArguments),
     /// Write a scenario to start from, with comments
     New(NewArguments),
     /// Print the JSON Schema of scenario files
+    #[command(hide = true)]
     Schema,
     /// Print a completion script for your shell
+    #[command(hide = true)]
     Completions(CompletionsArguments),
+    /// Write a man page for each command
+    #[command(hide = true)]
+    Man {
+        /// The folder for the pages, such as ~/.local/share/man/man1
+        folder: PathBuf,
+    },
 }
 
 impl Command {

@@ -1,12 +1,14 @@
-//! `elara completions`: completion scripts for shells.
+//! `elara completions` and `elara man`: the files that clap generates from the command line.
+
+use std::path::Path;
 
 use clap::Args;
 use clap_complete::Shell;
 use elara_report::Exit;
 
-use crate::Failure;
 use crate::program::{Program, command, program_name};
 use crate::terminal::Terminal;
+use crate::{Failure, files};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -28,6 +30,13 @@ pub fn completions(
     program: &Program<'_>,
 ) -> Result<Exit, Failure> {
     Terminal::print(&script(arguments.shell, command(program_name(), &program.shipped)))?;
+    Ok(Exit::AsExpected)
+}
+
+pub fn man(folder: &Path, program: &Program<'_>) -> Result<Exit, Failure> {
+    files::create_folder(folder)?;
+    clap_mangen::generate_to(command(program_name(), &program.shipped), folder)
+        .map_err(|error| files::cannot_write(folder, &error))?;
     Ok(Exit::AsExpected)
 }
 

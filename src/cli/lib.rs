@@ -22,6 +22,7 @@ mod debugging;
 mod explain;
 mod export;
 mod files;
+mod glossary;
 mod interrupt;
 pub mod maelstrom;
 mod merge;
@@ -229,6 +230,7 @@ fn execute(command: Command, program: &Program<'_>) -> Result<Exit, Failure> {
         Command::Explain(arguments) => explain::explain(&arguments.names, program),
         Command::New(arguments) => new::new(&arguments, program),
         Command::Completions(arguments) => completions::completions(&arguments, program),
+        Command::Man { folder } => completions::man(&folder, program),
         Command::Schema => {
             Terminal::print(&program.schema())?;
             Ok(Exit::AsExpected)

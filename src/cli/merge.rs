@@ -64,7 +64,11 @@ pub fn merge(arguments: &MergeArguments, program: &Program<'_>) -> Result<Exit, 
     }
     // Each scenario begins with the same setting.
     for settings in merged.chunk_by(|_, next| next.setting != merged[0].setting) {
-        printed = printed.and(sweep::print_text(settings, &arguments.output, program));
+        printed = printed.and(sweep::print_text(
+            settings,
+            (&arguments.output, &arguments.metrics),
+            program,
+        ));
     }
     printed.and(sweep::finish(&merged, &[], rows.as_ref(), (&arguments.output, &arguments.metrics)))
 }

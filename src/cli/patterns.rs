@@ -15,7 +15,9 @@ use elara_report::shrink::explanation_text;
 use elara_run::systems::{self, System};
 use elara_scenario::Scenario;
 use elara_scenario::book::PATTERNS;
+use elara_scenario::systems::default_value;
 
+use crate::glossary;
 use crate::program::{Program, descriptions, with_program_name};
 
 /// The folder in `scenarios/` with small scenarios that fail without a pattern.
@@ -46,6 +48,17 @@ These pages are [generated](CONTRIBUTING.md#generated-files) from the source cod
 |---|---|---|
 ";
 
+const SYSTEMS_INTRODUCTION: &str = "\
+# Systems
+
+These systems come with elara, and are built from the [patterns](../patterns.md). A scenario names
+one in `system.kind`, and sets its options in `system.options`. This page is
+[generated](../CONTRIBUTING.md#generated-files) from their descriptions.
+";
+
+/// The line in a pattern's file above each function that its page quotes.
+const CODE_MARK: &str = "// The pattern:";
+
 const OTHER_PUBLICATIONS: &str = "
 ## Patterns from other publications
 
@@ -68,11 +81,50 @@ pub fn documentation(scenarios: &[(String, Scenario)]) -> SortedMap<String, Stri
             PatternOrigin::Publication(_) => others += &row,
         }
         let (text, picture) = page(pattern, &systems, scenarios);
-        files.insert(path, text + "\n[All patterns](../patterns.md)\n");
+        files.insert(path, text + &code(pattern) + "\n[All patterns](../patterns.md)\n");
         files.extend(picture.map(|picture| (format!("pictures/{}.svg", pattern.name), picture)));
     }
     files.insert("patterns.md".to_owned(), book + &others);
+    files.insert("reference/glossary.md".to_owned(), glossary::page());
+    files.insert("reference/systems.md".to_owned(), systems_page(&systems));
     files
+}
+
+/// The section with the marked functions of a pattern's file; empty if it has no file.
+fn code(pattern: &Pattern) -> String {
+    let mut functions = Vec::new();
+    let mut lines = pattern.source.lines();
+    while let Some(indent) = lines.find_map(|line| line.strip_suffix(CODE_MARK)) {
+        let unindented = lines.by_ref().map(|line| line.strip_prefix(indent).unwrap_or(line));
+        let body =
+            unindented.take_while(|line| *line != "}").filter(|line| !line.starts_with("#["));
+        functions.push(body.chain(["}"]).collect::<Vec<_>>().join("\n"));
+    }
+
+    if functions.is_empty() {
+        return String::new();
+    }
+    format!("\n## In Rust\n\n```rust\n{}\n```\n", functions.join("\n\n"))
+}
+
+/// The page `reference/systems.md`.
+fn systems_page(systems: &[&dyn System]) -> String {
+    let mut text = String::from(SYSTEMS_INTRODUCTION);
+    for system in descriptions(systems).into_iter().filter(|system| !system.host.has_processes) {
+        text += &format!("\n## {}\n\n{}\n\n{}\n\n", system.name, system.about, system.text);
+
+        text += "| option | default | meaning |\n|---|---|---|\n";
+        for option in system.options {
+            let default = default_value(option.kind).map(|value| format!("`{value}`"));
+            let default = default.unwrap_or_default();
+            text += &format!("| `{}` | {default} | {} |\n", option.name, option.about);
+        }
+
+        let names = system.ablations.iter().map(|ablation| ablation.name);
+        let links: Vec<_> = names.map(|name| format!("[{name}](../patterns/{name}.md)")).collect();
+        text += &format!("\n`--without` switches off: {}.\n", links.join(", "));
+    }
+    text
 }
 
 /// The page of a pattern, for a terminal.
@@ -161,6 +213,11 @@ fn facts(pattern: &Pattern, systems: &[&dyn System], scenarios: &[(String, Scena
     if let Some(file) = file(pattern) {
         facts.push(format!("- File: [`{file}`](../../{file})"));
     }
+    let lesson = format!("lessons/{}", pattern.name);
+    if scenarios.iter().any(|(name, _)| *name == lesson) {
+        let command = format!("elara playground {}", pattern.name);
+        facts.push(format!("- Lesson: [`{command}`](../guides/playground.md)"));
+    }
     let systems = descriptions(systems).into_iter().filter(|system| {
         let off = system.ablations.iter().map(|ablation| &ablation.name);
         system.patterns.iter().chain(off).any(|name| *name == pattern.name)
@@ -234,6 +291,7 @@ mod tests {
             let listed = PATTERNS.iter().find(|pattern| pattern.name == stem);
             let header = listed.map(header).unwrap_or_default();
             assert!(header.contains("Source"), "list {stem} in src/patterns/lib.rs");
+            assert!(listed.map(code).is_some_and(|code| code.contains("fn ")), "mark {stem}");
         }
     }
 }

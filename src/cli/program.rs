@@ -16,6 +16,7 @@ use elara_base::command_line::quoted;
 use elara_base::primitives::sorted::SortedSet;
 use elara_base::system::Description;
 use elara_explore::testing::COMMAND_VARIABLE;
+use elara_report::text::WIDTH;
 use elara_run::systems::System;
 use elara_run::warnings::{Warning, warnings};
 use elara_scenario::book::PATTERNS;
@@ -35,6 +36,9 @@ const ELARA: &str = "elara";
 /// The scenarios and patterns of the book that the examples in the help use.
 const BOOK_NAMES: [&str; 4] =
     ["total-power-failure", "west-coast-partition", "majority-quorum", "pre-vote"];
+
+/// The examples that `-h` shows.
+const SHORT_EXAMPLES_MAX: usize = 2;
 
 /// The context of every command.
 pub struct Program<'a> {
@@ -123,7 +127,8 @@ impl<'a> Program<'a> {
         set: &[String],
         printed: &mut SortedSet<String>,
     ) -> Result<Scenario, Failure> {
-        let scenario = Scenario::parse_with(&self.descriptions(), name, text, set)?;
+        let mut scenario = Scenario::parse_with(&self.descriptions(), name, text, set)?;
+        scenario.fix(set);
         for Warning { paths, message } in warnings(&scenario) {
             let warning = Scenario::locate(name, text, set, (&paths, &message))?;
             if printed.insert(warning.to_string()) {
@@ -279,14 +284,25 @@ pub fn command(name: &'static str, shipped: &Shipped<'_>) -> Command {
         };
         let lines: Vec<String> =
             text.lines().filter(can_run).map(|line| line.replace(ELARA, name)).collect();
-        command.before_help(lines.join("\n") + "\n")
+        let fitting = lines.iter().filter(|line| line.len() <= WIDTH).take(1 + SHORT_EXAMPLES_MAX);
+        let short = fitting.map(String::as_str).collect::<Vec<_>>().join("\n");
+        command.before_help(short).before_long_help(lines.join("\n"))
     };
     let mut command = Arguments::command().name(name).bin_name(name);
     if name != ELARA {
         // The program's own version is unknown here.
         command = command.version(concat!("on elara ", env!("CARGO_PKG_VERSION")));
     }
-    adapt_examples(command).mut_subcommands(adapt_examples)
+    let adapt = |command| with_short_help(adapt_examples(command));
+    adapt(command).mut_subcommands(adapt)
+}
+
+/// Leaves the options that have a heading to `--help`, so that `-h` fits one screen.
+fn with_short_help(command: Command) -> Command {
+    command.mut_args(|option| {
+        let is_rare = option.get_help_heading().is_some();
+        option.hide_short_help(is_rare)
+    })
 }
 
 #[cfg(test)]
@@ -301,7 +317,7 @@ mod tests {
         let mut command = command("counters", &shipped);
         let mut own = command.render_long_help().to_string();
         own.extend(
-            command.get_subcommands().filter_map(|it| Some(it.get_before_help()?.to_string())),
+            command.get_subcommands().filter_map(|it| Some(it.get_before_long_help()?.to_string())),
         );
         let help = command.try_get_matches_from(["counters", "help", "run"]).unwrap_err();
         assert!(help.to_string().contains("Usage: counters run "), "{help}");

@@ -48,7 +48,7 @@ pub fn with_bar<T>(
 
 fn run_bar(name: &str, length: Duration) -> ProgressBar {
     let style =
-        ProgressStyle::with_template("{msg} [{bar:40}] {percent}% of virtual time, {elapsed}")
+        ProgressStyle::with_template("{msg} [{wide_bar}] {percent}% of virtual time, {elapsed}")
             .expect("the template is well formed");
     ProgressBar::new(nanos(length)).with_style(style).with_message(name.to_owned())
 }
@@ -65,7 +65,7 @@ pub struct SweepBar {
 impl SweepBar {
     pub fn new(name: &str, limit: Option<Duration>) -> Self {
         let bar = if stderr().is_terminal() {
-            let style = ProgressStyle::with_template("{prefix} [{bar:30}] {msg}")
+            let style = ProgressStyle::with_template("{prefix} [{bar:10}] {wide_msg}")
                 .expect("the template is well formed");
             ProgressBar::new(BAR_LENGTH).with_style(style).with_prefix(name.to_owned())
         } else {
@@ -91,7 +91,7 @@ impl SweepBar {
         let (runs, failures, remaining) = (self.runs, self.failures, HumanDuration(remaining));
         self.bar.set_position(done);
         self.bar
-            .set_message(format!("{runs} runs, {rate:.1}/s, {failures} failed, {remaining} left"));
+            .set_message(format!("{runs} runs, {failures} failed, {remaining} left, {rate:.1}/s"));
     }
 
     pub fn clear(&self) {
@@ -107,7 +107,7 @@ impl CrashBar {
         if !stderr().is_terminal() {
             return Self(ProgressBar::hidden());
         }
-        let style = ProgressStyle::with_template("[{bar:30}] {pos} of {len}, {msg}, {eta} left")
+        let style = ProgressStyle::with_template("[{wide_bar}] {pos} of {len}, {msg}, {eta} left")
             .expect("the template is well formed");
         Self(ProgressBar::no_length().with_style(style))
     }
@@ -134,8 +134,9 @@ impl ShrinkBar {
         if !stderr().is_terminal() {
             return Self(ProgressBar::hidden());
         }
-        let style = ProgressStyle::with_template("{prefix} {spinner} {pos} runs, {elapsed}: {msg}")
-            .expect("the template is well formed");
+        let style =
+            ProgressStyle::with_template("{prefix} {spinner} {pos} runs, {elapsed}: {wide_msg}")
+                .expect("the template is well formed");
         Self(ProgressBar::no_length().with_style(style).with_prefix(name.to_owned()))
     }
 

@@ -18,6 +18,7 @@ use elara_workloads::level::Level;
 use elara_workloads::{WORKLOADS, Workload};
 use serde_json::Value;
 
+use crate::glossary::GLOSSARY;
 use crate::program::Program;
 use crate::workloads;
 
@@ -48,65 +49,6 @@ pub enum EntryKind {
     #[value(aliases = ["word", "glossary"])]
     Words,
 }
-
-/// The glossary of reports: each term, its definition and its synonyms.
-const GLOSSARY: &[(&str, &str, &[&str])] = &[
-    ("calm", "The first phase of a run, before the first fault.", &[]),
-    ("chaos", "The phase of a run in which faults happen.", &[]),
-    (
-        "recovery",
-        "The last phase of a run: faults, message loss and load end, and the system must show that \
-         it works.",
-        &["liveness"],
-    ),
-    ("probe", "An update that a client repeats in the recovery phase until it succeeds.", &[]),
-    (
-        "unknown",
-        "A run that proves nothing, because something was not checked or an assumption was broken; \
-         or an operation that may have taken effect.",
-        &["inconclusive"],
-    ),
-    (
-        "digest",
-        "A number that stands for all events of a run: the same digest means the same run.",
-        &["hash"],
-    ),
-    (
-        "coverage",
-        "How often a run reached the coverage points in the code of a system: rare branches that \
-         tests should reach.",
-        &["coverage-point", "cover"],
-    ),
-    (
-        "root-cause",
-        "The wrong decision behind a violation. elara shows the broken rules, and the faults that \
-         a failure needs.",
-        &["cause"],
-    ),
-    (
-        "outage",
-        "The time between two successful operations, if clients waited for most of it. Without \
-         faults, the longest one is about one slow operation.",
-        &["downtime", "longest-outage"],
-    ),
-    (
-        "failover",
-        "The time from the moment when a leader stops, is paused or loses its majority, until the \
-         next is elected.",
-        &[],
-    ),
-    (
-        "latency",
-        "The time that an operation takes. It covers only successes, which hides outages, unless \
-         `workload.rate` is set.",
-        &["p50", "p99", "coordinated-omission"],
-    ),
-    (
-        "virtual-time",
-        "The time inside a run. It does not depend on how fast your machine is.",
-        &["simulated-time"],
-    ),
-];
 
 impl EntryKind {
     pub const fn plural(self) -> &'static str {

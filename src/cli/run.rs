@@ -374,14 +374,15 @@ fn build_explanation(
     Some(explanation)
 }
 
-/// Repeats a run whose states have filled their room before the moment that its page is about.
+/// Repeats a run whose states have filled their room before the moment at which its page opens.
 fn move_states_to_focus(
     job: &Job<'_>,
     run: &mut RunReport,
     explanation: Option<&Explanation>,
     at: Option<Instant>,
 ) -> Result<(), Failure> {
-    let Some(focus) = at.or(explanation.map(|explanation| explanation.at)) else { return Ok(()) };
+    let opens_at = explanation.map(|why| why.first_mistake().map_or(why.at, |step| step.at));
+    let Some(focus) = at.or(opens_at) else { return Ok(()) };
     if run.recording.snapshots_end.is_some_and(|end| end <= focus) {
         let options = job.options.clone().showing(run, focus.as_nanos());
         if let Repetition::Same(again) = repeat_job(job, run, &options)? {

@@ -115,7 +115,7 @@ pub fn sweep(arguments: &SweepArguments, program: &Program<'_>) -> Result<Exit, 
         if reports.len() % settings.len() == 0 {
             result = result.and(print_text(
                 &reports[reports.len() - settings.len()..],
-                &arguments.output,
+                (&arguments.output, &arguments.metrics),
                 program,
             ));
         }
@@ -350,7 +350,7 @@ fn record_failure(
 /// Prints the report of one scenario, with all its settings, if it is text.
 pub fn print_text(
     settings: &[SweepReport],
-    output: &SweepOutput,
+    (output, metrics): (&SweepOutput, &MetricsOutput),
     program: &Program<'_>,
 ) -> Result<(), Failure> {
     let style = program.terminal.style(output.verbosity.detail());
@@ -359,7 +359,11 @@ pub fn print_text(
         [report] if report.setting.is_empty() => {
             Terminal::print(&elara_report::sweep::render(report, style))
         }
-        _ => Terminal::print(&elara_report::sweep::render_settings(settings, style)),
+        _ => Terminal::print(&elara_report::sweep::render_settings(
+            settings,
+            &metrics.columns,
+            style,
+        )),
     }
 }
 
@@ -401,7 +405,7 @@ pub fn finish(
 ) -> Result<Exit, Failure> {
     let page = output.report.as_ref().map_or(Ok(()), |path| {
         let pages = examples.iter().map(|runs| runs.iter().map(TracedFailure::page).collect());
-        write_page(path, &SweepPage::of(reports, pages.collect()))
+        write_page(path, &SweepPage::of(reports, &metrics.columns, pages.collect()))
     });
     let rows = || rows.expect("`open_outputs` has created it for this output");
     let json: StreamedContent<'_> = &|out| rows().write_json(reports, out);

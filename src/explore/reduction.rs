@@ -248,22 +248,26 @@ impl ReducedRun {
         let (seed, before) =
             (self.run.seed, count_of(self.faults_before as u64, "fault") + " before the violation");
         let stopped = if self.was_stopped { "stopped after " } else { "" };
-        let cost =
-            format!("{stopped}{} of at most {}", count_of(self.reruns, "rerun"), self.reruns_max);
+        // Cheap reruns are nobody's concern, but a reader may want to spend more of the others.
+        let cost = if self.was_stopped || self.run.overview.host().has_slow_events() {
+            format!(" ({stopped}{} of at most {})", count_of(self.reruns, "rerun"), self.reruns_max)
+        } else {
+            String::new()
+        };
         if self.steps_before > 0 {
             let kept = step_count(&self.run);
             let all = count_of(self.steps_before as u64, "step");
-            return format!("This is seed {seed}, shrunk from {all} to {kept} ({cost}).");
+            return format!("This is seed {seed}, shrunk from {all} to {kept}{cost}.");
         }
         match classes(&self.run).count() {
-            0 => format!("This is seed {seed} without its {before}: it still fails ({cost})."),
+            0 => format!("This is seed {seed} without its {before}: it still fails{cost}."),
             kept if kept < self.faults_before => {
                 format!(
-                    "This is seed {seed} with only {kept} of its {before}: it still fails ({cost})."
+                    "This is seed {seed} with only {kept} of its {before}: it still fails{cost}."
                 )
             }
             _ => format!(
-                "Seed {seed} has {before}. No rerun with fewer failed in the same way ({cost})."
+                "Seed {seed} has {before}; brief reruns with fewer did not fail in this way{cost}."
             ),
         }
     }

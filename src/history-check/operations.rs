@@ -236,10 +236,11 @@ impl Recording {
         }
         if let Some(last) = found.prefix {
             let Origin { index, line, .. } = self.origins[last];
-            evidence.insert(
-                0,
-                format!("the shortest prefix that fails ends with index {index} on line {line}"),
+            let prefix = format!(
+                "the history first fails on line {line} (index {index}); an operation is named by \
+                 the line that invokes it"
             );
+            evidence.insert(0, prefix);
         }
         AnomalyReport {
             name: name.to_owned(),

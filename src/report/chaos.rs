@@ -2,47 +2,70 @@
 //! back, and the nodes that were healed.
 
 use elara_base::primitives::fault_kind::FaultKind;
+use elara_base::words::join_list;
 use elara_run::report::{Exposure, RunReport};
 
-use crate::text::{Page, comma_list, count_of, with_thousands_separators, wrapped};
+use crate::text::{count_of, with_thousands_separators, wrapped};
 
-/// Adds all that the system has been through, and what it has not.
-pub(crate) fn exposure(name: &str, exposure: &Exposure, page: &mut Page) {
-    let (seen, unseen): (Vec<_>, Vec<_>) =
-        exposure.faults.iter().partition(|(_, count)| **count > 0);
-    let mut never: Vec<&str> = unseen.iter().map(|(kind, _)| kind.as_str()).collect();
-    let faults =
-        seen.iter().map(|(kind, it)| format!("{kind} {}", with_thousands_separators(**it)));
-    let mut parts = vec![comma_list(faults)];
+/// One fault of a kind, and several.
+fn nouns(kind: &str) -> [String; 2] {
+    let known = [
+        (FaultKind::Crash, ["crash", "crashes"]),
+        (FaultKind::Partition, ["partition", "partitions"]),
+        (FaultKind::Pause, ["pause", "pauses"]),
+        (FaultKind::PowerFailure, ["power failure", "power failures"]),
+    ];
+    match known.iter().find(|(known, _)| known.name() == kind) {
+        Some((_, nouns)) => nouns.map(str::to_owned),
+        None => [format!("{kind} fault"), format!("{kind} faults")],
+    }
+}
+
+/// All that the system has been through.
+pub(crate) fn injected(exposure: &Exposure) -> String {
+    let mut faults = Vec::new();
+    for (kind, &count) in exposure.faults.iter().filter(|(_, count)| **count > 0) {
+        let noun = &nouns(kind)[usize::from(count > 1)];
+        faults.push(format!("{} {noun}", with_thousands_separators(count)));
+    }
     if exposure.steps > 0 {
-        // Steps cut links and delay nodes without such faults.
-        let implied =
-            [FaultKind::Link, FaultKind::Partition, FaultKind::Pause].map(FaultKind::name);
-        never.retain(|kind| !implied.contains(kind));
-        if seen.is_empty() {
-            parts.clear();
+        faults.push(format!("{} in a chosen order", count_of(exposure.steps, "step")));
+    }
+
+    let mut parts = vec![if faults.is_empty() { "none".to_owned() } else { join_list(faults) }];
+    if let Some(changes @ 1..) = exposure.leader_changes {
+        parts.push(format!("{} of leader", count_of(changes, "change")));
+    }
+    if exposure.operations_in_faults > 0 {
+        let operations = count_of(exposure.operations_in_faults, "operation");
+        parts.push(format!("{operations} overlapped a fault"));
+    }
+    parts.join("; ")
+}
+
+/// A sentence about what it has not been through; empty if nothing is missing.
+pub(crate) fn untested(exposure: &Exposure) -> String {
+    // Steps cut links and delay nodes without such faults.
+    let implied = [FaultKind::Link, FaultKind::Partition, FaultKind::Pause].map(FaultKind::name);
+    let mut missing = Vec::new();
+    for (kind, &count) in &exposure.faults {
+        if count == 0 && !(exposure.steps > 0 && implied.contains(&kind.as_str())) {
+            missing.push(format!("no {}", nouns(kind)[0]));
         }
-        parts.push(count_of(exposure.steps, "scheduled step"));
     }
-    match exposure.leader_changes {
-        Some(0) => never.push("a change of leader"),
-        Some(count) => parts.push(format!("{} of leader", count_of(count, "change"))),
-        None => {}
+
+    if exposure.lacks_failover() {
+        missing.push("no other leader".to_owned());
     }
-    match exposure.operations_in_faults {
-        0 => never.extend(seen.first().map(|_| "an operation during a fault")),
-        count => parts.push(format!("{} overlapped a fault", count_of(count, "operation"))),
+    if exposure.operations_in_faults == 0 && exposure.faults.values().any(|count| *count > 0) {
+        missing.push("no operation during a fault".to_owned());
     }
     if exposure.lacks_losses() {
-        never.push("a loss of unsynced data");
+        missing.push("no loss of unsynced data".to_owned());
     }
-    let failing: Vec<_> =
-        exposure.failing_commands().map(|command| format!("a success of `{command}`")).collect();
-    never.extend(failing.iter().map(String::as_str));
-    page.wrapped_field(name, &parts.join("; "));
-    if !never.is_empty() {
-        page.wrapped_line(&format!("never: {}", comma_list(never)));
-    }
+    missing.extend(exposure.failing_commands().map(|command| format!("no success of `{command}`")));
+
+    if missing.is_empty() { String::new() } else { format!("There was {}.", join_list(missing)) }
 }
 
 /// The rounds and the settings that a swarm drew, in lines of at most `width` columns.

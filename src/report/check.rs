@@ -53,7 +53,12 @@ fn push_anomaly(text: &mut String, anomaly: &AnomalyReport, with_message: bool, 
             0 => String::new(),
             more => format!(" and {} more", with_thousands_separators(more as u64)),
         };
-        push_wrapped(text, &format!("index {}{more}", indices.join(", ")), "    ", style.width);
+        push_wrapped(
+            text,
+            &format!("the operations involved, by index: {}{more}", indices.join(", ")),
+            "    ",
+            style.width,
+        );
     }
 }
 
@@ -91,7 +96,8 @@ mod tests {
             render(&check, Style::default()),
             "h.edn: violation: two transactions read the same and wrote\n  \
              list-append, serializable, 2,000 operations, 5ms\n\nlost-update\n    T1 read 3\n    \
-             index 0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11 and 8 more\n"
+             the operations involved, by index: 0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11\n      \
+             and 8 more\n"
         );
     }
 }

@@ -16,7 +16,8 @@ use serde::{Serialize, Serializer};
 use crate::animation::Animation;
 use crate::compare::Comparison;
 use crate::scene::{Rank, Scene, SceneEvent};
-use crate::sweep::distributions::{all_metrics, cells};
+use crate::sweep::distributions::{all_metrics, cells, settings_table};
+use crate::text::WIDTH;
 use crate::trace::{EXACT_INTEGER_MAX, Record};
 use crate::{diagram, metrics, plot};
 
@@ -153,17 +154,28 @@ pub struct SweepPage<'a> {
     metrics: Vec<Vec<Vec<String>>>,
     /// The plot of all sweeps, as SVG.
     plot: String,
+    /// The table that compares the settings of each scenario; empty without any.
+    comparison: String,
 }
 
 impl<'a> SweepPage<'a> {
     /// The page of some sweeps, each with the runs of its causes' examples, if they are at hand.
     #[must_use]
-    pub fn of(sweeps: &'a [SweepReport], examples: Vec<Vec<RunPage<'a>>>) -> Self {
+    pub fn of(
+        sweeps: &'a [SweepReport],
+        columns: &[String],
+        examples: Vec<Vec<RunPage<'a>>>,
+    ) -> Self {
+        let scenarios = sweeps.chunk_by(|one, next| one.scenario == next.scenario);
+        let varied = scenarios.filter(|settings| !settings[0].setting.is_empty());
+        let comparison =
+            varied.map(|settings| settings_table(settings, columns, 2 * WIDTH)).collect();
+
         let metrics = sweeps
             .iter()
             .map(|sweep| cells(sweep, &all_metrics(std::slice::from_ref(sweep))))
             .collect();
-        Self { sweep: sweeps, examples, metrics, plot: plot::of_sweeps(sweeps) }
+        Self { sweep: sweeps, examples, metrics, plot: plot::of_sweeps(sweeps), comparison }
     }
 }
 
@@ -285,7 +297,7 @@ mod tests {
             failures: [7, u64::MAX].map(|seed| Failure { seed, ..Failure::default() }).to_vec(),
             ..SweepReport::default()
         };
-        let data = data(&SweepPage::of(&[sweep], Vec::new()));
+        let data = data(&SweepPage::of(&[sweep], &[], Vec::new()));
         let data: serde_json::Value = serde_json::from_str(&data).expect("it is JSON");
         let sweep = &data["sweep"][0];
         assert_eq!(sweep["scenario"], r#""seed":18446744073709551615"#);

@@ -1,5 +1,6 @@
 //! One row for each run of a sweep, in JSON and in CSV (RFC 4180).
 
+use elara_base::primitives::sorted::SortedSet;
 use elara_explore::summary::SweepReport;
 use elara_run::report::RunReport;
 use elara_run::report::metrics::named::MetricUnit;
@@ -7,8 +8,9 @@ use serde_json::{Value, json};
 
 use crate::sweep::distributions::all_metrics;
 
-/// The keys of a row that are no metrics, besides [`LOWER_BOUNDS`].
+/// The keys of a row that are no metrics, besides the next two.
 const LEADING: [&str; 4] = ["seed", "verdict", "as-expected", "latency-of"];
+const COVERAGE: &str = "coverage";
 const LOWER_BOUNDS: &str = "lower-bounds";
 
 /// The row of a run, as a flat JSON object.
@@ -29,6 +31,7 @@ pub fn row(run: &RunReport) -> Value {
         };
         lower_bounds.extend(measured.is_lower_bound.then_some(key));
     }
+    row[COVERAGE] = json!(run.coverage);
     row[LOWER_BOUNDS] = lower_bounds.into();
     row
 }
@@ -37,10 +40,12 @@ pub fn row(run: &RunReport) -> Value {
 pub struct CsvColumns {
     paths: Vec<String>,
     keys: Vec<String>,
+    points: SortedSet<String>,
 }
 
 impl CsvColumns {
-    /// The scenario, the system, the varied paths, the verdict, and each metric that some run has.
+    /// The scenario, the system, the varied paths, the verdict, and each metric and coverage point
+    /// that some run has.
     #[must_use]
     pub fn of(sweeps: &[SweepReport]) -> Self {
         let paths = sweeps
@@ -51,7 +56,8 @@ impl CsvColumns {
         let metrics = all_metrics(sweeps).into_iter().map(|metric| metric.key);
         let keys =
             LEADING.map(str::to_owned).into_iter().chain(metrics).chain([LOWER_BOUNDS.to_owned()]);
-        Self { paths: paths.collect(), keys: keys.collect() }
+        let points = sweeps.iter().flat_map(|sweep| sweep.coverage.keys().cloned());
+        Self { paths: paths.collect(), keys: keys.collect(), points: points.collect() }
     }
 
     /// The first line.
@@ -63,6 +69,7 @@ impl CsvColumns {
                 .iter()
                 .chain(&self.paths)
                 .chain(&self.keys)
+                .chain(&self.points)
                 .cloned(),
         )
     }
@@ -72,6 +79,8 @@ impl CsvColumns {
     pub fn line(&self, sweep: &SweepReport, row: &Value) -> String {
         let setting = sweep.assignments().map(|(_, value)| value.to_owned());
         let values = self.keys.iter().map(|key| cell(&row[key]));
+        let counts = self.points.iter().map(|point| row[COVERAGE][point].as_u64().unwrap_or(0));
+        let values = values.chain(counts.map(|count| count.to_string()));
         csv_line(
             [sweep.scenario.clone(), sweep.system.clone()].into_iter().chain(setting).chain(values),
         )

@@ -1,7 +1,8 @@
-//! The report of a sweep as text: a summary of all runs, and for each cause of failures an example
-//! with the command that replays it. The first line is the verdict. The worst few groups have the
-//! steps of their explanations.
+//! The report of a sweep as text. The first line is the verdict. After a failure comes one example
+//! with the command that replays it, and otherwise what the runs have been through. A verbose
+//! report has all counts, and every group of failures.
 
+mod brief;
 pub(crate) mod distributions;
 
 use std::slice;
@@ -21,8 +22,6 @@ use crate::{chaos, metrics};
 /// The maximal number of listed causes, of listed failures of one cause, and of listed reasons for
 /// unknown verdicts.
 const LISTED_MAX: usize = 20;
-/// The number of groups whose steps are shown without `-v`.
-const EXPLAINED_MAX: usize = 2;
 
 /// The report of one sweep.
 #[must_use]
@@ -37,34 +36,30 @@ pub fn render(sweep: &SweepReport, style: Style) -> String {
     }
     page.text = format!("{}\n", outcome(sweep, style));
     title(&sweep.title(), sweep, &mut page);
-    runs(sweep, &mut page);
-    if style.detail == Detail::Verbose {
-        chaos::exposure("In all", &sweep.exposure, &mut page);
-        table("Faults", &sweep.faults, &mut page);
-        table("Held back", &sweep.held_back, &mut page);
-        table("Coverage", &sweep.coverage, &mut page);
-    } else {
-        chaos::exposure("Faults", &sweep.exposure, &mut page);
-        let coverage_points = count_of(sweep.coverage.len() as u64, "point");
-        page.field("Coverage", &format!("{coverage_points} reached (-v shows in how many runs)"));
+    if style.detail != Detail::Verbose {
+        brief::render(sweep, &mut page);
+        return page.text;
     }
+
+    runs(sweep, &mut page);
+    page.wrapped_field("In all", &chaos::injected(&sweep.exposure));
+    page.wrapped_line(&chaos::untested(&sweep.exposure));
+    table("Faults", &sweep.faults, &mut page);
+    table("Held back", &sweep.held_back, &mut page);
+    table("Coverage", &sweep.coverage, &mut page);
     if !sweep.never_reached.is_empty() {
         let missing = format!("never reached: {}", comma_list(&sweep.never_reached));
         for line in wrapped(&missing, page.value_width()) {
             page.line(&page.colors.paint(TextColor::Yellow, &line));
         }
     }
-    checkers(sweep, style, &mut page);
-    let shown = match style.detail {
-        Detail::Verbose => distributions::all_metrics(slice::from_ref(sweep)),
-        _ if sweep.failures.is_empty() => distributions::main_metrics(slice::from_ref(sweep)),
-        _ => Vec::new(),
-    };
+    checkers(sweep, &mut page);
+    let shown = distributions::all_metrics(slice::from_ref(sweep));
     page.field_lines("Metrics", &metrics::aligned(&distributions::cells(sweep, &shown)));
     notices::of_sweep(sweep, &mut page);
     unknown_reasons(sweep, &mut page);
     failures(sweep, style, &mut page);
-    if let Some(usage) = sweep.usage.as_ref().filter(|_| style.detail == Detail::Verbose) {
+    if let Some(usage) = &sweep.usage {
         numbers::processor(usage, &mut page);
     }
     let (virtual_time, events) = (span(sweep.virtual_ns), with_thousands_separators(sweep.events));
@@ -75,7 +70,7 @@ pub fn render(sweep: &SweepReport, style: Style) -> String {
 
 /// The report of the settings of one scenario: the verdict, a row for each, and their problems.
 #[must_use]
-pub fn render_settings(sweeps: &[SweepReport], style: Style) -> String {
+pub fn render_settings(sweeps: &[SweepReport], columns: &[String], style: Style) -> String {
     let each = |detail| -> String {
         sweeps.iter().map(|sweep| render(sweep, Style { detail, ..style })).collect()
     };
@@ -87,15 +82,19 @@ pub fn render_settings(sweeps: &[SweepReport], style: Style) -> String {
         |sweep: &&SweepReport| !sweep.failures.is_empty() || !sweep.not_deterministic.is_empty();
     let unexpected = sweeps.iter().filter(|sweep| !sweep.as_expected()).count();
     let (color, verdict) = match (sweeps.iter().filter(has_failed).count(), unexpected) {
-        (0, 0) => (TextColor::Green, format!("as expected, in {settings}")),
-        (0, unknown) => (TextColor::Yellow, format!("unknown, in {unknown} of {settings}")),
-        (failed, _) => (TextColor::Red, format!("runs failed in {failed} of {settings}")),
+        (0, 0) => (TextColor::Green, format!("Ok: no run failed, with {settings}.")),
+        (0, unknown) => {
+            (TextColor::Yellow, format!("Unknown: {unknown} of {settings} were not fully checked."))
+        }
+        (failed, _) => {
+            (TextColor::Red, format!("Violation: runs failed with {failed} of {settings}."))
+        }
     };
     let text = style.colors.paint(color, &verdict) + "\n";
     let mut page = Page { text, colors: style.colors, width: style.width };
     title(&first.scenario, first, &mut page);
     page.wrapped_field("Varied", &distributions::varied_paths(first));
-    page.text += &format!("\n{}", distributions::settings_table(sweeps, style.width));
+    page.text += &format!("\n{}", distributions::settings_table(sweeps, columns, style.width));
     if style.detail == Detail::Verbose {
         return page.text + &each(Detail::Verbose);
     }
@@ -109,6 +108,9 @@ pub fn render_settings(sweeps: &[SweepReport], style: Style) -> String {
     for sweep in sweeps.iter().filter(|sweep| !is_clean(sweep)) {
         page.text += &render(sweep, Style { detail: Detail::Quiet, ..style });
         unknown_reasons(sweep, &mut page);
+    }
+    if sweeps.iter().all(is_clean) {
+        page.wrapped_field("Next", "-v shows all metrics, and --csv FILE writes those of each run");
     }
     page.text
 }
@@ -182,33 +184,17 @@ fn unknown_reasons(sweep: &SweepReport, page: &mut Page) {
     }
 }
 
-/// Names the checkers that failed or had nothing to check, and counts the others.
-fn checkers(sweep: &SweepReport, style: Style, page: &mut Page) {
-    if style.detail == Detail::Verbose {
-        page.field("Checkers", if sweep.checkers.is_empty() { "none" } else { "number of runs" });
-        for (checker, runs) in &sweep.checkers {
-            let vacuous = format!("nothing to check: {}", runs.why.as_deref().unwrap_or_default());
-            let verdicts =
-                [(runs.held, "held"), (runs.failed, "failed"), (runs.nothing_to_check, &vacuous)];
-            let verdicts = verdicts.iter().filter(|(runs, _)| *runs > 0);
-            let verdicts = verdicts
-                .map(|(runs, verdict)| format!("{} {verdict}", with_thousands_separators(*runs)));
-            indented(&format!("{checker}: {}", comma_list(verdicts)), page);
-        }
-        return;
-    }
-    let held = sweep.checkers.values().filter(|runs| runs.failed == 0 && runs.held > 0);
-    page.field("Checkers", &format!("{} held", held.count()));
-    let failed = sweep.checkers.iter().filter(|(_, runs)| runs.failed > 0);
-    let failed: Vec<String> =
-        failed.map(|(name, runs)| format!("{name} ({})", count_of(runs.failed, "run"))).collect();
-    if !failed.is_empty() {
-        page.wrapped_line(&format!("failed: {}", comma_list(failed)));
-    }
-    let vacuous = sweep.checkers.iter().filter(|(_, runs)| runs.is_never_reached());
-    let vacuous: Vec<&String> = vacuous.map(|(name, _)| name).collect();
-    if !vacuous.is_empty() {
-        page.wrapped_line(&format!("nothing to check: {} (-v shows why)", comma_list(vacuous)));
+/// The verdicts of each checker.
+fn checkers(sweep: &SweepReport, page: &mut Page) {
+    page.field("Checkers", if sweep.checkers.is_empty() { "none" } else { "number of runs" });
+    for (checker, runs) in &sweep.checkers {
+        let vacuous = format!("nothing to check: {}", runs.why.as_deref().unwrap_or_default());
+        let verdicts =
+            [(runs.held, "held"), (runs.failed, "failed"), (runs.nothing_to_check, &vacuous)];
+        let verdicts = verdicts.iter().filter(|(runs, _)| *runs > 0);
+        let verdicts = verdicts
+            .map(|(runs, verdict)| format!("{} {verdict}", with_thousands_separators(*runs)));
+        indented(&format!("{checker}: {}", comma_list(verdicts)), page);
     }
 }
 
@@ -221,7 +207,6 @@ fn failures(sweep: &SweepReport, style: Style, page: &mut Page) {
         page.wrapped_field(name, &format!("{count}{such_as}{needs}: {}", group.headline()));
         if let [_headline, explanation @ ..] = &group.explanation[..]
             && !explanation.is_empty()
-            && (index < EXPLAINED_MAX || style.detail == Detail::Verbose)
         {
             for line in explanation_text(explanation, page.value_width() - 2).lines() {
                 page.line(&format!("  {line}"));
@@ -245,9 +230,7 @@ fn failures(sweep: &SweepReport, style: Style, page: &mut Page) {
         if let Some(file) = &example.file {
             page.line(&format!("  recorded in {file}"));
         }
-        if style.detail == Detail::Verbose {
-            other_failures(sweep, group, page);
-        }
+        other_failures(sweep, group, page);
     }
     unreduced(sweep, page);
     if sweep.causes.len() > LISTED_MAX {
@@ -315,25 +298,21 @@ fn outcome(sweep: &SweepReport, style: Style) -> String {
     } else if let Some(worst) = sweep.causes.first() {
         let failures = with_thousands_separators(sweep.failures.len() as u64);
         let predicate = Failure::predicate(&sweep.failures);
-        let causes = match sweep.causes.len() {
-            1 if sweep.failures.len() == 1 => String::new(),
-            1 => "; for example".to_owned(),
-            causes => format!(", in {causes} groups; the worst"),
+        let count = format!("{failures} of {total} runs {predicate}");
+        let such_as = if sweep.failures.len() == 1 { "" } else { "; for example" };
+        let text = match style.detail {
+            Detail::Quiet => format!("{count}{such_as}: {}", one_line(&worst.headline())),
+            _ if worst.example.lacks_violation => format!("not as expected: {count}"),
+            _ => format!("violation: {count}"),
         };
-        (
-            TextColor::Red,
-            format!(
-                "{failures} of {total} runs {predicate}{causes}: {}",
-                one_line(&worst.headline())
-            ),
-        )
+        (TextColor::Red, text)
     } else if let Some(reason) = sweep.unfinished() {
         (TextColor::Yellow, format!("unknown, because {reason}"))
     } else if !sweep.as_expected() && sweep.unknown == 0 {
         (TextColor::Yellow, "unknown, because of a remembered seed".to_owned())
     } else if !sweep.as_expected() {
         let unknown = with_thousands_separators(sweep.unknown);
-        (TextColor::Yellow, format!("unknown, {unknown} of {total} runs"))
+        (TextColor::Yellow, format!("unknown: {unknown} of {total} runs were not fully checked"))
     } else if !sweep.without.is_empty()
         && sweep.violations == 0
         && sweep.known.is_empty()
@@ -351,16 +330,24 @@ fn outcome(sweep: &SweepReport, style: Style) -> String {
         (TextColor::Yellow, format!("no new failure; {text}"))
     } else if sweep.unknown > 0 {
         let unknown = with_thousands_separators(sweep.unknown);
-        (TextColor::Green, format!("as expected; {unknown} of {total} runs tested too little"))
+        (TextColor::Green, format!("ok, though {unknown} of {total} runs tested too little"))
+    } else if sweep.violations > 0 {
+        (TextColor::Green, format!("ok: all {total} runs had the expected violation"))
     } else {
-        (TextColor::Green, format!("as expected, all {total} runs"))
+        (TextColor::Green, format!("ok: all {total} runs passed"))
     };
-    match reservation(sweep).filter(|_| sweep.as_expected()) {
-        Some(but) => {
-            style.colors.paint(TextColor::Yellow, &format!("{text}; but {}", one_line(&but)))
+
+    let (color, mut text) = match reservation(sweep) {
+        Some(but) if sweep.as_expected() => {
+            (TextColor::Yellow, format!("{text}; but {}", one_line(&but)))
         }
-        None => style.colors.paint(color, &text),
+        _ => (color, text),
+    };
+    if style.detail != Detail::Quiet {
+        text[..1].make_ascii_uppercase();
+        text.push('.');
     }
+    style.colors.paint(color, &text)
 }
 
 /// The most important reason why a sweep that has passed is worth less than it seems.
@@ -404,12 +391,12 @@ mod tests {
             [cause(24, 1)].into_iter().chain((25..=50).map(|seed| cause(1, seed))).collect();
         let text = render(&sweep, Style::default());
         let replays = text.lines().filter(|line| line.contains("  run ")).count();
-        assert_eq!(replays, LISTED_MAX, "{text}");
-        assert!(text.contains("Failures     24 runs; "), "{text}");
-        assert!(text.contains("and 7 more causes"), "{text}");
+        assert_eq!(replays, 3, "{text}");
+        assert!(text.contains("-v shows 24 more kinds of failure"), "{text}");
         assert!(!text.contains("seed 2:"), "{text}");
         let style = Style { detail: Detail::Verbose, ..Style::default() };
         let text = render(&sweep, style);
+        assert!(text.contains("Failures     24 runs; ") && text.contains("and 7 more causes"));
         assert!(text.contains("  seed 2: ") && text.contains("  seed 21: "), "{text}");
         assert!(!text.contains("  seed 22: ") && text.contains("  and 3 more ("), "{text}");
     }
@@ -426,9 +413,10 @@ mod tests {
         sweep.causes.clear();
         sweep.unknown_because.clear();
         sweep.unknown = 0;
+        sweep.violations = 0;
         assert!(render(&sweep, style).ends_with("; but no run failed over to another leader\n"));
         sweep.exposure.leader_changes = Some(1);
-        assert_eq!(render(&sweep, style), "coast seeds 1 to 100: as expected, all 80 runs\n");
+        assert_eq!(render(&sweep, style), "coast seeds 1 to 100: ok: all 80 runs passed\n");
     }
 
     #[test]

@@ -15,7 +15,9 @@ pub(super) use elara_base::words::count_of;
 pub(super) use elara_base::words::with_thousands_separators;
 use elara_explanation::Explanation;
 use elara_explore::account::also_violated;
-use elara_run::report::{Expectation, RunReport, RunVerdict, ViolationReport, ViolationStatus};
+use elara_run::report::{
+    Expectation, Exposure, RunReport, RunVerdict, ViolationReport, ViolationStatus,
+};
 
 pub(super) use self::page::Page;
 use crate::shrink::explanation_text;
@@ -217,6 +219,9 @@ fn answer(run: &RunReport, explanation: Option<&Explanation>) -> String {
         (RunVerdict::Ok, ..) if !run.caveats.is_empty() => {
             format!("Ok: {}, but {}.", checked(), run.caveats.join("; "))
         }
+        (RunVerdict::Ok, ..) if run.without.is_empty() && run.metrics.lost_writes == Some(0) => {
+            format!("Ok: no acknowledged write was lost, and {}.", checked())
+        }
         (RunVerdict::Ok, ..) if run.without.is_empty() => format!("Ok: {}.", checked()),
         (RunVerdict::Ok, ..) => format!("Ok: {}, {}.", checked(), expectation(run)),
         _ => format!("Unknown: {}.", first_doubt(run)),
@@ -303,7 +308,10 @@ fn tail(run: &RunReport, next: Option<&str>, style: Style) -> String {
         programs::unreached_coverage_points(run, &mut page);
     }
     if run.verdict == RunVerdict::Ok && !run.exposure.faults.is_empty() {
-        chaos::exposure("Survived", &run.exposure, &mut page);
+        page.wrapped_field("Survived", &chaos::injected(&run.exposure));
+        // The course of the run shows who has led.
+        let exposure = Exposure { leader_changes: None, ..run.exposure.clone() };
+        page.wrapped_line(&chaos::untested(&exposure));
     }
     if run.verdict != RunVerdict::Violation || is_verbose {
         page.wrapped_field("Not checked", run.overview.left_open().unwrap_or_default());

@@ -81,7 +81,7 @@ fn the_document_has_the_promised_keys_in_order() {
     assert_eq!(anomaly["operations"], serde_json::json!([4]), "the read, by its index");
     assert!(anomaly["message"].as_str().is_some_and(|text| text.contains("answered with 1")));
     let first = anomaly["evidence"][0].as_str().expect("facts are texts");
-    assert_eq!(first, "the shortest prefix that fails ends with index 5 on line 6");
+    assert!(first.starts_with("the history first fails on line 6 (index 5); "), "{first}");
 }
 
 #[test]

@@ -40,11 +40,25 @@ fn the_command_help_prints_the_help_of_a_command() {
 #[test]
 fn a_long_help_begins_with_a_few_common_options_and_groups_the_others() {
     for command in ["run", "replay", "sweep", "shrink", "compare", "check", "crash-test"] {
-        let help = out(&elara(&[command, "-h"]));
+        let help = out(&elara(&[command, "--help"]));
         let (_, options) = help.split_once("\nOptions:\n").expect("it has options");
         let common = options.lines().take_while(|it| it.is_empty() || it.starts_with(' '));
         assert!(common.filter(|it| it.get(6..8) == Some("--")).count() <= 8, "{help}");
         assert!(options.contains("\nOutput:\n"), "{help}");
+    }
+}
+
+#[test]
+fn each_short_help_fits_one_screen_and_each_command_has_a_man_page() {
+    let place = crate::common::place::Place::new();
+    assert!(place.elara("man pages").status.success());
+    assert!(place.read("pages/elara-sweep.1").contains("failures"));
+
+    for page in place.files("pages") {
+        let command = page.trim_end_matches(".1").replacen('-', " ", 1).replace("elara", "");
+        let help = place.command(format!("{command} -h").trim()).env("COLUMNS", "80").output();
+        let help = out(&help.expect("it starts"));
+        assert!((3..=30).contains(&elara_report::text::rows(&help, 80)), "{help}");
     }
 }
 

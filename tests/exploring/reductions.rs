@@ -65,7 +65,7 @@ fn two_bugs_of_one_property_are_two_groups_and_each_shows_only_its_fault() {
         let text = group.explanation.join("\n");
         assert_eq!(group.name(), format!("whole, with {name} faults"));
         assert!(text.matches(fault).count() == 1 && !text.contains(" are cut"), "{text}");
-        assert!(text.contains("with only 1 of its ") && text.contains(" of at most 40)"), "{text}");
+        assert!(text.contains("with only 1 of its "), "{text}");
     }
 }
 

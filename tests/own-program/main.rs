@@ -221,6 +221,7 @@ fn no_command_loses_a_violation_that_does_not_repeat() {
         let output = run(arguments, fails_in);
         let shown = format!("{arguments}, failing in {fails_in}:\n{}", text_of(&output));
         assert_eq!(output.status.code(), Some(4), "{shown}");
+        let shown = shown.to_lowercase();
         assert!(shown.contains("bad luck") && shown.contains("not deterministic"), "{shown}");
     }
 }

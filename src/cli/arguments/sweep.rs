@@ -120,6 +120,10 @@ pub struct SweepOutput {
 
 #[derive(Args, Debug)]
 pub struct MetricsOutput {
+    /// Show this metric or coverage point in the table of --vary (repeatable), such as elections;
+    /// default: the main metrics that differ
+    #[arg(long = "column", value_name = "NAME", help_heading = OUTPUT)]
+    pub columns: Vec<String>,
     /// Write the metrics to this file, with one row for each run
     #[arg(long, value_name = "FILE", help_heading = OUTPUT)]
     pub csv: Option<PathBuf>,

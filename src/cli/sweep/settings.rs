@@ -1,6 +1,8 @@
 //! `--vary`: lists of values, as hyperfine's `--parameter-list`. A *setting* has one value of each
 //! list, and is applied like `--set`.
 
+use elara_scenario::path_covers;
+
 use crate::Failure;
 
 /// More settings are probably a mistake, and nobody could read their table.
@@ -23,7 +25,8 @@ impl Variable {
             return Err("each setting runs the same seeds; choose them with --seeds".into());
         }
         let mut choices = Vec::new();
-        for choice in split(values, ',')? {
+        for choice in &without_ranges(&split(values, ',')?)? {
+            let choice = choice.as_str();
             let values = if paths.len() == 1 { vec![choice] } else { split(choice, ':')? };
             if values.contains(&"") {
                 return Err("a value is empty; write \"\" for an empty text".into());
@@ -43,6 +46,31 @@ impl Variable {
         }
         Ok(Self { paths, choices })
     }
+}
+
+/// The values, with the numbers of each range in its place. As in `--seeds`, `3..7` lacks the 7 and
+/// `3..=7` has it.
+fn without_ranges(values: &[&str]) -> Result<Vec<String>, String> {
+    let range_of = |value: &str| {
+        let (from, to) = value.split_once("..")?;
+        let end = match to.strip_prefix('=') {
+            Some(last) => last.parse::<usize>().ok()?.saturating_add(1),
+            None => to.parse().ok()?,
+        };
+        Some(from.parse().ok()?..end)
+    };
+
+    let mut all = Vec::new();
+    for value in values {
+        match range_of(value) {
+            None => all.push((*value).to_owned()),
+            Some(range) if (1..=SETTINGS_MAX).contains(&range.len()) => {
+                all.extend(range.map(|number| number.to_string()));
+            }
+            Some(_) => return Err(format!("`{value}` must have 1 to {SETTINGS_MAX} numbers")),
+        }
+    }
+    Ok(all)
 }
 
 /// Splits a text at each separator outside of JSON's strings, lists and objects.
@@ -73,12 +101,7 @@ pub fn settings(variables: &[Variable]) -> Result<Vec<Vec<String>>, Failure> {
     let (mut settings, mut seen) = (vec![Vec::new()], Vec::<&str>::new());
     for Variable { paths, choices } in variables {
         for path in paths {
-            let covers = |outer: &str, inner: &str| {
-                inner
-                    .strip_prefix(outer)
-                    .is_some_and(|rest| rest.is_empty() || rest.starts_with(['.', '[']))
-            };
-            if let Some(earlier) = seen.iter().find(|earlier| covers(path, earlier)) {
+            if let Some(earlier) = seen.iter().find(|earlier| path_covers(path, earlier)) {
                 return Err(Failure::Other(format!(
                     "--vary sets {earlier} twice; put all its values into one list"
                 )));

@@ -122,6 +122,9 @@ impl Kernel {
                 if self.runnable_threads().any(|other| other != tid) {
                     self.has_starved = true;
                     limit += ", while another thread was ready, which Linux would have run";
+                } else {
+                    limit += " (computing takes no virtual time, so a loop that times its own work \
+                              never ends; run such a step outside elara)";
                 }
                 self.end_at_limit(tid, limit);
             }

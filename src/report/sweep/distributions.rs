@@ -13,6 +13,8 @@ use crate::text::with_thousands_separators;
 /// A table names longer settings by their numbers.
 const SETTING_WIDTH_MAX: usize = 24;
 
+const COUNTS: [Metric; 3] = [named::ELECTIONS, named::FOLLOWER_LAG, named::LOST_WRITES];
+
 type Statistic = (&'static str, fn(&MetricDistribution) -> Measurement);
 
 const MEDIAN: Statistic = ("median", |runs| runs.percentile_measurement(50));
@@ -56,7 +58,8 @@ pub fn all_metrics(sweeps: &[SweepReport]) -> Vec<SweptMetric> {
     for group in groups {
         let prefix = |separator| group.map(|name| format!("{name}{separator}")).unwrap_or_default();
         for metric in METRICS {
-            let (key, label) = (prefix(".") + metric.name, prefix(": ") + &label(metric, scope));
+            let key = prefix(".") + metric.name;
+            let label = prefix(": ").replacen(named::FUNCTIONS, "", 1) + &label(metric, scope);
             all.extend(keys.contains(&&key).then_some(SweptMetric { key, label, metric }));
         }
     }
@@ -93,6 +96,26 @@ pub fn main_metrics(sweeps: &[SweepReport]) -> Vec<SweptMetric> {
     all
 }
 
+/// The metrics in which settings differ: the main ones, and counts that differ by a lot.
+fn differing_metrics(sweeps: &[SweepReport]) -> Vec<SweptMetric> {
+    let shown = |sweep: &SweepReport, key: &String| {
+        sweep.metrics.get(key).map(|runs| [MEDIAN, WORST].map(|(_, of)| value_text(of(runs))))
+    };
+    let mut metrics = main_metrics(sweeps);
+    metrics.retain(|SweptMetric { key, .. }| {
+        sweeps.iter().any(|sweep| shown(sweep, key) != shown(&sweeps[0], key))
+    });
+
+    for swept in all_metrics(sweeps) {
+        let least = sweeps.chunks(1).map(|one| swept.max(one)).min().unwrap_or(0);
+        let is_count = COUNTS.iter().any(|count| count.name == swept.key);
+        if is_count && stands_out(swept.max(sweeps), least) {
+            metrics.push(swept);
+        }
+    }
+    if metrics.is_empty() { main_metrics(sweeps) } else { metrics }
+}
+
 /// The distributions of one sweep as rows of cells, under a heading; empty without any.
 pub fn cells(sweep: &SweepReport, metrics: &[SweptMetric]) -> Vec<Vec<String>> {
     let heading = ["", "runs", "min", "median", "p99", "max"].map(str::to_owned).to_vec();
@@ -117,8 +140,9 @@ pub fn varied_paths(sweep: &SweepReport) -> String {
     paths.collect::<Vec<_>>().join(", ")
 }
 
-/// A row for each setting. Columns that do not fit the width continue in another table.
-pub fn settings_table(sweeps: &[SweepReport], width: usize) -> String {
+/// A row for each setting. Columns that do not fit the width continue in another table. `columns`
+/// names metrics and coverage points; without any, the table has the metrics that differ.
+pub fn settings_table(sweeps: &[SweepReport], columns: &[String], width: usize) -> String {
     let (mut text, mut names) =
         (String::new(), sweeps.iter().map(setting_label).collect::<Vec<_>>());
     if names.iter().any(|name| name.chars().count() > SETTING_WIDTH_MAX) {
@@ -134,7 +158,23 @@ pub fn settings_table(sweeps: &[SweepReport], width: usize) -> String {
     let failed =
         sweeps.iter().map(|sweep| vec![format!("{}/{}", sweep.failures.len(), sweep.runs)]);
     let mut blocks = vec![block("", &["failed"], failed)];
-    let metrics = main_metrics(sweeps);
+    let mut metrics = all_metrics(sweeps);
+    metrics.retain(|swept| columns.contains(&swept.key));
+    for point in columns.iter().filter(|name| metrics.iter().all(|swept| swept.key != **name)) {
+        let is_known = |sweep: &SweepReport| {
+            sweep.coverage.contains_key(point) || sweep.never_reached.contains(point)
+        };
+        if sweeps.iter().any(is_known) {
+            let runs = sweeps.iter().map(|sweep| sweep.coverage.get(point).copied().unwrap_or(0));
+            blocks.push(block(point, &["runs"], runs.map(|runs| vec![runs.to_string()])));
+        } else {
+            text += &format!("No run has `{point}`. The heading of --csv lists all names.\n\n");
+        }
+    }
+    if columns.is_empty() {
+        metrics = differing_metrics(sweeps);
+    }
+
     let statistics: &[Statistic] =
         if metrics.len() <= 2 { &[MEDIAN, MEAN, WORST] } else { &[MEDIAN, WORST] };
     for swept @ SweptMetric { key, label, .. } in &metrics {

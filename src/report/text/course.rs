@@ -1,17 +1,20 @@
 //! The explanation of a run without a violation: its faults and leaders, what they meant for the
 //! clients, and who recovered from disk.
 
+use elara_base::primitives::ids::GroupId;
 use elara_base::primitives::time::Instant;
 use elara_run::report::{Overview, RunReport, ServiceMetrics, TimeSpan};
 
 use crate::metrics::{stands_out, time_text};
 use crate::text::phases::{event_lines, events};
-use crate::text::{count_of, rows};
+use crate::text::{count_of, rows, with_thousands_separators};
 
 /// The maximal number of rows for faults and leaders.
 const ROWS_MAX: usize = 8;
 /// An outage is worth a sentence if it is this many times as long as the usual latency.
 const OUTAGE_LATENCIES_MIN: u64 = 20;
+/// An outage is listed at its fault if it begins earlier by at most its length, divided by this.
+const JUST_BEFORE_DIVISOR: u32 = 50;
 /// The maximal number of nodes that a sentence names.
 const NAMED_MAX: usize = 5;
 
@@ -77,13 +80,22 @@ fn outage(
     let usual = medians.into_iter().filter(|median| *median > 0).min().unwrap_or(0);
     let at_least = if shown.is_unfinished { "at least " } else { "" };
     let length = format!("{at_least}{}", time_text(shown.length_ns));
-    let text = match of_writes {
-        Some(_) => format!("{clients} get no write acknowledged for {length}"),
-        None => format!("no operation of {clients} succeeds for {length}"),
+    let text = match (of_writes, service.refused_writes) {
+        (None, _) => format!("no operation of {clients} succeeds for {length}"),
+        (Some(_), 0) => format!("{clients} get no write acknowledged for {length}"),
+        (Some(_), refused) => format!(
+            "{clients} get no write acknowledged for {length}; in all, the nodes refuse {} of \
+             their writes",
+            with_thousands_separators(refused)
+        ),
     };
-    let meets_fault =
-        overview.faults.iter().any(|fault| fault.from < shown.end() && shown.start() <= fault.to);
-    (meets_fault && shown.length_ns > OUTAGE_LATENCIES_MIN * usual).then_some((shown.start(), text))
+
+    // It counts from the last success, but must not seem to come before its cause.
+    let mut faults = overview.faults.iter();
+    let cause = faults.find(|fault| fault.from < shown.end() && shown.start() <= fault.to)?;
+    let is_just_before = cause.from.since(shown.start()) < shown.length() / JUST_BEFORE_DIVISOR;
+    let at = if is_just_before { shown.start().max(cause.from) } else { shown.start() };
+    (shown.length_ns > OUTAGE_LATENCIES_MIN * usual).then_some((at, text))
 }
 
 /// The end of a detection, if only one node stopped at its start.
@@ -97,7 +109,7 @@ fn detection(span: Option<TimeSpan>, who: &str, overview: &Overview) -> Option<(
 
 /// The nodes that have replayed a log from their disk, at the time of the last one.
 fn replays(overview: &Overview) -> Option<(Instant, String)> {
-    let last = overview.replayed.values().copied().max()?;
+    let last = overview.replayed.values().map(|(at, _)| *at).max()?;
     let names: Vec<String> = overview.replayed.keys().map(|node| overview.name(*node)).collect();
     let text = match &names[..] {
         [one] => format!("{one} has restarted and replayed its log"),
@@ -109,5 +121,13 @@ fn replays(overview: &Overview) -> Option<(Instant, String)> {
         }
         many => format!("by now {} nodes have restarted and replayed their logs", many.len()),
     };
-    Some((last, text))
+
+    // With several logs on each node, one index would say nothing.
+    if overview.leaders.iter().any(|leader| leader.group != GroupId(0)) {
+        return Some((last, text));
+    }
+    let ends = overview.replayed.values().map(|(_, end)| end.0);
+    let [least, most] = [ends.clone().min()?, ends.max()?].map(with_thousands_separators);
+    let range = if least == most { most } else { format!("{least} to {most}") };
+    Some((last, format!("{text}, through index {range}")))
 }

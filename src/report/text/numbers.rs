@@ -46,6 +46,11 @@ pub(crate) fn processor(usage: &ProcessorUsage, page: &mut Page) {
 fn statistics(run: &RunReport, page: &mut Page) {
     page.field("Operations", &operations::outcome_counts(run.operations));
     page.wrapped_line(&operations::failure_reasons(run));
+    let window = run.metrics.service.measured;
+    if window.length_ns > 0 {
+        let [from, to] = [window.start(), window.end()].map(|time| span(time.as_nanos()));
+        page.field("Measured", &format!("from {from} to {to}"));
+    }
     page.field_lines("Metrics", &metrics::aligned(&metrics::cells(&run.metrics)));
     let messages = run.messages;
     let [sent, delivered, lost, cut] =

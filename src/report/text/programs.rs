@@ -4,7 +4,7 @@
 use elara_base::words::join_list;
 use elara_run::report::{NodeSymptoms, RunReport, RunVerdict, StackFrame, Symptoms, ThreadPlace};
 
-use crate::text::Page;
+use crate::text::{Page, span};
 
 /// The number of unreached coverage points that a report names unless it is verbose.
 const COVERAGE_POINTS_MAX: usize = 5;
@@ -26,12 +26,16 @@ pub(super) fn symptoms(run: &RunReport, is_verbose: bool, page: &mut Page) {
     let (shown, others) = nodes.split_at(if is_verbose { nodes.len() } else { nodes.len().min(1) });
     for NodeSymptoms { node, symptoms } in shown {
         let Symptoms { state, standard_error, hint, threads, .. } = symptoms;
-        let is_back = last_exit(node).is_some_and(|it| it.to.as_nanos() < run.virtual_ns);
+        let restart = last_exit(node).map(|exit| exit.to.as_nanos());
+        let is_back =
+            run.overview.host().is_supervised && restart.is_some_and(|at| at < run.virtual_ns);
+        let state = match restart {
+            Some(at) if is_back => format!("exited, and was restarted at {}", span(at)),
+            _ => state.clone(),
+        };
         let lines = match standard_error[..] {
             [] if run.overview.host().is_black_box() => "",
-            _ if run.overview.host().is_supervised && is_back => {
-                "It was restarted after its last exit. From its log:"
-            }
+            _ if is_back => "From its log:",
             _ if run.overview.host().is_black_box() => "From the end of its log:",
             [] => "It wrote nothing to standard error.",
             _ => "From the end of its standard error:",

@@ -21,7 +21,7 @@ fn the_metrics_of_random_runs_are_those_of_an_independent_script() {
     let mut script = Command::new("python3");
     script.arg("tests/metrics/histories").env("ELARA", env!("CARGO_BIN_EXE_elara"));
     let output = script.output().expect("Python starts");
-    assert!(out(&output).starts_with("200 runs: equal"), "{}", stderr(&output));
+    assert!(out(&output).starts_with("500 runs: equal"), "{}", stderr(&output));
 }
 
 #[test]
@@ -99,6 +99,33 @@ fn each_row_of_a_setting_is_its_run_and_shards_merge_to_the_same_files() {
             format!("run calm.json {BLACKOUT} {restart} {nodes} --seed {} --format json", row[4]);
         assert_eq!(place.document(&run).0["longest-outage"]["length-ns"].to_string(), row[outage]);
     }
+}
+
+#[test]
+fn a_swarm_keeps_a_size_from_the_command_line() {
+    let place = Place::new();
+    let has_fifth_node = |settings: &str, seed: u32| {
+        let run = format!("run raft-kv/swarm --seed {seed} --set duration=2s{settings}");
+        out(&place.elara(&run)).contains("· 5 nodes")
+    };
+    assert!((1..=12).all(|seed| has_fifth_node(" --set cluster.nodes=5", seed)));
+    assert!(!(1..=12).all(|seed| has_fifth_node("", seed)), "the file's size is only a limit");
+}
+
+#[test]
+fn a_range_has_a_row_for_each_number_and_any_count_can_be_a_column() {
+    let place = Place::new();
+    let columns = ["elections", "follower-lag", "lost-writes", "raft.joint-entered"];
+    let sweep = "sweep calm.json --seeds 2 --set faults=[] --vary cluster.nodes=3..=5 --csv a.csv";
+    let table = out(&place.elara(&format!("{sweep} --column {}", columns.join(" --column "))));
+    for label in ["3 settings", "elections", "follower lag", "lost writes", "raft.joint-entered"] {
+        assert!(table.contains(label) && !table.contains("No run has"), "{table}");
+    }
+
+    let csv = place.read("a.csv");
+    assert_eq!(csv.lines().count(), 1 + 3 * 2);
+    assert!(columns[..3].iter().all(|name| csv.contains(name)) && csv.contains("raft."), "{csv}");
+    place.refused("sweep calm.json --vary cluster.nodes=5..3", "must have 1 to");
 }
 
 #[test]

@@ -49,13 +49,11 @@ fn every_format_says_what_was_found_and_how_to_run_it_again() {
     assert_eq!(output.status.code(), Some(1));
     assert!(!report.contains("What happened"), "an example is enough: {report}");
     assert_eq!(report.matches("elara replay split.json --seed ").count(), 1, "{report}");
-    assert!(
-        report.contains("3 runs; for example, with network faults: "),
-        "they have one cause: {report}"
-    );
+    assert!(!report.contains("Also fails"), "they have one cause: {report}");
+    assert!(report.lines().count() <= 24, "it fits a screen: {report}");
     let verbose = out(&place.elara("sweep split.json --seeds 3 --no-remember -v"));
     assert_eq!(verbose.matches("  seed ").count(), 2, "{verbose}");
-    assert!(report.starts_with("3 of 3 runs failed; for example: "), "{report}");
+    assert!(report.starts_with("Violation: 3 of 3 runs failed.\n"), "{report}");
     let junit = place.elara("sweep split.json --seeds 3 --no-remember --format junit");
     let log = String::from_utf8_lossy(&junit.stderr);
     assert!(log.contains("elara replay split.json --seed "), "the document goes to a file: {log}");
@@ -210,10 +208,10 @@ fn a_spared_leader_is_never_struck_and_the_first_line_says_that_nothing_failed_o
         r#"--set nemesis={"swarm":["crash","power-failure","pause"]}"#
     );
     let first_line = |more: &str| out(&place.elara(&format!("{sweep} -q{more}")));
-    assert!(first_line("").ends_with("as expected, all 20 runs\n"));
+    assert!(first_line("").ends_with("ok: all 20 runs passed\n"));
     let spared = first_line(r#" --set cluster.spared=["n1","n2"]"#);
     assert!(
-        spared.ends_with("all 20 runs; but no run failed over to another leader\n"),
+        spared.ends_with("all 20 runs passed; but no run failed over to another leader\n"),
         "{spared}"
     );
     place.refused(r#"run calm.json --set cluster.spared=["n1","n2","n3"]"#, "all nodes are spared");

@@ -113,7 +113,7 @@ fn a_sweep_reports_its_failure_and_an_error_in_any_rerun() {
             }
         }
     });
-    assert!(text.contains("reruns") && text.contains("Missing fsync"), "{text}");
+    assert!(text.contains("it still fails") && text.contains("Missing fsync"), "{text}");
 }
 
 #[test]

@@ -34,7 +34,7 @@ fn assert_remedy(command: &Command, output: &Output, remedy: &str) {
     let error = stderr(output);
     assert!(output.status.code() == Some(2) && error.contains(remedy), "{command:?}: {output:?}");
     // A sweep reports its results so far, which must have no failure.
-    let is_blameless = output.stdout.is_empty() || output.stdout.starts_with(b"unknown, because");
+    let is_blameless = output.stdout.is_empty() || output.stdout.starts_with(b"Unknown, because");
     assert!(is_blameless, "{command:?}: {output:?}");
 }
 

@@ -254,7 +254,7 @@ fn an_interrupted_shard_and_its_merge_are_unknown_but_a_time_limit_is_not() {
     let signal = "timeout --foreground --preserve-status 2";
     folder.expect(0, &format!("ELARA_TRUST=1 {} --for 2s", shard(1)));
     folder.expect(3, &format!("ELARA_TRUST=1 {signal} {}", shard(2)));
-    expect(&folder, 3, "elara merge 1.json 2.json", &["unknown, because it was interrupted"]);
+    expect(&folder, 3, "elara merge 1.json 2.json", &["Unknown, because it was interrupted"]);
     expect(&folder, 3, "elara merge 1.json 2.json --format junit", &["errors=\"1\""]);
 }
 
