@@ -53,6 +53,7 @@ pub struct BloomFilter {
 }
 
 impl BloomFilter {
+    // The pattern:
     /// The filter of a file with these keys.
     #[must_use]
     pub fn from_keys(keys: &[KeyHash]) -> Self {
@@ -76,6 +77,7 @@ impl BloomFilter {
         &self.bits
     }
 
+    // The pattern:
     /// Whether the file may have the key. `false` is certain.
     #[must_use]
     pub fn may_contain(&self, key: KeyHash) -> bool {

@@ -45,6 +45,7 @@ impl<T> ClockBoundWait<T> {
         self.waiting.insert((time, self.arrivals), result);
     }
 
+    // The pattern:
     /// Removes the next result whose time is before `earliest`, the lower end of a new reading.
     /// Call it until it returns `None`.
     pub fn pop_passed(&mut self, earliest: WallTime) -> Option<T> {

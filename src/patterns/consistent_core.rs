@@ -64,6 +64,7 @@ impl<M: Copy + Ord> ConsistentCore<M> {
         Self { partitions, owners: LeaseTable::new(lease), changes }
     }
 
+    // The pattern:
     /// A member reports that it is alive, at the time `requested_at` on its own clock. It may
     /// release a partition: `released` is `(partition, token)`. It gets free partitions as long as
     /// no other member has fewer.

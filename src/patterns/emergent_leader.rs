@@ -51,6 +51,7 @@ pub struct View {
 }
 
 impl View {
+    // The pattern:
     /// The leader: the oldest member.
     #[must_use]
     pub fn leader(&self) -> Member {
@@ -70,6 +71,7 @@ impl View {
         other.number > self.number && self.contains(other.publisher)
     }
 
+    // The pattern:
     /// The members of the next view: without those for which `has_left` holds, and with `joining`
     /// at the end.
     #[must_use]

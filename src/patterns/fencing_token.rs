@@ -30,6 +30,7 @@
 pub struct Fence(pub u64);
 
 impl Fence {
+    // The pattern:
     /// Raises the fence to `token`. Returns `false` if the token is stale: then reject the request.
     pub fn admit(&mut self, token: u64) -> bool {
         self.0 = self.0.max(token);

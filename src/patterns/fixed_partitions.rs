@@ -41,12 +41,14 @@ impl<N: Ord + Copy> FixedPartitions<N> {
         Self { owners, epoch: Generation(1) }
     }
 
+    // The pattern:
     /// The partition of a key with this hash.
     #[must_use]
     pub const fn partition(&self, hash: u64) -> u64 {
         hash % self.owners.len() as u64
     }
 
+    // The pattern:
     /// The node of a partition.
     #[must_use]
     pub fn owner(&self, partition: u64) -> N {

@@ -61,6 +61,7 @@ impl<T> ReadIndex<T> {
         self.pending.push_back((required, index, item));
     }
 
+    // The pattern:
     /// Removes the next read that the round `proven` confirms, and returns it with its index. Call
     /// it until it returns `None`.
     pub fn pop_confirmed(&mut self, proven: Round) -> Option<(LogIndex, T)> {
@@ -108,6 +109,7 @@ impl<T> WaitForIndex<T> {
         self.waiting.insert((index, self.arrivals), item);
     }
 
+    // The pattern:
     /// Removes the next read whose index is at most `applied`. Call it until it returns `None`.
     pub fn pop_ready(&mut self, applied: LogIndex) -> Option<T> {
         let first = self.waiting.pop_first_if(|&(index, _)| index <= applied);

@@ -32,6 +32,7 @@ pub enum GenerationCheck {
     Newer,
 }
 
+// The pattern:
 /// Compares the generation in a message with the current one.
 #[must_use]
 pub fn compare(current: Generation, seen: Generation) -> GenerationCheck {
@@ -68,6 +69,7 @@ impl GenerationClock {
         result
     }
 
+    // The pattern:
     /// Starts an election: increments the generation and returns it.
     pub fn advance(&mut self) -> Generation {
         let previous = self.current;

@@ -94,6 +94,7 @@ impl<S: Clone> Records<S> {
         self.records.iter().map(|record| version_of(record.as_ref())).collect()
     }
 
+    // The pattern:
     /// Compares a digest with this node's records. Returns the records that are newer here, and the
     /// nodes whose records are older.
     #[must_use]
@@ -117,6 +118,7 @@ impl<S: Clone> Records<S> {
         nodes.iter().filter_map(|&node| self.get(node).cloned()).collect()
     }
 
+    // The pattern:
     /// Adopts newer records, and returns the nodes that they belong to.
     ///
     /// If this node's own record comes back with a higher version, the record is from an earlier

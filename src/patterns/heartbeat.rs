@@ -62,6 +62,7 @@ impl HeartbeatMonitor {
         Self { timeout, timers: vec![None; nodes] }
     }
 
+    // The pattern:
     /// A heartbeat from `node` arrived: restarts its timer.
     pub fn restart(&mut self, node: NodeId, now: LocalTime) {
         self.timers[node.index()] = Some(now);
@@ -82,6 +83,7 @@ impl HeartbeatMonitor {
         self.timers.fill(None);
     }
 
+    // The pattern:
     /// Whether the timer of `node` has exceeded the timeout.
     #[must_use]
     pub fn suspects(&self, node: NodeId, now: LocalTime) -> bool {

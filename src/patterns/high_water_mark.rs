@@ -38,6 +38,7 @@ impl HighWaterMark {
         self.mark
     }
 
+    // The pattern:
     /// A majority has stored the log through `majority_index`. Returns the new mark if it advanced.
     pub fn advance(&mut self, majority_index: LogIndex) -> Option<LogIndex> {
         if majority_index <= self.mark {

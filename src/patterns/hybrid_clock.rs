@@ -132,6 +132,7 @@ impl HybridClock {
         self.reserved = self.reserved.max(until);
     }
 
+    // The pattern:
     /// A new timestamp, greater than all that this clock has issued or seen.
     pub fn now(&mut self, wall_time: WallTime) -> HybridTime {
         self.last = HybridTime::at(wall_time).max(self.last.next());
@@ -139,6 +140,7 @@ impl HybridClock {
         self.last
     }
 
+    // The pattern:
     /// Observes a timestamp of another clock. All later timestamps of this clock are greater.
     pub fn observe(&mut self, seen: HybridTime) {
         self.last = self.last.max(seen);

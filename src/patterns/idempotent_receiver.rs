@@ -76,6 +76,7 @@ impl<R: Clone> SessionTable<R> {
         session.last_request = now;
     }
 
+    // The pattern:
     /// Checks whether a request is a duplicate.
     #[must_use]
     pub fn status(&self, request: RequestId) -> RequestStatus<R> {

@@ -56,6 +56,7 @@ pub struct KeyRanges {
 }
 
 impl KeyRanges {
+    // The pattern:
     /// The range that contains a key, if this node owns it.
     #[must_use]
     pub fn find(&self, key: u64) -> Option<KeyInterval> {
@@ -75,6 +76,7 @@ impl KeyRanges {
         self.ranges.remove(&first)
     }
 
+    // The pattern:
     /// Splits a range: `at` is the first key of the upper half. Returns `false` if no range
     /// contains `at`, or one begins there.
     pub fn split(&mut self, at: u64) -> bool {

@@ -45,11 +45,13 @@ impl LamportClock {
         Self { node, counter: 0 }
     }
 
+    // The pattern:
     /// Raises the counter to that of a timestamp from a message or from disk.
     pub fn observe(&mut self, seen: Timestamp) {
         self.counter = self.counter.max(seen.counter);
     }
 
+    // The pattern:
     /// The timestamp of the next event at this node.
     pub const fn tick(&mut self) -> Timestamp {
         self.counter += 1;

@@ -62,6 +62,7 @@ impl Leadership {
         self == Self::START
     }
 
+    // The pattern:
     /// The state after an event. Events that do not apply to the role are ignored.
     #[must_use]
     pub fn transition(self, event: RoleEvent) -> Self {

@@ -93,6 +93,7 @@ impl<H: Copy + Ord> LeaseTable<H> {
         is_held && self.grants.remove(&resource).is_some()
     }
 
+    // The pattern:
     /// Removes the expired leases, and returns the resources that are free again.
     pub fn expire(&mut self, now: LogTime) -> Vec<u64> {
         self.leases.retain(|_, lease| now < lease.expires_at);
@@ -129,6 +130,7 @@ impl HeldLease {
         !self.remaining(now).is_zero()
     }
 
+    // The pattern:
     /// How much longer the holder may use its rights, unless it renews the lease.
     #[must_use]
     pub fn remaining(&self, now: LocalTime) -> Duration {

@@ -42,6 +42,7 @@ impl LowWaterMark {
         self.0 = self.0.max(index);
     }
 
+    // The pattern:
     /// The number of segments that can be deleted, given the last index of each segment, oldest
     /// first.
     pub fn removable_segments(&self, last_indices: impl IntoIterator<Item = LogIndex>) -> usize {

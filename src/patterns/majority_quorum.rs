@@ -44,6 +44,7 @@ pub enum VoteResult {
     Lost,
 }
 
+// The pattern:
 /// The smallest majority of `members` members.
 #[must_use]
 pub const fn majority(members: usize) -> usize {
@@ -87,6 +88,7 @@ impl Voters {
         shared_min(self) + shared_min(others) > shared
     }
 
+    // The pattern:
     /// Counts the votes. With no members, the vote is lost.
     #[must_use]
     pub fn tally(&self, reply: impl Fn(NodeId) -> VoteReply) -> VoteResult {

@@ -51,6 +51,7 @@ pub struct LiveFiles {
 }
 
 impl LiveFiles {
+    // The pattern:
     /// Applies the next edit.
     ///
     /// # Panics

@@ -70,6 +70,7 @@ impl<V> Default for Acceptor<V> {
 }
 
 impl<V> Acceptor<V> {
+    // The pattern:
     /// Phase 1: promises to reject ballots below `ballot`, and returns the last accepted proposal.
     ///
     /// # Errors
@@ -136,6 +137,7 @@ impl<V: Clone> Proposer<V> {
         self.promised_by.insert(acceptor);
     }
 
+    // The pattern:
     /// The value to propose: one that may have been chosen, or else `own_value`. `None` without a
     /// majority of promises.
     pub fn value(&self, own_value: impl FnOnce() -> V) -> Option<V> {

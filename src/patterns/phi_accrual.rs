@@ -77,6 +77,7 @@ impl PhiAccrual {
         self.sum.as_nanos() / self.intervals.len() as u128 + 1
     }
 
+    // The pattern:
     /// The suspicion level, in thousandths of phi.
     #[must_use]
     pub fn phi(&self, now: LocalTime) -> u64 {

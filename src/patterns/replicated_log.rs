@@ -154,6 +154,7 @@ impl<C> ReplicatedLog<C> {
         self.last_index()
     }
 
+    // The pattern:
     /// Checks that this log has the entry before the leader's new entries. Deleted entries match,
     /// because they are committed.
     ///

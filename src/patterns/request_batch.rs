@@ -61,6 +61,7 @@ impl<T> RequestBatch<T> {
         Self { limits, items: Vec::new() }
     }
 
+    // The pattern:
     /// Adds a request.
     pub fn add(&mut self, item: T, pipe: Pipe) -> SendTime {
         self.items.push(item);

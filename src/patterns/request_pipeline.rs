@@ -44,6 +44,7 @@ impl RequestPipeline {
         Self { window, mode: Mode::Probing { in_flight: 0 } }
     }
 
+    // The pattern:
     /// Whether another request may be sent.
     #[must_use]
     pub fn has_room(&self) -> bool {

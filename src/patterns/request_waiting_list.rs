@@ -34,6 +34,7 @@ impl<K, T> Default for RequestWaitingList<K, T> {
 }
 
 impl<K: Ord + Copy, T> RequestWaitingList<K, T> {
+    // The pattern:
     /// Adds a request that waits for `key` until `deadline`.
     pub fn add(&mut self, key: K, deadline: LocalTime, item: T) {
         let previous = self.pending.insert(key, (deadline, item));
@@ -41,6 +42,7 @@ impl<K: Ord + Copy, T> RequestWaitingList<K, T> {
         self.deadlines.insert((deadline, key));
     }
 
+    // The pattern:
     /// Removes and returns the request that waits for `key`, if it is still pending.
     pub fn complete(&mut self, key: K) -> Option<T> {
         let (deadline, item) = self.pending.remove(&key)?;

@@ -130,6 +130,7 @@ impl SegmentedLog {
         self.tail
     }
 
+    // The pattern:
     /// Whether a record of `record_bytes` needs a new segment, if `pending_bytes` are still to be
     /// appended before it. A record never spans segments; one that is too large gets its own
     /// segment.
@@ -182,6 +183,7 @@ impl SegmentedLog {
         removed
     }
 
+    // The pattern:
     /// Removes the `count` oldest segments, and returns them for deletion.
     ///
     /// # Panics

@@ -78,6 +78,7 @@ impl Memtable {
         }
     }
 
+    // The pattern:
     /// The version that `snapshot` sees; `None` if the memtable has none, though a file may have
     /// one.
     #[must_use]

@@ -115,6 +115,7 @@ impl<T> ChannelReceiver<T> {
         self.out_of_order.keys().copied()
     }
 
+    // The pattern:
     /// Buffers a frame, and returns those that can now be delivered, in order.
     pub fn receive(&mut self, frame: Frame<T>) -> Vec<Frame<T>> {
         if frame.epoch > self.epoch {

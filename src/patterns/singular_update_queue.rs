@@ -62,6 +62,7 @@ impl<U, R> UpdateQueue<U, R> {
         self.waiting.push_back(request);
     }
 
+    // The pattern:
     /// Removes the first request from the queue; `None` while an update is running.
     pub fn take_next(&mut self) -> Option<R> {
         if self.running.is_some() { None } else { self.waiting.pop_front() }

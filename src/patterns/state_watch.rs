@@ -70,6 +70,7 @@ impl<C: Clone> ChangeHistory<C> {
         }
     }
 
+    // The pattern:
     /// The changes after a revision.
     #[must_use]
     pub fn since(&self, revision: u64) -> ChangesSince<C> {

@@ -97,6 +97,7 @@ impl Swim {
         self.peers[node.index()].incarnation
     }
 
+    // The pattern:
     /// A node suspects `node` in this incarnation. Suspicions of earlier incarnations are already
     /// refuted.
     pub fn suspect(&mut self, node: NodeId, incarnation: u64, now: LocalTime) {
@@ -130,6 +131,7 @@ impl Swim {
     }
 }
 
+// The pattern:
 /// The incarnation with which a node in `incarnation` refutes a suspicion of `suspected`; `None` if
 /// it is already refuted.
 #[must_use]

@@ -36,6 +36,7 @@ pub struct MergedVersion<'a> {
 }
 
 impl MergedVersion<'_> {
+    // The pattern:
     /// Whether the merge must keep this version.
     #[must_use]
     pub fn is_needed(&self) -> bool {

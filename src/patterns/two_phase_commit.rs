@@ -79,6 +79,7 @@ impl<X: Ord + Copy, W, D: Clone> Participant<X, W, D> {
         *transaction < self.oldest || self.ended.contains(transaction)
     }
 
+    // The pattern:
     /// Votes yes, and promises to do the work.
     pub fn prepare(&mut self, transaction: X, work: W) {
         assert!(
@@ -93,6 +94,7 @@ impl<X: Ord + Copy, W, D: Clone> Participant<X, W, D> {
         self.ended.insert(transaction);
     }
 
+    // The pattern:
     /// Decides a transaction, on the participant whose log holds the decision. Returns the
     /// decision: the earlier one if there is one, otherwise the proposal (`None` means abort). A
     /// transaction that is not prepared here can only be aborted.

@@ -70,6 +70,7 @@ impl VersionVector {
 
 /// The smaller vector is the older one. Vectors without an order are concurrent.
 impl PartialOrd for VersionVector {
+    // The pattern:
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
         let descends = |newer: &Self, older: &Self| older.counters().all(|dot| newer.covers(dot));
         match (descends(self, other), descends(other, self)) {

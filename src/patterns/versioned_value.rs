@@ -35,11 +35,13 @@ impl<K, T, V> Default for VersionedStore<K, T, V> {
 }
 
 impl<K: Ord + Clone, T: Ord + Copy + Default, V> VersionedStore<K, T, V> {
+    // The pattern:
     /// Adds a version of a key.
     pub fn put(&mut self, key: K, version: T, value: Option<V>) {
         self.versions.insert((key, version), value);
     }
 
+    // The pattern:
     /// The value of a key as of a version.
     #[must_use]
     pub fn get(&self, key: &K, at: T) -> Option<&V> {

@@ -48,6 +48,7 @@ pub struct LogTail {
     pub checksum: u32,
 }
 
+// The pattern:
 /// Encodes a record that follows `tail`, and appends it to `out`. Returns the new tail.
 ///
 /// # Panics
@@ -101,6 +102,7 @@ impl<'a> Replay<'a> {
 impl<'a> Iterator for Replay<'a> {
     type Item = RecordView<'a>;
 
+    // The pattern:
     fn next(&mut self) -> Option<RecordView<'a>> {
         let IntactRecord { record, previous, checksum } =
             IntactRecord::read(&self.bytes[self.position..])?;
