@@ -294,7 +294,7 @@ fn dead_links(run: &RunReport) -> Vec<[usize; 2]> {
     let overview = &run.overview;
     let Some(severed) = overview.health.severed(Instant::ZERO) else { return Vec::new() };
 
-    let mut links = Vec::from_iter(severed.iter());
+    let mut links: Vec<_> = severed.iter().collect();
     links.retain(|(from, to)| (from.0.max(to.0) as usize) < overview.cluster.size());
     for span in overview.faults.iter().filter(|span| span.from == Instant::ZERO) {
         let by_fault = span.fault.severed_links(&overview.cluster);

@@ -174,7 +174,7 @@ fn a_sweep_counts_known_failures_goes_on_and_says_what_it_has_been_through() {
     let text = String::from_utf8_lossy(&output.stdout);
     assert_eq!(output.status.code(), Some(3), "no run was fully checked: {text}");
     assert!(text.contains("known failure in 2 runs: issue 7"), "{text}");
-    assert!(text.contains("power-failure 2"), "{text}");
+    assert!(text.contains("2 power failures"), "{text}");
 }
 
 #[test]
