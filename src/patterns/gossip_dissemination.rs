@@ -99,7 +99,8 @@ impl<S: Clone> Records<S> {
     /// nodes whose records are older.
     #[must_use]
     pub fn compare(&self, digest: &[Version]) -> (Vec<Record<S>>, Vec<NodeId>) {
-        let (mut newer, mut wanted) = (Vec::new(), Vec::new());
+        let mut newer = Vec::new();
+        let mut wanted = Vec::new();
         for index in 0..self.records.len().max(digest.len()) {
             let remote = digest.get(index).copied().unwrap_or_default();
             let local = self.version(index);

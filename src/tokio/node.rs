@@ -110,7 +110,8 @@ impl AsyncNode {
 
     /// A step that begins with a new task for each of these requests.
     fn serve(&mut self, requests: impl IntoIterator<Item = Request>, ctx: &mut Context<'_, Self>) {
-        let (execute, state) = (self.code.execute.clone(), Rc::clone(&self.state));
+        let execute = self.code.execute.clone();
+        let state = Rc::clone(&self.state);
         let last_error = Rc::clone(&self.last_error);
         self.step(ctx, |process| {
             for Request { operation, token, .. } in requests {

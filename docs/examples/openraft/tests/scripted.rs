@@ -239,7 +239,7 @@ async fn until(what: &str, holds: impl Fn() -> bool) {
             sleep(Duration::from_millis(1)).await;
         }
     };
-    assert!(timeout(PATIENCE, wait).await.is_ok(), "waited in vain until {what}");
+    assert!(timeout(PATIENCE, wait).await.is_ok(), "timed out waiting until {what}");
 }
 
 /// Waits until one of these nodes leads, and returns the one with the latest term.
