@@ -374,17 +374,23 @@ fn build_explanation(
     Some(explanation)
 }
 
-/// Repeats a run whose states have filled their room before the moment at which its page opens.
+/// Repeats a run whose states have filled their room before `at`, or else before a step of the
+/// explanation.
 fn move_states_to_focus(
     job: &Job<'_>,
     run: &mut RunReport,
     explanation: Option<&Explanation>,
     at: Option<Instant>,
 ) -> Result<(), Failure> {
-    let opens_at = explanation.map(|why| why.first_mistake().map_or(why.at, |step| step.at));
-    let Some(focus) = at.or(opens_at) else { return Ok(()) };
-    if run.recording.snapshots_end.is_some_and(|end| end <= focus) {
-        let options = job.options.clone().showing(run, focus.as_nanos());
+    let moments = match (at, explanation) {
+        (Some(at), _) => vec![at],
+        (None, Some(why)) => why.steps.iter().map(|step| step.at).chain([why.at]).collect(),
+        (None, None) => return Ok(()),
+    };
+
+    let gaps = &run.recording.snapshot_gaps;
+    if gaps.iter().any(|gap| moments.iter().any(|moment| gap.contains(moment))) {
+        let options = job.options.clone().showing(run, &moments);
         if let Repetition::Same(again) = repeat_job(job, run, &options)? {
             run.recording = again.recording;
         }

@@ -138,8 +138,8 @@ fn trace_examples(
             None => (&job.scenario, report.examples[&cause.example.seed].clone()),
         };
         cause.replay().clone_into(&mut run.replay);
-        let focus = run.conclusive_violations().next().map_or(0, |first| first.at_ns);
-        let options = RunOptions::default().showing(&run, focus);
+        let focus = run.conclusive_violations().next().map(|first| first.found.at);
+        let options = RunOptions::default().showing(&run, focus.as_slice());
         match Repeater::new(job.system, scenario).repeat(&mut run, &options) {
             Ok(Repetition::Same(again)) => run = again,
             Ok(Repetition::CutShort(_)) => {}

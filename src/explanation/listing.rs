@@ -198,7 +198,7 @@ impl<'a> Listing<'a> {
         };
         let before = state_before(self.steps[position].first_event)?;
         let after = state_before(self.first_event(position + 1))?;
-        recording.snapshots_end.is_none().then(|| changes(before, after, self.renderer.words))
+        recording.snapshot_gaps.is_empty().then(|| changes(before, after, self.renderer.words))
     }
 
     fn effect(&self, event: &Event) -> String {

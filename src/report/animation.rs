@@ -72,8 +72,8 @@ pub struct Animation {
     flights: Vec<Flight>,
     /// The changes of the nodes' states. In place of an event, each has the position of its frame.
     states: Vec<StateChange>,
-    /// The time from which the states are unknown, if they were too large to keep them all.
-    states_end_ns: Option<u64>,
+    /// The start and end of each time without states, if they were too large to keep them all.
+    state_gaps_ns: Vec<[u64; 2]>,
     /// The roles of the nodes, the times when they do not run, and the times when links are cut.
     roles: Vec<SceneRole>,
     absences: Vec<SceneAbsence>,
@@ -269,7 +269,7 @@ impl Animation {
             flights: traffic.flights(&script, &places, &frames),
             faults: faults.collect(),
             states: states::of_frames(run, &script.words, &frames),
-            states_end_ns: scene.states_end_ns,
+            state_gaps_ns: scene.state_gaps_ns.clone(),
             roles: scene.roles.clone(),
             absences: scene.absences.clone(),
             cuts: cut_links(run),

@@ -87,9 +87,8 @@ pub struct Scene {
     /// The changes of the nodes' states at these events.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub states: Vec<StateChange>,
-    /// The time from which the states are unknown, if they were too large to keep them all.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub states_end_ns: Option<u64>,
+    /// The start and end of each time without states, if they were too large to keep them all.
+    pub state_gaps_ns: Vec<[u64; 2]>,
     /// Latency and throughput over time as SVG, if the run has operations.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub plot: Option<String>,
@@ -234,7 +233,9 @@ impl Scene {
                 .collect(),
             events: Vec::new(),
             states: Vec::new(),
-            states_end_ns: run.recording.snapshots_end.map(Instant::as_nanos),
+            state_gaps_ns: (run.recording.snapshot_gaps.iter())
+                .map(|gap| [gap.start.as_nanos(), gap.end.as_nanos()])
+                .collect(),
             plot: None,
             activity: operations::activity(run, index),
         }

@@ -462,6 +462,7 @@ fn simulation_options(
         tail: scenario.tail.unwrap_or_default(),
         recording,
         states_from,
+        snapshots_skipped: options.snapshots_skipped.clone(),
         state_format: system.state_format(),
         tap: options.tap.clone(),
         limits: scenario.limits,

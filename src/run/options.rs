@@ -1,5 +1,6 @@
 //! Options of a run that are not part of the scenario.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -29,6 +30,9 @@ pub struct RunOptions {
     /// `keep_trace`, the report also keeps their states after each handler.
     #[doc(hidden)]
     pub states_from: Option<Instant>,
+    /// Later times for which the report keeps no states.
+    #[doc(hidden)]
+    pub snapshots_skipped: Vec<Range<Instant>>,
     /// Stops at the first violation of this checker, without running the others. Searches use it:
     /// they only need to know whether the violation still occurs. A checker that decides at the end
     /// of a run stops nothing early.
@@ -49,8 +53,8 @@ pub struct RunOptions {
     pub progress: Progress,
 }
 
-/// A page of a long run has the states of about this many events before its focus.
-const EVENTS_BEFORE_FOCUS: u64 = 500;
+/// A page of a long run has the states of about this many events before and after a key moment.
+const EVENTS_AROUND_MOMENT: u64 = 250;
 
 #[doc(hidden)]
 impl RunOptions {
@@ -74,12 +78,20 @@ impl RunOptions {
         }
     }
 
-    /// The options for repeating a run, for a page about the moment `focus_ns`.
+    /// The options for repeating a run, for a page about these moments, in the order of time.
     #[must_use]
-    pub fn showing(self, run: &RunReport, focus_ns: u64) -> Self {
-        let lead_ns = (run.virtual_ns / run.events.max(1)).saturating_mul(EVENTS_BEFORE_FOCUS);
-        let states_from = Some(Instant::from_nanos(focus_ns.saturating_sub(lead_ns)));
-        Self { keep_trace: true, states_from, ..self }
+    pub fn showing(self, run: &RunReport, moments: &[Instant]) -> Self {
+        let margin_ns = (run.virtual_ns / run.events.max(1)).saturating_mul(EVENTS_AROUND_MOMENT);
+        let before = |at: &Instant| Instant::from_nanos(at.as_nanos().saturating_sub(margin_ns));
+        let after = |at: &Instant| Instant::from_nanos(at.as_nanos().saturating_add(margin_ns));
+
+        let between = moments.windows(2).map(|pair| after(&pair[0])..before(&pair[1]));
+        Self {
+            keep_trace: true,
+            states_from: Some(moments.first().map_or(Instant::ZERO, before)),
+            snapshots_skipped: between.collect(),
+            ..self
+        }
     }
 }
 

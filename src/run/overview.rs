@@ -90,7 +90,7 @@ pub(super) fn report(context: RunContext<'_>, mut outcome: Outcome) -> RunReport
             trace: outcome.trace,
             texts: outcome.texts,
             snapshots: outcome.snapshots,
-            snapshots_end: outcome.snapshots_end,
+            snapshot_gaps: outcome.snapshot_gaps.clone(),
             history: outcome.history,
         },
         ..judged

@@ -1,5 +1,7 @@
 //! The events of a run, and how to find one of them.
 
+use std::ops::Range;
+
 use elara_base::history::HistoryEvent;
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::Instant;
@@ -18,9 +20,9 @@ pub struct RunRecording {
     /// The memory of nodes after each handler, for a lesson or a page.
     #[doc(hidden)]
     pub snapshots: Vec<NodeSnapshot>,
-    /// The time from which there was no room for more snapshots, if there is one.
+    /// The times without snapshots, after the first one.
     #[doc(hidden)]
-    pub snapshots_end: Option<Instant>,
+    pub snapshot_gaps: Vec<Range<Instant>>,
     /// The history of the clients.
     pub history: Vec<HistoryEvent>,
 }

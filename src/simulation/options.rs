@@ -1,5 +1,6 @@
 //! The options of a simulation, as plain data.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -84,6 +85,8 @@ pub struct SimulationOptions {
     pub recording: RecordingLevel,
     /// The time from which snapshots are taken, and violations get a dump of the nodes' states.
     pub states_from: Option<Instant>,
+    /// Later times in which no snapshots are taken.
+    pub snapshots_skipped: Vec<Range<Instant>>,
     /// The format of those states, if the nodes have one.
     pub state_format: Option<StateFormat>,
     /// The reader of system calls and packets.
@@ -121,6 +124,7 @@ impl Default for SimulationOptions {
             watched_lines: Vec::new(),
             recording: RecordingLevel::Digest,
             states_from: None,
+            snapshots_skipped: Vec::new(),
             state_format: None,
             tap: None,
         }

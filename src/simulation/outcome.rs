@@ -138,8 +138,8 @@ pub struct Outcome {
     pub texts: SortedMap<u64, String>,
     /// The memory of nodes, in order, if it was kept.
     pub snapshots: Vec<NodeSnapshot>,
-    /// The time from which there was no room for more of them, if there is one.
-    pub snapshots_end: Option<Instant>,
+    /// The times without snapshots, after the first one.
+    pub snapshot_gaps: Vec<Range<Instant>>,
 }
 
 impl Outcome {

@@ -6,6 +6,7 @@
 use std::any::Any;
 use std::cell::Cell;
 use std::fmt;
+use std::ops::Range;
 
 use elara_base::node::backtrace::own_frames;
 use elara_base::node::effects::Effect;
@@ -33,6 +34,8 @@ const ITEM_BYTES: usize = 32;
 #[derive(Default)]
 pub(super) struct StateRecorder {
     from: Option<Instant>,
+    /// Times without snapshots, which leave the budget to the moments that matter.
+    skipped: Vec<Range<Instant>>,
     format: Option<StateFormat>,
     formatted_bytes: Cell<usize>,
     kept_bytes: usize,
@@ -45,7 +48,12 @@ pub(super) struct StateRecorder {
 
 impl StateRecorder {
     pub fn new(options: &SimulationOptions) -> Self {
-        Self { from: options.states_from, format: options.state_format, ..Self::default() }
+        Self {
+            from: options.states_from,
+            skipped: options.snapshots_skipped.clone(),
+            format: options.state_format,
+            ..Self::default()
+        }
     }
 
     #[inline]
@@ -55,6 +63,10 @@ impl StateRecorder {
 
     pub fn has_budget(&self) -> bool {
         self.formatted_bytes.get() < FORMATTED_BYTES_MAX
+    }
+
+    fn takes_snapshots(&self, now: Instant) -> bool {
+        self.kept_bytes <= KEPT_BYTES_MAX && !self.skipped.iter().any(|span| span.contains(&now))
     }
 
     /// Looking must not change the verdict, so a panic of `Debug` is only shown.
@@ -111,8 +123,17 @@ impl Simulation {
 
     #[cold]
     pub(super) fn before_watched_handler(&mut self, node: NodeId) {
-        // If the recording begins in the middle of a run, an idle node may never have a snapshot.
-        if self.states.kept_bytes == 0 && self.now > Instant::ZERO {
+        let mut resumes = self.states.kept_bytes == 0 && self.now > Instant::ZERO;
+        let now = self.now;
+        if self.states.takes_snapshots(now)
+            && let Some(gap) = self.open_snapshot_gap()
+        {
+            gap.end = now;
+            resumes = true;
+        }
+
+        // If snapshots begin in the middle of a run, an idle node may never get one.
+        if resumes {
             let running = self.machines.iter().filter(|machine| machine.has_valid_memory());
             for other in running.map(|machine| machine.id).collect::<Vec<_>>() {
                 self.take_snapshot(other, self.now);
@@ -149,12 +170,18 @@ impl Simulation {
         Some(dump)
     }
 
+    fn open_snapshot_gap(&mut self) -> Option<&mut Range<Instant>> {
+        self.observer.outcome.snapshot_gaps.last_mut().filter(|gap| gap.end == Instant::MAX)
+    }
+
     fn take_snapshot(&mut self, node: NodeId, at: Instant) {
         if self.observer.recording < RecordingLevel::Snapshots {
             return;
         }
-        if self.states.kept_bytes > KEPT_BYTES_MAX {
-            self.observer.outcome.snapshots_end.get_or_insert(self.now);
+        if !self.states.takes_snapshots(self.now) {
+            if self.open_snapshot_gap().is_none() {
+                self.observer.outcome.snapshot_gaps.push(self.now..Instant::MAX);
+            }
             return;
         }
         let timers = self.machines[node.index()].timers.deadlines().map(|(timer, deadline)| {

@@ -27,6 +27,7 @@ const PAGES = {
   vote: ["replay", "tests/page/runs/durable-vote.json"],
   reads: ["replay", "tests/page/runs/read-index.json"],
   power: ["run", "total-power-failure"],
+  coasts: ["run", "west-coast-partition", "--without", "majority-quorum"],
   calm: ["run", "patterns/09-generation-clock"],
   groups: ["run", "patterns/21-two-phase-commit", "--set", "duration=1s", "--set", "nemesis=[]"],
   check: ["check", "docs/examples/histories/register.edn", "--model", "register"],
@@ -524,6 +525,24 @@ test("the search finds the content of messages, and the state shows what an even
   await page.locator(".nodes [aria-pressed=false]").first().click();
   assert.ok((await page.locator(".fields tr").count()) > 0);
   assert.equal(await page.locator(".fields ins").count(), 0);
+});
+
+test("each step of a long run shows a state, and no label covers another", async (context) => {
+  const page = await open(context, "coasts", 1366);
+  const steps = await page.locator(".explanation button:has(.step)").all();
+  assert.ok(steps.length > 5);
+
+  for (const step of steps) {
+    await step.click();
+    const name = await step.innerText();
+    assert.ok((await page.locator(".details .fields tr").count()) > 0, name);
+
+    const boxes = await page.locator(".gist").evaluateAll((labels) =>
+      labels.map((label) => label.getBoundingClientRect().toJSON()));
+    boxes.sort((one, other) => one.top - other.top);
+    for (let index = 1; index < boxes.length; index++)
+      assert.ok(boxes[index - 1].bottom <= boxes[index].top + 1, `labels overlap at ${name}`);
+  }
 });
 
 test("axe-core finds nothing serious in any kind of page", async (context) => {

@@ -31,7 +31,7 @@ import { firstWhere } from "./dom.js";
  *   roles: Role[], operations: Operation[], events: Event[], checker: string, "is-seen": boolean,
  *   "around-ns": number, missing: [number, number][], evidence: [string, number | null][],
  *   "also-violated": [number, string][], diagnosis?: string[], states?: StateChange[],
- *   "states-end-ns"?: number, plot?: string }} Scene
+ *   "state-gaps-ns": number[][], plot?: string }} Scene
  * @typedef {{ event: number, lane: number, fields: [string, string | null][] }} StateChange
  * @typedef {{ checker: string, "at-ns": number, message: string, evidence: string[], state?:
  *   string[] }} Violation

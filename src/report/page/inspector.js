@@ -3,7 +3,7 @@
 
 import { make } from "./dom.js";
 import { PANEL_WIDTH } from "./dots.js";
-import { fieldTable, fieldsAfter } from "./state.js";
+import { fieldTable, fieldsAfter, isInGap } from "./state.js";
 
 /** @typedef {import("./player.js").Animation} Animation */
 /** @typedef {import("./player.js").Spot} Spot */
@@ -134,8 +134,7 @@ function nodeView(now, node) {
   const used = fields.rows.filter(([path, value]) => value || fields.earlier.get(path));
   if (used.length > 0) fields.rows = used;
   const hasState =
-    changes.some(({ event }) => event <= now.frame) &&
-    ns < (animation["states-end-ns"] ?? Infinity);
+    changes.some(({ event }) => event <= now.frame) && !isInGap(animation["state-gaps-ns"], ns);
   const content = isDown
     ? make("p", {}, "Its memory is gone. Only its disk is left.")
     : hasState

@@ -15,7 +15,7 @@ import { clusterButtons, inspect } from "./inspector.js";
  * @typedef {{ verdict: string, frames: { ms: number, ns: number }[], panels: Panel[],
  *   faults: [number, number, string][], places: Spot[], flights: Flight[], "is-lesson": boolean,
  *   captions: { frame: number, text: string, "is-wrong": boolean, "sets-scene": boolean }[],
- *   states: import("./data.js").StateChange[], "states-end-ns": number | null,
+ *   states: import("./data.js").StateChange[], "state-gaps-ns": number[][],
  *   roles: (TimeSpan & { lane: number, text: string })[],
  *   absences: (TimeSpan & { lane: number, text: string, "is-pause": boolean })[],
  *   cuts: (TimeSpan & { links: number[][] })[], "dead-links": number[][] }} Animation

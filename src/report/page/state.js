@@ -3,6 +3,13 @@
 import { make } from "./dom.js";
 
 /**
+ * Whether the states at this time were left out.
+ * @param {number[][]} gaps
+ * @param {number} ns
+ */
+export const isInGap = (gaps, ns) => gaps.some(([start, end]) => start <= ns && ns < end);
+
+/**
  * The fields of a node after an event, and the earlier values of those that have changed.
  * @param {import("./data.js").StateChange[]} changes those of the node
  * @param {number} event
@@ -52,7 +59,7 @@ export function stateView({ scene, events, lanes, violation }, view, actions) {
   const { states } = scene;
   const event = events[view.at === violation ? view.at - 1 : view.at];
   if (!states || !event) return [];
-  if (event.event < states[0].event || event["at-ns"] >= (scene["states-end-ns"] ?? Infinity)) {
+  if (event.event < states[0].event || isInGap(scene["state-gaps-ns"], event["at-ns"])) {
     const click = () => actions.missing(event["at-ns"]);
     return [
       make(
