@@ -2,7 +2,7 @@
 
 mod kind;
 
-use elara_base::history::functions;
+use elara_base::history::{Fails, functions};
 use elara_base::primitives::names::interned;
 use elara_base::system::Description;
 use elara_simulation::client::workload::{ClientGroup, Routing, WorkloadOptions};
@@ -285,6 +285,15 @@ pub(super) fn defaults_of_kind(json: &Json, context: &Context<'_>) -> Decoded<Wo
         workload.operations.retain(|(function, _)| level.judges(function));
         workload.once |= level.looks_up_writers();
     }
+
+    // A system need not have a function whose calls may all fail anyway.
+    workload.operations.retain(|(name, _)| {
+        is_served(name, context) || resolve(Some(&kind), name).1.definition().fails != Fails::Freely
+    });
+    // A key can only be retired if another one can take its place.
+    if context.system.get().keys_max == 1 {
+        workload.writes_per_key = None;
+    }
     Ok(workload)
 }
 
@@ -305,21 +314,26 @@ fn check_operations(object: &Json, context: &Context<'_>) -> Decoded<()> {
     entries.iter().try_for_each(|entry| check_served(entry.id, &entry.key, context))
 }
 
-/// Rejects a standard function that the system lacks: no call of it could succeed. Errors refer to
-/// the value or key with this id.
-pub(super) fn check_served(id: u32, name: &str, context: &Context<'_>) -> Decoded<()> {
+fn is_served(name: &str, context: &Context<'_>) -> bool {
     let system = context.system.get();
-    let is_served = match &context.workload {
+    match &context.workload {
         None => !functions::STANDARD.contains(&name) || served_by(system).any(|it| it == name),
         // The `read` of a set is not that of a key-value store.
         Some(kind) => {
             let function = resolve(Some(kind), name).1.definition();
             !is_built_in(system) || served_by(system).any(|it| resolve(None, it).1.is(function))
         }
-    };
-    if is_served {
+    }
+}
+
+/// Rejects a standard function that the system lacks: no call of it could succeed. Errors refer to
+/// the value or key with this id.
+pub(super) fn check_served(id: u32, name: &str, context: &Context<'_>) -> Decoded<()> {
+    if is_served(name, context) {
         return Ok(());
     }
+
+    let system = context.system.get();
     let of = context.workload.map(|it| format!(" of the workload {}", it.name)).unwrap_or_default();
     let problem = format!("{} has no function `{name}`{of}", system.name);
     let served: Vec<&str> = served_by(system).collect();

@@ -100,8 +100,12 @@ fn a_system_of_the_book_takes_only_the_workloads_that_it_serves() {
         });
         common::schema::parse(&scenario.to_string())
     };
-    for (system, workload) in [("raft-kv", "lin-kv"), ("txn-kv", "bank"), ("txn-kv", "rw-register")]
-    {
+    for (system, workload) in [
+        ("raft-kv", "lin-kv"),
+        ("txn-kv", "bank"),
+        ("txn-kv", "rw-register"),
+        ("partition-log", "kafka"),
+    ] {
         let run = common::run(&with(system, workload).unwrap(), 1, &[]);
         assert!(violated(&run).is_empty());
         assert_eq!(run.overview.left_open().is_some(), workload == "bank");
