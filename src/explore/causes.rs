@@ -86,6 +86,16 @@ impl CauseReport {
         }
     }
 
+    /// Whether this example shows all that is known of another group: the same cause, or a wrong
+    /// answer of the same kind, for which the other group has no cause of its own.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn covers(&self, other: &Self) -> bool {
+        let checker = &other.example.checker;
+        let violates_too = self.example.checker == *checker || self.example.also.contains(checker);
+        self.cause == other.cause || (other.cause == WRONG_ANSWER && violates_too)
+    }
+
     /// The command that replays the run of the explanation, or else the example's seed.
     #[must_use]
     #[doc(hidden)]

@@ -71,7 +71,7 @@ fn evidence(sweep: &SweepReport, page: &mut Page) {
 fn failures(sweep: &SweepReport, page: &mut Page) {
     let mut distinct: Vec<&CauseReport> = Vec::new();
     for group in &sweep.causes {
-        if distinct.iter().all(|known| known.cause != group.cause) {
+        if distinct.iter().all(|known| !known.covers(group)) {
             distinct.push(group);
         }
     }
@@ -83,7 +83,7 @@ fn failures(sweep: &SweepReport, page: &mut Page) {
     page.text.push('\n');
 
     for other in distinct.iter().take(OTHERS_MAX) {
-        page.wrapped_field("Also fails", &other.headline());
+        page.wrapped_field("Other seeds", &other.headline());
         page.line(other.replay());
     }
     if distinct.len() > OTHERS_MAX {

@@ -42,6 +42,21 @@ fn threads_and_merged_shards_give_the_same_document() {
 }
 
 #[test]
+fn the_sweep_of_the_readme_shows_one_failure_on_one_screen_and_its_replay_shows_the_same() {
+    let place = Place::new();
+    place.write("raft.json", include_str!("../../../docs/examples/raft.json"));
+
+    let report = out(&place.elara("sweep raft.json --without read-index --seeds 20"));
+    assert!(report.lines().count() <= 24, "{report}");
+    assert!(!report.contains("Other seeds"), "{report}");
+
+    let failure = report.lines().find_map(|line| line.strip_prefix("Seed 2: ")).unwrap();
+    let (_, command) = report.lines().last().unwrap().split_once("elara ").unwrap();
+    let replay = out(&place.elara(command));
+    assert!(replay.split_whitespace().collect::<Vec<_>>().join(" ").contains(failure), "{replay}");
+}
+
+#[test]
 fn every_format_says_what_was_found_and_how_to_run_it_again() {
     let place = Place::new();
     let output = place.elara("sweep split.json --seeds 3 --no-remember --jobs 2");
@@ -49,7 +64,7 @@ fn every_format_says_what_was_found_and_how_to_run_it_again() {
     assert_eq!(output.status.code(), Some(1));
     assert!(!report.contains("What happened"), "an example is enough: {report}");
     assert_eq!(report.matches("elara replay split.json --seed ").count(), 1, "{report}");
-    assert!(!report.contains("Also fails"), "they have one cause: {report}");
+    assert!(!report.contains("Other seeds"), "they have one cause: {report}");
     assert!(report.lines().count() <= 24, "it fits a screen: {report}");
     let verbose = out(&place.elara("sweep split.json --seeds 3 --no-remember -v"));
     assert_eq!(verbose.matches("  seed ").count(), 2, "{verbose}");
