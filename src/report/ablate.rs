@@ -4,7 +4,7 @@
 use elara_explore::ablate::{AblationReport, AblationRow};
 
 use crate::text::{
-    ColorMode, Detail, Style, TextColor, count_of, span, with_thousands_separators, wrapped,
+    ColorMode, Detail, Style, TextColor, count_of, with_thousands_separators, wrapped,
 };
 
 /// The report of paired runs.
@@ -138,18 +138,16 @@ fn problems(row: &AblationRow, style: Style) -> String {
 fn outcome(report: &AblationReport, colors: ColorMode) -> String {
     let rows = report.rows.len();
     let unexpected = report.rows.iter().filter(|row| !row.as_expected).count();
-    let paired = count_of(rows as u64, "paired run");
-    let time = span(report.wall_ns);
+    let all = count_of(rows as u64, "experiment");
     if unexpected > 0 {
-        colors
-            .paint(TextColor::Red, &format!("not as expected: {unexpected} of {paired}, in {time}"))
+        let text =
+            format!("Failed: {unexpected} of {all} did not show that the pattern is needed.");
+        colors.paint(TextColor::Red, &text)
     } else if report.interrupted {
-        colors.paint(
-            TextColor::Yellow,
-            &format!("interrupted after {time}; as expected so far: {paired}"),
-        )
+        let text = format!("Interrupted after {all}. So far, each pattern was needed.");
+        colors.paint(TextColor::Yellow, &text)
     } else {
-        colors.paint(TextColor::Green, &format!("as expected: {paired}, in {time}"))
+        colors.paint(TextColor::Green, &format!("Ok: each pattern is needed ({all})."))
     }
 }
 
@@ -184,9 +182,9 @@ mod tests {
             "{text}"
         );
         report.rows.truncate(1);
-        assert_eq!(render(&report, style), "as expected: 1 paired run, in 4s\n");
+        assert_eq!(render(&report, style), "Ok: each pattern is needed (1 experiment).\n");
         report.interrupted = true;
-        let interrupted = "interrupted after 4s; as expected so far: 1 paired run\n";
+        let interrupted = "Interrupted after 1 experiment. So far, each pattern was needed.\n";
         assert_eq!(render(&report, style), interrupted);
     }
 }

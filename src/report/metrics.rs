@@ -35,10 +35,6 @@ fn decimal(digits: u64, decimals: usize) -> String {
 /// The label of a metric. That of a percentile says if it leaves operations out. `scope` is `None`
 /// if only some of the runs do.
 pub fn label(metric: &Metric, scope: Option<LatencyScope>) -> String {
-    if metric.name == named::FOLLOWER_LAG.name {
-        return format!("{} in log entries", metric.label);
-    }
-
     let note = match scope {
         _ if !metric.is_percentile() => "",
         Some(LatencyScope::All) => "",
@@ -73,9 +69,12 @@ pub fn outages(label: &str, metrics: &Metrics) -> String {
     let longer = groups.chain(whole).filter_map(|(place, service)| {
         let writes = service.longest_write_outage?;
         stands_out(writes.length_ns, total.length_ns)
-            .then(|| format!(", of writes{place} {}", value_text(writes.into())))
+            .then(|| format!("for writes{place}: {}", value_text(writes.into())))
     });
-    format!("{label} {}{}", value_text(total.into()), longer.collect::<String>())
+    let longer: Vec<String> = longer.collect();
+
+    let text = format!("{label} {}", value_text(total.into()));
+    if longer.is_empty() { text } else { format!("{text} ({})", longer.join(", ")) }
 }
 
 /// The outages, the availability and the failover.

@@ -78,7 +78,7 @@ impl Divergence {
                 Some(same) => {
                     format!("{} only at {}", brief(same, &words[silent]), span(same.at.as_nanos()))
                 }
-                None => format!("{actor} leaves out the other run's step"),
+                None => format!("{actor} does not do what it does in the other run"),
             };
         }
         Some(Self {
@@ -284,7 +284,10 @@ mod tests {
         let divergence = Divergence::of([&with, &without]).expect("they differ");
         assert_eq!((divergence.at_ns, divergence.same_events), (2_000_000, 1));
         assert_eq!(divergence.cause, "e2 receives message append-reply from e1");
-        assert_eq!(divergence.then, ["e2 syncs a file", "e2 leaves out the other run's step"]);
+        assert_eq!(
+            divergence.then,
+            ["e2 syncs a file", "e2 does not do what it does in the other run"]
+        );
     }
 
     #[test]

@@ -211,3 +211,45 @@ fn a_rate_that_the_clients_cannot_reach_gets_a_warning() {
     assert!(warning(20_000).contains("add clients"));
     assert_eq!(warning(100), "");
 }
+
+/// The output of a command, without the breaks of its lines.
+fn unwrapped(place: &Place, command: &str) -> String {
+    out(&place.elara(command)).split_whitespace().collect::<Vec<_>>().join(" ")
+}
+
+#[test]
+fn the_stories_tell_who_refused_writes_and_who_replayed_a_log() {
+    let place = Place::new();
+
+    let coasts = unwrapped(&place, "run west-coast-partition");
+    assert!(coasts.contains("longest outage 111ms (for writes in west: 60.33s),"), "{coasts}");
+    assert!(coasts.contains("the nodes refuse 1,000 of their writes"), "{coasts}");
+
+    let power = unwrapped(&place, "run total-power-failure");
+    assert!(power.contains("every node has restarted and replayed its log"), "{power}");
+    assert!(power.contains("n2 becomes leader of generation 2"), "{power}");
+    assert!(!power.contains("never"), "{power}");
+}
+
+#[test]
+fn availability_is_explained_as_a_checker_and_as_a_metric() {
+    let text = unwrapped(&Place::new(), "explain availability");
+    assert!(text.contains("share of all operations") && text.contains("their time"), "{text}");
+}
+
+#[test]
+fn a_slow_follower_shows_in_the_default_columns() {
+    let place = Place::new();
+    place.write(
+        "far.json",
+        r#"{ "elara": 1, "name": "far", "duration": "5s",
+            "system": { "kind": "raft-kv", "options": { "first-leader": "n1" } },
+            "cluster": { "nodes": 3, "regions": { "main": ["n1", "n2"], "far": ["n3"] } },
+            "network": { "links": [{ "between": ["main", "far"], "bandwidth": "2KiB" }] },
+            "workload": { "clients": [{ "count": 5, "near": "main" }], "rate": 100 } }"#,
+    );
+
+    let sweep = "sweep far.json --seeds 2 --vary network.links[0].bandwidth=2KiB,1MB";
+    let table = unwrapped(&place, sweep);
+    assert!(table.contains("follower lag"), "{table}");
+}

@@ -208,3 +208,14 @@ fn a_deployment_that_cannot_work_is_refused() {
         assert!(error.contains(part), "{error}");
     }
 }
+
+#[test]
+fn a_server_that_runs_again_is_not_reported_as_ended() {
+    let run = format!("if test -e second; then {IDLE}; fi; touch second; sleep 1; exit 1");
+    let keys = json!({
+        "servers": { "app": { "run": run } },
+        "faults": [{ "at": "0.1s", "pause": "app", "for": "100ms" }],
+        "duration": "3s",
+    });
+    expect(&folder(&keys), 0, &["app1 exited, and was restarted at"]);
+}
