@@ -33,9 +33,6 @@
 //! Source: Zeller and Hildebrandt 2002, *Simplifying and Isolating Failure-Inducing Input*;
 //! `MacIver` and Donaldson 2020, *Test-Case Reduction via Test-Case Generation*, for repeating all
 //! passes until nothing changes.
-//!
-//! Why this file is long: it has the public options and result, and the few ways of trying
-//! candidates that all passes share.
 
 mod error;
 pub(crate) mod explicit;

@@ -3,8 +3,6 @@
 //! returns a report.
 //!
 //! **This crate is internal to elara.** Any release may change it; depend on `elara` instead.
-//!
-//! Why this file is long: it has every way to start a run, and the set-up that they share.
 
 mod display;
 mod exposure;

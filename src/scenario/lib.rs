@@ -9,8 +9,6 @@
 //! silently ignored. Each key is defined once, for reading, for writing and for the JSON Schema
 //! (see `keys.rs`). To add a key, add a line to the function that lists the keys of its object.
 //!
-//! Why this file is long: it lists the keys of a scenario, with their documentation.
-//!
 //! **This crate is internal to elara.** Any release may change it; depend on `elara` instead.
 
 pub mod book;

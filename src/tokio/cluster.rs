@@ -1,6 +1,4 @@
 //! The definition of a test: the service, its clients, other hosts, invariants and the scenario.
-//!
-//! Why this file is long: it is one builder, and most of it is the documentation of its methods.
 
 use std::any::TypeId;
 use std::collections::BTreeMap;

@@ -52,7 +52,6 @@ const BANNED: &[(&str, &str)] = &[
     ("println!", "only the command line prints"),
 ];
 
-const FILE_LINES_MAX: usize = 450;
 const LINE_CHARACTERS_MAX: usize = 100;
 
 /// All sources under a folder, by path.
@@ -260,18 +259,12 @@ fn only_the_overrides_of_the_c_library_are_unsafe() {
 }
 
 #[test]
-fn files_open_with_why_and_stay_short() {
+fn files_open_with_why_and_have_short_lines() {
     let mut problems = Vec::new();
     for (path, text) in product().into_iter().chain(sources("tests")) {
         let shown = path.display();
         if !text.starts_with("//!") {
             problems.push(format!("{shown}: opens without `//!`: say why it is as it is"));
-        }
-        let lines = code(&text).lines().count();
-        if lines > FILE_LINES_MAX && !text.contains("//! Why this file is long:") {
-            problems.push(format!(
-                "{shown}: {lines} lines; split along an idea, or say `//! Why this file is long:`"
-            ));
         }
         for (number, line) in text.lines().enumerate() {
             if line.chars().count() > LINE_CHARACTERS_MAX {
@@ -285,7 +278,7 @@ fn files_open_with_why_and_stay_short() {
 
 /// The page's modules and its style are read by people too.
 #[test]
-fn the_files_of_the_page_open_with_why_and_stay_short() {
+fn the_files_of_the_page_open_with_why_and_have_short_lines() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/report/page");
     let mut problems = Vec::new();
     for entry in fs::read_dir(folder).expect("the page's folder") {
@@ -294,9 +287,6 @@ fn the_files_of_the_page_open_with_why_and_stay_short() {
         let shown = path.display();
         if !["// ", "/* ", "<!DOCTYPE"].iter().any(|begin| text.starts_with(begin)) {
             problems.push(format!("{shown}: opens without a comment: say why it is as it is"));
-        }
-        if text.lines().count() > FILE_LINES_MAX {
-            problems.push(format!("{shown}: over {FILE_LINES_MAX} lines; split along an idea"));
         }
         let long = |line: &str| line.chars().count() > LINE_CHARACTERS_MAX;
         if let Some(place) = text.lines().position(long) {

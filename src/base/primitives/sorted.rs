@@ -5,8 +5,6 @@
 //! map is a sorted vector, split into chunks, so an insertion moves at most one chunk. The methods
 //! have the names and the meaning of [`BTreeMap`]'s.
 //!
-//! Why this file is long: it has most of the standard interface of a map and of a set.
-//!
 //! [`BTreeMap`]: std::collections::BTreeMap
 
 use std::borrow::Borrow;

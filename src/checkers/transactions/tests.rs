@@ -1,7 +1,5 @@
 //! Hand-made histories: one for each anomaly, with its name and message, and correct ones that look
 //! like it.
-//!
-//! Why this file is long: there are many anomalies, and each history is its own explanation.
 
 use super::*;
 

@@ -1,8 +1,5 @@
 //! The durable state of a replica on one disk: hard state, log and snapshot.
 //!
-//! Why this file is long: half of it documents the data and the guarantees of the public interface,
-//! which belong together. The implementation is in the files below.
-//!
 //! Three patterns are used: [`write_ahead_log`](elara_patterns::write_ahead_log) decides which
 //! bytes are valid, [`segmented_log`](elara_patterns::segmented_log) links the files to one log,
 //! and [`low_water_mark`](elara_patterns::low_water_mark) decides what can be deleted. The patterns

@@ -3,8 +3,6 @@
 //! Code that needs to know whether a fault stops nodes, loses data or blocks a repair reads its
 //! [`FaultTraits`], and does not list variants. The matches here have no wildcard, and the traits
 //! have no default. So a new fault does not compile until every question has an answer.
-//!
-//! Why this file is long: it is one table, with every answer for every fault.
 
 use elara_base::node::intervention::Intervention;
 use serde::{Deserialize, Serialize};

@@ -7,9 +7,6 @@
 //! level 2   [a.c][d.f] ...       each level is `growth` times as large as the one above
 //! ```
 //!
-//! Why this file is long: reads, flushes and merges share the list of runs, and each relies on the
-//! invariants of the others.
-//!
 //! Each [`step`](LsmTree::step) flushes the memtable or does a part of a merge. The node calls it
 //! between requests. Each step keeps the order of disk operations that
 //! [`manifest`](elara_patterns::manifest) requires.
