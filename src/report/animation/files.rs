@@ -15,7 +15,7 @@ const LEFT: i32 = 130;
 const ROW: i32 = 17;
 const ROWS_MAX: usize = 7;
 /// The number of characters of a name that have room.
-const NAME_MAX: usize = 21;
+const NAME_MAX: usize = 17;
 
 /// A file that a node has written.
 #[derive(Clone, Debug, Default)]
