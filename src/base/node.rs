@@ -17,6 +17,7 @@ pub mod hosted;
 pub mod incident;
 pub mod inodes;
 pub mod intervention;
+pub mod kernel;
 pub mod layout;
 pub mod note;
 pub mod script;
@@ -32,12 +33,10 @@ use std::hash::Hash;
 use crate::history::{Operation, Value};
 use crate::node::context::Context;
 use crate::node::disk::{DiskError, DiskTicket};
-use crate::node::intervention::InterventionOrder;
 use crate::node::variant::variant_of;
 use crate::primitives::ids::{NodeId, RequestId};
 pub use crate::primitives::names::INITIAL_VERSION;
 use crate::primitives::text::Text;
-use crate::primitives::time::LocalTime;
 
 /// A message between nodes, of a type that the system defines. It moves from the sender to the
 /// receiver without encoding.
@@ -118,15 +117,6 @@ pub trait Node: Sized + 'static {
         ctx.reply(request.token, Reply::Refused("this node serves no clients"));
     }
 
-    /// The client on this machine invokes an operation, which is meant for `server`. Only the
-    /// machines of the clients of [real servers](crate::system::deployment) get this input. Answer
-    /// as for a request.
-    #[doc(hidden)]
-    fn on_invocation(&mut self, server: NodeId, request: Request, ctx: &mut Context<'_, Self>) {
-        let _ = server;
-        self.on_request(request, ctx);
-    }
-
     /// An operator asks the node to stop, as SIGTERM does. It runs on until it calls
     /// [`Context::shut_down`], here or in a later handler. If that takes longer than the fault's
     /// `grace`, it is killed.
@@ -144,33 +134,6 @@ pub trait Node: Sized + 'static {
         let _ = (ticket, result, ctx);
     }
 
-    /// The kernel must carry out a part of the fault with this number. Only nodes that have
-    /// processes or TCP connections get this input.
-    #[doc(hidden)]
-    fn on_intervention(
-        &mut self,
-        fault: u32,
-        order: InterventionOrder,
-        ctx: &mut Context<'_, Self>,
-    ) {
-        let _ = (fault, order, ctx);
-    }
-
-    /// The process ends while its machine keeps running. Returns the messages that the operating
-    /// system sends on its behalf, for example to close connections. If `is_interrupted`, the last
-    /// handler's pending effects were dropped, and the messages must not reveal them.
-    #[doc(hidden)]
-    fn last_messages(&mut self, is_interrupted: bool) -> Vec<(NodeId, Self::Message)> {
-        let _ = is_interrupted;
-        Vec::new()
-    }
-
-    /// The part of the node that invariants see, if it exists yet.
-    #[doc(hidden)]
-    fn memory(&self) -> Option<&dyn std::any::Any> {
-        Some(self)
-    }
-
     /// Describes the event that the node waits for. Reports show it if a run makes no progress.
     fn waits_for(&self) -> String {
         String::new()
@@ -180,19 +143,6 @@ pub trait Node: Sized + 'static {
     /// `("queue", vec!["job 7".into(), "job 8".into()])`. A sweep never calls this.
     fn variables(&self) -> Vec<(&'static str, Vec<Text>)> {
         Vec::new()
-    }
-
-    /// Describes the node if it has stopped itself, or no longer answers. Reports show this,
-    /// whatever the verdict is.
-    #[doc(hidden)]
-    fn symptoms(&self, _now: LocalTime) -> Option<Symptoms> {
-        None
-    }
-
-    /// Hands the node's real processes, if any, over to a debugger. This ends the run.
-    #[doc(hidden)]
-    fn detach(&mut self) -> Option<Detached> {
-        None
     }
 }
 

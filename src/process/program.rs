@@ -16,6 +16,7 @@ use elara_base::node::disk::{DiskResult, DiskTicket};
 use elara_base::node::host::{Host, Nodes};
 use elara_base::node::incident::{Incident, IncidentKind};
 use elara_base::node::intervention::InterventionOrder;
+use elara_base::node::kernel::KernelHooks;
 use elara_base::node::{self, Detached, Node, ReplyToken, Request, Symptoms};
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::names::interned;
@@ -75,7 +76,10 @@ impl ProgramSettings {
     #[must_use]
     pub fn host(self) -> Box<dyn Host> {
         let (settings, shared) = (Rc::new(self), Rc::default());
-        Box::new(Nodes::new(move |id| Program::new(id, Rc::clone(&settings), Rc::clone(&shared))))
+        Box::new(
+            Nodes::new(move |id| Program::new(id, Rc::clone(&settings), Rc::clone(&shared)))
+                .with_kernel_hooks(),
+        )
     }
 }
 
@@ -358,6 +362,18 @@ impl Node for Program {
         self.step(None, ctx);
     }
 
+    fn waits_for(&self) -> String {
+        let has_request = self.shared.borrow().unanswered.contains_key(&self.id);
+        match (self.stage.get().unanswered(), self.stage.get()) {
+            (Some(kind), _) => format!("its program to answer `{kind}`"),
+            (None, Stage::Serving) if has_request => "its program to answer a client".into(),
+            (None, Stage::Serving) => String::new(),
+            (None, _) => "the setup of the other nodes".into(),
+        }
+    }
+}
+
+impl KernelHooks<Self> for Program {
     fn on_intervention(
         &mut self,
         fault: u32,
@@ -374,16 +390,6 @@ impl Node for Program {
 
     fn memory(&self) -> Option<&dyn Any> {
         self.view.as_deref()
-    }
-
-    fn waits_for(&self) -> String {
-        let has_request = self.shared.borrow().unanswered.contains_key(&self.id);
-        match (self.stage.get().unanswered(), self.stage.get()) {
-            (Some(kind), _) => format!("its program to answer `{kind}`"),
-            (None, Stage::Serving) if has_request => "its program to answer a client".into(),
-            (None, Stage::Serving) => String::new(),
-            (None, _) => "the setup of the other nodes".into(),
-        }
     }
 
     fn detach(&mut self) -> Option<Detached> {

@@ -32,6 +32,7 @@ use std::rc::Rc;
 use elara_base::node::disk::{DiskResult, DiskTicket};
 use elara_base::node::host::{Host, Nodes};
 use elara_base::node::intervention::InterventionOrder;
+use elara_base::node::kernel::KernelHooks;
 use elara_base::node::{Detached, Node, Request, Symptoms};
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
@@ -52,14 +53,15 @@ use crate::servers::setup::Setup;
 /// The machines of a run with real servers and this many clients.
 pub(crate) fn host(deployment: &Deployment, clients: usize) -> Box<dyn Host> {
     let site = Rc::new(Site::new(deployment, clients));
-    Box::new(Nodes::new(move |id| {
+    let nodes = Nodes::new(move |id| {
         let site = Rc::clone(&site);
         if id.index() < site.deployment.size() {
             return Member::Server(Server::new(id, site));
         }
         let setup = (id == site.administrator).then(|| Setup::new(&site));
         Member::Client(ClientProgram::new(id, site, setup))
-    }))
+    });
+    Box::new(nodes.with_kernel_hooks())
 }
 
 /// Checks before a run that the folder and the programs of all commands exist.
@@ -286,6 +288,24 @@ impl Node for Member {
         self.step(ctx);
     }
 
+    fn on_stop(&mut self, ctx: &mut GuestContext<'_>) {
+        match self {
+            Self::Server(server) => server.request_stop(ctx),
+            Self::Client(administrator) => administrator.give_up(),
+            Self::Check(_) => unreachable!("all faults have ended before the check"),
+        }
+    }
+
+    fn waits_for(&self) -> String {
+        match self {
+            Self::Server(server) => server.waits_for(),
+            Self::Client(client) => client.waits_for(),
+            Self::Check(_) => String::new(),
+        }
+    }
+}
+
+impl KernelHooks<Self> for Member {
     fn on_invocation(&mut self, server: NodeId, request: Request, ctx: &mut GuestContext<'_>) {
         let Self::Client(client) = self else { unreachable!("only clients invoke operations") };
         if ctx.id() < client.site.administrator || request.operation.function != CHECK {
@@ -294,14 +314,6 @@ impl Node for Member {
         client.give_up();
         let site = Rc::clone(&client.site);
         *self = Self::Check(Box::new(CheckCommand::begin(site, &request, ctx)));
-    }
-
-    fn on_stop(&mut self, ctx: &mut GuestContext<'_>) {
-        match self {
-            Self::Server(server) => server.request_stop(ctx),
-            Self::Client(administrator) => administrator.give_up(),
-            Self::Check(_) => unreachable!("all faults have ended before the check"),
-        }
     }
 
     fn on_intervention(
@@ -319,14 +331,6 @@ impl Node for Member {
             unreachable!("the machine of a client never stops")
         };
         server.last_messages(is_interrupted)
-    }
-
-    fn waits_for(&self) -> String {
-        match self {
-            Self::Server(server) => server.waits_for(),
-            Self::Client(client) => client.waits_for(),
-            Self::Check(_) => String::new(),
-        }
     }
 
     fn symptoms(&self, now: LocalTime) -> Option<Symptoms> {

@@ -535,10 +535,11 @@ impl<S: 'static, V: 'static> System for Cluster<S, V> {
 /// The hosts of a run. This is not generic, so that it is compiled with this crate's optimisation.
 fn in_process(config: SystemConfig, service: HostCode, others: Vec<HostCode>) -> Box<dyn Host> {
     let config = Arc::new(config);
-    Box::new(Nodes::new(move |id| {
+    let nodes = Nodes::new(move |id| {
         let (host, code) = place(id, &config, &service, &others);
         AsyncNode::new(host, code)
-    }))
+    });
+    Box::new(nodes.with_kernel_hooks())
 }
 
 /// The context and the code of one host.

@@ -24,6 +24,7 @@ use elara_base::node::context::{Context, Machine};
 use elara_base::node::disk::{DiskResult, DiskTicket};
 use elara_base::node::hosted::panic_text;
 use elara_base::node::intervention::{Intervention, InterventionOrder, InterventionResult};
+use elara_base::node::kernel::KernelHooks;
 use elara_base::node::{Node, Reply, Request};
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::time::{LocalTime, WallTime};
@@ -230,6 +231,15 @@ impl Node for AsyncNode {
         }
     }
 
+    fn waits_for(&self) -> String {
+        let error = self.last_error.get();
+        error.map_or_else(String::new, |error| {
+            format!("the end of its errors; the last was {error:?}")
+        })
+    }
+}
+
+impl KernelHooks<Self> for AsyncNode {
     fn on_intervention(
         &mut self,
         fault: u32,
@@ -276,13 +286,6 @@ impl Node for AsyncNode {
         }
         let host = &self.process.host;
         self.state.get().filter(|_| host.index() < host.nodes).map(|state| &**state)
-    }
-
-    fn waits_for(&self) -> String {
-        let error = self.last_error.get();
-        error.map_or_else(String::new, |error| {
-            format!("the end of its errors; the last was {error:?}")
-        })
     }
 }
 

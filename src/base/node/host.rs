@@ -13,6 +13,7 @@ use crate::node::context::{Context, Machine};
 use crate::node::disk::{DiskError, DiskTicket};
 use crate::node::effects::Outbox;
 use crate::node::intervention::InterventionOrder;
+use crate::node::kernel::KernelHooks;
 use crate::node::timers::{TimerKey, Timers};
 use crate::node::{Detached, LinkState, Message, Node, Request, Symptoms};
 use crate::primitives::digest::Digest;
@@ -72,7 +73,7 @@ pub trait Host {
     /// Drops the process of this node, with everything that was only in its memory.
     fn stop(&mut self, node: NodeId);
 
-    /// See [`Node::last_messages`]. [`stop`](Self::stop) follows.
+    /// See [`KernelHooks::last_messages`]. [`stop`](Self::stop) follows.
     fn last_messages(&mut self, node: NodeId, is_interrupted: bool)
     -> Vec<(NodeId, MessageHandle)>;
 
@@ -142,6 +143,13 @@ pub struct Nodes<N: Node> {
     /// The messages and timers of the running handler.
     outbox: Outbox<N::Message, N::Timer>,
     role_of: Option<RoleOf<N>>,
+    kernel: Option<KernelAccess<N>>,
+}
+
+/// Casts a node to its [`KernelHooks`], which not every `N` has.
+struct KernelAccess<N: Node> {
+    shared: fn(&N) -> &dyn KernelHooks<N>,
+    exclusive: fn(&mut N) -> &mut dyn KernelHooks<N>,
 }
 
 /// Reads the generation and the role of a node from its state.
@@ -164,6 +172,7 @@ impl<N: Node> Nodes<N> {
             messages: Slab::default(),
             outbox: Outbox::default(),
             role_of: None,
+            kernel: None,
         }
     }
 
@@ -171,6 +180,21 @@ impl<N: Node> Nodes<N> {
     #[must_use]
     pub fn with_roles(self, role_of: Option<RoleOf<N>>) -> Self {
         Self { role_of, ..self }
+    }
+
+    /// Also calls the nodes' [`KernelHooks`].
+    #[must_use]
+    pub fn with_kernel_hooks(self) -> Self
+    where
+        N: KernelHooks<N>,
+    {
+        Self { kernel: Some(KernelAccess { shared: |node| node, exclusive: |node| node }), ..self }
+    }
+
+    /// `None` if the node is down, or has no hooks.
+    fn kernel_of(&mut self, node: NodeId) -> Option<&mut dyn KernelHooks<N>> {
+        let node = self.processes.get_mut(node.index())?.node.as_mut()?;
+        Some((self.kernel.as_ref()?.exclusive)(node))
     }
 }
 
@@ -194,9 +218,8 @@ impl<N: Node> Host for Nodes<N> {
         node: NodeId,
         is_interrupted: bool,
     ) -> Vec<(NodeId, MessageHandle)> {
-        let last =
-            self.processes[node.index()].node.as_mut().map(|it| it.last_messages(is_interrupted));
-        let last = last.into_iter().flatten();
+        let Some(kernel) = self.kernel_of(node) else { return Vec::new() };
+        let last = kernel.last_messages(is_interrupted).into_iter();
         last.map(|(to, message)| (to, handle_of(&mut self.messages, message))).collect()
     }
 
@@ -206,7 +229,7 @@ impl<N: Node> Host for Nodes<N> {
     }
 
     fn handle(&mut self, input: Input, mut machine: Machine<'_>, timers: &mut Timers) {
-        let Self { processes, messages, outbox, role_of, .. } = self;
+        let Self { processes, messages, outbox, role_of, kernel, .. } = self;
         let process = &mut processes[machine.node.index()];
         let node = process.node.as_mut().expect("the event loop calls only running processes");
         let mut context = Context::<N>::new(machine.for_group(machine.group), outbox);
@@ -217,14 +240,21 @@ impl<N: Node> Host for Nodes<N> {
             }
             Input::Timer(key) => node.on_timer(process.timers.timer(key), &mut context),
             Input::Request(request) => node.on_request(*request, &mut context),
-            Input::Invocation(server, request) => {
-                node.on_invocation(server, *request, &mut context);
-            }
+            Input::Invocation(server, request) => match kernel {
+                Some(kernel) => {
+                    (kernel.exclusive)(node).on_invocation(server, *request, &mut context);
+                }
+                None => node.on_request(*request, &mut context),
+            },
             Input::Link(peer, state) => node.on_link(peer, state, &mut context),
             Input::ClockStep => node.on_clock_step(&mut context),
             Input::Disk(ticket, result) => node.on_disk(ticket, result, &mut context),
             Input::Stop => node.on_stop(&mut context),
-            Input::Intervention(fault, order) => node.on_intervention(fault, *order, &mut context),
+            Input::Intervention(fault, order) => {
+                if let Some(kernel) = kernel {
+                    (kernel.exclusive)(node).on_intervention(fault, *order, &mut context);
+                }
+            }
         }
         if let Some(role_of) = role_of {
             let (generation, role) = role_of(node);
@@ -250,7 +280,11 @@ impl<N: Node> Host for Nodes<N> {
     }
 
     fn memory(&self, node: NodeId) -> Option<&dyn Any> {
-        self.processes.get(node.index())?.node.as_ref()?.memory()
+        let node = self.processes.get(node.index())?.node.as_ref()?;
+        match &self.kernel {
+            Some(kernel) => (kernel.shared)(node).memory(),
+            None => Some(node),
+        }
     }
 
     fn variables(&self, node: NodeId) -> Vec<(&'static str, Vec<Text>)> {
@@ -262,11 +296,12 @@ impl<N: Node> Host for Nodes<N> {
     }
 
     fn symptoms(&self, node: NodeId, now: LocalTime) -> Option<Symptoms> {
-        self.processes[node.index()].node.as_ref()?.symptoms(now)
+        let node = self.processes[node.index()].node.as_ref()?;
+        (self.kernel.as_ref()?.shared)(node).symptoms(now)
     }
 
     fn detach(&mut self, node: NodeId) -> Option<Detached> {
-        self.processes.get_mut(node.index())?.node.as_mut()?.detach()
+        self.kernel_of(node)?.detach()
     }
 
     fn kind(&self, message: MessageKey) -> &'static str {

@@ -7,7 +7,9 @@ use std::time::Duration;
 use elara_base::node::Node;
 use elara_base::node::context::Context;
 use elara_base::node::disk::OpenMode;
+use elara_base::node::host::Nodes;
 use elara_base::node::intervention::{InterventionOrder, InterventionResult};
+use elara_base::node::kernel::KernelHooks;
 use elara_base::primitives::distribution::Distribution;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::random::Probability;
@@ -93,7 +95,9 @@ impl Node for Busy {
             ctx.shut_down();
         }
     }
+}
 
+impl KernelHooks<Self> for Busy {
     fn on_intervention(
         &mut self,
         fault: u32,
@@ -332,7 +336,8 @@ proptest! {
 
     #[test]
     fn health_agrees_with_the_machines_and_the_network_after_every_event(options in options()) {
-        let mut simulation = Simulation::new(options, |_| Busy, Checkers::default());
+        let host = Box::new(Nodes::new(|_| Busy).with_kernel_hooks());
+let mut simulation = Simulation::with_host(options, host, Checkers::default());
         let mut answers = Vec::new();
         simulation.run_to(Instant::MAX, &mut |simulation| {
             simulation.assert_health_is_true();
