@@ -69,14 +69,8 @@ pub const PROGRAM_HOST: &str = "program";
 pub struct Description {
     /// Its name, in kebab-case: the `kind` of the system in a scenario.
     pub name: &'static str,
-    /// Other search terms for it, in kebab-case, such as similar products.
-    pub synonyms: &'static [&'static str],
     /// The system, in a sentence.
     pub about: &'static str,
-    /// Its patterns and its source, in a paragraph.
-    pub text: &'static str,
-    /// The patterns that it is built from. Its code uses their modules.
-    pub patterns: &'static [&'static str],
     /// The options that a scenario can set.
     pub options: &'static [OptionSchema],
     /// Client functions that the system defines, besides `read`, `write` and so on. If empty, a
@@ -91,23 +85,12 @@ pub struct Description {
     pub standard_functions: &'static [&'static str],
     /// Your own workloads, which its scenarios can name besides those of elara: `&[&MY_WORKLOAD]`.
     pub workloads: &'static [&'static dyn OwnWorkload],
-    /// The kind of host that runs its nodes.
-    #[doc(hidden)]
-    pub host: HostProfile,
     /// The number of keys that it tells apart. Clients use no more than these; with 0, the key of
     /// each operation is nil.
     pub keys_max: u64,
-    /// For nodes that know their names and may compute with them: the number in the name of the
-    /// first one, such as 0 for `n0`. Shrinking then leaves no gaps in the names. With `None`, the
-    /// first node is `n1`, unless the scenario names it.
-    #[doc(hidden)]
-    pub first_node_number: Option<usize>,
     /// The smallest cluster that a swarm may try instead of the scenario's, if the nodes are all
     /// alike. With `None`, a swarm keeps all nodes.
     pub nodes_min: Option<usize>,
-    /// The hosts that each of its clusters has besides the nodes of the scenario.
-    #[doc(hidden)]
-    pub other_hosts: &'static [OtherHost],
     /// The rules of its disks, unless the scenario states others.
     pub file_system: FileSystem,
     /// The nodes that serve clients.
@@ -146,13 +129,39 @@ pub struct Description {
     /// Its protocol's word for a generation, which reports use: `term`, `view`, `ballot` or
     /// `epoch`.
     pub generation_name: &'static str,
+
+    // Only elara's own systems and hosts set the rest.
+    /// The kind of host that runs its nodes.
+    #[doc(hidden)]
+    pub host: HostProfile,
+    /// The hosts that each of its clusters has besides the nodes of the scenario.
+    #[doc(hidden)]
+    pub other_hosts: &'static [OtherHost],
+    /// Its texts for `elara explain` and for lessons.
+    #[doc(hidden)]
+    pub presentation: Presentation,
+}
+
+/// The texts with which `elara explain`, reports and lessons present one of elara's own systems.
+#[derive(Clone, Copy)]
+pub struct Presentation {
+    /// Other search terms for it, in kebab-case, such as similar products.
+    pub synonyms: &'static [&'static str],
+    /// Its patterns and its source, in a paragraph.
+    pub text: &'static str,
+    /// The patterns that it is built from. Its code uses their modules.
+    pub patterns: &'static [&'static str],
     /// Its protocol's names of messages, by kind. If a kind only names a wrapper, the key is the
     /// beginning of the `Debug` text, such as `Core(Append(`.
-    #[doc(hidden)]
     pub message_names: &'static [&'static [(&'static str, &'static str)]],
     /// The fields that a page shows of its messages, if not all under their names in the code.
-    #[doc(hidden)]
     pub message_fields: &'static [MessageFields],
+}
+
+impl Presentation {
+    /// No texts. Messages keep the names that they have in the code.
+    pub const NONE: Self =
+        Self { synonyms: &[], text: "", patterns: &[], message_names: &[], message_fields: &[] };
 }
 
 /// A host that is no member of its cluster and gets no requests of the workload, such as a proxy.
@@ -180,7 +189,7 @@ impl Description {
     #[must_use]
     #[doc(hidden)]
     pub fn has_wrapped_messages(&self) -> bool {
-        self.message_names.iter().copied().flatten().any(|(key, _)| key.contains('('))
+        self.presentation.message_names.iter().copied().flatten().any(|(key, _)| key.contains('('))
     }
 
     /// A description with defaults for everything but the name. The system is expected to be
@@ -189,10 +198,7 @@ impl Description {
     pub const fn new(name: &'static str) -> Self {
         Self {
             name,
-            synonyms: &[],
             about: "A system that is built in code, by a user of the library.",
-            text: "",
-            patterns: &[],
             options: &[],
             functions: &[],
             arguments: &[],
@@ -201,7 +207,6 @@ impl Description {
             host: HostProfile::RUST_NODES,
             file_system: FileSystem::Posix,
             keys_max: u64::MAX,
-            first_node_number: None,
             nodes_min: None,
             other_hosts: &[],
             served_by: ServedBy::AnyNode,
@@ -216,8 +221,7 @@ impl Description {
             coverage_points: &[],
             ablations: &[],
             generation_name: "generation",
-            message_names: &[],
-            message_fields: &[],
+            presentation: Presentation::NONE,
         }
     }
 

@@ -111,7 +111,10 @@ fn code(pattern: &Pattern) -> String {
 fn systems_page(systems: &[&dyn System]) -> String {
     let mut text = String::from(SYSTEMS_INTRODUCTION);
     for system in descriptions(systems).into_iter().filter(|system| !system.host.has_processes) {
-        text += &format!("\n## {}\n\n{}\n\n{}\n\n", system.name, system.about, system.text);
+        text += &format!(
+            "\n## {}\n\n{}\n\n{}\n\n",
+            system.name, system.about, system.presentation.text
+        );
 
         text += "| option | default | meaning |\n|---|---|---|\n";
         for option in system.options {
@@ -220,7 +223,7 @@ fn facts(pattern: &Pattern, systems: &[&dyn System], scenarios: &[(String, Scena
     }
     let systems = descriptions(systems).into_iter().filter(|system| {
         let off = system.ablations.iter().map(|ablation| &ablation.name);
-        system.patterns.iter().chain(off).any(|name| *name == pattern.name)
+        system.presentation.patterns.iter().chain(off).any(|name| *name == pattern.name)
     });
     let systems: Vec<String> = systems.map(|system| format!("`{}`", system.name)).collect();
     if !systems.is_empty() {

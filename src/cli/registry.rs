@@ -151,7 +151,7 @@ fn pattern_entries(systems: &[&'static Description]) -> Vec<ListEntry> {
     };
     let is_used = |pattern: &&Pattern| {
         has_ablation(pattern.name)
-            || systems.iter().any(|system| system.patterns.contains(&pattern.name))
+            || systems.iter().any(|system| system.presentation.patterns.contains(&pattern.name))
     };
     let entry = |pattern: &Pattern| {
         ListEntry::new(EntryKind::Patterns, pattern.name, pattern.about).synonyms(pattern.synonyms)
@@ -169,7 +169,7 @@ fn pattern_entries(systems: &[&'static Description]) -> Vec<ListEntry> {
 }
 
 fn system_entry(system: &Description) -> ListEntry {
-    let mut text = system.text.to_owned();
+    let mut text = system.presentation.text.to_owned();
     if !system.options.is_empty() {
         text += "\n\nOptions, with their defaults:\n";
     }
@@ -184,8 +184,8 @@ fn system_entry(system: &Description) -> ListEntry {
         let off: Vec<&str> = system.ablations.iter().map(|ablation| ablation.name).collect();
         text += &format!("\nCan be switched off: {}.", off.join(", "));
     }
-    let entry =
-        ListEntry::new(EntryKind::Systems, system.name, system.about).synonyms(system.synonyms);
+    let entry = ListEntry::new(EntryKind::Systems, system.name, system.about)
+        .synonyms(system.presentation.synonyms);
     entry.with_text(text.trim_start().to_owned())
 }
 

@@ -5,7 +5,8 @@ use std::time::Duration;
 use elara_base::node::host::Host;
 use elara_base::node::unsynced::FileSystem;
 use elara_base::system::{
-    Assumption, Description, HostProfile, OptionKind, OptionSchema, PROGRAM_HOST, SystemConfig,
+    Assumption, Description, HostProfile, OptionKind, OptionSchema, PROGRAM_HOST, Presentation,
+    SystemConfig,
 };
 use elara_checkers::Checker;
 use elara_checkers::exit::ExitChecker;
@@ -122,16 +123,18 @@ const TOPOLOGY: OptionSchema = OptionSchema {
 pub static MAELSTROM: Description = Description {
     about: "A program in any language, as in Maelstrom: `elara run --node COMMAND --workload \
         NAME`.",
-    text: "It reads messages on standard input and writes messages to standard output. Its folder \
-        is elara's disk.",
     options: &[PROGRAM_OPTION, SERVICE_DELAY, TOPOLOGY],
     generation_name: "term",
-    message_names: &[PACKET_NAMES],
     host: HostProfile::MAELSTROM_PROGRAMS,
-    first_node_number: Some(0),
     promises: Some(&["progress"]),
     relies_on: &[Assumption::FixedMembers, Assumption::NoWipedDisks],
     file_system: FileSystem::Ext4,
+    presentation: Presentation {
+        text: "It reads messages on standard input and writes messages to standard output. Its \
+            folder is elara's disk.",
+        message_names: &[PACKET_NAMES],
+        ..Presentation::NONE
+    },
     ..Description::new(PROGRAM_HOST)
 };
 
@@ -139,7 +142,6 @@ pub static MAELSTROM: Description = Description {
 pub static SERVERS: Description = Description {
     name: "servers",
     about: "Real servers and their clients: `elara new --server NAME`.",
-    text: "Their scenario has the keys `servers` and `clients` instead of `system`.",
     options: &[],
     host: HostProfile::REAL_SERVERS,
     // Whether they can repair a wiped disk is for the scenario to say, by its faults.
@@ -156,6 +158,10 @@ pub static SERVERS: Description = Description {
         "slower",
         "clock-step",
     ],
+    presentation: Presentation {
+        text: "Their scenario has the keys `servers` and `clients` instead of `system`.",
+        ..MAELSTROM.presentation
+    },
     ..MAELSTROM
 };
 
@@ -163,14 +169,16 @@ pub static SERVERS: Description = Description {
 /// its scenario.
 pub static SERVICE: Description = Description {
     about: "A service on tokio, with the clients of its test.",
-    text: "The test of a service writes its scenario: when it fails, or with `write_scenario`. The \
-        program is the test itself.",
     options: &[PROGRAM_OPTION],
     host: HostProfile::TRACED_SERVICES,
-    first_node_number: Some(1),
     generation_name: "term",
-    message_names: &[PACKET_NAMES],
     relies_on: &[Assumption::FixedMembers, Assumption::NoWipedDisks],
     file_system: FileSystem::Ext4,
+    presentation: Presentation {
+        text: "The test of a service writes its scenario: when it fails, or with `write_scenario`. \
+            The program is the test itself.",
+        message_names: &[PACKET_NAMES],
+        ..Presentation::NONE
+    },
     ..Description::new("service")
 };

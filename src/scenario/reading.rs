@@ -44,7 +44,7 @@ pub fn read(json: &Json, systems: &[&'static Description], file: &Path) -> Decod
     // The system is read after the cluster, because its options may name nodes.
     let kind = json.get("system").and_then(|system| system.get("kind").unwrap_or(system).as_str());
     let system = systems.iter().find(|system| Some(system.name) == kind);
-    let first_node_number = system.and_then(|system| system.first_node_number).unwrap_or(1);
+    let first_node_number = system.and_then(|system| system.host.first_node_number).unwrap_or(1);
     let other_hosts = system.map(|system| system.other_hosts).unwrap_or_default();
     let folder = file.parent().filter(|it| !it.as_os_str().is_empty()).unwrap_or(Path::new("."));
     let folder = folder.to_string_lossy().into_owned();

@@ -150,7 +150,7 @@ const KIND: Codec<&'static Description> = Codec::new(
     |json, context| {
         let known = context.systems.iter().filter(|system| !system.host.has_client_programs);
         let known = known
-            .map(|system| KnownName { name: system.name, synonyms: system.synonyms })
+            .map(|system| KnownName { name: system.name, synonyms: system.presentation.synonyms })
             .collect();
         let name = one_of("system", known)(json).map_err(mention_own_program)?;
         let found = context.systems.iter().find(|system| system.name == name);

@@ -14,7 +14,7 @@ use elara::system::{
     Assumption, Description, FileSystem, InvariantResult, NodeStates, System, SystemConfig,
 };
 use elara_base::node::host::{Host, Nodes};
-use elara_base::system::{HostProfile, OtherHost};
+use elara_base::system::{HostProfile, OtherHost, Presentation};
 use elara_base::trace::FaultKind;
 use elara_checkers::exit::ExitChecker;
 use elara_checkers::invariant::{Invariant, StateFormat, debug_format};
@@ -441,8 +441,7 @@ impl<S: 'static, V: 'static> System for Cluster<S, V> {
                 options,
                 host,
                 other_hosts: other_hosts.leak(),
-                message_names: &[PACKET_NAMES],
-                first_node_number: Some(1),
+                presentation: Presentation { message_names: &[PACKET_NAMES], ..Presentation::NONE },
                 ..self.description
             }))
         })

@@ -446,7 +446,7 @@ fn systems_name_the_patterns_that_they_use() {
             modules.extend(new);
         }
         let is_used = |name: &str| patterns.contains(&name.replace('-', "_"));
-        for name in system.patterns.iter().filter(|name| !is_used(name)) {
+        for name in system.presentation.patterns.iter().filter(|name| !is_used(name)) {
             problems.push(format!("{}: it does not use {name}", system.name));
         }
     }
@@ -459,7 +459,7 @@ fn a_system_can_switch_off_every_pattern_that_it_lists() {
     let mut problems = Vec::new();
     for system in elara_scenario::book::descriptions() {
         let has_switch = |name: &str| system.ablations.iter().any(|it| it.name == name);
-        for name in system.patterns.iter().filter(|name| !has_switch(name)) {
+        for name in system.presentation.patterns.iter().filter(|name| !has_switch(name)) {
             problems.push(format!("{}: add {name} to its `ablations.rs`", system.name));
         }
     }

@@ -38,6 +38,10 @@ pub struct HostProfile {
     /// Whether one description stands for any program. The kind of the workload then says what the
     /// program does, and reports name that instead of the system.
     pub is_defined_by_workload: bool,
+    /// For nodes that know their names and may compute with them: the number in the name of the
+    /// first one, such as 0 for `n0`. Shrinking then leaves no gaps in the names. With `None`, the
+    /// first node is `n1`, unless the scenario names it.
+    pub first_node_number: Option<usize>,
 }
 
 /// The real time that a run takes. Searches over many runs set their budgets by it.
@@ -75,6 +79,7 @@ impl HostProfile {
         has_setup: false,
         is_supervised: false,
         is_defined_by_workload: false,
+        first_node_number: None,
     };
 
     /// Async services that run in the process of their test.
@@ -88,6 +93,7 @@ impl HostProfile {
         has_setup: false,
         is_supervised: false,
         is_defined_by_workload: false,
+        first_node_number: Some(1),
     };
 
     /// Async services that run on elara's kernel.
@@ -101,6 +107,7 @@ impl HostProfile {
         has_setup: false,
         is_supervised: false,
         is_defined_by_workload: false,
+        first_node_number: Some(1),
     };
 
     /// Programs that speak Maelstrom's protocol.
@@ -114,6 +121,7 @@ impl HostProfile {
         has_setup: true,
         is_supervised: false,
         is_defined_by_workload: true,
+        first_node_number: Some(0),
     };
 
     /// Unmodified servers with their clients: see [`deployment`](super::deployment).
@@ -127,6 +135,7 @@ impl HostProfile {
         has_setup: true,
         is_supervised: true,
         is_defined_by_workload: true,
+        first_node_number: Some(0),
     };
 
     /// Whether an event takes far longer than a function call.

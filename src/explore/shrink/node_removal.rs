@@ -19,7 +19,7 @@ pub(super) fn without_node(scenario: &Scenario, removed: NodeId) -> Option<Scena
         return None;
     }
     let mut smaller = scenario.clone();
-    if scenario.system.description.first_node_number.is_some() {
+    if scenario.system.description.host.first_node_number.is_some() {
         smaller.cluster.names.remove(members - 1);
     } else {
         smaller.cluster.names.remove(removed.index());

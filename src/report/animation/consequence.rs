@@ -54,7 +54,10 @@ fn needs_majority(script: &Script<'_>) -> bool {
     }
 
     run.without.is_empty()
-        && run.overview.system.is_some_and(|system| system.patterns.contains(&MAJORITY_QUORUM))
+        && run
+            .overview
+            .system
+            .is_some_and(|system| system.presentation.patterns.contains(&MAJORITY_QUORUM))
         && !script.words.index().has_groups()
         && replicas.len() == run.overview.cluster.size()
 }

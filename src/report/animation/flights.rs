@@ -181,7 +181,8 @@ impl Traffic {
 
 fn fields(script: &Script<'_>, sent: &Event) -> Vec<(String, String)> {
     let content = script.run.recording.texts.get(&sent.number).map_or("", String::as_str);
-    let protocol = script.run.overview.system.map_or(&[][..], |system| system.message_fields);
+    let protocol =
+        script.run.overview.system.map_or(&[][..], |system| system.presentation.message_fields);
     message_fields(content, protocol, &script.words)
 }
 

@@ -31,7 +31,7 @@ impl Overview {
     pub fn words(&self) -> Words<'_> {
         let system = self.system.unwrap_or(&DEFAULT_DESCRIPTION);
         Words::of_cluster(&self.cluster.names, self.clients.len())
-            .with_protocol(system.generation_name, system.message_names)
+            .with_protocol(system.generation_name, system.presentation.message_names)
     }
 
     /// Replaces each `node#0` in a text by the node's name. Unknown numbers stay.

@@ -15,7 +15,7 @@ pub fn triage(scenario: &Scenario) -> impl FnMut(&Property, &Violation) -> Novel
     let mut seen = SortedSet::new();
     move |property, found| {
         let words = Words::of_cluster(&nodes, clients)
-            .with_protocol(system.generation_name, system.message_names);
+            .with_protocol(system.generation_name, system.presentation.message_names);
         let message = words.resolve(&found.message);
 
         match known.iter().position(|known| known.matches(property.name, &message)) {

@@ -5,7 +5,8 @@ use std::time::Duration;
 use elara_base::history::functions;
 use elara_base::primitives::ids::NodeId;
 use elara_base::system::{
-    Ablation, Assumption, Description, LowerBound, OptionKind, OptionSchema, ServedBy, SystemConfig,
+    Ablation, Assumption, Description, LowerBound, OptionKind, OptionSchema, Presentation,
+    ServedBy, SystemConfig,
 };
 
 use crate::components::engine::EngineOptions;
@@ -17,29 +18,8 @@ use crate::options;
 /// The description of the system.
 pub static DESCRIPTION: Description = Description {
     name: "consistent-core",
-    synonyms: &["zookeeper", "chubby"],
     about: "Data nodes that serve partitions, and a small replicated core that assigns the \
         partitions to them.",
-    text: "A few nodes, the core, agree by Raft on which nodes are alive and which node owns each \
-        partition. The other nodes report to the core, hold leases, and watch the changes of \
-        owners. The owner of a partition answers reads from memory, and writes each update to a \
-        shared store. The store refuses writes of earlier owners, because their fencing tokens are \
-        too old. One node acts as the store, in place of a disk array or an object store. Without \
-        this node, the system cannot work, and its disk must keep all synced data. Sources: \
-        Burrows, The Chubby Lock Service (2006); Hunt et al., ZooKeeper (2010).",
-    patterns: &[
-        "write-ahead-log",
-        "heartbeat",
-        "majority-quorum",
-        "generation-clock",
-        "high-water-mark",
-        "replicated-log",
-        "singular-update-queue",
-        "consistent-core",
-        "lease",
-        "state-watch",
-        "fencing-token",
-    ],
     options: &OPTIONS,
     served_by: ServedBy::Leader,
     promises: Some(&[
@@ -52,16 +32,6 @@ pub static DESCRIPTION: Description = Description {
     invariants: &["leader-append-only", "log-matching", "leader-completeness"],
     relies_on: &[Assumption::FixedMembers, Assumption::DurableDisks, Assumption::AllNodesReturn],
     staleness: |_, _| Duration::ZERO,
-    message_names: &[&[
-        ("Core(PreVote(", "PreVote"),
-        ("Core(PreVoteResponse(", "PreVoteReply"),
-        ("Core(Vote(", "RequestVote"),
-        ("Core(VoteResponse(", "RequestVoteReply"),
-        ("Core(Append(", "AppendEntries"),
-        ("Core(AppendResponse(", "AppendEntriesReply"),
-        ("Core(Snapshot(", "InstallSnapshot"),
-    ]],
-    message_fields: raft::MESSAGE_FIELDS,
     coverage_points: &[
         storage::COVERAGE_POINTS,
         raft::COVERAGE_POINTS,
@@ -71,6 +41,40 @@ pub static DESCRIPTION: Description = Description {
     ],
     standard_functions: &functions::OF_KEYS,
     ablations: &Ablation::list(&ablations::TABLE),
+    presentation: Presentation {
+        synonyms: &["zookeeper", "chubby"],
+        text: "A few nodes, the core, agree by Raft on which nodes are alive and which node owns \
+            each partition. The other nodes report to the core, hold leases, and watch the changes \
+            of owners. The owner of a partition answers reads from memory, and writes each update \
+            to a shared store. The store refuses writes of earlier owners, because their fencing \
+            tokens are too old. One node acts as the store, in place of a disk array or an object \
+            store. Without this node, the system cannot work, and its disk must keep all synced \
+            data. Sources: Burrows, The Chubby Lock Service (2006); Hunt et al., ZooKeeper \
+            (2010).",
+        patterns: &[
+            "write-ahead-log",
+            "heartbeat",
+            "majority-quorum",
+            "generation-clock",
+            "high-water-mark",
+            "replicated-log",
+            "singular-update-queue",
+            "consistent-core",
+            "lease",
+            "state-watch",
+            "fencing-token",
+        ],
+        message_names: &[&[
+            ("Core(PreVote(", "PreVote"),
+            ("Core(PreVoteResponse(", "PreVoteReply"),
+            ("Core(Vote(", "RequestVote"),
+            ("Core(VoteResponse(", "RequestVoteReply"),
+            ("Core(Append(", "AppendEntries"),
+            ("Core(AppendResponse(", "AppendEntriesReply"),
+            ("Core(Snapshot(", "InstallSnapshot"),
+        ]],
+        message_fields: raft::MESSAGE_FIELDS,
+    },
     ..Description::new("consistent-core")
 };
 

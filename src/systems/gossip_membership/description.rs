@@ -5,7 +5,8 @@ use std::time::Duration;
 use elara_base::history::functions;
 use elara_base::primitives::ids::NodeId;
 use elara_base::system::{
-    Ablation, Assumption, Description, LowerBound, OptionKind, OptionSchema, SystemConfig,
+    Ablation, Assumption, Description, LowerBound, OptionKind, OptionSchema, Presentation,
+    SystemConfig,
 };
 
 use crate::components::membership;
@@ -17,16 +18,7 @@ use crate::gossip_membership::ablations;
 /// The description of the system.
 pub static DESCRIPTION: Description = Description {
     name: "gossip-membership",
-    synonyms: &["membership", "serf", "memberlist"],
     about: "Tracks which nodes are alive and which one leads, without a central server.",
-    text: "Each node announces itself, and gossip spreads the announcement to all nodes. A failure \
-        detector, which you can choose, decides which nodes have failed. The oldest member leads: \
-        it admits new members, and removes those that have left. If the network splits, the side \
-        with more than half of the nodes continues. A client can write an announcement at any node \
-        (it disappears when the node stops), read the announcements of all live nodes under a key, \
-        and read the members under the key \"members\", with the leader first. Sources: Demers et \
-        al. (1987); Hayashibara et al. (2004); Das, Gupta and Motivala, SWIM (2002).",
-    patterns: &["gossip-dissemination", "emergent-leader", "phi-accrual", "swim", "heartbeat"],
     options: &OPTIONS,
     promises: Some(&[
         "convergence",
@@ -49,6 +41,19 @@ pub static DESCRIPTION: Description = Description {
     ],
     ablations: &Ablation::list(&ablations::TABLE),
     nodes_min: Some(3),
+    presentation: Presentation {
+        synonyms: &["membership", "serf", "memberlist"],
+        text: "Each node announces itself, and gossip spreads the announcement to all nodes. A \
+            failure detector, which you can choose, decides which nodes have failed. The oldest \
+            member leads: it admits new members, and removes those that have left. If the network \
+            splits, the side with more than half of the nodes continues. A client can write an \
+            announcement at any node (it disappears when the node stops), read the announcements \
+            of all live nodes under a key, and read the members under the key \"members\", with \
+            the leader first. Sources: Demers et al. (1987); Hayashibara et al. (2004); Das, Gupta \
+            and Motivala, SWIM (2002).",
+        patterns: &["gossip-dissemination", "emergent-leader", "phi-accrual", "swim", "heartbeat"],
+        ..Presentation::NONE
+    },
     ..Description::new("gossip-membership")
 };
 

@@ -5,7 +5,8 @@ use std::time::Duration;
 use elara_base::history::functions;
 use elara_base::primitives::ids::NodeId;
 use elara_base::system::{
-    Ablation, Assumption, Description, OptionKind, OptionSchema, ServedBy, SystemConfig,
+    Ablation, Assumption, Description, OptionKind, OptionSchema, Presentation, ServedBy,
+    SystemConfig,
 };
 
 use crate::components::lsm::{self, LsmOptions};
@@ -16,23 +17,7 @@ use crate::lsm_store::{LsmStoreNode, Settings};
 /// The description of the system.
 pub static DESCRIPTION: Description = Description {
     name: "lsm-store",
-    synonyms: &["lsm", "lsm-tree", "leveldb", "rocksdb"],
     about: "A key-value store on one node: a log-structured merge tree with a write-ahead log.",
-    text: "Each change is appended to a log and kept sorted in memory. When the changes in memory \
-        reach a limit, they are written to disk as a sorted file, and such files are merged into \
-        larger ones. Blocks have checksums, bloom filters avoid unnecessary reads, and a manifest \
-        lists the files that belong to the store. A client gets its answer when its change is \
-        durable. Sources: O'Neil et al., The Log-Structured Merge-Tree (1996); LevelDB, \
-        doc/impl.md.",
-    patterns: &[
-        "write-ahead-log",
-        "segmented-log",
-        "low-water-mark",
-        "manifest",
-        "sequence-numbers",
-        "tombstone-retention",
-        "bloom-filter",
-    ],
     options: &[
         OptionSchema {
             name: "memtable-bytes",
@@ -60,6 +45,25 @@ pub static DESCRIPTION: Description = Description {
     coverage_points: &[storage::COVERAGE_POINTS, lsm::COVERAGE_POINTS],
     standard_functions: &functions::OF_KEYS,
     ablations: &Ablation::list(&ablations::TABLE),
+    presentation: Presentation {
+        synonyms: &["lsm", "lsm-tree", "leveldb", "rocksdb"],
+        text: "Each change is appended to a log and kept sorted in memory. When the changes in \
+            memory reach a limit, they are written to disk as a sorted file, and such files are \
+            merged into larger ones. Blocks have checksums, bloom filters avoid unnecessary reads, \
+            and a manifest lists the files that belong to the store. A client gets its answer when \
+            its change is durable. Sources: O'Neil et al., The Log-Structured Merge-Tree (1996); \
+            LevelDB, doc/impl.md.",
+        patterns: &[
+            "write-ahead-log",
+            "segmented-log",
+            "low-water-mark",
+            "manifest",
+            "sequence-numbers",
+            "tombstone-retention",
+            "bloom-filter",
+        ],
+        ..Presentation::NONE
+    },
     ..Description::new("lsm-store")
 };
 

@@ -3,7 +3,7 @@
 use elara_base::history::functions;
 use elara_base::primitives::ids::NodeId;
 use elara_base::system::{
-    Ablation, Assumption, Description, ServedBy, SessionSupport, SystemConfig,
+    Ablation, Assumption, Description, Presentation, ServedBy, SessionSupport, SystemConfig,
 };
 
 use crate::components::engine::EngineOptions;
@@ -15,28 +15,8 @@ use crate::partition_log::{COVERAGE_POINTS, PartitionLog, Settings};
 /// The description of the system.
 pub static DESCRIPTION: Description = Description {
     name: "partition-log",
-    synonyms: &["apache-kafka"],
     about: "One partition of a log, as in Kafka: a leader, in-sync replicas, and consumers at \
         every node.",
-    text: "Producers send events to the leader, which streams them to its followers on one ordered \
-        channel each. When all in-sync replicas have an event on disk, its producer gets the \
-        offset, and consumers may poll it from any node. Producers number their events, so that a \
-        retry is written once. The nodes agree by Raft on the leader and on the in-sync replicas. \
-        An in-sync replica whose disk has silently lost events may become the leader, so disks \
-        must keep all synced data. Events are never deleted. Sources: Kreps, Narkhede and Rao, \
-        Kafka (2011); KIP-98; KIP-101; Lin et al., PacificA (2008).",
-    patterns: &[
-        "write-ahead-log",
-        "leader-and-followers",
-        "heartbeat",
-        "majority-quorum",
-        "generation-clock",
-        "high-water-mark",
-        "replicated-log",
-        "request-waiting-list",
-        "idempotent-receiver",
-        "single-socket-channel",
-    ],
     options: &[
         options::ELECTION_TIMEOUT,
         options::HEARTBEAT,
@@ -84,12 +64,35 @@ pub static DESCRIPTION: Description = Description {
     ],
     survives_lasting_cuts: true,
     staleness: |config, latencies| 2 * config.duration("heartbeat") + latencies.round_trip,
-    message_names: &[raft::MESSAGE_NAMES, &[("frame", "a replication batch")]],
-    message_fields: raft::MESSAGE_FIELDS,
     coverage_points: &[storage::COVERAGE_POINTS, raft::COVERAGE_POINTS, COVERAGE_POINTS],
     standard_functions: &[],
     ablations: &Ablation::list(&ablations::TABLE),
     nodes_min: Some(3),
+    presentation: Presentation {
+        synonyms: &["apache-kafka"],
+        text: "Producers send events to the leader, which streams them to its followers on one \
+            ordered channel each. When all in-sync replicas have an event on disk, its producer \
+            gets the offset, and consumers may poll it from any node. Producers number their \
+            events, so that a retry is written once. The nodes agree by Raft on the leader and on \
+            the in-sync replicas. An in-sync replica whose disk has silently lost events may \
+            become the leader, so disks must keep all synced data. Events are never deleted. \
+            Sources: Kreps, Narkhede and Rao, Kafka (2011); KIP-98; KIP-101; Lin et al., PacificA \
+            (2008).",
+        patterns: &[
+            "write-ahead-log",
+            "leader-and-followers",
+            "heartbeat",
+            "majority-quorum",
+            "generation-clock",
+            "high-water-mark",
+            "replicated-log",
+            "request-waiting-list",
+            "idempotent-receiver",
+            "single-socket-channel",
+        ],
+        message_names: &[raft::MESSAGE_NAMES, &[("frame", "a replication batch")]],
+        message_fields: raft::MESSAGE_FIELDS,
+    },
     ..Description::new("partition-log")
 };
 

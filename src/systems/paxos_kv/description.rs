@@ -3,7 +3,7 @@
 use elara_base::history::functions;
 use elara_base::primitives::ids::NodeId;
 use elara_base::system::{
-    Ablation, Assumption, Description, ServedBy, SessionSupport, SystemConfig,
+    Ablation, Assumption, Description, Presentation, ServedBy, SessionSupport, SystemConfig,
 };
 
 use crate::components::paxos::{self, PaxosSettings};
@@ -15,29 +15,7 @@ use crate::paxos_kv::{PaxosKv, Settings};
 /// The description of the system.
 pub static DESCRIPTION: Description = Description {
     name: "paxos-kv",
-    synonyms: &["multi-paxos"],
     about: "The key-value store of raft-kv, replicated by Paxos with a leader.",
-    text: "Each update is the value of one instance of Paxos, and the nodes apply the instances in \
-        order. Only a leader proposes values. A new leader first gets the promises of a majority, \
-        for all instances at once, and then proposes again every value that may already be chosen. \
-        Clients, sessions and reads work as in raft-kv. The members are fixed. A node whose disk \
-        was replaced or damaged stops for good, because it has forgotten its promises. Source: \
-        Lamport, Paxos Made Simple (2001).",
-    patterns: &[
-        "write-ahead-log",
-        "segmented-log",
-        "low-water-mark",
-        "leader-and-followers",
-        "majority-quorum",
-        "high-water-mark",
-        "paxos",
-        "replicated-log",
-        "request-waiting-list",
-        "idempotent-receiver",
-        "follower-reads",
-        "request-batch",
-        "request-pipeline",
-    ],
     options: &options::COMMON,
     sessions: SessionSupport::Opened,
     served_by: ServedBy::Leader,
@@ -52,8 +30,6 @@ pub static DESCRIPTION: Description = Description {
     relies_on: &[Assumption::FixedMembers, Assumption::NoWipedDisks],
     survives_lasting_cuts: true,
     staleness: |config, _| config.duration("staleness-bound"),
-    message_names: &[paxos::MESSAGE_NAMES],
-    message_fields: paxos::MESSAGE_FIELDS,
     coverage_points: &[
         storage::COVERAGE_POINTS,
         paxos::COVERAGE_POINTS,
@@ -63,6 +39,32 @@ pub static DESCRIPTION: Description = Description {
     standard_functions: &functions::OF_KEYS,
     ablations: &Ablation::list(&ablations::TABLE),
     nodes_min: Some(3),
+    presentation: Presentation {
+        synonyms: &["multi-paxos"],
+        text: "Each update is the value of one instance of Paxos, and the nodes apply the \
+            instances in order. Only a leader proposes values. A new leader first gets the \
+            promises of a majority, for all instances at once, and then proposes again every value \
+            that may already be chosen. Clients, sessions and reads work as in raft-kv. The \
+            members are fixed. A node whose disk was replaced or damaged stops for good, because \
+            it has forgotten its promises. Source: Lamport, Paxos Made Simple (2001).",
+        patterns: &[
+            "write-ahead-log",
+            "segmented-log",
+            "low-water-mark",
+            "leader-and-followers",
+            "majority-quorum",
+            "high-water-mark",
+            "paxos",
+            "replicated-log",
+            "request-waiting-list",
+            "idempotent-receiver",
+            "follower-reads",
+            "request-batch",
+            "request-pipeline",
+        ],
+        message_names: &[paxos::MESSAGE_NAMES],
+        message_fields: paxos::MESSAGE_FIELDS,
+    },
     ..Description::new("paxos-kv")
 };
 

@@ -5,7 +5,8 @@ use std::time::Duration;
 use elara_base::history::functions;
 use elara_base::primitives::ids::NodeId;
 use elara_base::system::{
-    Ablation, Assumption, Description, LowerBound, OptionKind, OptionSchema, SystemConfig,
+    Ablation, Assumption, Description, LowerBound, OptionKind, OptionSchema, Presentation,
+    SystemConfig,
 };
 
 use crate::options;
@@ -15,17 +16,8 @@ use crate::quorum_kv::{QuorumKv, Settings, object};
 /// The description of the system.
 pub static DESCRIPTION: Description = Description {
     name: "quorum-kv",
-    synonyms: &["dynamo", "riak", "cassandra", "leaderless"],
     about: "A key-value store without a leader: every node accepts writes, and carts keep all \
         concurrent changes.",
-    text: "A client sends its request to any node, which reads from a majority and writes to a \
-        majority. There are two kinds of objects. Clients write, delete and read registers: the \
-        last write wins, by its Lamport timestamp, and a deletion leaves a tombstone. And they add \
-        items to carts and read them: version vectors preserve all concurrent changes. Nodes \
-        compare their objects at regular intervals, so that replicas that missed a write catch up. \
-        Sources: DeCandia et al., Dynamo (2007); Attiya, Bar-Noy and Dolev, Sharing Memory \
-        Robustly in Message-Passing Systems (1995).",
-    patterns: &["version-vector", "lamport-clock", "majority-quorum"],
     functions: &[object::ADD, object::ITEMS],
     options: &[
         OptionSchema {
@@ -72,14 +64,26 @@ pub static DESCRIPTION: Description = Description {
     standard_functions: &[functions::READ, functions::WRITE, functions::DELETE],
     ablations: &Ablation::list(&ablations::TABLE),
     nodes_min: Some(3),
-    message_fields: &[
-        ("Read", &[("0", "request"), ("1", "key")]),
-        ("Found", &[("0", "request"), ("1", "object")]),
-        ("Write", &[("0", "request"), ("1", "key"), ("2", "object")]),
-        ("Written", &[("0", "request")]),
-        ("Compare", &[("0", "digests")]),
-        ("Differs", &[("0", "key"), ("1", "object")]),
-    ],
+    presentation: Presentation {
+        synonyms: &["dynamo", "riak", "cassandra", "leaderless"],
+        text: "A client sends its request to any node, which reads from a majority and writes to a \
+            majority. There are two kinds of objects. Clients write, delete and read registers: \
+            the last write wins, by its Lamport timestamp, and a deletion leaves a tombstone. And \
+            they add items to carts and read them: version vectors preserve all concurrent \
+            changes. Nodes compare their objects at regular intervals, so that replicas that \
+            missed a write catch up. Sources: DeCandia et al., Dynamo (2007); Attiya, Bar-Noy and \
+            Dolev, Sharing Memory Robustly in Message-Passing Systems (1995).",
+        patterns: &["version-vector", "lamport-clock", "majority-quorum"],
+        message_fields: &[
+            ("Read", &[("0", "request"), ("1", "key")]),
+            ("Found", &[("0", "request"), ("1", "object")]),
+            ("Write", &[("0", "request"), ("1", "key"), ("2", "object")]),
+            ("Written", &[("0", "request")]),
+            ("Compare", &[("0", "digests")]),
+            ("Differs", &[("0", "key"), ("1", "object")]),
+        ],
+        ..Presentation::NONE
+    },
     ..Description::new("quorum-kv")
 };
 

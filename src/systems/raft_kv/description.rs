@@ -3,8 +3,8 @@
 use elara_base::history::functions;
 use elara_base::primitives::ids::NodeId;
 use elara_base::system::{
-    Ablation, Assumption, Description, OptionKind, OptionSchema, ServedBy, SessionSupport,
-    SystemConfig,
+    Ablation, Assumption, Description, OptionKind, OptionSchema, Presentation, ServedBy,
+    SessionSupport, SystemConfig,
 };
 
 use crate::components::raft::{self, RaftSettings};
@@ -16,33 +16,7 @@ use crate::raft_kv::{RaftKv, Settings};
 /// The description of the system.
 pub static DESCRIPTION: Description = Description {
     name: "raft-kv",
-    synonyms: &["raft", "etcd"],
     about: "A key-value store replicated by Raft, with its own write-ahead log and snapshots.",
-    text: "Nodes elect a leader (pre-vote, check-quorum, randomised time-outs), which orders all \
-        updates in a replicated log. An update is acknowledged when a majority has it on disk. \
-        Reads are linearizable by read index; followers serve bounded-staleness and session reads. \
-        Requests carry a session and a sequence number, so that a retry is executed once. Members \
-        change by joint consensus. A leader batches its syncs, but a follower syncs once for each \
-        message. So on slow disks its backlog can outlast the time-outs of clients; a smaller \
-        `window` makes the batches larger. Sources: Ongaro and Ousterhout, In Search of an \
-        Understandable Consensus Algorithm (2014); Ongaro, Consensus: Bridging Theory and Practice \
-        (2014).",
-    patterns: &[
-        "write-ahead-log",
-        "segmented-log",
-        "low-water-mark",
-        "leader-and-followers",
-        "heartbeat",
-        "majority-quorum",
-        "generation-clock",
-        "high-water-mark",
-        "replicated-log",
-        "request-waiting-list",
-        "idempotent-receiver",
-        "follower-reads",
-        "request-batch",
-        "request-pipeline",
-    ],
     options: &options::concat::<13>(&options::COMMON, &[MEMBERS]),
     sessions: SessionSupport::Opened,
     served_by: ServedBy::Leader,
@@ -59,8 +33,6 @@ pub static DESCRIPTION: Description = Description {
     relies_on: &[Assumption::NoRestoredDisks],
     survives_lasting_cuts: true,
     staleness: |config, _| config.duration("staleness-bound"),
-    message_names: &[raft::MESSAGE_NAMES],
-    message_fields: raft::MESSAGE_FIELDS,
     coverage_points: &[
         storage::COVERAGE_POINTS,
         raft::COVERAGE_POINTS,
@@ -70,6 +42,36 @@ pub static DESCRIPTION: Description = Description {
     standard_functions: &functions::OF_KEYS,
     ablations: &Ablation::list(&ablations::TABLE),
     nodes_min: Some(3),
+    presentation: Presentation {
+        synonyms: &["raft", "etcd"],
+        text: "Nodes elect a leader (pre-vote, check-quorum, randomised time-outs), which orders \
+            all updates in a replicated log. An update is acknowledged when a majority has it on \
+            disk. Reads are linearizable by read index; followers serve bounded-staleness and \
+            session reads. Requests carry a session and a sequence number, so that a retry is \
+            executed once. Members change by joint consensus. A leader batches its syncs, but a \
+            follower syncs once for each message. So on slow disks its backlog can outlast the \
+            time-outs of clients; a smaller `window` makes the batches larger. Sources: Ongaro and \
+            Ousterhout, In Search of an Understandable Consensus Algorithm (2014); Ongaro, \
+            Consensus: Bridging Theory and Practice (2014).",
+        patterns: &[
+            "write-ahead-log",
+            "segmented-log",
+            "low-water-mark",
+            "leader-and-followers",
+            "heartbeat",
+            "majority-quorum",
+            "generation-clock",
+            "high-water-mark",
+            "replicated-log",
+            "request-waiting-list",
+            "idempotent-receiver",
+            "follower-reads",
+            "request-batch",
+            "request-pipeline",
+        ],
+        message_names: &[raft::MESSAGE_NAMES],
+        message_fields: raft::MESSAGE_FIELDS,
+    },
     ..Description::new("raft-kv")
 };
 
