@@ -12,9 +12,10 @@
 //! between releases. So integers are sampled here from the raw words of ChaCha8 (Bernstein 2008),
 //! and known-answer tests below freeze both. Nothing uses floating point.
 
+use std::convert::Infallible;
 use std::time::Duration;
 
-use rand::{Rng, SeedableRng};
+use rand::{Rng, SeedableRng, TryRng};
 use rand_chacha::ChaCha8Rng;
 
 use crate::primitives::time::nanos;
@@ -104,6 +105,8 @@ pub type Draws = [u64; 4];
 const WORDS_PER_DRAWS: u128 = 8; // 32-bit words
 
 /// The random stream of one consumer. It costs nothing until the first draw.
+///
+/// It implements the trait `Rng` of `rand` 0.10, so a node can pass it to another crate.
 #[derive(Clone, Debug)]
 pub struct Stream {
     key: [u64; 4],
@@ -210,12 +213,41 @@ pub const fn scaled(word: u64, bound: u64) -> u64 {
     ((word as u128 * bound as u128) >> 64) as u64
 }
 
+impl TryRng for Stream {
+    type Error = Infallible;
+
+    fn try_next_u32(&mut self) -> Result<u32, Infallible> {
+        self.source().try_next_u32()
+    }
+
+    fn try_next_u64(&mut self) -> Result<u64, Infallible> {
+        self.source().try_next_u64()
+    }
+
+    fn try_fill_bytes(&mut self, bytes: &mut [u8]) -> Result<(), Infallible> {
+        self.source().try_fill_bytes(bytes)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     fn stream() -> Stream {
         Stream::new(42, Purpose::User, 1, 2)
+    }
+
+    #[test]
+    fn rand_draws_from_a_stream_and_the_seed_decides_the_result() {
+        use rand::seq::SliceRandom;
+
+        let shuffled = |seed| {
+            let mut items: Vec<u32> = (0..20).collect();
+            items.shuffle(&mut Stream::new(seed, Purpose::Node, 0, 0));
+            items
+        };
+        assert_eq!(shuffled(1), shuffled(1));
+        assert_ne!(shuffled(1), shuffled(2));
     }
 
     #[test]
