@@ -2,6 +2,8 @@
 
 #[path = "../../../docs/examples/viewstamped/src/protocol.rs"]
 mod protocol;
+#[path = "../../../docs/examples/viewstamped/src/adapter.rs"]
+mod adapter;
 
 use std::cell::RefCell;
 use std::process::Command;
@@ -15,7 +17,7 @@ use proptest::test_runner::{Config, FileFailurePersistence, RngSeed};
 use proptest::{prop_assert_eq, proptest};
 use temp_dir::TempDir;
 
-use self::protocol::viewstamped;
+use self::adapter::viewstamped;
 use crate::common::{failure_of, saved_file};
 
 const SCENARIO: &str = "docs/examples/viewstamped/scenario.json";

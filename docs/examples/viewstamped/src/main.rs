@@ -3,9 +3,10 @@
 //! `cargo test --example viewstamped` runs the test. `cargo run --example viewstamped` is elara's
 //! command line for this protocol.
 
+mod adapter;
 mod protocol;
 
-use protocol::viewstamped;
+use adapter::viewstamped;
 
 fn main() -> std::process::ExitCode {
     elara::cli::main(&[&viewstamped()])
