@@ -48,7 +48,7 @@ jobs:
       - run: .ci/run
         # A step that times out fails, so its logs are still uploaded.
         timeout-minutes: 90
-      - run: tests/package/run
+      - run: tests/release/package
         if: github.ref_type == 'tag'
       - uses: actions/upload-artifact@v7
         if: failure()

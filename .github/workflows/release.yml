@@ -64,7 +64,7 @@ jobs:
           for file in scenarios/west-coast-partition.json scenarios/total-power-failure.json; do
             digest=$("target/$TARGET/release/elara" run "$file" --format json |
               jq --raw-output .digest)
-            grep "^$digest .* $file$" tests/digests.txt ||
+            grep "^$digest .* $file$" tests/common/digests.txt ||
               { echo "$file has the digest $digest here"; exit 1; }
           done
       - name: Pack the program with its licences and those of the crates in it

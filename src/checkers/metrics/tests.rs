@@ -1,4 +1,4 @@
-//! The metrics of hand-made traces. `tests/metrics/` has independent judges of whole runs.
+//! The metrics of hand-made traces. `tests/long/metrics.py` is an independent judge of whole runs.
 
 use elara_base::claim::membership::Opinion::{Suspects, Trusts};
 use elara_base::history::{Operation, Value, functions};

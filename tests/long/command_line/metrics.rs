@@ -19,7 +19,7 @@ fn number(value: &Value) -> f64 {
 fn the_metrics_of_random_runs_are_those_of_an_independent_script() {
     needs::tool("python3");
     let mut script = Command::new("python3");
-    script.arg("tests/metrics/histories").env("ELARA", env!("CARGO_BIN_EXE_elara"));
+    script.arg("tests/long/metrics.py").env("ELARA", env!("CARGO_BIN_EXE_elara"));
     let output = script.output().expect("Python starts");
     assert!(out(&output).starts_with("500 runs: equal"), "{}", stderr(&output));
 }

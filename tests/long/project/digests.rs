@@ -7,7 +7,7 @@ use crate::common;
 
 /// The digests that must not change by accident. Where a change of them is meant, run these tests
 /// with `ELARA_WRITE_DIGESTS=1` and say why in the changelog.
-const PINNED: &str = "tests/digests.txt";
+const PINNED: &str = "tests/common/digests.txt";
 
 /// Each shipped scenario ends as it says, and with its digest of before. The debug build is held to
 /// the same file.

@@ -1,7 +1,7 @@
 //! Nodes of your own are tested like ours: from code or from a file, with their own checkers and
 //! with ours, in a plain test and in a property, and a failing run says how to see it again.
 
-#[allow(dead_code, reason = "its `main` is run by tests/project/examples.rs")]
+#[allow(dead_code, reason = "its `main` is run by tests/fast/project/examples.rs")]
 #[path = "../../../docs/examples/own_node_sweep.rs"]
 mod example;
 

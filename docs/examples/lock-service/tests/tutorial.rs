@@ -1,5 +1,5 @@
 //! The commands of `docs/tutorials/lock-service.md` print the output that the tutorial shows.
-//! `tests/readme/run` runs them through cargo each night; this test needs no further build.
+//! `tests/release/docs` runs them through cargo each night; this test needs no further build.
 
 use std::fs;
 use std::path::Path;

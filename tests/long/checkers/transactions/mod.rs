@@ -2,7 +2,7 @@
 
 mod brute_force;
 pub(super) mod levels;
-#[path = "../../../bench/store.rs"]
+#[path = "../../../benchmarks/speed/store.rs"]
 mod store;
 
 use std::collections::BTreeSet;

@@ -3,7 +3,7 @@
 //! A run with one theme finds more than a run with a little of everything: a restart wipes out the
 //! stale state that one bug needs, and an old message repairs the log that another needs. So each
 //! seed adds few twists to its reigns, and draws its own chances (Groce et al. 2012, *Swarm
-//! Testing*). The values were chosen with the benchmark in `tests/consensus`.
+//! Testing*). The values were chosen with the benchmark in `tests/benchmarks/consensus`.
 
 use std::fmt;
 

@@ -1,0 +1,555 @@
+// What the pages of --report do in a browser. `run` starts this.
+
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { mkdtempSync, readFileSync, rmSync, statSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { after, before, test } from "node:test";
+import { fileURLToPath, pathToFileURL } from "node:url";
+import { inflateSync } from "node:zlib";
+import { chromium } from "playwright-core";
+import { barriers } from "./accessibility.js";
+
+const root = fileURLToPath(new URL("../..", import.meta.url));
+const folder = mkdtempSync(join(tmpdir(), "elara-page-"));
+/** @param {string} name */
+const file = (name) => join(folder, `${name}.html`);
+
+/** The data in a page. @param {string} name */
+const dataOf = (name) => {
+  const [, packed] = /id="data">(.*)<\/script>/.exec(readFileSync(file(name), "utf8"));
+  return JSON.parse(inflateSync(Buffer.from(packed, "base64")).toString());
+};
+
+/** Each kind of page, and the command that writes it. The run of `power` has a million events. */
+const PAGES = {
+  vote: ["replay", "tests/browser/runs/durable-vote.json"],
+  reads: ["replay", "tests/browser/runs/read-index.json"],
+  power: ["run", "total-power-failure"],
+  coasts: ["run", "west-coast-partition", "--without", "majority-quorum"],
+  calm: ["run", "patterns/09-generation-clock"],
+  groups: ["run", "patterns/21-two-phase-commit", "--set", "duration=1s", "--set", "nemesis=[]"],
+  check: ["check", "docs/examples/histories/register.edn", "--model", "register"],
+  sweep: ["sweep", "west-coast-partition", "--without", "majority-quorum", "--seeds", "1"],
+  causes: [
+    ...[
+      "sweep",
+      "raft-kv/swarm",
+      "--without",
+      "idempotent-receiver",
+      "--without",
+      "majority-quorum",
+      "--seeds",
+      "1..=2",
+    ],
+    ...["--set", "duration=6s"],
+  ],
+  settings: ["sweep", "measurements/placement", "--seeds", "2", "--vary", "disk.sync=2ms,20ms"],
+  compare: ["compare", "without/majority-quorum"],
+  lesson: ["compare", "lessons/paxos"],
+  shrink: ["shrink", "tests/browser/runs/pre-vote.json", "-o", join(folder, "shrunk.json")],
+};
+
+/** @type {import("playwright-core").Browser} */
+let browser;
+
+before(async () => {
+  for (const [name, command] of Object.entries(PAGES)) {
+    // Failures that are found are no failures of the program here.
+    try {
+      execFileSync(process.env.ELARA, [...command, "--report", file(name)], {
+        cwd: root,
+        stdio: "pipe",
+      });
+    } catch (error) {
+      assert.equal(error.status, 1, `${command.join(" ")}: ${error.stderr}`);
+    }
+  }
+  browser = await chromium.launch({
+    executablePath: process.env.CHROMIUM,
+    args: ["--no-sandbox", "--disable-gpu"],
+  });
+});
+
+after(async () => {
+  await browser?.close();
+  rmSync(folder, { recursive: true });
+});
+
+/** Opens a page, and sees at the end that it asked for nothing and complained of nothing. */
+async function open(context, name, width = 1280) {
+  const page = await browser.newPage({ viewport: { width, height: 900 } });
+  const trouble = [];
+  page.on("console", (message) => trouble.push(message.text()));
+  page.on("pageerror", (error) => trouble.push(error.stack));
+  page.on("request", (request) => {
+    if (request.url() !== pathToFileURL(file(name)).href) trouble.push(`asks for ${request.url()}`);
+  });
+  context.after(async () => {
+    await page.close();
+    assert.deepEqual(trouble, []);
+  });
+  await page.goto(pathToFileURL(file(name)).href);
+  await page.waitForSelector("h1");
+  return page;
+}
+
+test("the whole run can be seen, and what is left out can be written into a page of its own",
+  async (context) => {
+  const page = await open(context, "power");
+  const { events, "length-ns": length } = dataOf("power").scene;
+  assert.ok(events.at(-1)["at-ns"] > 0.9 * length, "the end of the run is there");
+  await page.keyboard.press("End");
+  await page.locator(".missing").last().click();
+  assert.match(
+    await page.locator(".details .command code").innerText(),
+    /^elara run .* --report page\.html --at \d+\.\d+s$/,
+  );
+});
+
+const current = (page) => page.locator(".row.current .words").innerText();
+
+for (const name of Object.keys(PAGES)) {
+  for (const width of [1280, 400]) {
+    test(`${name} needs nothing but itself and fits into ${width} pixels`, async (context) => {
+      const page = await open(context, name, width);
+      assert.notEqual(await page.locator("h1").first().innerText(), "");
+      await page.waitForTimeout(100);
+      const wide = await page.evaluate(() => document.documentElement.scrollWidth - innerWidth);
+      assert.ok(wide <= 0, `${wide} pixels stand out`);
+    });
+  }
+}
+
+test("a run of a million events opens at once and is no large file", async (context) => {
+  assert.ok(statSync(file("power")).size < 2e6);
+  const page = await open(context, "power");
+  // The time of the page's thread: what else the machine does does not count.
+  const session = await page.context().newCDPSession(page);
+  await session.send("Performance.enable", { timeDomain: "threadTicks" });
+  // A busy machine can make one of them slow, but not all.
+  const took = [];
+  while (took.length < 3 && !took.some((seconds) => seconds > 0 && seconds < 3)) {
+    await page.reload();
+    await page.waitForSelector(".row.current");
+    const { metrics } = await session.send("Performance.getMetrics");
+    took.push(metrics.find(({ name }) => name === "ThreadTime").value);
+  }
+  assert.ok(took.at(-1) > 0 && took.at(-1) < 3, `${took} s`);
+  const scene = dataOf("power").scene;
+  const missing = scene.missing.reduce((sum, [, count]) => sum + count, 0);
+  assert.ok(missing + scene.events.length > 1e6);
+});
+
+test("it opens where the run went wrong, with what led to it in view", async (context) => {
+  const page = await open(context, "vote");
+  await page.waitForSelector(".row.current");
+  const [box, frame] = await Promise.all(
+    [".row.current", ".picture .scroller"].map((it) => page.locator(it).boundingBox()),
+  );
+  assert.ok(
+    box.y >= frame.y && box.y + box.height <= frame.y + frame.height,
+    "the wrong decision is in view",
+  );
+  assert.match(await current(page), /n3 votes for n2/);
+  assert.match(
+    await page.locator("header .wrong").innerText(),
+    /^Mistake, at .* s: n3 votes for n2 .* had voted for n1 /,
+  );
+  const rows = await page.locator(".row.past").allInnerTexts();
+  for (const voted of [
+    "n2 sends RequestVote to n3",
+    "n3 receives RequestVote from n2",
+    "n3 votes for n2",
+  ]) {
+    assert.ok(
+      rows.some((row) => row.includes(voted)),
+      `${voted}: ${rows.join("\n")}`,
+    );
+  }
+});
+
+test("keys, buttons and the slider step through the events", async (context) => {
+  const page = await open(context, "vote");
+  await page.keyboard.press("v");
+  assert.match(await current(page), /both lead generation 1/);
+  await page.keyboard.press("ArrowUp");
+  assert.match(await current(page), /n2 becomes leader of generation 1/);
+  await page.keyboard.press("ArrowRight");
+  assert.match(await current(page), /both lead generation 1/);
+  await page.getByRole("button", { name: "The previous event" }).click();
+  assert.match(await current(page), /n2 becomes leader of generation 1/);
+  await page.keyboard.press("Home");
+  const first = await page.locator(".details .when").innerText();
+  assert.match(first, /^0\.000000 s/);
+  await page.keyboard.press("End");
+  const last = Number.parseFloat(await page.locator(".details .when").innerText());
+  assert.ok(last > 0.36, `${last}`);
+  await page.getByRole("slider", { name: "Moment" }).fill("0");
+  assert.equal(await page.locator(".details .when").innerText(), first);
+  await page.keyboard.press("v");
+  assert.match(await current(page), /both lead generation 1/);
+  const words = () => page.locator(".row").count();
+  const few = await words();
+  const height = () => page.locator(".picture .space").evaluate((space) => space.clientHeight);
+  const low = await height();
+  for (let times = 0; times < 6; times++) await page.keyboard.press("+");
+  assert.ok((await height()) > 2 * low, "there is more detail");
+  for (let times = 0; times < 12; times++) await page.keyboard.press("-");
+  assert.ok((await words()) >= few, "what led to the violation keeps its words");
+  await page.keyboard.press("?");
+  assert.ok(await page.getByRole("dialog").isVisible());
+});
+
+test("one steps on behind the violation, through events without words too, and back",
+  async (context) => {
+  const page = await open(context, "vote");
+  const time = async () => Number.parseFloat(await page.locator(".details .when").innerText());
+  await page.keyboard.press("v");
+  const violation = await time();
+  await page.keyboard.press("ArrowDown");
+  const next = await page.locator(".details .when").innerText();
+  assert.match(next, /event \d+$/);
+  await page.keyboard.press("ArrowDown");
+  assert.notEqual(await page.locator(".details .when").innerText(), next);
+  await page.keyboard.press("ArrowUp");
+  assert.equal(await page.locator(".details .when").innerText(), next);
+  await page.keyboard.press("v");
+  assert.match(await current(page), /both lead generation 1/);
+  await page.keyboard.press("End");
+  assert.ok((await time()) > violation);
+  const last = dataOf("vote").scene.events.at(-1).event;
+  assert.match(await page.locator(".details .when").innerText(), new RegExp(`event ${last}$`));
+});
+
+test("each step of the zoom can be seen, and at its ends the buttons are off", async (context) => {
+  const page = await open(context, "power");
+  const height = () => page.locator(".picture .space").evaluate((space) => space.clientHeight);
+  for (const name of ["More detail", "Less detail"]) {
+    const button = page.getByRole("button", { name });
+    for (let times = 0; await button.isEnabled(); times++) {
+      assert.ok(times < 20, `${name} has no end`);
+      const before = await height();
+      await button.click();
+      assert.ok(
+        (await button.isDisabled()) || Math.abs((await height()) / before - 1) > 0.03,
+        `${name}: ${before}`,
+      );
+    }
+  }
+  assert.match(await page.locator(".gist").first().innerText(), /^[\d,]+ events: /);
+});
+
+test("a click on a stretch of routine shows its events one by one", async (context) => {
+  const page = await open(context, "calm");
+  const stretch = page.locator(".gist", { hasText: /^\d+ events/ }).first();
+  const many = Number.parseInt(await stretch.innerText());
+  const height = () => page.locator(".picture .space").evaluate((space) => space.clientHeight);
+  const before = await height();
+  await stretch.click();
+  assert.ok((await height()) > before + 10 * many, `${many} events`);
+});
+
+test("what is wrong is said twice beside the animation, and the checker's " +
+  "evidence only to those who ask",
+  async (context) => {
+  const page = await open(context, "vote");
+  await page.keyboard.press("v");
+  const count = async (place) =>
+    (await page.locator(place).innerText()).split("n1 and n2 both lead generation 1").length - 1;
+  assert.deepEqual([await count("body"), await count(".player")], [3, 1]);
+  const evidence = page.getByRole("button", { name: "n3 votes for n1" });
+  const line = page.getByRole("button", { name: "0.304311s n3 votes for n1" });
+  assert.ok((await evidence.count()) > 0 && !(await line.isVisible()));
+  await page.getByText("Evidence of the checker").click();
+  await line.click();
+  assert.match(await current(page), /n3 votes for n1/);
+});
+
+test("what clients saw stands above the explanation if it proves the violation",
+  async (context) => {
+  const top = async (page, text) =>
+    (await page.getByRole("heading", { name: text }).boundingBox()).y;
+  const reads = await open(context, "reads");
+  assert.ok((await top(reads, "What clients saw")) < (await top(reads, "What happened")));
+  const vote = await open(context, "vote");
+  assert.ok((await top(vote, "What clients saw")) > (await top(vote, "What happened")));
+});
+
+test("on a narrow screen a step of the explanation shows its event and the " +
+  "beginning of its details",
+  async (context) => {
+  const page = await open(context, "vote", 400);
+  await page
+    .locator(".explanation")
+    .getByRole("button", { name: "n3 votes for n1" })
+    .first()
+    .click();
+  for (const place of [".row.current", ".details h3"]) {
+    const box = await page.locator(place).boundingBox();
+    assert.ok(box.y >= 0 && box.y + box.height <= 900, `${place} at ${box.y}`);
+  }
+});
+
+test("an event shows its fields, its cause and its effects, and leads to them", async (context) => {
+  const page = await open(context, "vote");
+  const details = page.locator(".details");
+  await page.keyboard.press("v");
+  await page.locator(".row", { hasText: "n3 sends RequestVoteReply to n2" }).click();
+  assert.match(await details.innerText(), /message\s+vote-reply/);
+  assert.match(await details.innerText(), /n3 has written to its disk and not synced it since/);
+  await details.getByRole("button", { name: "n3 receives RequestVote from n2" }).click();
+  assert.match(await current(page), /n3 receives RequestVote from n2, 60 ms later/);
+  await details.getByRole("button", { name: "n3 votes for n2" }).click();
+  assert.match(await current(page), /n3 votes for n2/);
+});
+
+test("a node shows what it had claimed by then, and nothing once it stopped", async (context) => {
+  const page = await open(context, "vote");
+  const claims = page.locator(".claims");
+  await page.locator(".row", { hasText: "n3 votes for n1" }).first().click();
+  await page.locator(".heads").getByRole("button", { name: "n3" }).click();
+  assert.match(await claims.innerText(), /votes for n1 in generation 1/);
+  assert.equal(await page.locator(".picture .chosen").count(), 1, "its lane is marked");
+  await page.keyboard.press("v");
+  assert.match(await claims.innerText(), /votes for n2 in generation 1/);
+  await page.locator(".row", { hasText: "n3 loses power" }).click();
+  assert.match(await claims.innerText(), /It is down/);
+});
+
+test("nodes, kinds of events and types of messages can be left out", async (context) => {
+  const page = await open(context, "vote");
+  const votes = page.locator(".row", { hasText: "sends RequestVote to" });
+  const lanes = page.locator(".heads button");
+  const [before, many] = [await votes.count(), await lanes.count()];
+  assert.ok(before > 0);
+  // What is chosen stays in view.
+  const chosen = () => page.locator(".row.current").boundingBox();
+  const place = await chosen();
+  await page.getByRole("button", { name: "Filter" }).click();
+  assert.deepEqual(await chosen(), place, "the filter lies over the picture");
+  assert.ok((await page.locator(".picture .unsynced").count()) > 0);
+  await page.locator(".filter").getByLabel(/^disk/).uncheck();
+  assert.equal(await page.locator(".picture .unsynced").count(), 0);
+  await page.locator(".filter").getByLabel("n2").uncheck();
+  assert.equal(await lanes.count(), many - 1);
+  await page
+    .locator(".filter")
+    .getByLabel(/^vote\d/)
+    .uncheck();
+  assert.equal(await votes.count(), 0);
+  await page
+    .locator(".filter")
+    .getByLabel(/^what nodes claim/)
+    .uncheck();
+  assert.equal(await page.locator(".row", { hasText: "n1 becomes leader" }).count(), 0);
+});
+
+test("a page begins with the animation at its end, which plays from its beginning",
+  async (context) => {
+  const page = await open(context, "reads");
+  const { y, height } = await page.locator(".player").boundingBox();
+  assert.ok(y + height <= 900, "it is on the first screen");
+  const wrong = page.locator("[data-name=answers] rect.lost");
+  assert.equal(await wrong.count(), 1);
+  await page.getByRole("button", { name: "Play" }).click();
+  await page.waitForSelector(".dots circle", { state: "attached" });
+  await page.getByRole("button", { name: "Pause" }).click();
+  assert.equal(await wrong.count(), 0);
+});
+
+test("the switch of a comparison chooses the animation and the run below it", async (context) => {
+  const page = await open(context, "compare");
+  const verdicts = () =>
+    Promise.all([
+      page.locator(".player").getAttribute("data-verdict"),
+      page.locator(".verdict strong").innerText(),
+    ]);
+  assert.deepEqual(await verdicts(), ["violation", "violation"]);
+  await page.getByRole("switch").click();
+  assert.deepEqual(await verdicts(), ["ok", "ok"]);
+});
+
+test("a lesson goes step by step, names and opens its messages, and then goes on " +
+  "without its pattern",
+  async (context) => {
+  const page = await open(context, "lesson");
+  const [{ captions }, other] = dataOf("lesson").runs.map(({ animation }) => animation);
+  const counter = page.locator(".narration b");
+  const next = () => page.getByRole("button", { name: "The next step" }).click();
+  assert.equal(await counter.innerText(), `1 / ${captions.length}`);
+  const prepare = page.locator(".dots .packet", {
+    has: page.locator("text", { hasText: /prepare/i }),
+  });
+  for (let step = 0; step < captions.length && (await prepare.count()) === 0; step += 1)
+    await next();
+  await prepare.first().locator("circle").last().click();
+  assert.match(
+    await page.locator(".inspector").innerText(),
+    /^Prepare from n\d to n\d[^]*round \d/,
+  );
+  for (let step = 0; step < captions.length; step += 1) await next();
+  await page.getByRole("button", { name: "Now without paxos" }).click();
+  assert.equal(await counter.innerText(), `1 / ${other.captions.length}`);
+  assert.equal(await page.locator(".player").getAttribute("data-verdict"), "violation");
+});
+
+test("the events follow the time of the animation", async (context) => {
+  const page = await open(context, "power");
+  await page.waitForSelector(".row.current");
+  const scrolled = () =>
+    page.locator(".picture .scroller").evaluate((scroller) => scroller.scrollTop);
+  const before = await scrolled();
+  await page.getByRole("slider", { name: "Time" }).press("Home");
+  assert.ok((await scrolled()) < before);
+});
+
+test("a history opens at the operation that has no place", async (context) => {
+  const page = await open(context, "check", 400);
+  const bad = await page.locator(".bars .bad").boundingBox();
+  assert.ok(bad.x > 0 && bad.x + bad.width < 400);
+  assert.equal(await page.locator(".bars .bad").innerText(), "read: 1");
+  assert.match(
+    await page.locator(".bars .info").getAttribute("title"),
+    /p2 write 3\ninvoked at index \d+, info at index \d+/,
+  );
+  await page.getByRole("searchbox").fill("p1");
+  assert.equal(await page.locator(".bars .bar").count(), 1);
+});
+
+test("the modules can be shown again with new data, and hooks add buttons to events", async () => {
+  const page = await browser.newPage();
+  const modules = join(root, "src/report/page");
+  await page.route("http://elara.test/**", (route) => {
+    const name = new URL(route.request().url()).pathname.slice(1);
+    if (name === "")
+      return route.fulfill({
+        contentType: "text/html",
+        body: "<!DOCTYPE html><div id=here></div>",
+      });
+    return route.fulfill({
+      contentType: "text/javascript",
+      body: readFileSync(join(modules, name), "utf8"),
+    });
+  });
+  await page.goto("http://elara.test/");
+  const dropped = await page.evaluate(async (data) => {
+    const { show } = await import("http://elara.test/main.js");
+    const here = document.getElementById("here");
+    const found = [];
+    const onEvent = (event) =>
+      event.kind === "sent" ? [{ label: "Drop", act: () => found.push(event.message) }] : [];
+    for (let times = 0; times < 2; times++) show(here, structuredClone(data), { onEvent });
+    await new Promise((done) => setTimeout(done, 200));
+    if (document.querySelectorAll("h1").length !== 1) return "the old page is still there";
+    [...document.querySelectorAll(".row")]
+      .find((row) => row.textContent.includes("sends RequestVoteReply"))
+      .click();
+    [...document.querySelectorAll(".details button")]
+      .find((button) => button.textContent === "Drop")
+      .click();
+    return found;
+  }, dataOf("vote"));
+  assert.deepEqual(dropped, ["vote-reply"]);
+  await page.close();
+});
+
+test("the page of a sweep opens an example of each cause", async (context) => {
+  const page = await open(context, "causes");
+  const causes = dataOf("causes").sweep.flatMap((sweep) => sweep.causes);
+  const buttons = page.getByRole("button", { name: /^Show seed / });
+  assert.ok(new Set(causes.map(({ cause }) => cause)).size > 1, "there are several causes");
+  assert.equal(await buttons.count(), causes.length);
+  for (const [index, group] of causes.entries()) {
+    const { cause, example, message, reduced, "first-broken": rule } = group;
+    const replay = reduced ?? example.replay;
+    // The first one is open from the start.
+    if (index > 0) await buttons.nth(index).click();
+    assert.equal(
+      await page.locator(".example > h2").textContent(),
+      `An example of ${cause}: seed ${example.seed}`,
+    );
+    const headline = await page.locator(".example h1").textContent();
+    // If the harm does not depend on the rule that the example stands for, the example is about
+    // that rule.
+    const expected =
+      rule && headline.endsWith(`(${cause})`) ? rule.slice(`${cause}: `.length) : message;
+    assert.ok(
+      headline.toLowerCase().includes(expected.toLowerCase()),
+      `${headline} is not ${expected}`,
+    );
+    assert.equal(await page.locator(".example header code").textContent(), replay);
+    assert.equal(await page.locator(".opens[aria-current=true]").count(), 1);
+    assert.equal(await buttons.nth(index).getAttribute("aria-current"), "true");
+  }
+});
+
+test("the pages of a run and of a sweep show their plot and their metrics", async (context) => {
+  for (const name of ["power", "settings"]) {
+    const page = await open(context, name);
+    const plot = page.locator("img.plot");
+    assert.equal(
+      await plot.evaluate((image) => image.decode().then(() => image.naturalWidth)),
+      900,
+    );
+    assert.ok(await plot.isVisible());
+    assert.match(await page.locator("table.metrics").first().textContent(), /longest outage/);
+  }
+});
+
+test("the search finds the content of messages, and the state shows what an event has changed",
+  async (context) => {
+  const page = await open(context, "reads");
+  const { events, states } = dataOf("reads").scene;
+  const search = page.getByRole("searchbox", { name: "Search events" });
+  const { detail } = events.findLast((event) => event.kind === "sent" && event.detail);
+  await search.fill(detail.toUpperCase());
+  await search.press("Enter");
+  assert.ok((await page.locator(".details").textContent()).includes(detail));
+  await search.fill("no such words");
+  await search.press("Enter");
+  assert.equal(await page.locator(".search output").textContent(), "not on this page");
+
+  const change = states.findLast(
+    ({ event }) => events.find((it) => it.event === event).kind === "delivered",
+  );
+  await search.fill(events.find(({ event }) => event === change.event).clause);
+  for (const _ of events) {
+    await search.press("Enter");
+    if ((await page.locator(".details .when").textContent()).endsWith(`event ${change.event}`))
+      break;
+  }
+  const values = change.fields.map(([, value]) => value ?? "");
+  assert.deepEqual((await page.locator(".fields ins").allTextContents()).sort(), values.sort());
+  await page.locator(".nodes [aria-pressed=false]").first().click();
+  assert.ok((await page.locator(".fields tr").count()) > 0);
+  assert.equal(await page.locator(".fields ins").count(), 0);
+});
+
+test("each step of a long run shows a state, and no label covers another", async (context) => {
+  const page = await open(context, "coasts", 1366);
+  const steps = await page.locator(".explanation button:has(.step)").all();
+  assert.ok(steps.length > 5);
+
+  for (const step of steps) {
+    await step.click();
+    const name = await step.innerText();
+    assert.ok((await page.locator(".details .fields tr").count()) > 0, name);
+
+    const boxes = await page.locator(".gist").evaluateAll((labels) =>
+      labels.map((label) => label.getBoundingClientRect().toJSON()));
+    boxes.sort((one, other) => one.top - other.top);
+    for (let index = 1; index < boxes.length; index++)
+      assert.ok(boxes[index - 1].bottom <= boxes[index].top + 1, `labels overlap at ${name}`);
+  }
+});
+
+test("axe-core finds nothing serious in any kind of page", async (context) => {
+  const found = [];
+  for (const name of ["vote", "check", "sweep", "settings", "lesson", "shrink"]) {
+    const page = await open(context, name);
+    found.push(...(await barriers(page)).map((barrier) => `${name}: ${barrier}`));
+  }
+  assert.deepEqual(found, []);
+});

@@ -1,0 +1,15 @@
+//! The tests that use elara from outside and end within seconds, in one program.
+//!
+//! `cargo test --test elara` runs them all, `cargo test --test elara faults::` those of one file or
+//! folder. Tests that make many runs are in `tests/long/`.
+
+#[allow(dead_code, reason = "the long tests use the rest")]
+#[path = "../common/mod.rs"]
+mod common;
+
+mod command_line;
+mod exploring;
+mod project;
+mod scenario_files;
+mod simulation;
+mod systems;

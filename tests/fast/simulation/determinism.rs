@@ -1,0 +1,73 @@
+//! Same seed, same digest: in another process, in debug and release builds, and for ever.
+
+use std::process::Command;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use elara_base::node::context::Context;
+use elara_base::node::{Message, Node};
+use elara_base::primitives::ids::NodeId;
+use elara_simulation::Simulation;
+
+use crate::common;
+
+/// Counts its starts in a place that outlives the run, and so behaves differently each time.
+struct Leaky;
+
+#[derive(Clone, Debug, Hash)]
+struct Tell(u64);
+impl Message for Tell {}
+
+static STARTS: AtomicU64 = AtomicU64::new(0);
+
+impl Node for Leaky {
+    type Message = Tell;
+    type Timer = ();
+
+    fn on_start(&mut self, ctx: &mut Context<'_, Self>) {
+        ctx.set_timer((), Duration::from_millis(5));
+    }
+
+    fn on_message(&mut self, _: NodeId, _: Tell, _: &mut Context<'_, Self>) {}
+
+    fn on_timer(&mut self, (): (), ctx: &mut Context<'_, Self>) {
+        if ctx.id() == NodeId(1) {
+            let first_free = STARTS.fetch_add(1, Ordering::Relaxed);
+            ctx.send(NodeId(0), Tell(first_free));
+        }
+    }
+}
+
+#[test]
+fn a_planted_nondeterminism_is_found_and_its_first_event_named() {
+    let difference = Simulation::builder(|_| Leaky)
+        .check_determinism()
+        .expect_err("the node depends on more than the seed");
+    let first = difference.first.expect("both runs go on");
+    assert_eq!((first.node, first.at.as_nanos()), (Some(NodeId(1)), 5_000_000));
+    assert_eq!(difference.texts, ["Tell(0)", "Tell(1)"]);
+}
+
+#[test]
+fn another_process_gives_the_same_digest() {
+    let file = "scenarios/patterns/09-generation-clock.json";
+    let [here, other] = [3, 4].map(|seed| common::run(&common::load(file), seed, &[]).digest);
+    assert_ne!(here, other, "another seed is another run");
+    let output = Command::new(env!("CARGO_BIN_EXE_elara"))
+        .current_dir(env!("CARGO_MANIFEST_DIR"))
+        .args(["run", file, "--seed", "3", "--format", "json"])
+        .output()
+        .expect("elara runs");
+    let json: serde_json::Value =
+        serde_json::from_slice(&output.stdout).expect("one JSON document");
+    assert_eq!(json["digest"], here.as_str());
+}
+
+/// The slow tests write this file, and hold an optimised build to it.
+#[test]
+fn each_kind_of_fault_gives_its_pinned_digest() {
+    let pinned =
+        include_str!("../../common/digests.txt").lines().filter(|line| line.contains(" fault:"));
+    let digests = common::pinned::digests_of_faults();
+    assert_eq!(digests.lines().collect::<Vec<_>>(), pinned.collect::<Vec<_>>());
+}

@@ -1,0 +1,347 @@
+//! No code of a node ends elara: a panic in it is a verdict, wherever it happens, and a message to
+//! a node that is not there is lost.
+
+use std::fmt;
+use std::hash::{Hash, Hasher};
+use std::sync::Mutex;
+use std::time::Duration;
+
+use elara_base::claim::membership::{Membership, Opinion};
+use elara_base::claim::ownership::Ownership;
+use elara_base::claim::{Claim, Role};
+use elara_base::node::context::Context;
+use elara_base::node::{Message, Node, Reply, ReplyToken, Request};
+use elara_base::primitives::distribution::Distribution;
+use elara_base::primitives::ids::{Generation, NodeId};
+use elara_base::primitives::random::Probability;
+use elara_base::primitives::time::Instant;
+use elara_base::trace::{Event, Interest};
+use elara_checkers::{Checker, Property, Verdict, Violation, When, checkers};
+use elara_explore::shrink::{ShrinkOptions, shrink};
+use elara_run::options::RunOptions;
+use elara_run::report::{Fact, RunVerdict};
+use elara_run::run_on;
+use elara_run::systems::OwnSystem;
+use elara_scenario::Scenario;
+use elara_scenario::expectations::Checks;
+use elara_scenario::systems::SystemChoice;
+use elara_simulation::Simulation;
+use elara_simulation::client::workload::WorkloadOptions;
+use elara_simulation::options::RecordingLevel;
+use elara_simulation::outcome::Outcome;
+use elara_simulation::world::cluster::Cluster;
+use elara_simulation::world::options::{LinkOptions, NetworkOptions};
+
+use crate::common::steps::{MILLI, millis};
+
+/// The code of a message that panics.
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Code {
+    Hash,
+    Kind,
+    Size,
+    Clone,
+    Debug,
+    Drop,
+}
+
+struct Bomb(Code);
+
+impl Bomb {
+    fn runs(&self, code: Code) {
+        assert!(self.0 != code, "{code:?} went off");
+    }
+}
+
+impl Hash for Bomb {
+    fn hash<H: Hasher>(&self, _: &mut H) {
+        self.runs(Code::Hash);
+    }
+}
+
+impl Clone for Bomb {
+    fn clone(&self) -> Self {
+        self.runs(Code::Clone);
+        Self(self.0)
+    }
+}
+
+impl fmt::Debug for Bomb {
+    fn fmt(&self, _: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.runs(Code::Debug);
+        Ok(())
+    }
+}
+
+impl Drop for Bomb {
+    fn drop(&mut self) {
+        // A second panic would end any program in Rust.
+        if !std::thread::panicking() {
+            self.runs(Code::Drop);
+        }
+    }
+}
+
+impl Message for Bomb {
+    fn kind(&self) -> &'static str {
+        self.runs(Code::Kind);
+        "bomb"
+    }
+
+    fn size(&self) -> usize {
+        self.runs(Code::Size);
+        1
+    }
+}
+
+/// Node 1 sends node 0 three bombs.
+struct Bomber(Code);
+
+impl Node for Bomber {
+    type Message = Bomb;
+    type Timer = ();
+
+    fn on_start(&mut self, ctx: &mut Context<'_, Self>) {
+        if ctx.id() == NodeId(1) {
+            (0..3).for_each(|_| ctx.send(NodeId(0), Bomb(self.0)));
+        }
+    }
+
+    fn on_message(&mut self, _: NodeId, bomb: Bomb, _: &mut Context<'_, Self>) {
+        std::mem::forget(bomb);
+    }
+}
+
+fn bombed(code: Code, link: LinkOptions) -> Outcome {
+    Simulation::builder(move |_| Bomber(code))
+        .nodes(2)
+        .network(NetworkOptions { link, ..NetworkOptions::default() })
+        .duration(millis(50))
+        .recording(if matches!(code, Code::Debug | Code::Kind) {
+            RecordingLevel::Trace
+        } else {
+            RecordingLevel::Digest
+        })
+        .simulate()
+}
+
+#[test]
+fn a_panic_in_any_code_of_a_message_is_a_verdict_about_its_sender() {
+    let always = Probability::ALWAYS;
+    let link = LinkOptions { delay: Distribution::Constant(MILLI), ..LinkOptions::default() };
+    let twice = LinkOptions { duplication: always, ..link };
+    let damaged = LinkOptions { corruption: always, ..link };
+    let lost = LinkOptions { loss: always, ..link };
+    // It is still under way when the run ends.
+    let slow = LinkOptions { delay: Distribution::Constant(millis(5_000)), ..link };
+    let cases = [
+        (Code::Hash, link),
+        (Code::Kind, link),
+        (Code::Size, link),
+        (Code::Debug, link),
+        (Code::Clone, twice),
+        (Code::Drop, damaged),
+        (Code::Drop, lost),
+        (Code::Drop, slow),
+    ];
+    for (code, link) in cases {
+        let outcome = bombed(code, link);
+        let [(checker, violation)] = &outcome.violations[..] else {
+            panic!("{code:?}: {:?}", outcome.violations)
+        };
+        assert_eq!(checker.name, "panic");
+        let expected = format!(
+            "node#1 panicked: {code:?} went off, at tests/fast/simulation/hostile_nodes.rs"
+        );
+        assert!(violation.message.starts_with(&expected), "{}", violation.message);
+    }
+}
+
+/// Cannot be dropped, and waits for a timer that cannot be hashed.
+struct Sticky;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Fuse;
+
+impl Hash for Fuse {
+    fn hash<H: Hasher>(&self, _: &mut H) {
+        panic!("a fuse has no digest");
+    }
+}
+
+impl Drop for Sticky {
+    fn drop(&mut self) {
+        panic!("it stays");
+    }
+}
+
+impl Node for Sticky {
+    type Message = Bomb;
+    type Timer = Fuse;
+
+    fn on_start(&mut self, ctx: &mut Context<'_, Self>) {
+        if ctx.id() == NodeId(2) {
+            ctx.set_timer(Fuse, millis(10));
+        }
+    }
+
+    fn on_message(&mut self, _: NodeId, _: Bomb, _: &mut Context<'_, Self>) {}
+}
+
+#[test]
+fn a_panic_of_a_timer_or_of_a_node_that_goes_is_a_verdict() {
+    let run = |nodes| Simulation::builder(|_| Sticky).nodes(nodes).duration(millis(50)).simulate();
+    let message = |outcome: &Outcome| {
+        assert_eq!(outcome.violations.len(), 1, "the first panic says enough");
+        outcome.violations[0].1.message.clone()
+    };
+    assert!(message(&run(3)).starts_with("node#2 panicked: a fuse has no digest"));
+    assert!(message(&run(2)).starts_with("node#0 panicked: it stays"));
+}
+
+/// Believes in seven nodes, however many there are: it sends to all of them, claims much about the
+/// last one, and sends clients there first.
+struct Believer(u32);
+
+#[derive(Clone, Debug, Hash)]
+struct Hello;
+impl Message for Hello {}
+
+const LAST: NodeId = NodeId(6);
+
+impl Node for Believer {
+    type Message = Hello;
+    type Timer = ();
+
+    fn on_start(&mut self, ctx: &mut Context<'_, Self>) {
+        (0..=LAST.0).for_each(|node| ctx.send(NodeId(node), Hello));
+        let generation = Generation(1);
+        for claim in [
+            Claim::Role { generation, role: Role::Follower, reason: None },
+            Claim::Vote { generation, candidate: LAST },
+            Membership::Thinks { of: LAST, opinion: Opinion::Trusts }.into(),
+            Membership::Viewed { view: 1, leader: LAST }.into(),
+            Membership::Left { member: LAST }.into(),
+            Ownership::Placed { partition: 0, on: LAST, epoch: generation }.into(),
+            Ownership::Mapped { key: 0, partition: 0 }.into(),
+        ] {
+            ctx.claim(claim);
+        }
+    }
+
+    fn on_message(&mut self, from: NodeId, _: Hello, ctx: &mut Context<'_, Self>) {
+        if from == NodeId(1) && ctx.id() == NodeId(0) {
+            ctx.cover("greeted");
+            ctx.claim(("greeted", 0));
+        }
+    }
+
+    fn on_request(&mut self, request: Request, ctx: &mut Context<'_, Self>) {
+        self.0 += 1;
+        let leader = if self.0.is_multiple_of(2) { LAST } else { NodeId(3) };
+        let knows = self.0.is_multiple_of(3);
+        ctx.reply(request.token, if knows { Reply::ok(0) } else { Reply::NotLeader(Some(leader)) });
+    }
+}
+
+/// Objects when node 0 is greeted by node 1.
+#[derive(Default)]
+struct Unsociable;
+
+impl Checker for Unsociable {
+    fn property(&self) -> Property {
+        Property::new("unsociable", When::Always)
+    }
+
+    fn interest(&self) -> Interest {
+        Interest::CLAIMS
+    }
+
+    fn observe(&mut self, event: &Event) -> Result<(), Violation> {
+        match event.fact {
+            Fact::Claimed(Claim::Custom { .. }) => Err(Violation::new(event.at, "it was greeted")),
+            _ => Ok(()),
+        }
+    }
+
+    fn finish(&mut self, _: Instant) -> Verdict {
+        Verdict::Ok
+    }
+}
+
+/// Three nodes; judged by every checker that needs no more than that.
+fn believers(nodes: usize) -> Scenario {
+    let judges = checkers().filter(|entry| entry.key().is_none());
+    let judges = judges.map(|entry| entry.property.name.to_owned());
+    Scenario {
+        workload: WorkloadOptions::of(3, &[("write", 1)]),
+        checks: Checks::Only(judges.collect()),
+        duration: Duration::from_secs(2),
+        ..Scenario::new("believers", SystemChoice::own(), Cluster::of_size(nodes))
+    }
+}
+
+#[test]
+fn a_message_to_a_node_that_is_not_there_is_lost_and_clients_follow_no_hint_to_it() {
+    let system = OwnSystem::new(|_| Believer(0));
+    let keep = RunOptions { keep_trace: true, ..RunOptions::default() };
+    let run = run_on(&system, &believers(3), &keep).expect("it runs");
+    let misaddressed: Vec<(NodeId, NodeId)> = run
+        .recording
+        .trace
+        .iter()
+        .filter_map(|event| match event.fact {
+            Fact::Misaddressed { to, .. } => event.node.map(|from| (from, to)),
+            _ => None,
+        })
+        .collect();
+    let missing = (0..3).flat_map(|from| (3..7).map(move |to| (NodeId(from), NodeId(to))));
+    assert_eq!(misaddressed, missing.collect::<Vec<_>>());
+    assert_eq!(run.messages.lost, 3 * 4, "nothing else was lost");
+    assert_eq!(run.messages.sent, run.messages.lost + run.messages.delivered);
+    assert!(run.operations.ok > 100, "{run}");
+    assert!(run.violations.iter().all(|found| found.checker != "panic"), "{run}");
+}
+
+#[test]
+fn shrinking_takes_nodes_away_that_others_still_believe_in() {
+    let system = OwnSystem::new(|_| Believer(0)).checker(Unsociable::default);
+    let scenario = Scenario { checks: Checks::Default, ..believers(7) };
+    let options = ShrinkOptions { checker: Some("unsociable".into()), ..ShrinkOptions::default() };
+    let shrunk = shrink(&system, &scenario, &options).expect("it fails");
+    assert_eq!(shrunk.after.nodes, 2, "{:?}", shrunk.explanation);
+    assert_eq!(shrunk.report.verdict, RunVerdict::Violation);
+}
+
+/// Answers each request under the first token that it ever saw, in whatever run.
+struct Confused;
+
+static FIRST: Mutex<Option<ReplyToken>> = Mutex::new(None);
+
+impl Node for Confused {
+    type Message = Hello;
+    type Timer = ();
+
+    fn on_start(&mut self, _: &mut Context<'_, Self>) {}
+
+    fn on_message(&mut self, _: NodeId, _: Hello, _: &mut Context<'_, Self>) {}
+
+    fn on_request(&mut self, request: Request, ctx: &mut Context<'_, Self>) {
+        let token = *FIRST.lock().expect("nobody panics with it").get_or_insert(request.token);
+        ctx.reply(token, Reply::ok(0));
+    }
+}
+
+#[test]
+fn an_answer_to_a_request_of_another_run_is_a_panic_of_the_node() {
+    let run = |nodes| {
+        let cluster = Simulation::builder(|_| Confused).nodes(nodes).clients(1, &[("write", 1)]);
+        cluster.duration(millis(500)).simulate()
+    };
+    assert!(run(1).operations.ok > 0);
+    for nodes in [2, 5] {
+        let (checker, violation) = &run(nodes).violations[0];
+        assert_eq!(checker.name, "panic");
+        assert!(violation.message.contains("does not exist in this run"), "{}", violation.message);
+    }
+}

@@ -1,0 +1,165 @@
+//! Named workloads in scenarios, and on nodes in Rust. `tests/long/programs/workloads.rs` has the
+//! matrix.
+
+#[path = "../../../docs/examples/own_workload.rs"]
+#[allow(dead_code, reason = "it is also a program")]
+mod own_workload;
+
+use elara::prelude::*;
+use elara::run::{RunOptions, RunReport, RunVerdict, run_on};
+use serde_json::json;
+
+use crate::common;
+
+/// Admits a request every 100 ms. As a set or a job queue, it shows each value after a delay.
+#[derive(Default)]
+struct Store {
+    admitted: Option<LocalTime>,
+    delay: Duration,
+    values: Vec<(LocalTime, Value)>,
+}
+
+#[derive(Clone, Debug, Hash)]
+struct Nothing;
+impl Message for Nothing {}
+
+impl Node for Store {
+    type Message = Nothing;
+    type Timer = ();
+
+    fn on_start(&mut self, _: &mut Context<'_, Self>) {}
+
+    fn on_message(&mut self, _: NodeId, _: Nothing, _: &mut Context<'_, Self>) {}
+
+    fn on_request(&mut self, request: Request, ctx: &mut Context<'_, Self>) {
+        let now = ctx.now();
+        let reply = if request.operation.is_read() {
+            let shown = self.values.iter().filter(|(since, _)| *since <= now);
+            Reply::ok(Value::list(shown.map(|(_, value)| value.clone())))
+        } else if self.admitted.is_some_and(|last| now < last + Duration::from_millis(100)) {
+            Reply::Fail("too many")
+        } else {
+            self.admitted = Some(now);
+            self.values.push((now + self.delay, request.operation.value));
+            Reply::ok(Value::Nil)
+        };
+        ctx.reply(request.token, reply);
+    }
+}
+
+static STORE: Description =
+    Description { workloads: &[&own_workload::RATE_LIMIT], ..Description::new("store") };
+
+fn run(workload: &str, delay: u64, change: &str) -> RunReport {
+    let delay = Duration::from_secs(delay);
+    let system = OwnSystem::described(&STORE, move |_, _| Store { delay, ..Store::default() });
+    let scenario = json!({
+        "elara": 1, "name": "s", "system": { "kind": "store" }, "cluster": { "nodes": 1 },
+        "workload": { "kind": workload, "routing": "fixed" }, "duration": "2s",
+    });
+    let scenario =
+        elara::scenario::parse(&system, &scenario.to_string()).and_then(|it| it.set(change));
+    run_on(&system, &scenario.unwrap(), &RunOptions::default()).unwrap()
+}
+
+fn violated(run: &RunReport) -> Vec<&str> {
+    assert_ne!(run.verdict, RunVerdict::Unknown, "{run}");
+    run.violations.iter().map(|it| &*it.checker).collect()
+}
+
+#[test]
+fn a_workload_of_a_user_judges_their_nodes() {
+    assert!(violated(&run("rate-limit", 0, "cluster.nodes=1")).is_empty());
+    assert_eq!(violated(&run("rate-limit", 0, "cluster.nodes=2")), ["admissions"]);
+}
+
+#[test]
+fn a_checker_gets_the_model_of_the_workload() {
+    for checker in ["linearizability", "sequential-consistency", "complete-reads"] {
+        let checks = format!(r#"checks={{"only":["{checker}"]}}"#);
+        assert!(violated(&run("g-set", 0, &checks)).is_empty());
+        assert_eq!(violated(&run("g-set", 1, &checks)), [checker]);
+    }
+}
+
+#[test]
+fn final_reads_are_repeated_until_they_are_complete_or_the_time_is_up() {
+    let [prompt, slow, late] = [0, 5, 15].map(|delay| run("job-queue", delay, "recovery=10s"));
+    assert!(violated(&prompt).is_empty() && violated(&slow).is_empty());
+    // The job of the probe takes as long again.
+    assert_eq!([&prompt, &slow].map(|run| run.virtual_ns / 1_000_000_000), [3, 14]);
+    assert!(late.violations[0].message.contains("s after the faults, nor is any"), "{late}");
+}
+
+#[test]
+fn a_system_of_the_book_takes_only_the_workloads_that_it_serves() {
+    let with = |system: &str, workload: &str| {
+        let scenario = json!({
+            "elara": 1, "name": "s", "system": { "kind": system }, "cluster": { "nodes": 3 },
+            "workload": workload, "duration": "1s",
+        });
+        common::schema::parse(&scenario.to_string())
+    };
+    for (system, workload) in [
+        ("raft-kv", "lin-kv"),
+        ("txn-kv", "bank"),
+        ("txn-kv", "rw-register"),
+        ("partition-log", "kafka"),
+    ] {
+        let run = common::run(&with(system, workload).unwrap(), 1, &[]);
+        assert!(violated(&run).is_empty());
+        assert_eq!(run.overview.left_open().is_some(), workload == "bank");
+    }
+    // It has functions of these names, with other meanings.
+    let error = with("quorum-kv", "set").unwrap_err();
+    assert!(error.contains("quorum-kv has no function `add` of the workload set"), "{error}");
+}
+
+#[cfg(target_os = "linux")]
+mod of_servers {
+    use super::*;
+
+    fn parse(changes: &[&str]) -> Result<Scenario, String> {
+        let text = r#"{ "elara": 1, "name": "s", "servers": { "db": { "run": "db" } },
+            "clients": { "run": "c" } }"#;
+        parse_text(text, changes)
+    }
+
+    fn parse_text(text: &str, changes: &[&str]) -> Result<Scenario, String> {
+        let known: Vec<_> =
+            elara_run::programs::programs().into_iter().map(System::description).collect();
+        let changes: Vec<String> = changes.iter().map(ToString::to_string).collect();
+        let scenario = Scenario::parse_with(&known, "s", text.as_bytes(), &changes);
+        scenario.inspect(|it| it.validate().unwrap()).map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn the_short_form_names_the_same_workload() {
+        let expected = parse(&["workload.kind=kafka", "workload.once=false"]).unwrap();
+        assert_eq!(parse(&["workload=kafka", "workload.once=false"]).unwrap(), expected);
+    }
+
+    #[test]
+    fn a_level_or_a_function_that_does_not_fit_is_an_error() {
+        for (changes, problem) in [
+            (&[][..], "the workload is not named"),
+            (&["workload=qeue"], "did you mean `queue`"),
+            (&["workload=set", "workload.consistency=fifo"], "set has no consistency level `fifo`"),
+            (&["workload=lock", "workload.consistency=lease"], "needs a bound"),
+            (
+                &["workload=g-set", r#"checks=["causal-consistency"]"#],
+                "does not fit the workload g-set",
+            ),
+            (
+                &["workload=lin-kv", r#"checks=["serializable"]"#],
+                "does not fit the workload lin-kv",
+            ),
+            (&["workload=lin-kv", r#"checks=["causal-consistency"]"#], "cannot judge `cas`"),
+            (&["workload=set", "workload.operations.remove=1"], "cannot judge `remove`"),
+            (&["workload=queue", "workload.operations.write=1"], "queue has no function `write`"),
+        ] {
+            let error = parse(changes).unwrap_err();
+            assert!(error.contains(problem), "{changes:?}: {error}");
+        }
+    }
+}
