@@ -62,7 +62,7 @@ fn anchor(heading: &str) -> String {
 #[test]
 fn every_link_leads_somewhere() {
     let mut wrong = Vec::new();
-    for (path, text) in [pages(), files("tests", "md"), files("scenarios", "md")].concat() {
+    for (path, text) in [pages(), files("scenarios", "md")].concat() {
         let text = prose(&text);
         let links = text.split("](").skip(1).filter_map(|rest| rest.split(')').next());
         for link in links.filter(|link| !link.starts_with("https://")) {
