@@ -107,7 +107,8 @@ fn blocks(language: &str) -> impl Iterator<Item = &'static str> {
 fn the_guide_shows_code_that_is_there() {
     let node = concat!(
         include_str!("../../../src/cli/node/lib.rs"),
-        include_str!("../../../src/cli/node/main.rs")
+        include_str!("../../../src/cli/node/main.rs"),
+        include_str!("../../../docs/examples/viewstamped/src/adapter.rs")
     );
     assert!(blocks("rust").count() > 3);
     for block in blocks("rust") {
