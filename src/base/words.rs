@@ -117,7 +117,12 @@ impl<'a> Words<'a> {
     /// The name of a client: `c0`, `c1` ..., or `administrator`, `administrator-2` ...
     #[must_use]
     pub fn client(&self, client: ClientId) -> String {
-        match client.index().checked_sub(self.clients).filter(|_| !self.nodes.is_empty()) {
+        if self.nodes.is_empty() {
+            return client.to_string();
+        }
+
+        // The administrators are numbered after the clients of the workload.
+        match client.index().checked_sub(self.clients) {
             None => client.to_string(),
             Some(0) => "administrator".into(),
             Some(earlier) => format!("administrator-{}", earlier + 1),
@@ -147,9 +152,11 @@ impl<'a> Words<'a> {
             let client = self.client(operation.invoked.client);
             return format!("{client}'s {}", operations::noun(&operation.invoked.operation));
         }
+
         // A client opens a session with request 0, which is not in its history.
         let arrival = self.index.arrivals(request).first().copied();
-        match arrival.and_then(|arrival| self.index.event(arrival.cause)).map(|it| &it.fact) {
+        let delivery = arrival.and_then(|arrival| self.index.event(arrival.cause));
+        match delivery.map(|event| &event.fact) {
             Some(Fact::Delivered { from, .. }) if request.sequence == 0 => {
                 format!("{}'s new session", self.endpoint(*from))
             }
@@ -164,14 +171,13 @@ impl<'a> Words<'a> {
         match self.index.origin_of(digest) {
             Some(EntryOrigin::Request(request)) => {
                 // A request that was retried may be in two different entries.
-                let entries = self.index.applications(request).into_iter();
-                let mut digests = entries.filter_map(|it| it.claim()?.1.entry());
-                let is_repeated = digests.next().is_some_and(|first| first != digest);
-                format!(
-                    "{}{}",
-                    if is_repeated { "a further entry for " } else { "" },
-                    self.request(request)
-                )
+                let applications = self.index.applications(request);
+                let first_entry = applications.iter().find_map(|event| event.claim()?.1.entry());
+                let noun = self.request(request);
+                match first_entry {
+                    Some(first) if first != digest => format!("a further entry for {noun}"),
+                    _ => noun,
+                }
             }
             Some(EntryOrigin::NoOp) => "the no-op of a new leader".into(),
             None => self.digits(digest),
@@ -182,15 +188,14 @@ impl<'a> Words<'a> {
     #[must_use]
     pub fn short_content(&self, digest: u64) -> String {
         match self.index.origin_of(digest) {
-            Some(EntryOrigin::Request(request)) => match self.index.operation(request) {
-                Some(operation) => match &operation.invoked.operation {
-                    it if matches!(it.value, Value::Int(_)) => {
-                        format!("{} {}", it.function, it.value)
-                    }
-                    it => it.function.to_string(),
-                },
-                None => "session".into(),
-            },
+            Some(EntryOrigin::Request(request)) => {
+                let Some(traced) = self.index.operation(request) else { return "session".into() };
+                let operation = &traced.invoked.operation;
+                match operation.value {
+                    Value::Int(number) => format!("{} {number}", operation.function),
+                    _ => operation.function.to_string(),
+                }
+            }
             Some(EntryOrigin::NoOp) => "no-op".into(),
             None => self.digits(digest),
         }
@@ -272,7 +277,8 @@ pub fn count_of(count: u64, noun: &str) -> String {
 /// millisecond.
 #[must_use]
 pub fn format_duration(span: Duration) -> String {
-    let (seconds, millis) = (span.as_secs(), span.subsec_millis());
+    let seconds = span.as_secs();
+    let millis = span.subsec_millis();
     match (seconds, millis) {
         (0, 0) if span.is_zero() => "0 s".into(),
         (0, 0) => format!("{} us", span.subsec_micros()),

@@ -18,24 +18,26 @@ impl Words<'_> {
                 Role::Leader => "becomes leader".into(),
                 role => format!("is a {}", role.name()),
             },
-            Claim::Role { generation, role, .. } => match role {
-                Role::Leader => format!("becomes leader of {}", self.generation(generation)),
-                Role::Candidate => {
-                    format!("asks for {}s in {}", self.vote(), self.generation(generation))
-                }
-                Role::Follower => format!("is a follower in {}", self.generation(generation)),
-                Role::Learner => format!("is a learner in {}", self.generation(generation)),
-            },
-            Claim::Vote { generation, candidate } if self.index.has_promises() => {
+            Claim::Role { generation, role, .. } => {
                 let generation = self.generation(generation);
-                format!(
-                    "promises {} to accept nothing older than {generation}",
-                    self.node(candidate)
-                )
+                match role {
+                    Role::Leader => format!("becomes leader of {generation}"),
+                    Role::Candidate => format!("asks for {}s in {generation}", self.vote()),
+                    Role::Follower | Role::Learner => {
+                        format!("is a {} in {generation}", role.name())
+                    }
+                }
             }
             Claim::Vote { generation, candidate } => {
-                format!("votes for {} in {}", self.node(candidate), self.generation(generation))
+                let generation = self.generation(generation);
+                let candidate = self.node(candidate);
+                if self.index.has_promises() {
+                    format!("promises {candidate} to accept nothing older than {generation}")
+                } else {
+                    format!("votes for {candidate} in {generation}")
+                }
             }
+
             Claim::Append { index, generation, digest } => {
                 let generation = self.generation(generation);
                 format!("appends {index} of {generation} ({})", self.content(digest))
@@ -47,12 +49,16 @@ impl Words<'_> {
             }
             Claim::Commit { index } => format!("counts {index} as committed"),
             Claim::Apply { index, digest, request } => {
-                let content = request.map_or_else(|| self.content(digest), |it| self.request(it));
+                let content = match request {
+                    Some(request) => self.request(request),
+                    None => self.content(digest),
+                };
                 format!("applies {index} ({content})")
             }
             Claim::Recovering => "starts to read its disk".into(),
             Claim::Recovered { last: LogIndex(0), .. } => "is back".into(),
             Claim::Recovered { last, .. } => format!("is back, and its log ends at {last}"),
+
             Claim::LeaseHeld { resource, token } => {
                 format!("holds the lease on {resource} with token {token}")
             }
@@ -76,6 +82,7 @@ impl Words<'_> {
             Claim::Gauge { resource, value, cap } => {
                 format!("uses {value} of {resource}; the limit is {cap}")
             }
+
             Claim::Agreement(claim) => self.agreement(claim),
             Claim::Versioning(claim) => self.versioning(claim),
             Claim::Membership(claim) => self.membership(claim),
@@ -133,12 +140,20 @@ impl Words<'_> {
                 )
             }
             Agreement::Voted { transaction, participant, vote } => {
-                let (vote, transaction) = (commit_vote(vote), self.digits(transaction));
-                format!("{vote} on transaction {transaction} for participant {participant}")
+                let vote = match vote {
+                    CommitVote::Yes => "yes",
+                    CommitVote::No => "no",
+                };
+                let transaction = self.digits(transaction);
+                format!("votes {vote} on transaction {transaction} for participant {participant}")
             }
             Agreement::Decided { transaction, participant, decision } => {
-                let (decides, transaction) = (decides(decision), self.digits(transaction));
-                format!("{decides} transaction {transaction} for participant {participant}")
+                let verb = match decision {
+                    Decision::Commit => "commits",
+                    Decision::Abort => "aborts",
+                };
+                let transaction = self.digits(transaction);
+                format!("{verb} transaction {transaction} for participant {participant}")
             }
             Agreement::Proposed { instance, value } => {
                 format!("proposes {} for instance {instance}", self.content(value))
@@ -168,8 +183,8 @@ impl Words<'_> {
                 format!("drops version {dot} of object {object} in favour of {by}")
             }
             Versioning::Answered { object, request, siblings } => {
-                let (request, ending) =
-                    (self.request(request), if siblings == 1 { "" } else { "s" });
+                let request = self.request(request);
+                let ending = if siblings == 1 { "" } else { "s" };
                 format!("answers {request} with {siblings} version{ending} of object {object}")
             }
             Versioning::Returned { request, dot } => {
@@ -201,6 +216,7 @@ impl Words<'_> {
         let keys = |KeyRange { first, last }| {
             if first == last { format!("range {first}") } else { format!("keys {first} to {last}") }
         };
+
         match claim {
             Ownership::Owns { range, epoch } => format!("owns {} in {epoch}", keys(range)),
             Ownership::Disowns { range } => format!("gives up {}", keys(range)),
@@ -223,6 +239,7 @@ impl Words<'_> {
                 self.digits(digest)
             )
         };
+
         match claim {
             Delivery::FrameSent(sent) => format!("sends {}", frame(sent)),
             Delivery::FrameDelivered(taken) => format!("takes {}", frame(taken)),
@@ -243,19 +260,5 @@ impl Words<'_> {
             }
             Delivery::WatchEnded { watcher } => format!("ends watch {}", self.digits(watcher)),
         }
-    }
-}
-
-const fn commit_vote(vote: CommitVote) -> &'static str {
-    match vote {
-        CommitVote::Yes => "votes yes",
-        CommitVote::No => "votes no",
-    }
-}
-
-const fn decides(decision: Decision) -> &'static str {
-    match decision {
-        Decision::Commit => "commits",
-        Decision::Abort => "aborts",
     }
 }

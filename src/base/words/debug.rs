@@ -10,10 +10,11 @@ use crate::primitives::text::literal_length;
 use crate::words::Words;
 use crate::words::facts::rust_name;
 
-/// These only wrap their content.
+/// The names that only wrap their content, and are left out.
 const WRAPPERS: [&str; 5] = ["Some", "Int", "Text", "List", "Box"];
-/// These are numbers that the name of their field explains. Any other name may be a variant, which
-/// says more.
+
+/// The types of numbers that are left out after the name of a field, which explains them. Any other
+/// name may be a variant, which says more.
 const NUMBERS: [&str; 3] = ["Generation", "LogIndex", "LocalTime"];
 
 impl Words<'_> {
@@ -21,54 +22,59 @@ impl Words<'_> {
     /// JSON, stays as it is.
     #[must_use]
     pub fn plain(&self, text: &str) -> String {
-        let first = text.split(|letter| !is_name(letter)).next().unwrap_or_default();
+        let (first, after) = split_name(text);
         let is_camel_case =
             first.starts_with(char::is_uppercase) && first.contains(char::is_lowercase);
-        let after = &text[first.len()..];
-        if !is_camel_case
-            || !(after.is_empty() || after.starts_with('(') || after.starts_with(" {"))
-        {
-            return text.to_owned();
-        }
-        self.plain_field("", text)
+        let is_value = after.is_empty() || after.starts_with('(') || after.starts_with(" {");
+
+        if is_camel_case && is_value { self.plain_field("", text) } else { text.to_owned() }
     }
 
     /// The `Debug` text of a field's value, in plain words.
     #[must_use]
     pub fn plain_field(&self, field: &str, text: &str) -> String {
+        let mut plain = String::new();
+        let mut rest = text;
         // For each open parenthesis, whether it is shown.
-        let (mut plain, mut rest, mut open) = (String::new(), text, Vec::new());
-        let (mut field, mut outer) = (field, "");
+        let mut open = Vec::new();
+        // The field whose value begins at `rest`, and the variant around it. Both may be empty.
+        let mut field = field;
+        let mut variant = "";
+
         while let Some(letter) = rest.chars().next() {
-            let (name, after) =
-                rest.split_at(rest.find(|letter| !is_name(letter)).unwrap_or(rest.len()));
-            let node = after
-                .strip_prefix('(')
-                .filter(|_| name == "NodeId")
-                .and_then(|it| it.split_once(')'));
-            if let Some((Ok(number), after)) = node.map(|(number, after)| (number.parse(), after)) {
-                plain += &self.node(NodeId(number));
+            let (name, after) = split_name(rest);
+            if let Some((node, after)) = split_node_id(rest) {
+                plain += &self.node(node);
                 rest = after;
             } else if letter.is_ascii_uppercase() {
-                let is_struct = after.starts_with(" {");
                 // The name of a type says nothing after the name of its field or of its variant.
-                let is_repeated = is_struct && !outer.is_empty() && name.starts_with(outer);
-                let is_said = is_repeated
-                    || (!field.is_empty()
-                        && (NUMBERS.contains(&name) || name.eq_ignore_ascii_case(field)))
-                    || WRAPPERS.contains(&name);
-                plain += &if is_said { String::new() } else { rust_name(name) };
-                rest = after.strip_prefix(' ').filter(|_| is_said && is_struct).unwrap_or(after);
+                let is_struct = after.starts_with(" {");
+                let repeats_variant = is_struct && !variant.is_empty() && name.starts_with(variant);
+                let repeats_field = !field.is_empty()
+                    && (NUMBERS.contains(&name) || name.eq_ignore_ascii_case(field));
+                let is_shown = !(repeats_variant || repeats_field || WRAPPERS.contains(&name));
+                if is_shown {
+                    plain += &rust_name(name);
+                }
+
+                rest = if is_struct && !is_shown { after.trim_start() } else { after };
                 if let Some(inner) = after.strip_prefix('(') {
-                    plain += if is_said { "" } else { " " };
+                    if is_shown {
+                        plain.push(' ');
+                    }
                     open.push(false);
-                    (rest, outer) = (inner, name);
+                    rest = inner;
+                    variant = name;
                 }
                 continue;
-            } else if let Some(value) = after.strip_prefix(": ").filter(|_| !name.is_empty()) {
+            } else if !name.is_empty()
+                && let Some(value) = after.strip_prefix(": ")
+            {
                 plain += &name.replace('_', " ");
                 plain.push(' ');
-                (rest, field, outer) = (value, name, "");
+                rest = value;
+                field = name;
+                variant = "";
                 continue;
             } else if !name.is_empty() {
                 plain += name;
@@ -84,17 +90,27 @@ impl Words<'_> {
     }
 }
 
-const fn is_name(letter: char) -> bool {
-    letter.is_ascii_alphanumeric() || letter == '_'
+/// Splits a text after the identifier or the number at its start, which may be empty.
+fn split_name(text: &str) -> (&str, &str) {
+    let end = text.find(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_');
+    text.split_at(end.unwrap_or(text.len()))
 }
 
-/// The words for the sign or the quoted text at the beginning of `rest`, and its length.
+/// Parses a node such as `NodeId(1)` at the start of a text. Also returns the rest of the text.
+fn split_node_id(text: &str) -> Option<(NodeId, &str)> {
+    let (number, rest) = text.strip_prefix("NodeId(")?.split_once(')')?;
+    Some((NodeId(number.parse().ok()?), rest))
+}
+
+/// Translates the punctuation or the string literal at the start of `rest`. Returns the replacement
+/// and the number of bytes that it replaces. `open` tells which open parentheses are shown.
 fn punctuation<'a>(rest: &'a str, open: &mut Vec<bool>) -> (&'a str, usize) {
     for (sign, words) in [("{ ", "("), (" }", ")"), ("..=", " to ")] {
         if rest.starts_with(sign) {
             return (words, sign.len());
         }
     }
+
     let mut length = rest.chars().next().map_or(0, char::len_utf8);
     match &rest[..length] {
         "(" => open.push(true),

@@ -22,20 +22,29 @@ impl Words<'_> {
     /// An event as a sentence.
     #[must_use]
     pub fn sentence(&self, event: &Event) -> Sentence {
-        let actor = match (&event.fact, event.node) {
-            (Fact::History(history), _) => self.client(history.client),
-            (Fact::Claimed(_), Some(node)) if event.group.0 != 0 => self.replica(node, event.group),
-            _ => self.endpoint_of(event).map(|it| self.endpoint(it)).unwrap_or_default(),
-        };
-        let description = |number| Some(rust_name(self.descriptions?.get(&number)?));
         let mut sentence = self.predicate_naming(&event.fact, &|kind| self.message(event, kind));
+        sentence.subject = self.subject(event);
+
+        // A node claims a recovery at its first start too, when it has not been away.
         if matches!(event.fact, Fact::Claimed(Claim::Recovered { .. }))
             && !self.index.events().is_empty()
             && !self.index.follows_restart(event)
         {
             sentence.clause = "has read its disk".into();
         }
-        sentence.subject = match &event.fact {
+        sentence
+    }
+
+    /// The subject of an event's sentence: usually its node or client.
+    fn subject(&self, event: &Event) -> String {
+        let actor = match (&event.fact, event.node) {
+            (Fact::History(history), _) => self.client(history.client),
+            (Fact::Claimed(_), Some(node)) if event.group.0 != 0 => self.replica(node, event.group),
+            _ => self.endpoint_of(event).map(|end| self.endpoint(end)).unwrap_or_default(),
+        };
+        let description = |number| Some(rust_name(self.descriptions?.get(&number)?));
+
+        match &event.fact {
             Fact::Lost { to, kind, .. } => {
                 format!("{} from {actor} to {}", self.message(event, kind), self.endpoint(*to))
             }
@@ -52,8 +61,7 @@ impl Words<'_> {
             Fact::CommandEnded(_) => "the administrator's command".into(),
             Fact::Intervened(InterventionResult::Executed(_)) => format!("the command on {actor}"),
             _ => actor,
-        };
-        sentence
+        }
     }
 
     /// A fact as a sentence without a subject.
@@ -62,6 +70,7 @@ impl Words<'_> {
         self.predicate_naming(fact, &|kind| self.message_name(kind, ""))
     }
 
+    /// Like [`predicate`](Self::predicate). `message` gives the name for a kind of message.
     fn predicate_naming(&self, fact: &Fact, message: &dyn Fn(&str) -> String) -> Sentence {
         let mut detail = String::new();
         let clause = match fact {
@@ -75,14 +84,15 @@ impl Words<'_> {
             Fact::StopRequested => "is asked to stop".into(),
             Fact::Upgraded(version) => format!("gets the version `{version}`"),
             Fact::Restored(copied) => format!("gets its disk back as it was at {copied}"),
-            Fact::Damaged(file) => damage(file),
-            Fact::CommandEnded(end) => command_end(*end),
-            Fact::Intervened(result) => intervention(*result),
-            Fact::ClockCorrected(step) => correction(*step),
+            Fact::Damaged(file) => damage_clause(file),
+            Fact::CommandEnded(end) => command_clause(*end),
+            Fact::Intervened(result) => intervention_clause(*result),
+            Fact::ClockCorrected(step) => correction_clause(*step),
             Fact::Paused => "is paused".into(),
             Fact::Resumed => "resumes".into(),
             Fact::Wiped => "gets an empty disk".into(),
             Fact::DiskSuspect => "has a disk that may lose data from now on".into(),
+
             Fact::Sent { to, kind, .. } => {
                 format!("sends {} to {}", message(kind), self.endpoint(*to))
             }
@@ -102,23 +112,25 @@ impl Words<'_> {
             Fact::LinkDown { peer } => {
                 format!("notices that its connection to {} is broken", self.node(*peer))
             }
+
             Fact::TimerFired { .. } => "fires".into(),
             Fact::Addressed { request, to } => {
                 format!("{} is meant for {}", self.request(*request), self.node(*to))
             }
             Fact::Requested(request) => format!("receives {}", self.request(*request)),
-            Fact::Replied { to, reply, .. } => {
-                let reply =
-                    reply.get().map_or_else(String::new, |it| format!(": {}", self.reply(it)));
-                format!("answers {}{reply}", self.endpoint(*to))
-            }
-            Fact::Disk { action, bytes, error, .. } => disk(*action, *bytes, *error),
+            Fact::Replied { to, reply, .. } => match reply.get() {
+                Some(reply) => format!("answers {}: {}", self.endpoint(*to), self.reply(reply)),
+                None => format!("answers {}", self.endpoint(*to)),
+            },
+
+            Fact::Disk { action, bytes, error, .. } => disk_clause(*action, *bytes, *error),
             Fact::DiskLost { .. } => losses::lost_predicate(fact),
             Fact::Claimed(claim) => {
                 detail = self.claim_detail(claim);
                 self.claim(claim)
             }
             Fact::Covered(point) => format!("reaches the coverage point {point}"),
+
             Fact::FaultBegan { .. } | Fact::PhaseBegan(_) => "begins".into(),
             Fact::FaultEnded { .. } => "ends".into(),
             Fact::Recovery(Milestone::ReadsBegan) => "clients begin their final reads".to_owned(),
@@ -133,15 +145,17 @@ impl Words<'_> {
                 let names = core.iter().map(|node| self.node(*node)).collect();
                 format!("the recovery phase heals only {}", join_list(names))
             }
+
             Fact::History(history) => {
                 detail = history.reason.into();
-                self.operation_event(history)
+                self.operation_clause(history)
             }
-            Fact::Incident(it) => incident(it),
+            Fact::Incident(incident) => incident_clause(incident),
             Fact::Note(note) if note.kind == NoteKind::Log => format!("writes: {}", note.text),
             Fact::Note(note) if note.contradicted_by.is_empty() => self.resolve(&note.text),
             Fact::Note(note) => {
-                let (text, fact) = (self.resolve(&note.text), self.resolve(&note.contradicted_by));
+                let text = self.resolve(&note.text);
+                let fact = self.resolve(&note.contradicted_by);
                 format!("{text}, though {fact}")
             }
         };
@@ -163,7 +177,8 @@ impl Words<'_> {
         };
         let mut clauses = Vec::new();
         for (from, to) in &groups {
-            let is_mutual = groups.iter().any(|back| (&back.0, &back.1) == (to, from));
+            let is_mutual =
+                groups.iter().any(|(senders, receivers)| senders == to && receivers == from);
             if !is_mutual {
                 clauses.push(format!("from {} to {}", side(from), side(to)));
             } else if from < to {
@@ -185,10 +200,12 @@ impl Words<'_> {
         }
     }
 
-    fn operation_event(&self, history: &HistoryEvent) -> String {
+    /// The invocation or the completion of an operation, as a clause about its client.
+    fn operation_clause(&self, history: &HistoryEvent) -> String {
         // In a successful completion, the result has replaced the argument.
-        let invoked = self.index.operation(history.request).map(|it| &it.invoked.operation);
+        let invoked = self.index.operation(history.request).map(|traced| &traced.invoked.operation);
         let noun = operations::noun(invoked.unwrap_or(&history.operation));
+
         match (history.phase, invoked) {
             (Phase::Invoke, _) => operations::clause(&history.operation),
             (Phase::Ok, None) => format!("gets the answer {}", history.operation),
@@ -202,7 +219,7 @@ impl Words<'_> {
     }
 }
 
-fn incident(Incident { kind, text, .. }: &Incident) -> String {
+fn incident_clause(Incident { kind, text, .. }: &Incident) -> String {
     match kind {
         IncidentKind::Crash | IncidentKind::Exit => format!("has a program that ends: {text}"),
         IncidentKind::Log => format!("logs: {text}"),
@@ -217,9 +234,12 @@ fn incident(Incident { kind, text, .. }: &Incident) -> String {
     }
 }
 
-fn damage(DamagedFile { path, kind, bytes }: &DamagedFile) -> String {
-    let (count, start) = (bytes.end - bytes.start, with_thousands_separators(bytes.start));
-    let (bits, bytes) = (count_of(count, "bit"), count_of(count, "byte"));
+fn damage_clause(DamagedFile { path, kind, bytes }: &DamagedFile) -> String {
+    let start = with_thousands_separators(bytes.start);
+    let count = bytes.end - bytes.start;
+    let bits = count_of(count, "bit");
+    let bytes = count_of(count, "byte");
+
     match kind {
         DamageKind::Flip => format!("has {bits} flipped in `{path}`, at offset {start}"),
         DamageKind::Zero => format!("has {bytes} of `{path}` zeroed, at offset {start}"),
@@ -228,7 +248,7 @@ fn damage(DamagedFile { path, kind, bytes }: &DamagedFile) -> String {
     }
 }
 
-fn intervention(result: InterventionResult) -> String {
+fn intervention_clause(result: InterventionResult) -> String {
     match result {
         InterventionResult::Killed(process) => format!("has its process `{process}` killed"),
         InterventionResult::Paused(process) => format!("has its process `{process}` paused"),
@@ -239,17 +259,18 @@ fn intervention(result: InterventionResult) -> String {
         InterventionResult::NoProcess => "has no such process".into(),
         InterventionResult::Reset(0) => "has no such connection".into(),
         InterventionResult::Reset(count) => format!("loses {}", count_of(count, "connection")),
-        InterventionResult::Executed(end) => command_end(end),
+        InterventionResult::Executed(end) => command_clause(end),
     }
 }
 
-fn correction(step: i64) -> String {
+/// The clause for a wall clock that is corrected by `step` nanoseconds.
+fn correction_clause(step: i64) -> String {
     let span = format_duration(std::time::Duration::from_nanos(step.unsigned_abs()));
     let direction = if step < 0 { "back" } else { "forward" };
     format!("has its clock set right at the end of the faults, {span} {direction}")
 }
 
-fn command_end(end: CommandEnd) -> String {
+fn command_clause(end: CommandEnd) -> String {
     match end {
         CommandEnd::Succeeded => "succeeds".into(),
         CommandEnd::Failed(why) => format!("fails: {why}"),
@@ -288,10 +309,11 @@ const fn disk_verb(action: DiskAction) -> &'static str {
     }
 }
 
-fn disk(action: DiskAction, bytes: u64, error: Option<DiskError>) -> String {
+fn disk_clause(action: DiskAction, bytes: u64, error: Option<DiskError>) -> String {
     if let Some(error) = error {
         return format!("cannot {}: {error}", disk_verb(action));
     }
+
     match action {
         DiskAction::Open => "opens a file".into(),
         DiskAction::Read => format!("reads {bytes} bytes from its disk"),
@@ -320,12 +342,15 @@ pub fn rust_name(text: &str) -> String {
     {
         name = inner;
     }
-    let (mut words, mut previous) = (String::new(), 'A');
+
+    // A capital begins a new word, unless it is the first letter or follows another capital.
+    let mut words = String::new();
+    let mut after_lowercase = false;
     for letter in name.chars().take_while(is_name) {
-        if letter.is_uppercase() && !previous.is_uppercase() {
+        if letter.is_uppercase() && after_lowercase {
             words.push(' ');
         }
-        previous = letter;
+        after_lowercase = !letter.is_uppercase();
         words.extend(letter.to_lowercase());
     }
     words

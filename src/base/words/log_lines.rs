@@ -1,10 +1,10 @@
 //! Guesses which line of a log explains a failure. The last one seldom does.
 //!
-//! No verdict depends on this guess, only explanations and the signature of an end.
+//! No verdict depends on this guess, only explanations and the signature of a program's exit.
 
 use serde_json::Value as Json;
 
-/// How likely a line is to explain an end.
+/// How likely a line is to explain why a program has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Gravity {
     /// It is part of a stack trace, or only says that the server ends.
@@ -21,7 +21,8 @@ pub enum Gravity {
     Bug,
 }
 
-/// The texts by which each gravity is known. The first row that has one counts.
+/// The substrings that show each gravity. The first row with a match counts. Some words lack their
+/// first letter, so that they match with and without a capital.
 const SIGNS: [(Gravity, &[&str]); 5] = [
     (
         Gravity::Noise,
@@ -79,25 +80,29 @@ const PREFIX_MAX: usize = 60;
 #[must_use]
 pub fn gravity(line: &str) -> Gravity {
     // Stack traces are indented, but so are the whole logs of some servers.
-    let has_level = ["[", "ERROR", "FATAL"].iter().any(|it| line.trim_start().starts_with(it));
+    let has_level =
+        ["[", "ERROR", "FATAL"].iter().any(|level| line.trim_start().starts_with(level));
     let is_continuation =
         line.starts_with(char::is_whitespace) && !has_level && time_position(line).is_none();
     if is_continuation || !line.contains(char::is_alphabetic) {
         return Gravity::Noise;
     }
+
     let row = SIGNS.iter().find(|(_, signs)| signs.iter().any(|sign| line.contains(sign)));
     let gravity = row.map_or(Gravity::Plain, |(gravity, _)| *gravity);
     if gravity > Gravity::Plain && gives_no_reason(line) { Gravity::Noise } else { gravity }
 }
 
+/// Whether the message of a line has only [`EMPTY_WORDS`], such as "Fatal error, exiting".
 fn gives_no_reason(line: &str) -> bool {
     let message = message(line).to_lowercase();
     message
-        .split(|it: char| !it.is_alphabetic())
+        .split(|letter: char| !letter.is_alphabetic())
         .all(|word| word.is_empty() || EMPTY_WORDS.contains(&word))
 }
 
-/// A line without its time and what precedes that. Of a line in JSON, the message and the error.
+/// The message of a log line: the text after its timestamp and similar prefixes. For a line in
+/// JSON, it is the fields with the message and the error.
 #[must_use]
 pub fn message(line: &str) -> String {
     let json: Json = serde_json::from_str(line).unwrap_or_default();
@@ -106,10 +111,12 @@ pub fn message(line: &str) -> String {
     if !fields.is_empty() {
         return fields.join(": ");
     }
+
     let Some(time) = time_position(line) else { return line.trim().to_owned() };
     let (_, mut rest) = first_word(&line[time..]);
     while !rest.is_empty() {
-        // The zone, a process id, or a sign for the level; but a number may begin the message.
+        // Skip the time zone, a process id, or a symbol for the level. But a number may also begin
+        // the message.
         let (word, after) = first_word(rest);
         let is_count = word.parse::<u64>().is_ok() && after.starts_with(char::is_lowercase);
         let is_prefix = word == "UTC" || (word.ends_with(']') && !word.contains('['));
@@ -127,8 +134,9 @@ fn first_word(text: &str) -> (&str, &str) {
     (word, rest.trim_start())
 }
 
+/// The offset of the first time of day, such as `12:34:56`, near the start of a line.
 fn time_position(line: &str) -> Option<usize> {
-    let fits = |(byte, form): (&u8, &u8)| byte == form || *form == b'0' && byte.is_ascii_digit();
+    let fits = |(byte, form): (&u8, &u8)| byte == form || (*form == b'0' && byte.is_ascii_digit());
     let is_time = |bytes: &[u8]| bytes.iter().zip(b"00:00:00").all(fits);
     line.as_bytes().windows(8).take(PREFIX_MAX).position(is_time)
 }
@@ -143,9 +151,11 @@ const ID_LENGTH_MIN: usize = 8;
 pub fn masked(text: &str, nodes: &[String]) -> String {
     let is_in_word = |letter: char| letter.is_alphanumeric() || letter == '-';
     let varies = |word: &str| {
-        let is_id = word.len() >= ID_LENGTH_MIN && word.chars().all(|it| it.is_ascii_hexdigit());
+        let is_id =
+            word.len() >= ID_LENGTH_MIN && word.chars().all(|digit| digit.is_ascii_hexdigit());
         is_id || word.contains(char::is_numeric) || nodes.iter().any(|node| node == word)
     };
+
     let mut result = String::new();
     // The end of the last `#`, unless a word that stays has followed it.
     let mut mask_end = None;

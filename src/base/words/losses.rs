@@ -24,6 +24,7 @@ pub fn shown_path(path: &str) -> String {
         Some(absolute) if absolute.starts_with('/') => absolute,
         _ => path,
     };
+
     // Bytes that cannot be printed stay escaped.
     let text = unescape(path).and_then(|bytes| String::from_utf8(bytes).ok());
     text.filter(|text| !text.contains(char::is_control)).unwrap_or_else(|| path.to_owned())
@@ -33,12 +34,12 @@ pub fn shown_path(path: &str) -> String {
 /// is the only listed loss; for several, use [`loss_clauses`].
 #[must_use]
 pub fn loss_clause(unsynced: &Unsynced, loss: &Loss) -> String {
-    // Only the clause about data depends on other losses, and data take nothing with them.
+    // Only a clause about data depends on other losses, and a loss of data implies no others.
     Lost { unsynced, losses: std::slice::from_ref(loss) }.clause(loss).with_reason()
 }
 
-/// The [effective](Unsynced::effective) losses of a list as clauses, each kind first, by harm, and
-/// none twice.
+/// The [effective](Unsynced::effective) losses of a list as clauses, without duplicates. One loss
+/// of each kind comes first, the most harmful kind at the top. The other losses follow.
 #[must_use]
 pub fn loss_clauses(unsynced: &Unsynced, listed: &[Loss]) -> Vec<String> {
     Lost { unsynced, losses: &unsynced.effective(listed) }.clauses(&|_| true, Clause::with_reason)
@@ -51,7 +52,9 @@ pub fn lost_amount(fact: &Fact) -> Option<String> {
     let &Fact::DiskLost { lost, torn, changes, was_reported_durable, .. } = fact else {
         return None;
     };
-    let (sectors, changed) = (count_of(lost + torn, "sector"), count_of(changes, "change"));
+
+    let sectors = count_of(lost + torn, "sector");
+    let changed = count_of(changes, "change");
     Some(match (lost + torn, changes) {
         _ if was_reported_durable => "loses data that its disk had reported as synced".into(),
         (0, 0) => "loses nothing".into(),
@@ -74,6 +77,7 @@ pub fn lost_parts_if(fact: &Fact, is_wanted: &dyn Fn(&Unsynced, &Loss) -> bool) 
     let Fact::DiskLost { details, was_reported_durable, .. } = fact else { return Vec::new() };
     let Some(details) = details.get() else { return Vec::new() };
     let lost = Lost { unsynced: &details.unsynced, losses: &details.losses };
+
     // After a lying sync, "it was not synced" may be untrue.
     lost.clauses(
         &|loss| is_wanted(lost.unsynced, loss),
@@ -91,6 +95,7 @@ pub(super) fn lost_predicate(fact: &Fact) -> String {
     lost_amount(fact).into_iter().chain(parts).collect::<Vec<_>>().join("; ")
 }
 
+/// A loss in words, such as "log is empty", and its reason, such as "it was not synced".
 struct Clause {
     effect: String,
     reason: String,
@@ -113,28 +118,34 @@ struct Lost<'a> {
 }
 
 impl Lost<'_> {
+    /// The wanted losses in the order of [`loss_clauses`], each formatted by `text`.
     fn clauses(
         &self,
         is_wanted: &dyn Fn(&Loss) -> bool,
         text: fn(Clause) -> String,
     ) -> Vec<String> {
-        let mut losses: Vec<&Loss> = self.losses.iter().filter(|it| is_wanted(it)).collect();
+        let mut losses: Vec<&Loss> = self.losses.iter().filter(|loss| is_wanted(loss)).collect();
         losses.sort_by_key(|loss| harm_rank(loss));
+
         // A sentence names only the first few, so one frequent kind must not hide the other kinds.
         let kinds = losses.chunk_by(|one, other| harm_rank(one) == harm_rank(other));
-        let losses = kinds.clone().map(|it| &it[0]).chain(kinds.flat_map(|it| &it[1..]));
-        let mut said = SortedSet::new();
-        let clauses = losses.map(|loss| text(self.clause(loss)));
-        clauses.filter(|clause| said.insert(clause.clone())).collect()
+        let first_of_each = kinds.clone().map(|kind| &kind[0]);
+        let others = kinds.flat_map(|kind| &kind[1..]);
+
+        let mut seen = SortedSet::new();
+        let clauses = first_of_each.chain(others).map(|loss| text(self.clause(loss)));
+        clauses.filter(|clause| seen.insert(clause.clone())).collect()
     }
 
+    /// Describes one loss: by the state in which it leaves its file, if that is certain.
     fn clause(&self, loss: &Loss) -> Clause {
         if let Some(change) = self.unsynced.change_of(loss) {
-            return self.change(change);
+            return Clause::new(self.change_effect(change), change_reason(change));
         }
         let Some(file) = self.unsynced.file_of(loss) else {
             return Clause::new(format!("`{loss}` loses nothing"), "no such thing was unsynced");
         };
+
         let former = if file.back > 0 { "the former " } else { "" };
         let name = format!("{former}{}", shown_path(&file.path));
         let state = match &loss.part {
@@ -143,43 +154,16 @@ impl Lost<'_> {
             LostPart::Bytes(bytes) => self.lost_bytes(file, &name, bytes),
             LostPart::Change(_) => unreachable!("a file loses data"),
         };
-        let place = match &loss.part {
-            LostPart::Tail(from @ 1..) => {
-                format!(" from offset {} on", with_thousands_separators(*from))
-            }
-            LostPart::Bytes(bytes) => {
-                // The first dirty sector may begin with bytes that are durable.
-                let end = bytes.end.min(file.len);
-                let start = if file.first_written < end {
-                    bytes.start.max(file.first_written)
-                } else {
-                    bytes.start
-                };
-                format!(", in {},", bytes_at(&(start..end)))
-            }
-            _ => String::new(),
-        };
-        state.unwrap_or_else(|| {
-            Clause::new(
-                format!("the last writes to {name}{place} are lost"),
-                "they were not synced",
-            )
-        })
+        state.unwrap_or_else(|| lost_writes(file, &name, &loss.part))
     }
 
-    fn change(&self, change: &PendingChange) -> Clause {
-        let (path, other) =
-            (shown_path(&change.path), shown_path(change.new_path.as_deref().unwrap_or("")));
-        let mut changes = self.unsynced.changes.iter();
-        let is_renamed = changes.any(|it| {
-            it.new_path.is_some() && (it.inode == change.inode || it.kind == ChangeKind::Exchange)
-        });
-        let directory =
-            |path: &str| path.rsplit_once('/').map(|(directory, _)| directory.to_owned());
-        let effect = match (change.kind, change.lengths) {
-            (ChangeKind::MakeDirectory, _)
-                if !is_renamed && change.back == 0 && !self.has_predecessor(change) =>
-            {
+    /// Names a lost change: "the rename of a to b is lost".
+    fn change_effect(&self, change: &PendingChange) -> String {
+        let path = shown_path(&change.path);
+        let other = shown_path(change.new_path.as_deref().unwrap_or(""));
+
+        match (change.kind, change.lengths) {
+            (ChangeKind::MakeDirectory, _) if self.loses_whole_directory(change) => {
                 format!("the directory {path} is lost, with all that is in it")
             }
             (ChangeKind::MakeDirectory, _) => {
@@ -198,54 +182,53 @@ impl Lost<'_> {
                 let noun = if new < old { "truncation" } else { "extension" };
                 format!("the {noun} of {path} to {} is lost", count_of(new, "byte"))
             }
-        };
-        let reason = match change.kind {
-            ChangeKind::Resize => "the file was not synced",
-            ChangeKind::Attribute(_) => "its inode was not synced",
-            ChangeKind::Rename if directory(&path) != directory(&other) => {
-                "its new directory was not synced"
-            }
-            ChangeKind::Exchange if directory(&path) != directory(&other) => {
-                "their directories were not synced"
-            }
-            ChangeKind::Exchange => "their directory was not synced",
-            _ if change.is_directory => "its parent was not synced",
-            _ => "its directory was not synced",
-        };
-        Clause::new(effect, reason)
+        }
     }
 
-    /// Whether an earlier directory with this name may come back.
-    fn has_predecessor(&self, change: &PendingChange) -> bool {
-        self.unsynced.changes.iter().any(|it| it.path == change.path && it.call < change.call)
+    /// Whether a directory is certainly gone if its creation is lost: no rename may have moved it,
+    /// and no other directory with its path may take its place.
+    fn loses_whole_directory(&self, creation: &PendingChange) -> bool {
+        let changes = &self.unsynced.changes;
+        let is_renamed = changes.iter().any(|change| {
+            change.new_path.is_some()
+                && (change.inode == creation.inode || change.kind == ChangeKind::Exchange)
+        });
+        let has_predecessor = changes
+            .iter()
+            .any(|change| change.path == creation.path && change.call < creation.call);
+
+        creation.back == 0 && !is_renamed && !has_predecessor
     }
 
     /// Whether the file has its path and its `durable_len` after the failure: no lost change
     /// concerns it or its directories.
     fn is_in_place(&self, file: &PendingFile) -> bool {
-        let leads_to_it = |path: &str| {
-            file.path
-                .strip_prefix(path)
-                .is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+        let concerns_file = |change: &PendingChange| {
+            let below = file.path.strip_prefix(change.new_path.as_ref().unwrap_or(&change.path));
+            let is_on_path = below.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'));
+            let is_attribute = matches!(change.kind, ChangeKind::Attribute(_));
+            !is_attribute && (change.inode == file.inode || is_on_path)
         };
-        let changes = self.losses.iter().filter_map(|loss| self.unsynced.change_of(loss));
-        let mut changes = changes.filter(|it| !matches!(it.kind, ChangeKind::Attribute(_)));
-        file.back == 0
-            && !changes.any(|it| {
-                it.inode == file.inode || leads_to_it(it.new_path.as_ref().unwrap_or(&it.path))
-            })
+
+        let mut lost_changes = self.losses.iter().filter_map(|loss| self.unsynced.change_of(loss));
+        file.back == 0 && !lost_changes.any(concerns_file)
     }
 
+    /// The state of a file that loses these bytes: a torn sector, old content, or zeros. `None` if
+    /// a lost tail overlaps them, or if they are partly old content and partly zeros.
     fn lost_bytes(&self, file: &PendingFile, name: &str, bytes: &Range<u64>) -> Option<Clause> {
-        let Range { start, end } = bytes.start..bytes.end.min(file.len);
+        let start = bytes.start;
+        let end = bytes.end.min(file.len);
         let mut others = self.losses.iter().filter(|loss| file.is_named_by(loss));
         if others.any(|loss| matches!(loss.part, LostPart::Tail(from) if from < end)) {
             return None;
         }
+
         let sector = start / SECTOR * SECTOR;
         let is_end_of_write = start == file.durable_len || file.lengths.contains(&start);
-        let new = start.max(file.durable_len)..end;
+        let appended = start.max(file.durable_len)..end;
         let is_torn = start > sector.max(file.first_written) && !is_end_of_write;
+
         Some(if is_torn && end == file.len.min(sector + SECTOR) {
             let offset = with_thousands_separators(sector);
             let effect = format!(
@@ -258,17 +241,54 @@ impl Lost<'_> {
                 format!("{name} keeps its old content in {}", bytes_at(&(start..end))),
                 "the new one was not synced",
             )
-        } else if new == (0..file.len) {
+        } else if appended == (0..file.len) {
             Clause::new(format!("{name} has only zeros"), &all_unsynced(file))
         } else if start.max(file.first_written) >= file.durable_len {
             Clause::new(
-                format!("{name} has zeros in {}", bytes_at(&new)),
+                format!("{name} has zeros in {}", bytes_at(&appended)),
                 "the data were not synced",
             )
         } else {
             return None;
         })
     }
+}
+
+/// Names the missing sync that would have made a change durable.
+fn change_reason(change: &PendingChange) -> &'static str {
+    let directory =
+        |path: &str| shown_path(path).rsplit_once('/').map(|(parent, _)| parent.to_owned());
+    let crosses_directories =
+        directory(&change.path) != change.new_path.as_deref().and_then(directory);
+
+    match change.kind {
+        ChangeKind::Resize => "the file was not synced",
+        ChangeKind::Attribute(_) => "its inode was not synced",
+        ChangeKind::Rename if crosses_directories => "its new directory was not synced",
+        ChangeKind::Exchange if crosses_directories => "their directories were not synced",
+        ChangeKind::Exchange => "their directory was not synced",
+        _ if change.is_directory => "its parent was not synced",
+        _ => "its directory was not synced",
+    }
+}
+
+/// Names the lost writes to a file, and says nothing about the state in which that leaves it.
+fn lost_writes(file: &PendingFile, name: &str, part: &LostPart) -> Clause {
+    let place = match part {
+        LostPart::Tail(from @ 1..) => {
+            format!(" from offset {} on", with_thousands_separators(*from))
+        }
+        LostPart::Bytes(bytes) => {
+            // The first dirty sector may begin with bytes that are durable.
+            let mut lost = bytes.start..bytes.end.min(file.len);
+            if file.first_written < lost.end {
+                lost.start = lost.start.max(file.first_written);
+            }
+            format!(", in {},", bytes_at(&lost))
+        }
+        _ => String::new(),
+    };
+    Clause::new(format!("the last writes to {name}{place} are lost"), "they were not synced")
 }
 
 /// The rank of a kind of loss: 0 for the most harmful.
@@ -297,6 +317,7 @@ fn lost_end(file: &PendingFile, name: &str, from: u64) -> Option<Clause> {
     if kept >= file.len || file.loses(&LostPart::Bytes(overwritten)) {
         return None;
     }
+
     Some(match (kept, file.len - kept) {
         (0, _) => Clause::new(format!("{name} is empty"), &all_unsynced(file)),
         (_, 1) => Clause::new(format!("{name} loses its last byte"), "it was not synced"),
@@ -307,14 +328,13 @@ fn lost_end(file: &PendingFile, name: &str, from: u64) -> Option<Clause> {
     })
 }
 
+/// The reason why a file loses all its content: "its 4,096 bytes were not synced".
 fn all_unsynced(file: &PendingFile) -> String {
-    format!(
-        "its {} {} not synced",
-        count_of(file.len, "byte"),
-        if file.len == 1 { "was" } else { "were" }
-    )
+    let verb = if file.len == 1 { "was" } else { "were" };
+    format!("its {} {verb} not synced", count_of(file.len, "byte"))
 }
 
+/// A range of a file in words: "512 bytes at offset 1,024".
 fn bytes_at(bytes: &Range<u64>) -> String {
     let count = count_of(bytes.end.saturating_sub(bytes.start), "byte");
     format!("{count} at offset {}", with_thousands_separators(bytes.start))

@@ -1,4 +1,4 @@
-//! The operations of clients, and their answers, in words. Each function brings its own.
+//! The operations of clients, and their answers, in the words that their functions define.
 
 use crate::history::{Operation, Phrases, Value, ValueShape};
 
@@ -27,16 +27,16 @@ pub fn short_request(operation: &Operation) -> String {
 /// The result of a successful operation; `None` if it only acknowledges the operation.
 #[must_use]
 pub fn answer(invoked: &Operation, completed: &Operation) -> Option<String> {
-    let tells = match invoked.function.definition().result {
+    let is_informative = match invoked.function.definition().result {
         ValueShape::Acknowledgement | ValueShape::Argument => false,
         ValueShape::Any => completed.value != invoked.value,
         ValueShape::NumberOrNil => completed.value != Value::Nil,
         _ => true,
     };
-    tells.then(|| result(invoked, &completed.value))
+    is_informative.then(|| result(invoked, &completed.value))
 }
 
-/// The result of an operation, whether it tells anything or not.
+/// The result of an operation, even if it only acknowledges the operation.
 #[must_use]
 pub fn result(invoked: &Operation, result: &Value) -> String {
     let completed = Operation { value: result.clone(), ..invoked.clone() };
@@ -49,9 +49,11 @@ pub fn result(invoked: &Operation, result: &Value) -> String {
 #[must_use]
 pub fn with_result(invoked: &Operation, value: &Value) -> String {
     let completed = Operation { value: value.clone(), ..invoked.clone() };
-    match answer(invoked, &completed).filter(|_| completed.shows_result()) {
-        Some(result) => format!("{} is answered with {result}", noun(invoked)),
-        None => format!("{} is acknowledged", noun(invoked)),
+    match answer(invoked, &completed) {
+        Some(result) if completed.shows_result() => {
+            format!("{} is answered with {result}", noun(invoked))
+        }
+        _ => format!("{} is acknowledged", noun(invoked)),
     }
 }
 

@@ -72,7 +72,9 @@ pub fn leader_labels(
     generation: Generation,
     group: Option<GroupId>,
 ) -> [String; 3] {
-    let (number, name) = (generation.0, words.generation(generation));
+    let Generation(number) = generation;
+    let name = words.generation(generation);
+
     match group {
         None if generation == Generation::NONE => ["leads", "leads", ""].map(str::to_owned),
         Some(group) if generation == Generation::NONE => {
