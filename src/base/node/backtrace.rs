@@ -3,17 +3,17 @@
 //! It has dozens of frames of elara, of tokio and of the standard library, and a report shows few
 //! lines. So only the frames of the node and of its other dependencies are kept.
 
-/// The frames that are left out, by a part of their place.
+/// A frame is left out if its source location contains one of these.
 const RUNTIME_FILES: [&str; 4] = ["/rustc/", "tokio/traced", "/rustlib/", "/tokio-1."];
 
-/// The same by the crate of their function. Those of the C library have none.
+/// A frame is left out if its function is in one of these crates.
 const RUNTIME_CRATES: &str =
     "std core alloc test __rustc tokio elara_base elara_simulation elara_tokio";
 
 /// The panic hook runs inside this function.
 const BEFORE_NODE: &str = "__rust_end_short_backtrace";
 
-/// The callers of node code, by a part of their function or their place.
+/// A frame is a caller of node code if its function or its source location contains one of these.
 const AFTER_NODE: [&str; 5] = [
     "::Simulation",
     "/node/host.rs:",
@@ -27,39 +27,47 @@ const FRAMES_MAX: usize = 20;
 
 /// One line for each frame that is kept. `backtrace` is the text of a
 /// [`std::backtrace::Backtrace`], in which the line of a frame may be followed by one with its
-/// place.
+/// source location.
 #[must_use]
 pub fn own_frames(backtrace: &str) -> Vec<String> {
     let mut frames: Vec<(&str, Option<&str>)> = Vec::new();
     for line in backtrace.lines().map(str::trim) {
         match (line.strip_prefix("at "), frames.last_mut()) {
-            (Some(place), Some(frame)) => frame.1 = Some(place),
+            (Some(location), Some(frame)) => frame.1 = Some(location),
             _ => frames.push((line.split_once(": ").map_or(line, |(_, function)| function), None)),
         }
     }
+
     let first = frames.iter().position(|(function, _)| function.contains(BEFORE_NODE)).unwrap_or(0);
-    let inside = frames[first..].iter().take_while(|(function, place)| {
-        !AFTER_NODE
-            .iter()
-            .any(|part| function.contains(part) || place.is_some_and(|place| place.contains(part)))
-    });
-    let own = inside.filter_map(|&(function, place)| own_frame(function, place));
-    own.take(FRAMES_MAX).collect()
+    frames[first..]
+        .iter()
+        .take_while(|&&(function, location)| !calls_node(function, location.unwrap_or("")))
+        .filter_map(|&(function, location)| own_frame(function, location))
+        .take(FRAMES_MAX)
+        .collect()
+}
+
+fn calls_node(function: &str, location: &str) -> bool {
+    AFTER_NODE.iter().any(|part| function.contains(part) || location.contains(part))
 }
 
 /// The line for a frame; `None` if it is left out.
-fn own_frame(function: &str, place: Option<&str>) -> Option<String> {
+fn own_frame(function: &str, location: Option<&str>) -> Option<String> {
     let path = function.trim_start_matches('<');
     if RUNTIME_CRATES.split(' ').any(|name| path.split("::").next() == Some(name)) {
         return None;
     }
-    let Some(place) = place else { return path.contains("::").then(|| function.to_owned()) };
-    if RUNTIME_FILES.iter().any(|part| place.contains(part)) || !place.contains(".rs:") {
+
+    // A function of the C library has neither a module path nor a Rust source file.
+    let Some(location) = location else { return path.contains("::").then(|| function.to_owned()) };
+    if RUNTIME_FILES.iter().any(|part| location.contains(part)) || !location.contains(".rs:") {
         return None;
     }
-    // The place of a published crate starts with its name and version.
-    let published = place.split_once("/registry/src/").and_then(|(_, rest)| rest.split_once('/'));
-    Some(format!("{} in {function}", published.map_or(place, |(_, rest)| rest)))
+
+    // A location in a published crate is shown from the crate's name and version on.
+    let published =
+        location.split_once("/registry/src/").and_then(|(_, rest)| rest.split_once('/'));
+    Some(format!("{} in {function}", published.map_or(location, |(_, rest)| rest)))
 }
 
 #[cfg(test)]

@@ -248,8 +248,10 @@ impl<'a, M, T> PartContext<'a, M, T> {
         handle: impl FnOnce(&mut PartContext<'_, M2, T2>) -> R,
     ) -> R {
         assert!(outbox.messages.is_empty(), "the last call emptied the outbox");
+
         let machine = self.machine.for_group(group);
         let result = handle(&mut PartContext { machine, outbox });
+
         self.outbox.messages.extend(outbox.messages.drain(..).map(wrap_message));
         self.outbox
             .timers
@@ -301,17 +303,16 @@ impl<'a> Machine<'a> {
     pub fn new(parts: MachineParts<'a>) -> Self {
         let MachineParts { node, nodes, clock, random, disk, effects, first_start, fault_points } =
             parts;
-        let (group, version) = (GroupId(0), INITIAL_VERSION);
         Self {
             node,
             nodes,
-            group,
+            group: GroupId(0),
             clock,
             random,
             disk,
             effects,
             first_start,
-            version,
+            version: INITIAL_VERSION,
             fault_points,
         }
     }
@@ -332,16 +333,15 @@ impl<'a> Machine<'a> {
         disk: &'a mut dyn DiskDriver,
         effects: &'a mut Effects,
     ) -> Self {
-        let (node, nodes, first_start, fault_points) = (NodeId(0), 1, true, &[]);
         Self::new(MachineParts {
-            node,
-            nodes,
+            node: NodeId(0),
+            nodes: 1,
             clock,
             random,
             disk,
             effects,
-            first_start,
-            fault_points,
+            first_start: true,
+            fault_points: &[],
         })
     }
 

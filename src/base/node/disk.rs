@@ -190,18 +190,23 @@ pub struct TimedResult<T> {
 pub trait DiskDriver {
     /// Opens or creates a file.
     fn open(&mut self, now: Instant, path: &str, mode: OpenMode) -> TimedResult<FileId>;
+
     /// Closes a file.
     fn close(&mut self, file: FileId);
+
     /// The path of a file and its length in bytes, for the trace of a simulation.
     fn describe(&self, file: FileId) -> (String, u64) {
         (format!("{file:?}"), 0)
     }
+
     /// The effect of the last call, for the trace of a simulation.
     fn last_effect(&self) -> CallEffect {
         CallEffect::default()
     }
+
     /// The length of a file, in bytes.
     fn len(&mut self, now: Instant, file: FileId) -> TimedResult<u64>;
+
     /// Reads from `offset` until the buffer is full or the file ends; returns the number of bytes.
     fn read(
         &mut self,
@@ -210,42 +215,57 @@ pub trait DiskDriver {
         offset: u64,
         buffer: &mut [u8],
     ) -> TimedResult<usize>;
+
     /// Writes all bytes at `offset`, extending the file with zeros if needed.
     fn write(&mut self, now: Instant, file: FileId, offset: u64, bytes: &[u8]) -> TimedResult<()>;
+
     /// Writes all bytes at the end of the file; returns their offset.
     fn append(&mut self, now: Instant, file: FileId, bytes: &[u8]) -> TimedResult<u64>;
+
     /// Truncates the file, or extends it with zeros.
     fn set_len(&mut self, now: Instant, file: FileId, len: u64) -> TimedResult<()>;
+
     /// Makes the file's content and length durable.
     fn sync(&mut self, now: Instant, file: FileId) -> TimedResult<()>;
+
     /// Starts a background sync of all earlier writes to the file. Returns the ticket and the time
     /// at which `on_disk` is due.
     fn start_sync(&mut self, now: Instant, file: FileId) -> (DiskTicket, Instant);
+
     /// Waits for a pending background sync. `on_disk` is still called for it.
     fn finish_sync(&mut self, now: Instant, ticket: DiskTicket) -> TimedResult<()>;
+
     /// Creates a directory; its parent must exist.
     fn create_directory(&mut self, now: Instant, path: &str) -> TimedResult<()>;
+
     /// The names in a directory, sorted.
     fn list(&mut self, now: Instant, path: &str) -> TimedResult<Vec<String>>;
+
     /// Makes the names in a directory durable: creations, renames and removals.
     fn sync_directory(&mut self, now: Instant, path: &str) -> TimedResult<()>;
+
     /// Renames a file or a directory atomically. A file replaces a file with the new name, and a
     /// directory an empty directory.
     fn rename(&mut self, now: Instant, from: &str, to: &str) -> TimedResult<()>;
+
     /// Removes a file or an empty directory.
     fn remove(&mut self, now: Instant, path: &str) -> TimedResult<()>;
+
     /// Whether a sync of this file would certainly have nothing to write.
     fn is_clean(&self, _: FileId) -> bool {
         false
     }
+
     /// How often power has failed, or the disk was wiped.
     fn power_failures(&self) -> u64 {
         0
     }
+
     /// How often the disk was wiped, restored or damaged while its machine was off.
     fn alterations(&self) -> u64 {
         0
     }
+
     /// The further operations that a kernel needs. A driver that only serves the tests of a store
     /// has none.
     fn inodes(&mut self) -> Option<&mut dyn InodeDriver> {

@@ -85,7 +85,9 @@ pub enum Effect {
 
 /// The number of effects of one handler after which its notes are left out.
 const NOTED_EFFECTS_MAX: usize = 100_000;
+/// Longer notes are truncated.
 const NOTE_CHARACTERS_MAX: usize = 4_000;
+/// The note that stands for the notes that are left out.
 const LEFT_OUT: &str = "has more notes in this step than a trace keeps";
 
 /// The effects of one handler, in order.
@@ -123,9 +125,11 @@ impl Effects {
     /// The log lines of programs are notes. So their number and length are limited, and their text
     /// is made safe for a terminal.
     pub(super) fn note_if(&mut self, group: GroupId, note: impl FnOnce() -> Option<Note>) {
-        let note = if !self.tracing {
-            None
-        } else if self.list.len() < NOTED_EFFECTS_MAX {
+        if !self.tracing {
+            return;
+        }
+
+        let note = if self.list.len() < NOTED_EFFECTS_MAX {
             note()
         } else {
             let is_reported = matches!(
@@ -134,6 +138,7 @@ impl Effects {
             );
             (!is_reported).then(|| Note::from(LEFT_OUT.to_owned()).kind(NoteKind::Routine))
         };
+
         if let Some(note) = note {
             let text = note.text.printable(NOTE_CHARACTERS_MAX);
             self.push(Effect::Note(group, Box::new(Note { text, ..note })));

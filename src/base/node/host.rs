@@ -155,7 +155,9 @@ struct KernelAccess<N: Node> {
 /// Reads the generation and the role of a node from its state.
 pub type RoleOf<N> = fn(&N) -> (u64, Role);
 
+/// The state that the host keeps for one node.
 struct Process<N: Node> {
+    /// `None` while the node is down.
     node: Option<N>,
     timers: TimerKeys<N::Timer>,
     /// The last result of [`RoleOf`].
@@ -256,6 +258,7 @@ impl<N: Node> Host for Nodes<N> {
                 }
             }
         }
+
         if let Some(role_of) = role_of {
             let (generation, role) = role_of(node);
             if process.role.replace((generation, role)) != Some((generation, role)) {
@@ -341,6 +344,7 @@ impl<N: Node> Host for Nodes<N> {
     }
 }
 
+/// Stores a message, and returns the event loop's handle for it.
 #[inline]
 fn handle_of<M: Message>(messages: &mut Slab<M>, message: M) -> MessageHandle {
     MessageHandle {
@@ -395,13 +399,16 @@ impl<T: Copy + Ord + std::hash::Hash> TimerKeys<T> {
         if let Some(key) = self.find(timer) {
             return key;
         }
+
         // One-off timers (named after a request, say) must not accumulate.
         if timers.begin_sweep() {
             self.keys.retain(|&(_, key)| !timers.free_if_idle(key));
         }
+
         let key = timers.add(Digest::of(&timer));
         let index = self.keys.partition_point(|(other, _)| *other < timer);
         self.keys.insert(index, (timer, key));
+
         if self.timers.len() == key as usize {
             self.timers.push(timer);
         } else {

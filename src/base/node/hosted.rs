@@ -31,14 +31,14 @@ impl<'a> ReborrowMut<'a> for Machine<'_> {
     type Result = Machine<'a>;
 
     fn reborrow_mut(&'a mut self) -> Machine<'a> {
-        self.for_group(self.group)
+        self.reborrow()
     }
 }
 
 impl Machine<'_> {
     /// Runs code that finds this machine with [`Machine::current`].
     pub fn enter<R>(&mut self, run: impl FnOnce() -> R) -> R {
-        ENTERED.set(self.for_group(self.group), run)
+        ENTERED.set(self.reborrow(), run)
     }
 
     /// Like [`enter`](Self::enter), for code that panics where a process would exit, for example

@@ -16,7 +16,7 @@ pub struct Incident {
     pub text: String,
     /// The details without anything that differs between runs with the same bug.
     pub signature: String,
-    /// The client whose program it is; `None` for that of a node. The simulation sets it.
+    /// The client whose program it is; `None` for a node's program. The simulation sets it.
     pub client: Option<ClientId>,
 }
 
@@ -24,7 +24,7 @@ pub struct Incident {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum IncidentKind {
-    /// The program has ended in a way in which it never may. Its node stops next.
+    /// The program has ended in a way that is never acceptable. Its node stops next.
     Crash,
     /// A server has ended, which it may do, but not again and again. Its node stops next.
     /// Or the program of a client has ended.
@@ -37,7 +37,7 @@ pub enum IncidentKind {
     Exception,
     /// The program of a client is killed, because its operation was given up.
     Killed,
-    /// A server that was asked to stop has used up its grace. It is killed next.
+    /// A server that was asked to stop has used up its grace period. It is killed next.
     Overdue,
     /// The command of the key `check` has not succeeded in time.
     Check,
@@ -56,7 +56,7 @@ impl Incident {
         Self { kind, text, signature, client: None }
     }
 
-    /// Whether it is the end of a node's program, so that the stop of the node says the same.
+    /// Whether it is the end of a node's program. The node's stop follows, and reports it too.
     #[must_use]
     pub const fn precedes_stop(&self) -> bool {
         matches!(self.kind, IncidentKind::Crash | IncidentKind::Exit | IncidentKind::Unreadable)

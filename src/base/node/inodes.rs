@@ -50,7 +50,7 @@ pub struct SyncScope {
 }
 
 impl SyncScope {
-    /// That of `fsync`.
+    /// The whole file and its inode, as with `fsync`.
     pub const ALL: Self = Self { bytes: 0..u64::MAX, has_inode: true };
 
     /// Only data, as with `fdatasync`, `msync` and `O_DSYNC`.
@@ -96,7 +96,7 @@ pub enum ErrorVisibility {
     Error,
     /// Its write returns a short count, because an earlier part has succeeded.
     ShortCount,
-    /// Not at all.
+    /// The program does not learn of the failure.
     Hidden,
 }
 
@@ -207,17 +207,14 @@ impl Disk<'_> {
     ) -> DiskResult {
         let now = self.effects.now;
         let result = self.inodes().change_attribute(now, target, kind, attributes);
+
         let subject = match target {
             DiskTarget::Path("") => Subject::Path(ROOT_PATH),
             DiskTarget::Path(path) => Subject::Path(path),
             DiskTarget::Open(file) => Subject::Open(file),
         };
-        self.complete(
-            DiskAction::SetAttribute,
-            0,
-            TimedResult { result, took: Duration::ZERO },
-            subject,
-        )
+        let timed = TimedResult { result, took: Duration::ZERO };
+        self.complete(DiskAction::SetAttribute, 0, timed, subject)
     }
 
     /// Adds a file with this content, or else a directory, as if it had always been there. A kernel
@@ -273,7 +270,7 @@ impl Disk<'_> {
         self.inodes().fails_close(file)
     }
 
-    /// Tells a driver that injects errors how a program would see those of the following calls.
+    /// Tells a driver that injects errors how a program would see the errors of the next calls.
     /// Returns the value to restore after them. It is [free](self).
     #[doc(hidden)]
     pub fn replace_error_visibility(&mut self, visibility: ErrorVisibility) -> ErrorVisibility {

@@ -49,7 +49,8 @@ impl Intervention {
 /// The part of a fault that is due.
 #[derive(Clone, Copy, Debug)]
 pub enum InterventionOrder {
-    /// Carry this out. The word is uniform, for a choice among processes or calls.
+    /// Begin this intervention. The number is a uniform random word, which chooses among processes
+    /// or calls.
     Begin(Intervention, u64),
     /// Stop all processes. This has no result.
     PauseAll,
@@ -92,9 +93,9 @@ impl InterventionResult {
 /// How the command of a fault has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum CommandEnd {
-    /// With the exit code 0.
+    /// It exited with the code 0.
     Succeeded,
-    /// In another way, which this clause describes.
+    /// It failed, as this clause describes.
     Failed(&'static str),
     /// It was killed at the end of its fault.
     GivenUp,

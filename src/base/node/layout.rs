@@ -25,6 +25,9 @@ pub const OUTSIDE: &str = "%root";
 /// The directory of the whiteouts.
 pub const REMOVED: &str = "%removed";
 
+/// The bits of a mode that hold the type of the file.
+const S_IFMT: u32 = 0o170_000;
+
 /// The attributes of an inode; see inode(7). The owner is not among them: it is always the node's
 /// user.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -47,7 +50,7 @@ pub struct Attributes {
 }
 
 impl Attributes {
-    /// Those of a new inode.
+    /// The attributes of a new inode.
     #[must_use]
     pub const fn new(mode: u32, now: Duration) -> Self {
         Self {
@@ -64,10 +67,11 @@ impl Attributes {
     /// The type, such as `S_IFREG`.
     #[must_use]
     pub const fn kind(&self) -> u32 {
-        self.mode & 0o170_000
+        self.mode & S_IFMT
     }
 
-    /// Their form on the disk.
+    /// Encodes the attributes for the disk: the mode, the three times, and then the strings, each
+    /// after its length.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         let mut bytes = self.mode.to_le_bytes().to_vec();
@@ -75,6 +79,7 @@ impl Attributes {
             bytes.extend_from_slice(&time.as_secs().to_le_bytes());
             bytes.extend_from_slice(&time.subsec_nanos().to_le_bytes());
         }
+
         let extended = self.extended.iter().flat_map(|(name, value)| [name, value]);
         for string in [&self.target, &self.origin].into_iter().chain(extended) {
             bytes.extend_from_slice(&(string.len() as u32).to_le_bytes());
@@ -83,25 +88,32 @@ impl Attributes {
         bytes
     }
 
-    /// `None` for an inode that has no attributes on the disk.
+    /// The reverse of [`encode`](Self::encode); `None` for an inode without attributes on the disk.
     #[must_use]
     pub fn decode(mut bytes: &[u8]) -> Option<Self> {
         let mode = u32::from_le_bytes(take(&mut bytes)?);
+
         let mut time = || {
             let seconds = Duration::from_secs(u64::from_le_bytes(take(&mut bytes)?));
             seconds.checked_add(Duration::from_nanos(u32::from_le_bytes(take(&mut bytes)?).into()))
         };
-        let (accessed, modified, changed) = (time()?, time()?, time()?);
+        let accessed = time()?;
+        let modified = time()?;
+        let changed = time()?;
+
         let mut strings = std::iter::from_fn(|| {
             let length = u32::from_le_bytes(take(&mut bytes)?);
             bytes.split_off(..length as usize).map(<[u8]>::to_vec)
         });
-        let (target, origin) = (strings.next()?, strings.next()?);
+        let target = strings.next()?;
+        let origin = strings.next()?;
         let extended = std::iter::from_fn(|| strings.next().zip(strings.next())).collect();
+
         Some(Self { mode, accessed, modified, changed, target, origin, extended })
     }
 }
 
+/// Removes and returns the first `N` bytes; `None` if there are fewer.
 fn take<const N: usize>(bytes: &mut &[u8]) -> Option<[u8; N]> {
     bytes.split_off(..N)?.try_into().ok()
 }
@@ -118,7 +130,8 @@ pub fn whiteout(real_path: &[u8]) -> String {
     escape(real_path).replace('/', "%2F")
 }
 
-/// A program's name for a file, as the disk has it.
+/// Converts a program's name for a file to its name on the disk. `%`, control characters and
+/// invalid UTF-8 become `%XX`.
 #[must_use]
 pub fn escape(name: &[u8]) -> String {
     let mut text = String::new();
@@ -130,7 +143,9 @@ pub fn escape(name: &[u8]) -> String {
                 text.push(character);
             }
         }
-        chunk.invalid().iter().for_each(|byte| _ = write!(text, "%{byte:02X}"));
+        for byte in chunk.invalid() {
+            _ = write!(text, "%{byte:02X}");
+        }
     }
     text
 }

@@ -1,5 +1,4 @@
-//! Notes of nodes about their decisions, for readers of a trace or of an explanation (the
-//! explanation of a violation).
+//! Notes of nodes about their decisions, for readers of a trace or of a violation's explanation.
 
 use crate::history::Value;
 use crate::node::state::ShownState;

@@ -12,6 +12,9 @@ use crate::primitives::time::Instant;
 /// The key of a timer: an index into [`Timers`]. Only the host knows the timer's value.
 pub type TimerKey = u32;
 
+/// The number of keys that may always be in use without a sweep for idle timers.
+const SWEEP_SLACK: usize = 16;
+
 #[derive(Clone, Copy, Debug)]
 struct TimerEntry {
     /// When it fires; `Instant::MAX` if it is not set.
@@ -30,8 +33,14 @@ struct TimerEntry {
 
 impl TimerEntry {
     const fn new(digest: u64) -> Self {
-        let (deadline, queued) = (Instant::MAX, Instant::MAX);
-        Self { deadline, queued, digest, cause: 0, inputs: 0, is_waiting: false }
+        Self {
+            deadline: Instant::MAX,
+            queued: Instant::MAX,
+            digest,
+            cause: 0,
+            inputs: 0,
+            is_waiting: false,
+        }
     }
 
     fn is_idle(&self) -> bool {
@@ -61,6 +70,7 @@ impl Timers {
             self.entries[key as usize] = entry;
             return key;
         }
+
         self.entries.push(entry);
         self.entries.len() as TimerKey - 1
     }
@@ -69,7 +79,7 @@ impl Timers {
     /// since the last sweep. If so, the caller must sweep.
     pub(super) fn begin_sweep(&mut self) -> bool {
         let used = self.entries.len() - self.free.len();
-        let is_due = used > 16 + 2 * self.used_after_sweep;
+        let is_due = used > SWEEP_SLACK + 2 * self.used_after_sweep;
         if is_due {
             self.used_after_sweep = used;
         }
@@ -93,13 +103,15 @@ impl Timers {
         entry.cause = self.cause;
         entry.deadline = deadline;
         entry.is_waiting = false;
+
+        // An event that is queued for an earlier time will be queued again when it comes.
         if entry.queued > deadline {
             entry.queued = deadline;
             self.pending.push((deadline, key));
         }
     }
 
-    /// Reschedules all timers that are set.
+    /// Reschedules all timers that are set. `to` maps an old deadline to the new one.
     pub fn reschedule_all(&mut self, to: impl Fn(Instant) -> Instant) {
         for key in 0..self.entries.len() {
             let TimerEntry { deadline, cause, .. } = self.entries[key];
@@ -126,15 +138,19 @@ impl Timers {
             // Stale event: the timer was moved to an earlier time, or its key was reused.
             return false;
         }
+
         entry.queued = Instant::MAX;
         if entry.deadline == Instant::MAX {
+            // The timer was cancelled.
             return false;
         }
         if entry.deadline > now {
+            // The timer was postponed.
             entry.queued = entry.deadline;
             self.pending.push((entry.deadline, key));
             return false;
         }
+
         entry.deadline = Instant::MAX;
         true
     }

@@ -46,7 +46,7 @@ pub enum ChangeKind {
     Attribute(AttributeKind),
 }
 
-/// An attribute that a program can set. The owner is none: it is always the node's user.
+/// An attribute that a program can set. It cannot set the owner, which is always the node's user.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum AttributeKind {
@@ -70,7 +70,7 @@ impl AttributeKind {
     }
 }
 
-/// The path of the root in a change of its attributes. A loss cannot have an empty one.
+/// The path of the root directory in a change of its attributes, as a loss needs a non-empty path.
 pub const ROOT_PATH: &str = ".";
 
 /// A part of the unsynced state that a power failure loses. As text it is a word and a path, such
@@ -82,7 +82,7 @@ pub struct Loss {
     /// Tells apart changes of the same kind, or files, with this path: 0 is the latest, 1 the one
     /// before it. A file that has lost its name has at least 1.
     pub back: u32,
-    /// The part.
+    /// The change or the data that is lost.
     pub part: LostPart,
 }
 
@@ -100,7 +100,7 @@ pub enum LostPart {
 }
 
 impl LostPart {
-    /// The bytes of a file that it takes; `None` for a change.
+    /// The range of the file that is lost; `None` for a change.
     #[must_use]
     pub fn bytes(&self) -> Option<Range<u64>> {
         match self {
@@ -114,7 +114,7 @@ impl LostPart {
 /// All that a power failure could lose of a disk.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Unsynced {
-    /// The rules.
+    /// The file system, whose rules say which losses imply others.
     pub file_system: FileSystem,
     /// The changes of names, lengths and attributes, the oldest first.
     pub changes: Vec<PendingChange>,
@@ -161,7 +161,8 @@ pub struct PendingFile {
     pub len: u64,
     /// The lengths between these two that writes have given it, in ascending order.
     pub lengths: Vec<u64>,
-    /// The unsynced calls that have lengthened it, in order, each with its length before.
+    /// The unsynced calls that have lengthened it, in order: the number of each call, and the
+    /// file's length before it.
     pub growths: Vec<(u64, u64)>,
     /// The first byte that an unsynced write has set. The first dirty sector may begin before it.
     pub first_written: u64,
@@ -178,10 +179,12 @@ impl Unsynced {
     /// meet: the start of a sector, or that of a block where ext4 has yet to allocate it.
     #[must_use]
     pub const fn boundary(&self, file: &PendingFile, offset: u64) -> u64 {
-        let is_new =
-            offset / BLOCK * BLOCK >= file.durable_len / BLOCK * BLOCK && offset > file.durable_len;
-        let unit =
-            if is_new && matches!(self.file_system, FileSystem::Ext4) { BLOCK } else { SECTOR };
+        let is_appended = offset > file.durable_len;
+        let unit = if is_appended && matches!(self.file_system, FileSystem::Ext4) {
+            BLOCK
+        } else {
+            SECTOR
+        };
         offset / unit * unit
     }
 
@@ -210,43 +213,71 @@ impl Unsynced {
     pub fn effective(&self, listed: &[Loss]) -> Vec<Loss> {
         let lost = self.lost_changes(listed);
         let mut losses: Vec<Loss> = lost.iter().map(|change| change.loss()).collect();
-        let files: BTreeMap<_, _> = self.files.iter().map(|it| ((&it.path, it.back), it)).collect();
-        let mut ends = BTreeMap::new();
+
+        let files: BTreeMap<_, _> =
+            self.files.iter().map(|file| ((&file.path, file.back), file)).collect();
+        let mut listed_tails = BTreeMap::new();
         for loss in listed {
-            let file = files.get(&(&loss.path, loss.back)).filter(|file| file.loses(&loss.part));
-            losses.extend(file.map(|_| loss.clone()));
-            if let (Some(file), LostPart::Tail(from)) = (file, &loss.part) {
-                lower(&mut ends, file.inode, *from);
+            if let Some(file) = files.get(&(&loss.path, loss.back))
+                && file.loses(&loss.part)
+            {
+                losses.push(loss.clone());
+                if let LostPart::Tail(from) = loss.part {
+                    keep_lowest(&mut listed_tails, file.inode, from);
+                }
             }
         }
-        let Some(first) = lost.first().filter(|_| self.file_system == FileSystem::Ext4) else {
-            return losses;
-        };
-        let mut cuts = BTreeMap::new();
-        for change in &lost {
-            if let Some((_, new)) = change.lengths.filter(|(old, new)| new < old) {
-                lower(&mut cuts, change.inode, new);
-            }
-        }
-        for file in &self.files {
-            let growth = file.growths.get(file.growths.partition_point(|it| it.0 < first.call));
-            let cut = growth.map(|it| it.1).into_iter().chain(cuts.get(&file.inode).copied()).min();
-            let tail = cut.filter(|cut| ends.get(&file.inode).is_none_or(|end| cut < end));
-            let part = tail.map(LostPart::Tail).filter(|part| file.loses(part));
-            losses.extend(part.map(|part| file.loss(part)));
+
+        if self.file_system == FileSystem::Ext4 {
+            self.add_ext4_tails(&lost, &listed_tails, &mut losses);
         }
         losses
+    }
+
+    /// Adds the tails of files that ext4 loses together with the `lost` changes. `listed_tails`
+    /// has, by inode, the offset from which a file is lost already.
+    fn add_ext4_tails(
+        &self,
+        lost: &[&PendingChange],
+        listed_tails: &BTreeMap<u64, u64>,
+        losses: &mut Vec<Loss>,
+    ) {
+        let Some(first_lost) = lost.first() else { return };
+
+        let mut truncations = BTreeMap::new();
+        for change in lost {
+            if let Some((old, new)) = change.lengths
+                && new < old
+            {
+                keep_lowest(&mut truncations, change.inode, new);
+            }
+        }
+
+        for file in &self.files {
+            let surviving = file.growths.partition_point(|&(call, _)| call < first_lost.call);
+            let grown_from = file.growths.get(surviving).map(|(_, length)| length);
+            let truncated_to = truncations.get(&file.inode);
+            let Some(&from) = grown_from.into_iter().chain(truncated_to).min() else { continue };
+
+            let is_listed = listed_tails.get(&file.inode).is_some_and(|&listed| listed <= from);
+            let tail = LostPart::Tail(from);
+            if !is_listed && file.loses(&tail) {
+                losses.push(file.loss(tail));
+            }
+        }
     }
 
     /// The changes that are lost if these losses are listed, in order.
     #[must_use]
     pub fn lost_changes(&self, listed: &[Loss]) -> Vec<&PendingChange> {
-        let listed: BTreeSet<_> = (listed.iter())
+        let listed: BTreeSet<_> = listed
+            .iter()
             .filter_map(|loss| match loss.part {
                 LostPart::Change(kind) => Some((kind, loss.back, &loss.path)),
                 LostPart::Tail(_) | LostPart::Bytes(_) => None,
             })
             .collect();
+
         let is_ext4 = self.file_system == FileSystem::Ext4;
         let mut lost: Vec<&PendingChange> = Vec::new();
         for change in &self.changes {
@@ -259,7 +290,7 @@ impl Unsynced {
         lost
     }
 
-    /// The loss of all of it.
+    /// The losses of a power failure that no unsynced change or write survives.
     #[must_use]
     pub fn all(&self) -> Vec<Loss> {
         let data = self.files.iter().map(|file| file.loss(LostPart::Tail(0)));
@@ -267,23 +298,22 @@ impl Unsynced {
     }
 }
 
-/// Keeps the least offset of each inode.
-fn lower(offsets: &mut BTreeMap<u64, u64>, inode: u64, offset: u64) {
+/// Records an offset for an inode, unless the inode has a lower one.
+fn keep_lowest(offsets: &mut BTreeMap<u64, u64>, inode: u64, offset: u64) {
     offsets.entry(inode).and_modify(|least| *least = offset.min(*least)).or_insert(offset);
 }
 
 impl PendingChange {
-    /// Its loss.
+    /// The loss that undoes this change.
     #[must_use]
     pub fn loss(&self) -> Loss {
         Loss { path: self.path.clone(), back: self.back, part: LostPart::Change(self.kind) }
     }
 
-    /// Whether this is its loss.
+    /// Whether `loss` refers to this change.
     #[must_use]
     pub fn is_named_by(&self, loss: &Loss) -> bool {
-        loss.part == LostPart::Change(self.kind)
-            && (loss.back, &loss.path) == (self.back, &self.path)
+        loss.part == LostPart::Change(self.kind) && loss.back == self.back && loss.path == self.path
     }
 
     /// The file or the directory whose sync makes it durable on every file system.
@@ -295,7 +325,8 @@ impl PendingChange {
             }
             ChangeKind::Attribute(_) if self.path != ROOT_PATH => &self.path,
             _ => {
-                self.new_path.as_ref().unwrap_or(&self.path).rsplit_once('/').map_or("", |it| it.0)
+                let path = self.new_path.as_ref().unwrap_or(&self.path);
+                path.rsplit_once('/').map_or("", |(parent, _)| parent)
             }
         };
         SyncTarget::Directory(directory.to_owned())
@@ -322,11 +353,12 @@ impl PendingFile {
         Loss { path: self.path.clone(), back: self.back, part }
     }
 
-    /// Whether this is a loss of its data.
+    /// Whether `loss` refers to the data of this file.
     #[must_use]
     pub fn is_named_by(&self, loss: &Loss) -> bool {
         !matches!(loss.part, LostPart::Change(_))
-            && (loss.back, &loss.path) == (self.back, &self.path)
+            && loss.back == self.back
+            && loss.path == self.path
     }
 
     /// Whether this part has an unsynced byte.

@@ -25,6 +25,7 @@ pub fn variant_of(value: &impl fmt::Debug) -> Option<&'static str> {
     if !name.first()?.is_ascii_uppercase() {
         return None;
     }
+
     NAMES.with_borrow_mut(|names| {
         if let Some((_, kebab)) = names.iter().find(|(other, _)| **other == *name) {
             return Some(*kebab);
@@ -41,7 +42,9 @@ fn kebab_case(name: &[u8]) -> String {
     let mut after_lowercase = false;
     for letter in name {
         let is_capital = letter.is_ascii_uppercase();
-        text.extend((is_capital && after_lowercase).then_some('-'));
+        if is_capital && after_lowercase {
+            text.push('-');
+        }
         text.push(letter.to_ascii_lowercase().into());
         after_lowercase = !is_capital;
     }

@@ -16,6 +16,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
 use crate::node::unsynced::{AttributeKind, ChangeKind, Loss, LostPart};
 
+/// The word for each kind of change in the text of a loss.
 const CHANGES: [(ChangeKind, &str); 10] = [
     (ChangeKind::Create, "create"),
     (ChangeKind::MakeDirectory, "make-directory"),
@@ -33,13 +34,15 @@ impl fmt::Display for Loss {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.part {
             LostPart::Change(kind) => {
-                let (_, word) = CHANGES.iter().find(|(it, _)| it == kind).expect("each has a word");
+                let (_, word) =
+                    CHANGES.iter().find(|(other, _)| other == kind).expect("each has a word");
                 f.write_str(word)?;
             }
             LostPart::Tail(0) => f.write_str("writes")?,
             LostPart::Tail(from) => write!(f, "tail:{from}")?,
             LostPart::Bytes(bytes) => write!(f, "bytes:{bytes:?}")?,
         }
+
         if self.back > 0 {
             write!(f, "~{}", self.back)?;
         }
@@ -51,7 +54,7 @@ impl FromStr for Loss {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        parse(text).ok_or_else(|| {
+        parse_loss(text).ok_or_else(|| {
             let changes = CHANGES.map(|(_, word)| word).join(", ");
             format!(
                 "a loss is a word and a path, such as `rename count.new`; the words are {changes}, \
@@ -61,16 +64,21 @@ impl FromStr for Loss {
     }
 }
 
-fn parse(text: &str) -> Option<Loss> {
+fn parse_loss(text: &str) -> Option<Loss> {
     let (word, path) = text.split_once(' ').filter(|(_, path)| !path.is_empty())?;
     let (word, back) = word.split_once('~').unwrap_or((word, "0"));
+
     let part = match word.split_once(':') {
         None if word == "writes" => LostPart::Tail(0),
-        None => LostPart::Change(CHANGES.iter().find(|(_, it)| *it == word)?.0),
+        None => LostPart::Change(CHANGES.iter().find(|(_, other)| *other == word)?.0),
         Some(("tail", from)) => LostPart::Tail(from.parse().ok()?),
         Some(("bytes", range)) => {
             let (from, to) = range.split_once("..")?;
-            LostPart::Bytes(Some(from.parse().ok()?..to.parse().ok()?).filter(|it| !it.is_empty())?)
+            let bytes = from.parse().ok()?..to.parse().ok()?;
+            if bytes.is_empty() {
+                return None;
+            }
+            LostPart::Bytes(bytes)
         }
         Some(_) => return None,
     };
