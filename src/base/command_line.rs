@@ -3,8 +3,8 @@
 /// The argument, quoted for a shell if it needs quotes.
 #[must_use]
 pub fn quoted(argument: &str) -> String {
-    let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_./=:,+@%".contains(&byte);
-    if !argument.is_empty() && argument.bytes().all(plain) {
+    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_./=:,+@%".contains(&byte);
+    if !argument.is_empty() && argument.bytes().all(is_plain) {
         return argument.to_owned();
     }
     format!("'{}'", argument.replace('\'', r"'\''"))

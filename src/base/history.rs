@@ -42,9 +42,10 @@ impl Value {
     #[must_use]
     #[doc(hidden)]
     pub fn highest_number(&self) -> i64 {
-        self.as_int()
-            .or_else(|| self.elements().iter().map(Self::highest_number).max())
-            .unwrap_or(0)
+        match self {
+            Self::Int(number) => *number,
+            _ => self.elements().iter().map(Self::highest_number).max().unwrap_or(0),
+        }
     }
 
     /// The list of these values.
@@ -103,20 +104,20 @@ impl fmt::Display for Value {
             Self::Int(number) => write!(f, "{number}"),
             Self::Text(text) => write!(f, "{text:?}"),
             Self::List(values) => {
-                let (first, last) = if values.len() > LIST_SHOWN {
-                    (&values[..ENDS_SHOWN], &values[values.len() - ENDS_SHOWN..])
-                } else {
-                    (&values[..], &[][..])
-                };
+                let is_abbreviated = values.len() > LIST_SHOWN;
+                let head = if is_abbreviated { &values[..ENDS_SHOWN] } else { values };
+
                 write!(f, "[")?;
-                for (index, value) in first.iter().enumerate() {
+                for (index, value) in head.iter().enumerate() {
                     let comma = if index == 0 { "" } else { ", " };
                     write!(f, "{comma}{value}")?;
                 }
-                if !last.is_empty() {
+                if is_abbreviated {
                     write!(f, ", ... {} more ...", values.len() - 2 * ENDS_SHOWN)?;
+                    for value in &values[values.len() - ENDS_SHOWN..] {
+                        write!(f, ", {value}")?;
+                    }
                 }
-                last.iter().try_for_each(|value| write!(f, ", {value}"))?;
                 write!(f, "]")
             }
         }
@@ -188,7 +189,7 @@ pub mod functions {
     /// The functions that read or change the value of one key.
     pub const OF_KEYS: [&str; 8] =
         [READ, READ_BOUNDED, READ_SESSION, WRITE, CAS, DELETE, INCREMENT, APPEND];
-    /// These, and the transactions.
+    /// The functions of [`OF_KEYS`], and the transactions.
     pub const STANDARD: [&str; 10] = [
         READ,
         READ_BOUNDED,
@@ -212,7 +213,7 @@ pub mod functions {
     /// system defines.
     #[must_use]
     pub fn is_about_a_key(function: &str) -> bool {
-        is_read(function) || [WRITE, CAS, DELETE, INCREMENT, APPEND].contains(&function)
+        OF_KEYS.contains(&function)
     }
 }
 
@@ -240,7 +241,8 @@ impl Operation {
         (self.function.definition().final_reads)(self)
     }
 
-    /// Whether the value of this completed operation says anything: nil does only as a state.
+    /// Whether the result of this completed operation is worth showing. Nil is only if it stands
+    /// for an empty object or an empty text.
     #[must_use]
     #[doc(hidden)]
     pub fn shows_result(&self) -> bool {

@@ -315,6 +315,7 @@ impl Event {
         if let Some(node) = self.node {
             return Some(node.into());
         }
+
         match &self.fact {
             Fact::Sent { from, .. } => Some(*from),
             Fact::Delivered { .. } | Fact::Lost { .. } | Fact::Held { .. } => {
@@ -377,10 +378,11 @@ impl Trace {
     #[inline]
     pub fn fold(&mut self, at: Instant, (node, group): FactOrigin, fact: &Fact) -> u64 {
         self.last_number += 1;
-        let part = u64::from(group.0) << 32;
-        let origin = node.map_or(u64::MAX, |node| part | u64::from(node.0));
+
+        let group_bits = u64::from(group.0) << 32;
+        let origin = node.map_or(u64::MAX, |node| group_bits | u64::from(node.0));
         match *fact {
-            // It only describes the run.
+            // Notes exist only if a trace is kept, which must not change the digest.
             Fact::Note(_) => {}
             // Half of all facts are sent or delivered messages, so these are packed into four
             // words. The type of a message is left out, because its digest covers it.

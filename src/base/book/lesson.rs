@@ -16,7 +16,7 @@ pub type EventPattern = Vec<(String, String)>;
 /// The key `lesson` of a scenario.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Lesson {
-    /// Its title; empty if it is that of its pattern.
+    /// Its title. If it is empty, the lesson has the title of its pattern.
     pub title: String,
     /// The time at which the animation begins.
     pub from: Duration,
@@ -28,28 +28,28 @@ pub struct Lesson {
     /// The labels of timers, by texts such as `n1: election`.
     pub timers: LabelRules,
     /// The labels of [variables](crate::node::Node::variables), by texts such as `n1: memtable`.
-    /// Also those of the files whose records the view of files draws, by `n1: PATH`.
+    /// They also label the files whose records the view of files draws, by `n1: PATH`.
     pub variables: LabelRules,
     /// The steps of the run with all patterns.
     pub with: Vec<LessonStep>,
-    /// The steps of the run without those that the scenario turns off.
+    /// The steps of the run without the patterns that the scenario turns off.
     pub without: Vec<LessonStep>,
 }
 
 /// One idea of a lesson.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LessonStep {
-    /// No earlier event counts.
+    /// The time from which the step looks for its events.
     pub after: Duration,
     /// The events that make the caption true, in order. The animation rests at the last one.
     pub events: Vec<EventPattern>,
-    /// Whole sentences.
+    /// The caption, in whole sentences.
     pub caption: String,
 }
 
 impl Lesson {
     /// Drops the captions, for a run that they were not written for. Other messages may matter
-    /// there, so their choice goes too.
+    /// there, so the labels of messages are dropped too.
     pub fn drop_captions(&mut self) {
         self.messages.clear();
         self.with.clear();

@@ -26,15 +26,18 @@ impl fmt::Display for Stamp {
         if self.wall == WallTime::ZERO {
             return write!(f, "{}", self.counter);
         }
+
         // A clock that is behind shows negative times at the start of a run.
         let sign = if self.wall < WallTime::ZERO { "-" } else { "" };
         let nanos = self.wall.as_nanos().unsigned_abs();
-        let (seconds, fraction) = (nanos / 1_000_000_000, nanos % 1_000_000_000);
+        let seconds = nanos / 1_000_000_000;
+        let fraction = nanos % 1_000_000_000;
         let time = if fraction.is_multiple_of(1_000_000) {
             format!("{sign}{seconds}.{:03} s", fraction / 1_000_000)
         } else {
             format!("{sign}{seconds}.{fraction:09} s")
         };
+
         if self.counter > 0 { write!(f, "({time}, {})", self.counter) } else { f.write_str(&time) }
     }
 }

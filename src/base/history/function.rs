@@ -60,7 +60,7 @@ pub struct Function {
     /// Reads a result that `result` cannot describe.
     #[doc(hidden)]
     pub decode: Option<Decoder>,
-    /// Whether each error code of Maelstrom leaves the outcome unknown, as its own client has it.
+    /// Whether every Maelstrom error code leaves the outcome unknown, as in Maelstrom's own client.
     #[doc(hidden)]
     pub ignores_error_codes: bool,
     /// Converts an argument, or a result (`true`), from the forms that other tools record.
@@ -89,13 +89,13 @@ impl Function {
             words: Phrases::of_call,
             aliases: &[],
             synonyms: &[],
-            observes: |it| it.function.definition().reply.is_some(),
+            observes: |operation| operation.function.definition().reply.is_some(),
             result_words: |_| None,
             encode: None,
             decode: None,
             ignores_error_codes: false,
             import: |value, _| value.clone(),
-            scripted: |it| Some(it.value.clone()),
+            scripted: |operation| Some(operation.value.clone()),
         }
     }
 
@@ -108,7 +108,7 @@ impl Function {
             reply: Some("value"),
             is_read: |_| true,
             fails: Fails::Never,
-            final_reads: |it| vec![it.clone()],
+            final_reads: |read| vec![read.clone()],
             ..Self::new(name, about)
         }
     }
@@ -147,11 +147,11 @@ pub enum Fails {
 pub enum ValueShape {
     /// Any value.
     Any,
-    /// Any value, and nil too says something: the object is empty.
+    /// The state of an object. It may be any value; nil means that the object is empty.
     State,
     /// A result that only acknowledges.
     Acknowledgement,
-    /// The same, and the history repeats the argument.
+    /// A result that only acknowledges. The history repeats the argument in its place.
     Argument,
     /// Nil.
     Nil,
@@ -182,7 +182,7 @@ impl ValueShape {
             | (Self::List, Value::List(_)) => true,
             (Self::Pair, Value::List(values)) => values.len() == 2,
             (Self::NumbersByKey, Value::List(pairs)) => {
-                pairs.iter().all(|it| matches!(it.elements(), [_, Value::Int(_) | Value::Nil]))
+                pairs.iter().all(|pair| matches!(pair.elements(), [_, Value::Int(_) | Value::Nil]))
             }
             _ => false,
         }
@@ -244,6 +244,7 @@ impl From<&'static str> for FunctionName {
     fn from(name: &'static str) -> Self {
         static READ: Function = Function::read("", "");
         static OTHER: Function = Function::new("", "");
+
         let is_read = functions::is_read(name) || name == functions::ITEMS;
         Self { name, definition: if is_read { &READ } else { &OTHER } }
     }

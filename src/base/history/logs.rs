@@ -30,8 +30,11 @@ fn pairs(list: &Value) -> impl Iterator<Item = (&Value, &Value)> {
 /// Each log of an operation, with its part of the argument or of the result.
 pub fn by_log(operation: &Operation) -> impl Iterator<Item = (&Value, &Value)> {
     let Operation { key, value, .. } = operation;
+
+    // The key names a single log. Without a key, the value lists the logs.
     let single = (*key != Value::Nil).then_some((key, value));
-    single.into_iter().chain(pairs(if single.is_some() { &Value::Nil } else { value }))
+    let listed = if single.is_some() { &Value::Nil } else { value };
+    single.into_iter().chain(pairs(listed))
 }
 
 /// Each log of an operation, with its offset.

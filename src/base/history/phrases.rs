@@ -5,11 +5,11 @@ use crate::history::{Operation, Value};
 /// The words for an invocation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Phrases {
-    /// `write of 5 to key 0`
+    /// The invocation as a noun: `write of 5 to key 0`.
     pub noun: String,
-    /// About its client: `writes 5 to key 0`.
+    /// A clause about its client: `writes 5 to key 0`.
     pub clause: String,
-    /// For pictures: `write k0 5`.
+    /// A label for pictures: `write k0 5`.
     pub short: String,
 }
 
@@ -25,7 +25,7 @@ impl Phrases {
         }
     }
 
-    /// For an operation that has no words of its own: `add(5) on key 0`.
+    /// The default for a function that has no words of its own: `add(5) on key 0`.
     #[must_use]
     pub fn of_call(operation: &Operation) -> Self {
         let Operation { function, key, value } = operation;
@@ -36,20 +36,24 @@ impl Phrases {
     }
 }
 
-/// `None` if the argument lacks an element that the template names.
+/// Fills one template of [`Phrases::new`]; `None` if it names an element that the argument lacks.
 fn fill(template: &str, Operation { key, value, .. }: &Operation) -> Option<String> {
+    // Every second piece is in brackets, and is skipped if there is no key.
     let step = if *key == Value::Nil { 2 } else { 1 };
     let template: String = template.split(['[', ']']).step_by(step).collect();
+
     let mut parts = template.split('$');
     let mut text = parts.next()?.to_owned();
     for part in parts {
-        let end = part.find(|it: char| !it.is_ascii_alphanumeric()).unwrap_or(part.len());
-        let filling = match &part[..end] {
+        let end = part.find(|letter: char| !letter.is_ascii_alphanumeric()).unwrap_or(part.len());
+        let (placeholder, rest) = part.split_at(end);
+        let filling = match placeholder {
             "key" => key,
             "value" => value,
             index => value.elements().get(index.parse::<usize>().ok()?)?,
         };
-        text.extend([&filling.to_string(), &part[end..]]);
+        text += &filling.to_string();
+        text += rest;
     }
     Some(text)
 }

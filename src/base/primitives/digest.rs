@@ -48,6 +48,7 @@ impl Digest {
                 Ok(())
             }
         }
+
         let mut text = Text(Self::default());
         write!(text, "{value:?}").expect("writing to a digest never fails");
         text.0.value()
@@ -93,10 +94,12 @@ impl Hasher for Digest {
     #[inline]
     fn write(&mut self, bytes: &[u8]) {
         self.word(bytes.len() as u64);
+
         let mut chunks = bytes.chunks_exact(8);
         for chunk in &mut chunks {
             self.word(u64::from_le_bytes(chunk.try_into().expect("a chunk of 8 bytes")));
         }
+
         let rest = chunks.remainder();
         if !rest.is_empty() {
             let mut last = [0; 8];

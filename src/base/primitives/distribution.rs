@@ -23,7 +23,7 @@ pub enum Distribution {
     LogNormal {
         /// The median.
         median: Duration,
-        /// In thousandths.
+        /// The standard deviation of the natural logarithm, in thousandths.
         sigma: u32,
     },
     /// Pareto: at least `minimum`, with a heavy tail of exponent `alpha`, in thousandths (1500
@@ -31,7 +31,7 @@ pub enum Distribution {
     Pareto {
         /// The shortest possible sample.
         minimum: Duration,
-        /// In thousandths; a smaller value gives a heavier tail.
+        /// The exponent, in thousandths; a smaller value gives a heavier tail.
         alpha: u32,
     },
 }
@@ -48,6 +48,7 @@ const ONE: u64 = 1 << 32;
 const LN_2: u64 = 2_977_044_472;
 /// log2 e, in fixed point.
 const LOG2_E: u64 = 6_196_328_019;
+/// A Pareto sample is at most this many times the minimum.
 const PARETO_FACTOR_MAX: u64 = 1_000;
 
 impl Distribution {
@@ -68,7 +69,8 @@ impl Distribution {
         match *self {
             Self::Constant(duration) => nanos(duration),
             Self::Uniform(low, high) => {
-                let (low, high) = (nanos(low), nanos(high));
+                let low = nanos(low);
+                let high = nanos(high);
                 assert!(low <= high, "a uniform distribution goes from the smaller to the greater");
                 low + scaled(word, (high - low).saturating_add(1))
             }
@@ -79,6 +81,7 @@ impl Distribution {
         }
     }
 
+    /// Samples the distributions that need a logarithm or a power, in nanoseconds.
     fn sample_curve(&self, word: u64) -> u64 {
         match *self {
             Self::Constant(_) | Self::Uniform(..) => unreachable!("`sample_nanos` handles these"),
@@ -114,8 +117,9 @@ impl Distribution {
         match *self {
             Self::Constant(duration) => duration,
             Self::Uniform(_, high) => high,
+            // A sample exceeds seven times the mean with probability e^-7: about 1 in 1,000.
             Self::Exponential(mean) => mean * 7,
-            // z = 3.1: 1 in 1,000.
+            // A normal sample exceeds 3.1 standard deviations about once in 1,000.
             Self::LogNormal { median, sigma } => {
                 let exponent = fixed_mul(u64::from(sigma) * ONE / 1_000 * 31 / 10, LOG2_E);
                 Duration::from_nanos(scale(nanos(median), exp2(exponent)))
@@ -131,9 +135,11 @@ fn log_normal(median: u64, sigma: u32, word: u64) -> u64 {
     const MEAN: i64 = 8 * 255 / 2;
     // The standard deviation of the sum is sqrt(8 * (256^2 - 1) / 12) = 209.02.
     const DEVIATION_HUNDREDTHS: i64 = 20_902;
+
     let sum: i64 = word.to_le_bytes().iter().map(|&byte| i64::from(byte)).sum();
     let distance = (sum - MEAN).unsigned_abs();
     let z = distance * 100 * ONE / DEVIATION_HUNDREDTHS as u64;
+
     let exponent = fixed_mul(z * u64::from(sigma) / 1_000, LOG2_E);
     if sum >= MEAN {
         scale(median, exp2(exponent))
@@ -154,6 +160,7 @@ fn minus_ln(word: u64) -> u64 {
 fn minus_log2(word: u64) -> u64 {
     let Some(word) = word.checked_add(1) else { return 0 };
     let zeros = u64::from(word.leading_zeros());
+
     // The mantissa m is in [1, 2), with 63 fractional bits.
     let mut mantissa = word << zeros;
     let mut log = 0;
@@ -166,6 +173,7 @@ fn minus_log2(word: u64) -> u64 {
             mantissa = square as u64;
         }
     }
+
     // u = m * 2^(-1 - zeros), so -log2 u = zeros + 1 - log2 m.
     (zeros + 1) * ONE - log
 }
@@ -198,6 +206,7 @@ const fn roots() -> [u64; 24] {
     roots
 }
 
+/// The product of two fixed-point numbers.
 const fn fixed_mul(a: u64, b: u64) -> u64 {
     ((a as u128 * b as u128) >> 32) as u64
 }

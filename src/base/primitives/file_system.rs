@@ -18,8 +18,8 @@ pub enum FileSystem {
 }
 
 impl FileSystem {
-    /// All of them, the one with the most guarantees first. Each can leave every state that those
-    /// before it can.
+    /// All file systems, from the most guarantees to the fewest. After a power failure, each can
+    /// leave every state that the earlier ones can.
     pub const ALL: [Self; 2] = [Self::Ext4, Self::Posix];
 
     /// Its name in scenarios and options.

@@ -16,10 +16,12 @@ pub const INITIAL_VERSION: &str = "initial";
 #[must_use]
 pub fn interned(text: &str) -> &'static str {
     static NAMES: Mutex<SortedSet<&'static str>> = Mutex::new(SortedSet::new());
+
     let mut names = NAMES.lock().unwrap_or_else(PoisonError::into_inner);
     if let Some(name) = names.get(text) {
         return name;
     }
+
     let name: &'static str = String::leak(text.to_owned());
     names.insert(name);
     name

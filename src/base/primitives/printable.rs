@@ -25,7 +25,9 @@ pub fn printable_line(text: &str, characters_max: usize) -> String {
     for (index, character) in text.chars().enumerate() {
         if index == characters_max {
             return line + " ...";
-        } else if character == '\t' || is_printable(character) {
+        }
+
+        if character == '\t' || is_printable(character) {
             line.push(character);
         } else {
             line += &escape(character);

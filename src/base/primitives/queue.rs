@@ -25,6 +25,7 @@
 
 use crate::primitives::time::Instant;
 
+/// One bucket for each bit of a time, and bucket 0.
 const BUCKETS: usize = 65;
 
 /// A priority queue by time. Popped times never decrease.
@@ -36,6 +37,7 @@ pub struct EventQueue<T> {
     occupied: u64,
     /// How many items of bucket 0 have been popped.
     front: usize,
+    /// The time of the last pop.
     last: Instant,
 }
 
@@ -82,11 +84,12 @@ impl<T: Copy> EventQueue<T> {
         if self.front < self.buckets[0].len() {
             return Some(self.last);
         }
+
         let lowest = self.buckets.get(self.occupied.trailing_zeros() as usize + 1)?;
         lowest.iter().map(|&(at, _)| at).min()
     }
 
-    /// Moves the items that `is_chosen` accepts to `taken`. Those of one time keep their order.
+    /// Moves the items that `is_chosen` accepts to `taken`. Simultaneous items keep their order.
     pub fn take_if(
         &mut self,
         taken: &mut Vec<(Instant, T)>,
@@ -142,11 +145,13 @@ impl<T: Copy> EventQueue<T> {
         if self.front < self.buckets[0].len() {
             return Some(());
         }
+
         self.buckets[0].clear();
         self.front = 0;
         if self.occupied == 0 {
             return None;
         }
+
         let bucket = self.occupied.trailing_zeros() as usize + 1;
         self.occupied &= !(1 << (bucket - 1));
         self.redistribute(bucket);
@@ -161,11 +166,13 @@ impl<T: Copy> EventQueue<T> {
             self.buckets[0].push((at, item));
             return;
         }
+
         let mut items = std::mem::take(&mut self.buckets[bucket]);
         self.last = items.iter().map(|&(at, _)| at).min().expect("an occupied bucket has an item");
         for &(at, item) in &items {
             self.push_to_bucket(at, item);
         }
+
         // The bucket keeps its memory, so a steady state allocates nothing.
         items.clear();
         self.buckets[bucket] = items;

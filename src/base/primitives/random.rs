@@ -102,7 +102,8 @@ impl Probability {
 /// Four uniform words: enough to decide the fate of one message (its loss, delay and so on).
 pub type Draws = [u64; 4];
 
-const WORDS_PER_DRAWS: u128 = 8; // 32-bit words
+/// The size of one [`Draws`] in the 32-bit words by which ChaCha seeks.
+const WORDS_PER_DRAWS: u128 = 8;
 
 /// The random stream of one consumer. It costs nothing until the first draw.
 ///
@@ -123,6 +124,7 @@ impl Stream {
         Self { key: [seed, purpose as u64, a, b], source: None, position: 0 }
     }
 
+    /// The generator, which is seeded with the key at its first use.
     #[inline]
     fn source(&mut self) -> &mut ChaCha8Rng {
         let key = &self.key;
@@ -150,6 +152,7 @@ impl Stream {
     pub fn draws(&mut self, number: u64) -> Draws {
         let expected = self.position;
         self.position = number + 1;
+
         let source = self.source();
         if number != expected {
             source.set_word_pos(u128::from(number) * WORDS_PER_DRAWS);

@@ -20,6 +20,10 @@ use serde::ser::{Serialize, Serializer};
 /// The maximum number of entries in a chunk.
 const CHUNK_MAX: usize = 128;
 
+/// Most maps have a few entries, one for each node. A linear search is faster there than a binary
+/// search.
+const LINEAR_SEARCH_MAX: usize = 8;
+
 /// A map in the order of its keys.
 ///
 /// Invariant: no chunk is empty, and keys increase within a chunk and from chunk to chunk.
@@ -147,6 +151,7 @@ impl<K, V> SortedMap<K, V> {
             Some(chunk) => chunk[from..to.min(chunk.len())].iter(),
             None => [].iter(),
         };
+
         if from >= to {
             return Iter { front: [].iter(), chunks: [].iter(), back: [].iter() };
         }
@@ -167,6 +172,7 @@ impl<K: Ord, V> SortedMap<K, V> {
     where
         K: Borrow<Q>,
     {
+        // The key belongs to the last chunk that does not begin after it, or else to the first.
         let chunk = match self.chunks.len() {
             0 => return Err((0, 0)),
             1 => 0,
@@ -174,14 +180,14 @@ impl<K: Ord, V> SortedMap<K, V> {
                 partition_point(count, |chunk| self.chunks[chunk][0].0.borrow() <= key).max(1) - 1
             }
         };
+
         let entries = &self.chunks[chunk];
         let is_before = |entry: &(K, V)| entry.0.borrow() < key;
-        // Most maps have a few entries, one for each node. A linear search is faster there than a
-        // binary search.
         let index = match entries.len() {
-            0..=8 => entries.iter().take_while(|entry| is_before(entry)).count(),
+            0..=LINEAR_SEARCH_MAX => entries.iter().take_while(|entry| is_before(entry)).count(),
             count => partition_point(count, |index| is_before(&entries[index])),
         };
+
         match entries.get(index) {
             Some((found, _)) if found.borrow() == key => Ok((chunk, index)),
             _ => Err((chunk, index)),
@@ -241,22 +247,24 @@ impl<K: Ord, V> SortedMap<K, V> {
         }
     }
 
+    /// Inserts a new entry at this position. A full chunk is split first.
     fn insert_at(&mut self, (mut chunk, mut index): Position, key: K, value: V) -> &mut V {
         if self.chunks.is_empty() {
             self.chunks.push(Vec::new());
         }
+
         let length = self.chunks[chunk].len();
         if length >= CHUNK_MAX {
             // Ascending insertions fill whole chunks; other insertions split them in half.
             let at = if index == length { length } else { length / 2 };
             let rest = self.chunks[chunk].split_off(at);
+            self.chunks.insert(chunk + 1, rest);
             if index >= at {
-                (chunk, index) = (chunk + 1, index - at);
-                self.chunks.insert(chunk, rest);
-            } else {
-                self.chunks.insert(chunk + 1, rest);
+                chunk += 1;
+                index -= at;
             }
         }
+
         let entries = &mut self.chunks[chunk];
         entries.insert(index, (key, value));
         &mut entries[index].1
@@ -287,6 +295,7 @@ impl<K: Ord, V> SortedMap<K, V> {
             Ok((chunk, index)) => (chunk, index + 1),
             Err(at) => at,
         };
+
         let from = match range.start_bound() {
             Bound::Included(key) => self.find(key).unwrap_or_else(|at| at),
             Bound::Excluded(key) => after(self.find(key)),
@@ -310,6 +319,7 @@ impl<K: Ord, V> SortedMap<K, V> {
         if chunk >= self.chunks.len() {
             return Self::new();
         }
+
         let first = self.chunks[chunk].split_off(index);
         let mut chunks = self.chunks.split_off(chunk + 1);
         if !first.is_empty() {
@@ -324,7 +334,8 @@ impl<K: Ord, V> SortedMap<K, V> {
 /// others.
 #[inline]
 fn partition_point(count: usize, mut predicate: impl FnMut(usize) -> bool) -> usize {
-    let (mut low, mut high) = (0, count);
+    let mut low = 0;
+    let mut high = count;
     while low < high {
         let middle = usize::midpoint(low, high);
         if predicate(middle) {

@@ -23,7 +23,7 @@ use crate::primitives::printable::printable_line;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Text {
     written: String,
-    /// Each with its bytes in `written`, in order. No other byte is ever replaced.
+    /// The references in order, each with its range in `written`. No other byte is ever replaced.
     references: Vec<(Range<usize>, Reference)>,
 }
 
@@ -43,7 +43,9 @@ impl Text {
     /// Appends more of the author's words, or another text.
     #[must_use]
     pub fn then(mut self, next: impl Into<Self>) -> Self {
-        let (next, offset) = (next.into(), self.written.len());
+        let next = next.into();
+        let offset = self.written.len();
+
         self.written += &next.written;
         for (bytes, reference) in next.references {
             self.references.push((offset + bytes.start..offset + bytes.end, reference));
@@ -55,12 +57,13 @@ impl Text {
     #[must_use]
     #[doc(hidden)]
     pub fn mentions(&self, node: NodeId) -> bool {
-        self.references.iter().any(|(_, it)| *it == Reference::Node(node))
+        self.references.iter().any(|(_, reference)| *reference == Reference::Node(node))
     }
 
     /// The text with a name for each reference.
     pub(crate) fn replacing(&self, name: impl Fn(Reference) -> String) -> String {
-        let (mut result, mut done) = (String::new(), 0);
+        let mut result = String::new();
+        let mut done = 0;
         for (bytes, reference) in &self.references {
             result += &self.written[done..bytes.start];
             result += &name(*reference);
@@ -73,8 +76,11 @@ impl Text {
     pub(crate) fn printable(mut self, characters_max: usize) -> Self {
         let written = printable_line(&self.written, characters_max);
         if written != self.written {
-            let cut = self.written.char_indices().nth(characters_max);
-            self.references.retain(|(bytes, _)| cut.is_none_or(|(cut, _)| bytes.end <= cut));
+            if let Some((cut, _)) = self.written.char_indices().nth(characters_max) {
+                self.references.retain(|(bytes, _)| bytes.end <= cut);
+            }
+
+            // An escape is longer than its character, so it moves the references after it.
             for (bytes, _) in &mut self.references {
                 let start = printable_line(&self.written[..bytes.start], characters_max).len();
                 *bytes = start..start + bytes.len();
@@ -84,9 +90,11 @@ impl Text {
     }
 }
 
+/// Finds the references in an author's words. None begins within a word or a string literal.
 impl From<String> for Text {
     fn from(written: String) -> Self {
-        let (mut references, mut rest) = (Vec::new(), written.as_str());
+        let mut references = Vec::new();
+        let mut rest = written.as_str();
         while let Some(first) = rest.chars().next() {
             rest = if let Some((reference, after)) = Reference::parse(rest) {
                 let bytes = written.len() - rest.len()..written.len() - after.len();
@@ -163,10 +171,11 @@ impl Reference {
     /// The reference with which a text begins, and the rest of the text.
     fn parse(text: &str) -> Option<(Self, &str)> {
         fn number(text: &str, radix: u32) -> Option<(u64, &str)> {
-            let (digits, rest) =
-                text.split_at(text.chars().take_while(|it| it.is_digit(radix)).count());
+            let length = text.chars().take_while(|digit| digit.is_digit(radix)).count();
+            let (digits, rest) = text.split_at(length);
             Some((u64::from_str_radix(digits, radix).ok()?, rest))
         }
+
         if let Some(rest) = text.strip_prefix("node#") {
             let (node, rest) = number(rest, 10)?;
             return Some((Self::Node(NodeId(node.try_into().ok()?)), rest));
@@ -178,6 +187,8 @@ impl Reference {
             let (digest, rest) = number(digits, 16)?;
             return (digits.len() - rest.len() == 16).then_some((Self::Digest(digest), rest));
         }
+
+        // A request is written `request s1.2`, or `request s1.r2` if it is a read.
         let (session, rest) = number(text.strip_prefix("request s")?, 10)?;
         let (read, rest) = match rest.strip_prefix(".r") {
             Some(rest) => (RequestId::READ, rest),

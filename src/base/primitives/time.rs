@@ -48,7 +48,7 @@ pub fn nanos(duration: Duration) -> u64 {
     duration
         .as_secs()
         .checked_mul(1_000_000_000)
-        .and_then(|n| n.checked_add(u64::from(duration.subsec_nanos())))
+        .and_then(|whole| whole.checked_add(u64::from(duration.subsec_nanos())))
         .expect("a duration of the simulation fits in 584 years")
 }
 
@@ -168,6 +168,7 @@ impl Default for ClockLine {
 }
 
 impl ClockLine {
+    /// The nanoseconds that this clock counts from the start of the line to true time `at`.
     fn elapsed(&self, at: Instant) -> u64 {
         let nanos = at.0 - self.origin.0;
         if self.rate == RATE_TRUE {

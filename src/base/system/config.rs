@@ -40,10 +40,12 @@ impl SystemConfig {
                 "{system:?} has no {name}: {value:?}"
             );
         }
+
         for name in &off {
             let exists = system.ablations.iter().any(|ablation| ablation.name == name);
             assert!(exists, "{system:?} has no pattern {name} to switch off");
         }
+
         Self { options, off, ..Self::default_of(system) }
     }
 
@@ -61,14 +63,14 @@ impl SystemConfig {
         }
     }
 
-    /// The same, for a cluster whose nodes have these names.
+    /// Sets the names of the nodes.
     #[must_use]
     #[doc(hidden)]
     pub fn with_node_names(self, node_names: Vec<String>) -> Self {
         Self { node_names, ..self }
     }
 
-    /// The same, for the workload of this name.
+    /// Sets the name of the workload.
     #[must_use]
     #[doc(hidden)]
     pub fn with_workload(self, workload: &'static str) -> Self {
@@ -81,7 +83,7 @@ impl SystemConfig {
         self.workload
     }
 
-    /// The same, with this value of `cpu.fifo-tasks`.
+    /// Sets the value of `cpu.fifo-tasks`.
     #[must_use]
     #[doc(hidden)]
     pub fn with_fifo_tasks(self, fifo_tasks: bool) -> Self {
@@ -95,7 +97,7 @@ impl SystemConfig {
         self.fifo_tasks
     }
 
-    /// The same, for real servers with this many clients.
+    /// Sets the real servers, and the number of their clients.
     #[must_use]
     #[doc(hidden)]
     pub fn with_deployment(self, deployment: Deployment, clients: usize) -> Self {
@@ -199,6 +201,7 @@ impl SystemConfig {
         self.system.options.iter().find(|option| option.name == name).map(|option| option.kind)
     }
 
+    /// The value that the scenario gives an option, or else its default.
     pub(super) fn value(&self, name: &str) -> Option<OptionValue> {
         let option = self.options.iter().find(|(option, _)| option == name);
         option.map(|(_, value)| value.clone()).or_else(|| self.kind(name)?.default_value())

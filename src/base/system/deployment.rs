@@ -85,7 +85,7 @@ pub struct ServerKind {
     pub depends_on: Vec<String>,
     /// A command that runs when its servers are ready, until it succeeds, such as a migration.
     pub setup: Option<String>,
-    /// The name of the group in which its servers elect a leader; `None`: that of the kind.
+    /// The name of the group in which its servers elect a leader; by default, the kind's name.
     pub group: Option<String>,
     /// The names and commands of its further versions, for the fault `upgrade`. They have the same
     /// environment.
@@ -97,7 +97,7 @@ pub struct ServerKind {
     /// A command that prepares a new disk, after the files are written. It has the server's
     /// environment, and no network.
     pub init: Option<String>,
-    /// The condition for a server to be ready; `None`: that it has started.
+    /// The condition for a server to be ready. By default, it is ready when it has started.
     pub ready: Option<Readiness>,
     /// The delay after which a server that has ended by itself is started again.
     pub restart: Duration,
@@ -150,6 +150,19 @@ impl ServerKind {
     pub fn logs_role(&self, role: Role) -> bool {
         self.logs.iter().any(|(meaning, _)| *meaning == LogMeaning::Role(role))
     }
+
+    /// The names of its versions, the initial one first.
+    pub fn version_names(&self) -> impl Iterator<Item = &str> {
+        [INITIAL_VERSION].into_iter().chain(self.versions.iter().map(|(name, _)| name.as_str()))
+    }
+
+    /// Its command in one of its versions.
+    #[must_use]
+    pub fn command_of(&self, version: &str) -> CommandLine {
+        let found = self.versions.iter().find(|(name, _)| name == version);
+        let run = found.map_or(&self.command.run, |(_, run)| run).clone();
+        CommandLine { run, ..self.command.clone() }
+    }
 }
 
 /// The condition for a server to be ready.
@@ -173,7 +186,8 @@ impl Deployment {
 
     /// Each server, in order, with its kind and its number within the kind, from 1.
     pub fn nodes(&self) -> impl Iterator<Item = (NodeId, &ServerKind, u32)> {
-        let servers = self.servers.iter().flat_map(|it| (1..=it.count).map(move |n| (it, n)));
+        let servers =
+            self.servers.iter().flat_map(|kind| (1..=kind.count).map(move |number| (kind, number)));
         (0..).zip(servers).map(|(id, (kind, number))| (NodeId(id), kind, number))
     }
 
@@ -196,25 +210,33 @@ impl Deployment {
     #[must_use]
     pub fn executed_texts(&self) -> Vec<(String, String)> {
         let mut texts = vec![("folder".to_owned(), self.folder.clone())];
+
         for kind in &self.servers {
-            let path = format!("servers.{}", kind.name);
-            texts.push((format!("{path}.run"), kind.command.to_text()));
+            let mut add = |key: &str, text: &str| {
+                texts.push((format!("servers.{}.{key}", kind.name), text.to_owned()));
+            };
+
+            add("run", &kind.command.to_text());
             for (key, command) in
                 [("init", &kind.init), ("bootstrap", &kind.bootstrap), ("setup", &kind.setup)]
             {
-                texts.extend(command.clone().map(|command| (format!("{path}.{key}"), command)));
+                if let Some(command) = command {
+                    add(key, command);
+                }
             }
-            let versions = kind.versions.iter();
-            texts.extend(
-                versions.map(|(name, run)| (format!("{path}.versions.{name}"), run.clone())),
-            );
+            for (name, command) in &kind.versions {
+                add(&format!("versions.{name}"), command);
+            }
             if let Some(Readiness::Command(command)) = &kind.ready {
-                texts.push((format!("{path}.ready.command"), command.clone()));
+                add("ready.command", command);
             }
+
             // A file of settings can name programs.
-            let files = kind.files.iter();
-            texts.extend(files.map(|(name, text)| (format!("{path}.files.{name}"), text.clone())));
+            for (name, text) in &kind.files {
+                add(&format!("files.{name}"), text);
+            }
         }
+
         texts.extend(self.setup.clone().map(|command| ("setup".to_owned(), command)));
         texts.extend(self.check.clone().map(|command| ("check".to_owned(), command)));
         texts.push(("clients.run".to_owned(), self.client.to_text()));
@@ -222,22 +244,8 @@ impl Deployment {
     }
 }
 
-impl ServerKind {
-    /// The names of its versions, the initial one first.
-    pub fn version_names(&self) -> impl Iterator<Item = &str> {
-        [INITIAL_VERSION].into_iter().chain(self.versions.iter().map(|(name, _)| name.as_str()))
-    }
-
-    /// Its command in one of its versions.
-    #[must_use]
-    pub fn command_of(&self, version: &str) -> CommandLine {
-        let found = self.versions.iter().find(|(name, _)| name == version);
-        let run = found.map_or(&self.command.run, |(_, run)| run).clone();
-        CommandLine { run, ..self.command.clone() }
-    }
-}
-
 impl CommandLine {
+    /// The command after its variables, as in a shell: `PORT="80" serve`.
     fn to_text(&self) -> String {
         let variables = self.environment.iter().map(|(name, value)| format!("{name}={value:?} "));
         variables.chain([self.run.clone()]).collect()

@@ -42,11 +42,13 @@ impl Fingerprint {
     #[must_use]
     pub fn mismatch(&self, other: &Self) -> Option<String> {
         const NAMED_MAX: usize = 5;
+
         let differing = self
             .0
             .iter()
             .filter(|(name, own)| other.0.get(*name).is_some_and(|value| value != *own));
         let mut names: Vec<String> = differing.map(|(name, _)| name.clone()).collect();
+
         if names.len() > NAMED_MAX {
             let rest = names.split_off(NAMED_MAX).len();
             names.push(format!("and {rest} more"));

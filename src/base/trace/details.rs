@@ -41,7 +41,7 @@ pub enum DamageKind {
     Remove,
 }
 
-/// The damage that a file has suffered.
+/// The damage that a fault has done to a file.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct DamagedFile {
     /// Its path, as the node knows it.

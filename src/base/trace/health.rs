@@ -180,6 +180,7 @@ impl Health {
         self.downtimes.push(Downtime { node, reason, from, to: Instant::MAX });
     }
 
+    /// Closes the node's open downtime, if it has one, and returns the node's record.
     fn end_downtime(&mut self, node: NodeId, at: Instant) -> &mut NodeHealth {
         let health = self.nodes.entry(node).or_default();
         if let Some(open) = health.open_downtime() {
@@ -204,9 +205,12 @@ impl Health {
         }
     }
 
-    /// Liveness checkers ask about the core at almost every claim, so the answers are stored.
+    /// Recomputes which nodes are cut off from the core. Liveness checkers ask about that at almost
+    /// every claim, so the answers are stored.
     fn update_reach_of_core(&mut self, at: Instant) {
-        let (Some(core), Some((_, links))) = (&self.core, self.links.last()) else { return };
+        let Some(core) = &self.core else { return };
+        let Some((_, links)) = self.links.last() else { return };
+
         for (node, health) in &mut self.nodes {
             let is_cut_off = core.iter().any(|&peer| links.separates((*node).into(), peer.into()));
             if health.is_cut_off_from_core && !is_cut_off {
@@ -219,6 +223,7 @@ impl Health {
 }
 
 impl NodeHealth {
+    /// The position of the node's current downtime in `Health::downtimes`; `None` if it runs.
     fn open_downtime(&self) -> Option<usize> {
         match self.up_since {
             Some(_) => None,

@@ -53,12 +53,15 @@ pub struct TraceIndex<'a> {
     /// The first restart of each node that has one.
     restarts: Vec<&'a Event>,
     operations: Vec<TracedOperation<'a>>,
-    /// The following tables are sorted by their keys. Equal keys are in the order of the trace.
+
+    // The following tables are sorted by their keys. Equal keys are in the order of the trace.
+    /// For each request, the position of its operation in `operations`.
     operation_of: Vec<(RequestId, usize)>,
     arrivals: Vec<(RequestId, &'a Event)>,
     applications: Vec<(RequestId, &'a Event)>,
     /// For each digest, the claims that put it into a log or apply it.
     entries: Vec<(u64, &'a Event)>,
+
     has_promises: bool,
     has_groups: bool,
 }
@@ -69,6 +72,8 @@ impl<'a> TraceIndex<'a> {
     pub fn new(events: &'a [Event]) -> Self {
         let classes = events.iter().map(|event| event.fact.class()).collect();
         let mut index = Self { events, classes, ..Self::default() };
+
+        // For each process, the position of its open operation.
         let mut in_flight: SortedMap<u64, usize> = SortedMap::new();
         for event in events {
             match &event.fact {
@@ -89,6 +94,7 @@ impl<'a> TraceIndex<'a> {
                 _ => {}
             }
         }
+
         index.operation_of.sort_by_key(|(request, _)| *request);
         index.arrivals.sort_by_key(|(request, _)| *request);
         index.applications.sort_by_key(|(request, _)| *request);
@@ -99,6 +105,7 @@ impl<'a> TraceIndex<'a> {
     fn add_claim(&mut self, event: &'a Event, claim: &Claim) {
         self.has_groups |= event.group.0 != 0;
         self.has_promises |= matches!(claim, Claim::Agreement(Agreement::Accepted { .. }));
+
         if let Claim::Apply { request: Some(request), .. } = claim {
             self.applications.push((*request, event));
         }
@@ -128,10 +135,12 @@ impl<'a> TraceIndex<'a> {
     /// The event with this number.
     #[must_use]
     pub fn event(&self, number: u64) -> Option<&'a Event> {
-        // A whole trace has no gaps.
-        let is_it = |event: &&Event| event.number == number;
-        let in_place = self.events.get((number as usize).wrapping_sub(1)).filter(is_it);
-        in_place.or_else(|| self.events.get(self.before(number).len()).filter(is_it))
+        let at_position =
+            |position: usize| self.events.get(position).filter(|event| event.number == number);
+
+        // In a whole trace, the number gives the position. Only a trace with gaps needs a search.
+        at_position((number as usize).wrapping_sub(1))
+            .or_else(|| at_position(self.before(number).len()))
     }
 
     /// The events of these classes, in order, up to and including the one with the number `last`.
@@ -144,7 +153,9 @@ impl<'a> TraceIndex<'a> {
     /// Whether the node of an event has restarted before it.
     #[must_use]
     pub fn follows_restart(&self, event: &Event) -> bool {
-        self.restarts.iter().any(|it| it.node == event.node && it.number < event.number)
+        self.restarts
+            .iter()
+            .any(|restart| restart.node == event.node && restart.number < event.number)
     }
 
     /// The notes of all nodes, in order.
@@ -169,8 +180,8 @@ impl<'a> TraceIndex<'a> {
     /// order.
     #[must_use]
     pub fn operations_on(&self, key: &Value, last: u64) -> Vec<&TracedOperation<'a>> {
-        let earlier = self.operations.iter().take_while(|it| it.begin.number < last);
-        earlier.filter(|it| it.invoked.operation.key == *key).collect()
+        let earlier = self.operations.iter().take_while(|traced| traced.begin.number < last);
+        earlier.filter(|traced| traced.invoked.operation.key == *key).collect()
     }
 
     /// The nodes that claim entries of a log in this group.
@@ -220,14 +231,17 @@ impl<'a> TraceIndex<'a> {
     pub fn handler_of(&self, event: &Event) -> Vec<&'a Event> {
         let mut handler: Vec<&Event> = Vec::new();
         let mut has_begun = false;
+
         // The input may wait for earlier handlers, and other requests arrive while this one waits
         // for the disk.
         let from = if event.cause == 0 { event.number - 1 } else { event.cause };
         for other in self.after(from).iter().take(HANDLER_EVENTS_MAX) {
             let is_effect = matches!(other.fact, Fact::Claimed(_) | Fact::Note(_));
-            if other.node != event.node || !is_effect && !matches!(other.fact, Fact::Requested(_)) {
+            let is_request = matches!(other.fact, Fact::Requested(_));
+            if other.node != event.node || !(is_effect || is_request) {
                 continue;
             }
+
             if other.cause == event.cause {
                 has_begun |= is_effect;
                 handler.push(other);
@@ -249,25 +263,29 @@ impl<'a> TraceIndex<'a> {
         if let Some(request) = executed {
             return Some(EntryOrigin::Request(request));
         }
+
         // No node has executed it. But a handler that creates only this entry creates it for its
         // input.
         let created = rows(&self.entries, &digest).next()?;
         let handler = self.handler_of(created);
-        let creates_another = |event: &&Event| {
-            let other = event.claim().and_then(|(_, claim)| claim.entry());
-            other.is_some_and(|other| {
-                let first = rows(&self.entries, &other).next();
-                other != digest && first.is_some_and(|first| first.number == event.number)
-            })
-        };
-        if handler.iter().any(creates_another) {
+        let mut created_entries = handler.iter().filter_map(|event| self.entry_created_by(event));
+        if created_entries.any(|other| other != digest) {
             return None;
         }
+
         handler.iter().find_map(|event| match event.fact {
             Fact::Requested(request) => Some(EntryOrigin::Request(request)),
             Fact::Claimed(Claim::Role { role: Role::Leader, .. }) => Some(EntryOrigin::NoOp),
             _ => None,
         })
+    }
+
+    /// The digest of a log entry, if this event is the first claim about that entry.
+    fn entry_created_by(&self, event: &Event) -> Option<u64> {
+        let (_, claim) = event.claim()?;
+        let digest = claim.entry()?;
+        let first = rows(&self.entries, &digest).next()?;
+        (first.number == event.number).then_some(digest)
     }
 }
 

@@ -10,18 +10,21 @@ use crate::primitives::sorted::SortedMap;
 use crate::trace::{Event, Fact};
 
 /// The last claim of each kind that each part of each node makes in these events, and a node's last
-/// note about each other node, in the order of the trace. What a node said before it stopped is
-/// left out.
+/// note about each other node, in the order of the trace. Claims and notes from before a node's
+/// last stop are left out.
 #[must_use]
 pub fn latest_claims(events: &[Event]) -> Vec<&Event> {
     let mut claims: SortedMap<(NodeId, GroupId), Vec<&Event>> = SortedMap::new();
     let mut notes: SortedMap<(NodeId, NodeId), &Event> = SortedMap::new();
+
     for event in events {
         let Some(node) = event.node else { continue };
         match &event.fact {
             Fact::Claimed(claim) => {
                 let latest = claims.entry((node, event.group)).or_default();
-                latest.retain(|it| !it.claim().is_some_and(|(_, it)| are_of_one_kind(it, claim)));
+                latest.retain(|earlier| {
+                    !earlier.claim().is_some_and(|(_, old)| are_of_one_kind(old, claim))
+                });
                 latest.push(event);
             }
             Fact::Note(note) => {
@@ -30,17 +33,19 @@ pub fn latest_claims(events: &[Event]) -> Vec<&Event> {
                 }
             }
             Fact::Stopped(_) => {
-                claims.retain(|(of, _), _| *of != node);
-                notes.retain(|(of, _), _| *of != node);
+                claims.retain(|(author, _), _| *author != node);
+                notes.retain(|(author, _), _| *author != node);
             }
             _ => {}
         }
     }
+
     let mut all: Vec<&Event> = claims.into_values().flatten().chain(notes.into_values()).collect();
     all.sort_by_key(|event| event.number);
     all
 }
 
+/// Whether two claims are of the same variant. Custom claims and gauges also need the same name.
 fn are_of_one_kind(one: &Claim, other: &Claim) -> bool {
     match (one, other) {
         (Claim::Custom { name: one, .. }, Claim::Custom { name: other, .. })

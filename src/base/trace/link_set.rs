@@ -60,7 +60,9 @@ impl LinkSet {
     #[must_use]
     pub fn both_ways(&self) -> Self {
         let mut links = self.clone();
-        self.iter().for_each(|(from, to)| links.insert(to, from));
+        for (from, to) in self.iter() {
+            links.insert(to, from);
+        }
         links
     }
 
@@ -148,7 +150,8 @@ impl LinkSet {
     }
 
     fn bit_index(&self, from: Endpoint, to: Endpoint) -> usize {
-        let (from, to) = (from.0 as usize, to.0 as usize);
+        let from = from.0 as usize;
+        let to = to.0 as usize;
         assert!(from < self.endpoints && to < self.endpoints, "a link joins two endpoints");
         from * self.endpoints + to
     }

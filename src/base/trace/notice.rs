@@ -13,7 +13,8 @@ use crate::trace::{Event, Fact, InterventionResult, Stop};
 /// Finds the notices among the events of the classes `FAULTS` and `HISTORY`.
 #[derive(Debug, Default)]
 pub struct NoticeReader {
-    /// The pauses of each server: `None` for the whole, or the event of a fault of one process.
+    /// The current pauses of servers. A pause of one process or thread has the number of its
+    /// fault's event; a pause of the whole server has `None`.
     paused: SortedSet<(NodeId, Option<u64>)>,
     /// The servers that were asked to stop, and have been able to run ever since.
     stopping: SortedSet<NodeId>,
@@ -36,12 +37,13 @@ impl NoticeReader {
                 self.paused.remove(&(node, Some(event.cause)));
             }
             (Fact::Started { .. }, Some(node)) => {
-                self.paused.retain(|it| it.0 != node);
+                self.paused.retain(|(server, _)| *server != node);
                 self.stopping.remove(&node);
             }
-            (Fact::StopRequested, Some(node)) if self.paused.iter().all(|it| it.0 != node) => {
+            (Fact::StopRequested, Some(node)) if !self.is_paused(node) => {
                 self.stopping.insert(node);
             }
+
             (Fact::Stopped(Stop::Killed), Some(node)) if self.stopping.contains(&node) => {
                 return Some((
                     NoticeKind::IgnoredSignal,
@@ -49,8 +51,8 @@ impl NoticeReader {
                 ));
             }
             (Fact::Stopped(Stop::Exit(why)), _) => return Some((NoticeKind::Exit, why)),
-            (Fact::History(it), _) if it.phase == Phase::Info => {
-                return Some((NoticeKind::UnknownResult, it.reason));
+            (Fact::History(ended), _) if ended.phase == Phase::Info => {
+                return Some((NoticeKind::UnknownResult, ended.reason));
             }
             (Fact::Incident(incident), node) => {
                 let kind = match incident.kind {
@@ -69,5 +71,9 @@ impl NoticeReader {
             _ => {}
         }
         None
+    }
+
+    fn is_paused(&self, node: NodeId) -> bool {
+        self.paused.iter().any(|(server, _)| *server == node)
     }
 }

@@ -10,7 +10,7 @@ use crate::system::deployment::{Deployment, ServerKind};
 pub const PLACEHOLDERS: [&str; 8] =
     ["name", "number", "address", "count", "server", "each", "peers", "first"];
 
-/// Each level multiplies the length of a text by the number of servers.
+/// The deepest nesting of repetitions. Each level multiplies a text by the number of servers.
 const DEPTH_MAX: u32 = 2;
 
 /// The values of the placeholders on one machine.
@@ -39,10 +39,11 @@ impl Placeholders<'_> {
 
     /// Like [`fill`](Self::fill), for a text within this number of repetitions.
     fn fill_within(self, text: &str, depth: u32) -> Result<String, String> {
-        let (mut filled, mut rest) = (String::new(), text);
+        let mut filled = String::new();
+        let mut rest = text;
         while let Some((before, after)) = rest.split_once('{') {
             filled += before;
-            let (value, after) = match self.first_value(after, depth)? {
+            let (value, after) = match self.expand_first(after, depth)? {
                 Some(found) if !before.ends_with('$') => found,
                 _ => ("{".to_owned(), after),
             };
@@ -52,25 +53,35 @@ impl Placeholders<'_> {
         Ok(filled + rest)
     }
 
-    /// If a placeholder begins the text after a brace: its value, and the text after it.
-    fn first_value(self, text: &str, depth: u32) -> Result<Option<(String, &str)>, String> {
+    /// Expands the placeholder at the start of `text`, which follows an opening brace. Returns its
+    /// value and the text after it, or `None` if the brace begins no placeholder.
+    fn expand_first(self, text: &str, depth: u32) -> Result<Option<(String, &str)>, String> {
         let Some(end) = text.find(['}', ':', '{', '\n']) else { return Ok(None) };
-        let (head, rest) = (&text[..end], &text[end + 1..]);
+        let head = &text[..end];
+        let rest = &text[end + 1..];
         if text[end..].starts_with('}') {
             return Ok(self.plain_value(head).map(|value| (value, rest)));
         }
-        let (word, kind) = head.split_once(' ').map_or((head, None), |(a, b)| (a, Some(b)));
+
+        // A repetition is `{each:TEXT}`, or `{each KIND:TEXT}`.
+        let (word, kind) = match head.split_once(' ') {
+            Some((word, kind)) => (word, Some(kind)),
+            None => (head, None),
+        };
         if !text[end..].starts_with(':') || !["each", "peers", "first"].contains(&word) {
             return Ok(None);
         }
+
         let (repeated, rest) =
             split_at_closing_brace(rest).ok_or_else(|| format!("`{{{head}:` is not closed"))?;
         if depth == DEPTH_MAX {
             return Err(format!("more than {DEPTH_MAX} repetitions are nested"));
         }
-        Ok(Some((self.repeat(word, self.kind(kind)?, repeated, depth + 1)?, rest)))
+        let value = self.repeat(word, self.kind(kind)?, repeated, depth + 1)?;
+        Ok(Some((value, rest)))
     }
 
+    /// The value of a placeholder that is no repetition; `None` if there is none with this name.
     fn plain_value(self, name: &str) -> Option<String> {
         let Self { deployment, machine, server, address } = self;
         Some(match name {
@@ -97,6 +108,7 @@ impl Placeholders<'_> {
         found.ok_or_else(|| format!("there is no kind of server `{name}`"))
     }
 
+    /// Fills `text` for the servers of a kind that `word` selects: `each`, `peers` or `first`.
     /// Commas separate the repetitions, unless the text ends with a separator of its own.
     fn repeat(
         self,
@@ -107,23 +119,33 @@ impl Placeholders<'_> {
     ) -> Result<String, String> {
         // An error must not hide in a text that is repeated for no server.
         self.fill_within(text, depth)?;
-        let nodes = self.deployment.nodes().filter(|(_, other, _)| other.name == kind.name);
-        let nodes = nodes.filter(|&(node, _, number)| match word {
-            "peers" => node != self.machine,
-            "first" => number == 1,
-            _ => true,
-        });
-        let texts: Result<Vec<String>, String> =
-            nodes.map(|(machine, ..)| Self { machine, ..self }.fill_within(text, depth)).collect();
-        Ok(texts?.join(if text.ends_with([' ', '\n', ';']) { "" } else { "," }))
+
+        let mut texts = Vec::new();
+        for (machine, its_kind, number) in self.deployment.nodes() {
+            let is_selected = match word {
+                "peers" => machine != self.machine,
+                "first" => number == 1,
+                _ => true,
+            };
+            if is_selected && its_kind.name == kind.name {
+                texts.push(Self { machine, ..self }.fill_within(text, depth)?);
+            }
+        }
+
+        let separator = if text.ends_with([' ', '\n', ';']) { "" } else { "," };
+        Ok(texts.join(separator))
     }
 }
 
-/// The texts before and after the brace that closes one which is open.
+/// Splits a text that follows an opening brace at the matching closing brace.
 fn split_at_closing_brace(text: &str) -> Option<(&str, &str)> {
     let mut depth = 1;
     let end = text.find(|character| {
-        depth += i32::from(character == '{') - i32::from(character == '}');
+        match character {
+            '{' => depth += 1,
+            '}' => depth -= 1,
+            _ => {}
+        }
         depth == 0
     })?;
     Some((&text[..end], &text[end + 1..]))
