@@ -32,7 +32,6 @@ pub mod deployment;
 mod host_profile;
 pub mod inputs;
 mod lower_bound;
-mod times;
 
 use std::any::Any;
 use std::fmt;
@@ -44,7 +43,6 @@ use crate::primitives::ids::NodeId;
 pub use crate::system::config::SystemConfig;
 pub use crate::system::host_profile::{HostProfile, RunCost, Visibility};
 pub use crate::system::lower_bound::{LowerBound, TooLow};
-pub use crate::system::times::LatencyBounds;
 
 /// The coverage point of a run in which a node stopped during its recovery. The simulation sets it,
 /// for all systems.
@@ -303,6 +301,20 @@ pub enum Assumption {
     /// recovers without a disk. A node is recovering between its claims `Recovering` and
     /// `Recovered`.
     MajorityStaysUp,
+}
+
+/// Bounds of the latencies in a cluster, and its size: upper ones for `staleness`, lower ones for
+/// warnings.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct LatencyBounds {
+    /// The number of nodes.
+    pub nodes: usize,
+    /// A message and its answer.
+    pub round_trip: Duration,
+    /// A durable write.
+    pub write: Duration,
+    /// The processor time of a handler.
+    pub handler: Duration,
 }
 
 /// A pattern that can be switched off. A naive design replaces it.

@@ -3,8 +3,6 @@
 //! Each fact is added to the digest, kept if a trace was requested, and passed to the checkers that
 //! subscribe to its class. Facts are plain data; they are only formatted if a trace is kept.
 
-mod details;
-mod difference;
 pub mod excerpt;
 mod health;
 pub mod index;
@@ -16,7 +14,10 @@ mod stage;
 
 use std::fmt;
 use std::hash::{Hash, Hasher};
+use std::ops::Range;
 use std::sync::Arc;
+
+use serde::Serialize;
 
 use crate::claim::Claim;
 use crate::history::HistoryEvent;
@@ -33,8 +34,6 @@ use crate::primitives::ids::{ClientId, GroupId, NodeId, RequestId};
 use crate::primitives::sorted::SortedMap;
 use crate::primitives::time::Instant;
 use crate::primitives::traced::Traced;
-pub use crate::trace::details::{DamageKind, DamagedFile, LossReason};
-pub use crate::trace::difference::first_difference;
 pub use crate::trace::health::{Absence, Downtime, FaultPeriod, Health};
 pub use crate::trace::interest::Interest;
 pub use crate::trace::link_set::LinkSet;
@@ -257,6 +256,54 @@ impl Fact {
     }
 }
 
+/// The reason why a message was lost.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum LossReason {
+    /// Random loss, or an explicit fate that replaces the random one
+    /// (`elara::world::network::fates`).
+    Loss,
+    /// The link was cut when the message was sent.
+    Cut,
+    /// The link was cut while the message was in flight.
+    CutInFlight,
+    /// The link's queue was full.
+    QueueFull,
+    /// The frame was damaged and its checksum did not match.
+    Damaged,
+    /// The receiver was down.
+    ReceiverDown,
+    /// The receiver's inbound buffer was full.
+    MailboxFull,
+    /// The fault `drop-message` was aimed at this message.
+    Aimed,
+}
+
+/// The ways in which a file is damaged.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum DamageKind {
+    /// One bit flips in each byte of a range.
+    Flip,
+    /// The bytes of a range become zeros.
+    Zero,
+    /// The end of the file is cut off.
+    Truncate,
+    /// The file is removed.
+    Remove,
+}
+
+/// The damage that a fault has done to a file.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct DamagedFile {
+    /// Its path, as the node knows it.
+    pub path: String,
+    /// The kind of damage.
+    pub kind: DamageKind,
+    /// The bytes that were changed or lost.
+    pub bytes: Range<u64>,
+}
+
 /// The node that a fact is about, if any, and the part of the node that made the claim or the note.
 pub type FactOrigin = (Option<NodeId>, GroupId);
 
@@ -333,6 +380,21 @@ impl Event {
             (Fact::Claimed(claim), Some(node)) => Some((node, claim)),
             _ => None,
         }
+    }
+}
+
+/// The first pair of events at which two runs differ, or `None` if the runs are equal. Within the
+/// pair, `None` stands for the end of a run.
+#[must_use]
+pub fn first_difference<'a>(
+    one: &'a [Event],
+    other: &'a [Event],
+) -> Option<(Option<&'a Event>, Option<&'a Event>)> {
+    let differs = one.iter().zip(other).position(|(left, right)| left != right);
+    let index = differs.unwrap_or(one.len().min(other.len()));
+    match (one.get(index), other.get(index)) {
+        (None, None) => None,
+        events => Some(events),
     }
 }
 
