@@ -180,23 +180,30 @@ pub struct SimulatedDisk {
     power_stream: Stream,
     /// The number of operations that have drawn from `fault_stream`.
     operations: u64,
+
     tree: FileTree,
     /// The initial content, which a wipe restores; `None` for an empty disk.
     first: Option<FirstDisk>,
     /// The paths of the files that random damage leaves alone.
     spared: Vec<String>,
+
     journal: JournalMarks,
     /// The journal state of each inode that has attributes.
     inode_marks: SortedMap<InodeId, InodeMarks>,
     /// The start of the last operation that cannot be undone.
     settled_at: Instant,
-    /// The last effect of a call.
+
+    /// The effect of the last call that had one.
     effect: CallEffect,
+    /// A sync that the node does not call; see [`add_sync`](Self::add_sync).
     added_sync: Option<AddedSync>,
+
     open: SortedMap<FileId, InodeId>,
     next_file: u32,
+
     undo_log: UndoLog,
     buffers: BufferPool,
+
     /// The running background syncs, in the order in which they will end.
     background_syncs: VecDeque<BackgroundSync>,
     /// Results of background syncs that the node has not received yet.
@@ -206,6 +213,7 @@ pub struct SimulatedDisk {
     next_ticket: u64,
     /// When the device finishes the last sync.
     device_free_at: Instant,
+
     faults: DiskFaults,
     statistics: DiskStatistics,
     /// The number of power failures and wipes.
@@ -276,7 +284,8 @@ impl SimulatedDisk {
     /// Replaces the chances and the stream that decide later crashes and power failures. So a test
     /// can try several outcomes of one failure, each on a clone of the disk.
     pub fn set_power_odds(&mut self, survival: Probability, tearing: Probability, stream: Stream) {
-        (self.options.survival, self.options.tearing) = (survival, tearing);
+        self.options.survival = survival;
+        self.options.tearing = tearing;
         self.power_stream = stream;
     }
 
@@ -338,17 +347,23 @@ impl SimulatedDisk {
         if let Some(background) = self.running_sync(ticket) {
             self.complete_syncs_until(background.ended);
         }
+
         let position =
             self.sync_results.iter().position(|(completed, _)| completed.number == ticket.number);
-        position.map_or(Err(DiskError::Sync), |position| self.sync_results.swap_remove(position).1)
+        match position {
+            Some(position) => self.sync_results.swap_remove(position).1,
+            None => Err(DiskError::Sync),
+        }
     }
 
     fn running_sync(&self, ticket: DiskTicket) -> Option<&BackgroundSync> {
         self.background_syncs.iter().find(|sync| sync.ticket.number == ticket.number)
     }
 
-    fn close_all(&mut self) {
+    /// Forgets the open files and the sync results of a process that has ended.
+    fn forget_process(&mut self) {
         self.open.clear();
+        self.sync_results.clear();
         self.failed_tickets.clear();
         self.next_file = 0;
     }
@@ -360,9 +375,11 @@ impl SimulatedDisk {
         }
         self.undo_log.clear(&mut self.buffers);
         self.settle_journal(self.settled_at);
+
         if self.tree.needs_garbage_collection() {
             self.collect_garbage();
         }
+
         if self.faults.has_queued() {
             for damage in self.faults.apply_queued() {
                 self.apply_damage(damage);
@@ -384,14 +401,16 @@ impl SimulatedDisk {
     /// Source: Alagappan et al., FAST 2018.
     fn apply_damage(&mut self, InitialDamage { stream_id, bits, sectors }: InitialDamage) {
         let first_draw = FIRST_DAMAGE_DRAW + stream_id % DAMAGE_STREAMS * DRAWS_PER_DAMAGE * 2;
+
         for number in 0..u64::from(bits).min(DRAWS_PER_DAMAGE) {
             let [position, bit, ..] = self.fault_stream.draws(first_draw + number);
             if let Some((file, offset)) = self.durable_byte(position)
-                && !self.tree.file_mut(file).is_in_last_append(offset)
+                && !self.tree.file(file).is_in_last_append(offset)
             {
                 self.tree.file_mut(file).flip_bit(offset, (bit >> 32) as u32);
             }
         }
+
         for number in 0..u64::from(sectors).min(DRAWS_PER_DAMAGE) {
             let [position, ..] = self.fault_stream.draws(first_draw + DRAWS_PER_DAMAGE + number);
             if let Some((file, offset)) = self.durable_byte(position) {
@@ -401,12 +420,13 @@ impl SimulatedDisk {
     }
 
     /// Maps a uniform word to a byte of the platter that is neither in a hole nor spared.
-    fn durable_byte(&mut self, word: u64) -> Option<(InodeId, usize)> {
+    fn durable_byte(&self, word: u64) -> Option<(InodeId, usize)> {
         let spared = self.spared_files();
-        let exposed = self.tree.files_mut().filter(|(file, _)| !spared.contains(file));
-        let lengths = exposed.map(|(_, content)| content.durable_data_len());
-        let mut offset = scaled(word, lengths.sum::<usize>() as u64) as usize;
-        for (file, content) in self.tree.files_mut().filter(|(file, _)| !spared.contains(file)) {
+        let exposed = || self.tree.files().filter(|(file, _)| !spared.contains(file));
+        let total: usize = exposed().map(|(_, content)| content.durable_data_len()).sum();
+
+        let mut offset = scaled(word, total as u64) as usize;
+        for (file, content) in exposed() {
             let len = content.durable_data_len();
             if offset < len {
                 return Some((file, content.offset_of_data(offset)));

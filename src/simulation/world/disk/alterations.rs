@@ -44,8 +44,8 @@ impl SimulatedDisk {
     pub(crate) fn restore(&mut self, DiskCopy(tree): DiskCopy) {
         self.commit();
         self.background_syncs.clear();
-        self.sync_results.clear();
-        self.close_all();
+        self.forget_process();
+
         self.tree = tree;
         self.inode_marks.clear();
         self.power_failures += 1;
@@ -61,9 +61,10 @@ impl SimulatedDisk {
         if self.spared.is_empty() {
             return Vec::new();
         }
+
         let paths = self.tree.last_paths(self.tree.pending().len());
-        let files = self.tree.files().map(|(file, _)| file);
-        files.filter(|&file| paths.of(file).is_some_and(|it| self.spared.contains(&it))).collect()
+        let is_spared = |file| paths.of(file).is_some_and(|path| self.spared.contains(&path));
+        self.tree.files().map(|(file, _)| file).filter(|&file| is_spared(file)).collect()
     }
 
     /// Whether there is a file that this fault can damage.
@@ -83,6 +84,7 @@ impl SimulatedDisk {
         let Candidate { path, file, data_end } = stream.pick(&candidates)?;
         let content = self.tree.file_mut(*file);
         let range = damaged_range(damage, *data_end, content.bytes().len(), stream);
+
         match damage.kind {
             DamageKind::Flip | DamageKind::Zero => {
                 let mut bytes = vec![0; range.len()];
@@ -103,33 +105,45 @@ impl SimulatedDisk {
                 self.tree.settle(|_| true);
             }
         }
+
         self.alterations += 1;
         let path = known_path(path).expect("the pattern has matched it").to_owned();
         Some(DamagedFile { path, kind: damage.kind, bytes: range.start as u64..range.end as u64 })
     }
 
+    /// The files that match the fault's pattern and have data for it to damage.
     fn candidates(&self, damage: &FileDamage) -> Vec<Candidate> {
-        let (pattern, paths) =
-            (compile(damage.file), self.tree.last_paths(self.tree.pending().len()));
-        let candidates = self.tree.files().filter_map(|(file, content)| {
-            let path = paths.of(file)?;
-            let matches = pattern.is_match(known_path(&path)?)
-                && !(damage.spares_settings() && self.spared.contains(&path));
-            matches.then(|| Candidate { path, file, data_end: data_end(content.bytes()) })
-        });
-        let has_place = |it: &Candidate| {
-            damage.kind == DamageKind::Remove || damage.offset.unwrap_or(0) < it.data_end as u64
-        };
-        candidates.filter(has_place).collect()
+        let pattern = compile(damage.file);
+        let paths = self.tree.last_paths(self.tree.pending().len());
+
+        let mut candidates = Vec::new();
+        for (file, content) in self.tree.files() {
+            let Some(path) = paths.of(file) else { continue };
+            let matches = known_path(&path).is_some_and(|known| pattern.is_match(known));
+            let is_spared = damage.spares_settings() && self.spared.contains(&path);
+            if !matches || is_spared {
+                continue;
+            }
+
+            let data_end = data_end(content.bytes());
+            if damage.kind == DamageKind::Remove || damage.offset.unwrap_or(0) < data_end as u64 {
+                candidates.push(Candidate { path, file, data_end });
+            }
+        }
+        candidates
     }
 }
 
+/// The offset after the last byte that is not zero.
 fn data_end(bytes: &SparseBytes) -> usize {
-    let (mut end, mut position) = (0, 0);
+    let mut end = 0;
+    let mut position = 0;
     while let Some(run) = bytes.next_data(position) {
         let mut data = vec![0; run.len()];
         bytes.read(run.start, &mut data);
-        end = data.iter().rposition(|&byte| byte != 0).map_or(end, |last| run.start + last + 1);
+        if let Some(last) = data.iter().rposition(|&byte| byte != 0) {
+            end = run.start + last + 1;
+        }
         position = run.end;
     }
     end
@@ -149,6 +163,7 @@ fn damaged_range(
         (DamageKind::Truncate, None, Some(bytes)) => end.saturating_sub(bytes.max(1)),
         _ => stream.below(end),
     };
+
     let count = match damage.kind {
         DamageKind::Flip => damage.bytes.unwrap_or(1),
         DamageKind::Zero => damage.bytes.unwrap_or(SECTOR_BYTES as u64),

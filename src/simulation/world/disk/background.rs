@@ -25,6 +25,7 @@ impl SyncOutcome {
     }
 }
 
+/// A sync that runs while the node continues.
 #[derive(Clone, Debug)]
 pub struct BackgroundSync {
     pub ticket: DiskTicket,

@@ -6,9 +6,8 @@ use crate::world::disk::SimulatedDisk;
 use crate::world::disk::background::BackgroundSync;
 use crate::world::disk::differences::{CallStamp, Differences};
 use crate::world::disk::file::FileEdit;
-use crate::world::disk::journal::JournalMarks;
 use crate::world::disk::tree::{DirectoryChange, InodeId};
-use crate::world::disk::undo_log::{Interruption, Undo};
+use crate::world::disk::undo_log::{CompletedSync, Interruption, Undo, UndoLog};
 
 impl SimulatedDisk {
     /// Delays all operations that start after the interruption, because the node was paused.
@@ -18,12 +17,12 @@ impl SimulatedDisk {
         let is_later_call = |background: &BackgroundSync| {
             !interruption.comes_after(background.called_at, background.capture.call)
         };
+
         let mut completed = self.undo_log.completed.iter_mut();
         for record in &mut self.undo_log.records {
             let is_later = match record.undo {
                 Undo::Completed => {
-                    let (background, ..) = completed.next().expect("a record for each completion");
-                    is_later_call(background)
+                    is_later_call(&completed.next().expect("a record for each completion").sync)
                 }
                 _ => !record.has_begun(interruption),
             };
@@ -33,7 +32,8 @@ impl SimulatedDisk {
                 self.device_free_at = self.device_free_at.max(record.ended);
             }
         }
-        let done = self.undo_log.completed.iter_mut().map(|(background, ..)| background);
+
+        let done = self.undo_log.completed.iter_mut().map(|completed| &mut completed.sync);
         for background in done.chain(&mut self.background_syncs).filter(|sync| is_later_call(sync))
         {
             background.called_at = background.called_at + delay;
@@ -49,8 +49,7 @@ impl SimulatedDisk {
     pub fn crash(&mut self, interruption: impl Into<Interruption>) {
         let interruption = interruption.into();
         self.rewind(interruption);
-        self.sync_results.clear();
-        self.close_all();
+        self.forget_process();
         self.device_free_at =
             self.background_syncs.back().map_or(interruption.at, |background| background.ended);
         self.commit();
@@ -61,34 +60,43 @@ impl SimulatedDisk {
     /// power failure could show.
     #[must_use]
     pub fn may_lose(&self, interruption: Interruption) -> bool {
-        let undone = self.undo_log.records.iter().skip_while(|it| it.is_complete(interruption));
-        let completed =
-            self.undo_log.completed.iter().filter(|(it, ..)| it.ended > interruption.at);
-        let journals = undone.clone().filter_map(|record| match record.undo {
-            Undo::Commit(_, old) => Some(old),
-            _ => None,
-        });
-        let journal = journals
-            .chain(completed.clone().map(|(.., old)| *old))
-            .fold(self.journal, JournalMarks::min);
-        let has_happened = |stamp: &CallStamp| stamp.call <= interruption.completed_calls;
+        // The disk shows the end of the handler. The undo log has the state before the operations
+        // and background syncs that end after the interruption.
+        let UndoLog { records, completed, .. } = &self.undo_log;
+        let mut later_records =
+            records.iter().skip_while(|record| record.is_complete(interruption));
+        let mut later_syncs = completed.iter().filter(|later| later.sync.ended > interruption.at);
+
+        let mut journal = self.journal;
+        for record in later_records.clone() {
+            if let Undo::Commit(_, old_marks) = record.undo {
+                journal = journal.min(old_marks);
+            }
+        }
+        for later in later_syncs.clone() {
+            journal = journal.min(later.old_marks);
+        }
+
+        let has_happened = |stamp: CallStamp| stamp.call <= interruption.completed_calls;
         let is_pending = |stamp: CallStamp| {
-            has_happened(&stamp)
+            has_happened(stamp)
                 && !(self.has_journal() && journal.has_committed(stamp, interruption.at))
         };
-        let has_names =
-            |changes: &[DirectoryChange]| changes.iter().rev().any(|it| is_pending(it.stamp));
-        let has_edits = |differences: &Differences| {
-            let mut history = differences.history.iter();
-            history.any(
-                |it| if it.is_resize() { is_pending(it.stamp) } else { has_happened(&it.stamp) },
-            )
+        let has_names = |changes: &[DirectoryChange]| {
+            changes.iter().rev().any(|change| is_pending(change.stamp))
         };
+        // The journal makes a resize durable, but not the data of a write.
+        let has_edits = |differences: &Differences| {
+            differences.history.iter().any(|edit| {
+                if edit.is_resize() { is_pending(edit.stamp) } else { has_happened(edit.stamp) }
+            })
+        };
+
         has_names(self.tree.pending())
-            || self.tree.attribute_changes().iter().any(|it| is_pending(it.stamp))
+            || self.tree.attribute_changes().iter().any(|change| is_pending(change.stamp))
             || self.tree.files().any(|(_, content)| has_edits(content.unsynced()))
-            || completed.into_iter().any(|(_, old, _)| has_edits(old))
-            || undone.into_iter().any(|record| match &record.undo {
+            || later_syncs.any(|later| has_edits(&later.old_differences))
+            || later_records.any(|record| match &record.undo {
                 Undo::Sync(_, old) => has_edits(old),
                 Undo::SyncDirectory(Some(sync)) => has_names(&sync.pending),
                 _ => false,
@@ -99,8 +107,9 @@ impl SimulatedDisk {
     /// was running, if any.
     pub(super) fn rewind(&mut self, interruption: Interruption) -> Option<InodeId> {
         let records = &self.undo_log.records;
-        let complete_count = records.iter().position(|record| !record.is_complete(interruption));
-        let complete_count = complete_count.unwrap_or(records.len());
+        let complete_count =
+            records.iter().take_while(|record| record.is_complete(interruption)).count();
+
         let mut syncing = None;
         while self.undo_log.records.len() > complete_count {
             let record = self.undo_log.records.pop().expect("more than `complete_count` records");
@@ -136,9 +145,11 @@ impl SimulatedDisk {
                 }
             }
         }
+
         // Records are undone in reverse order, so background syncs that ended in time may have been
         // undone too. Redo them.
         self.complete_syncs_until(interruption.at);
+
         self.undo_log.calls = self.undo_log.calls.min(interruption.completed_calls);
         self.effect.call = 0;
         self.make_added_sync(interruption.at);
@@ -146,19 +157,23 @@ impl SimulatedDisk {
     }
 
     fn undo_edit(&mut self, file: InodeId, edit: FileEdit) {
-        self.statistics.writes -= u64::from(edit.written > 0);
-        self.statistics.bytes -= edit.written as u64;
+        if edit.written > 0 {
+            self.statistics.writes -= 1;
+            self.statistics.bytes -= edit.written as u64;
+        }
         self.tree.file_mut(file).undo(edit, &mut self.undo_log.saved);
     }
 
     /// Undoes a running write, except for a random prefix.
     fn undo_partial_write(&mut self, file: InodeId, edit: FileEdit) {
-        let (offset, written) = (edit.offset, edit.written);
-        let prefix = self.power_stream.below(written as u64) as usize;
+        let offset = edit.offset;
+        let prefix = self.power_stream.below(edit.written as u64) as usize;
+
+        let content = self.tree.file(file);
+        let stamp = content.unsynced().history.last().expect("it has this write").stamp;
         let mut done = vec![0; prefix];
-        self.tree.file(file).bytes().read(offset, &mut done);
-        let stamp =
-            self.tree.file(file).unsynced().history.last().expect("it has this write").stamp;
+        content.bytes().read(offset, &mut done);
+
         self.undo_edit(file, edit);
         if !done.is_empty() {
             self.tree.file_mut(file).write(stamp, offset, &done, &mut self.undo_log.saved);
@@ -173,14 +188,16 @@ impl SimulatedDisk {
         self.buffers.recycle_capture(background.capture);
     }
 
+    /// Puts the background sync that ended last back at the front of the queue.
     fn undo_completion(&mut self) {
-        let (background, old, journal) =
+        let CompletedSync { sync, old_differences, old_marks } =
             self.undo_log.completed.pop().expect("a record for each completion");
-        self.buffers.recycle(self.tree.file_mut(background.file).undo_sync(old));
-        if background.commits.is_some() {
-            *self.marks_mut(background.file) = journal;
+        self.buffers.recycle(self.tree.file_mut(sync.file).undo_sync(old_differences));
+        if sync.commits.is_some() {
+            *self.marks_mut(sync.file) = old_marks;
         }
-        self.sync_results.retain(|&(ticket, _)| ticket != background.ticket);
-        self.background_syncs.push_front(background);
+
+        self.sync_results.retain(|&(ticket, _)| ticket != sync.ticket);
+        self.background_syncs.push_front(sync);
     }
 }

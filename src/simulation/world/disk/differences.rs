@@ -14,7 +14,7 @@ pub struct Differences {
     pub sectors: SectorList,
     /// The length of the file on the platter.
     pub platter_len: usize,
-    /// The offset from which the last sync with an append has written.
+    /// The offset at which the last synced append begins.
     pub len_before_append: usize,
     /// The writes and resizes since the last sync, in order. They keep no data.
     pub history: Vec<PastEdit>,
@@ -42,6 +42,10 @@ pub struct PastEdit {
 impl PastEdit {
     pub const fn is_resize(&self) -> bool {
         self.bytes.start == self.bytes.end
+    }
+
+    pub const fn grows_file(&self) -> bool {
+        self.bytes.end > self.len_before
     }
 }
 

@@ -16,10 +16,12 @@ use crate::world::disk::sectors::{SECTOR_BYTES, Sector};
 use crate::world::disk::tree::{DirectoryChange, FileTree, InodeId};
 use crate::world::disk::undo_log::Undo;
 
+/// The times and the random words of one operation.
 #[derive(Clone, Copy)]
 pub(super) struct DiskCall {
     pub began: Instant,
     pub ended: Instant,
+    /// Word 0 decides the latency, word 1 whether a fault strikes, and word 2 the fault's details.
     draws: Draws,
 }
 
@@ -57,20 +59,23 @@ impl DiskDriver for SimulatedDisk {
     }
 
     fn describe(&self, file: FileId) -> (String, u64) {
-        let describe = |&inode| (self.tree.path(inode), self.tree.file(inode).bytes().len() as u64);
-        self.open.get(&file).map(describe).unwrap_or_default()
+        let Some(&inode) = self.open.get(&file) else { return (String::new(), 0) };
+        (self.tree.path(inode), self.file_len(inode))
     }
 
     fn last_effect(&self) -> CallEffect {
-        let none = CallEffect { call: self.undo_log.calls, ..CallEffect::default() };
-        if self.effect.call == none.call { self.effect.clone() } else { none }
+        let call = self.undo_log.calls;
+        if self.effect.call == call {
+            self.effect.clone()
+        } else {
+            CallEffect { call, ..CallEffect::default() }
+        }
     }
 
     fn len(&mut self, now: Instant, file: FileId) -> TimedResult<u64> {
         self.count_call(now);
-        let len = |inode: &InodeId| self.tree.file(*inode).bytes().len() as u64;
-        let result = self.open.get(&file).map(len).ok_or(DiskError::NotFound);
-        TimedResult { result, took: Duration::ZERO }
+        let Some(&inode) = self.open.get(&file) else { return fail_at_once(DiskError::NotFound) };
+        TimedResult { result: Ok(self.file_len(inode)), took: Duration::ZERO }
     }
 
     fn read(
@@ -82,14 +87,17 @@ impl DiskDriver for SimulatedDisk {
     ) -> TimedResult<usize> {
         self.count_call(now);
         let Some(&inode) = self.open.get(&file) else { return fail_at_once(DiskError::NotFound) };
+
         let len = self.tree.file(inode).bytes().len();
         let start = len.min(usize::try_from(offset).unwrap_or(len));
         let end = len.min(start.saturating_add(buffer.len()));
+
         let call = self.begin_cache_call(now, end - start);
         let content = self.tree.file(inode);
         if self.faults.fails_read(call.fault_draws()) || !content.is_readable(start, end) {
             return call.timed(now, Err(DiskError::Read));
         }
+
         content.bytes().read(start, &mut buffer[..end - start]);
         call.timed(now, Ok(end - start))
     }
@@ -106,7 +114,7 @@ impl DiskDriver for SimulatedDisk {
         self.count_call(now);
         let Some(&inode) = self.open.get(&file) else { return fail_at_once(DiskError::NotFound) };
         let call = self.begin_cache_call(now, bytes.len());
-        let end = self.tree.file(inode).bytes().len() as u64;
+        let end = self.file_len(inode);
         let result = self.try_write(&call, inode, end, bytes);
         call.timed(now, result.map(|()| end))
     }
@@ -136,6 +144,7 @@ impl DiskDriver for SimulatedDisk {
                 took: running.ended.since(now),
             };
         }
+
         let has_failed = self.failed_tickets.contains(&ticket.number);
         let result = if has_failed { Err(DiskError::Sync) } else { Ok(()) };
         TimedResult { result, took: Duration::ZERO }
@@ -204,10 +213,16 @@ impl SimulatedDisk {
         self.undo_log.calls += 1;
     }
 
-    const fn stamp(&self, call: &DiskCall) -> CallStamp {
-        CallStamp { call: self.undo_log.calls, began: call.began }
+    /// The stamp of the current call.
+    pub(super) const fn stamp(&self, began: Instant) -> CallStamp {
+        CallStamp { call: self.undo_log.calls, began }
     }
 
+    fn file_len(&self, file: InodeId) -> u64 {
+        self.tree.file(file).bytes().len() as u64
+    }
+
+    /// Notes the effect of the current call, for [`DiskDriver::last_effect`].
     pub(super) const fn note_effect(
         &mut self,
         inode: InodeId,
@@ -220,7 +235,7 @@ impl SimulatedDisk {
 
     /// Records the change of names that this call has just made.
     pub(super) fn record_change(&mut self, call: &DiskCall) {
-        let (kind, inode) = self.tree.stamp_last(self.stamp(call));
+        let (kind, inode) = self.tree.stamp_last(self.stamp(call.began));
         self.note_effect(inode, Some(kind), 0..0);
         self.undo_log.push(call.began, call.ended, Undo::Name);
     }
@@ -233,8 +248,9 @@ impl SimulatedDisk {
     ) -> TimedResult<()> {
         self.count_call(now);
         let call = self.begin_cache_call(now, 0);
+
         let result = plan(&self.tree).and_then(|change| {
-            self.check_can_change_names(&call)?;
+            self.check_can_write(&call)?;
             if let Some(change) = change {
                 self.tree.apply(change);
                 self.record_change(&call);
@@ -252,6 +268,7 @@ impl SimulatedDisk {
         DiskCall { began: now, ended: self.faults.end_time(now, took), draws }
     }
 
+    /// Queues a sync of this many sectors. It begins when the device has finished all earlier ones.
     pub(super) fn occupy_device(&mut self, now: Instant, sectors: usize) -> DiskCall {
         let draws = self.next_draws();
         let began = now.max(self.device_free_at);
@@ -282,6 +299,7 @@ impl SimulatedDisk {
             let inode = self.tree.create_unnamed();
             return Ok(self.add_open(inode));
         }
+
         let location = self.tree.locate(path)?;
         let inode = match (self.tree.look_up(location), mode) {
             (Some(_), OpenMode::New) => return Err(DiskError::Exists),
@@ -317,10 +335,10 @@ impl SimulatedDisk {
         if self.faults.is_full() {
             return Err(DiskError::Full);
         }
-        self.check_can_change_names(call)
+        self.check_can_write(call)
     }
 
-    fn check_can_change_names(&self, call: &DiskCall) -> Result<(), DiskError> {
+    fn check_can_write(&self, call: &DiskCall) -> Result<(), DiskError> {
         if self.faults.fails_write(call.fault_draws()) { Err(DiskError::Write) } else { Ok(()) }
     }
 
@@ -335,11 +353,15 @@ impl SimulatedDisk {
         if bytes.is_empty() {
             return Ok(());
         }
+
         let end = offset.saturating_add(bytes.len() as u64);
         self.note_effect(file, None, offset..end);
+
+        // Both the free space of the disk and the limit on a file's data may cut the write short.
         let max_end = self.max_len(file, end);
         let fits = bytes.len().min(usize::try_from(max_end.saturating_sub(offset)).unwrap_or(0));
         let fits = self.tree.file(file).bytes().room_at(offset as usize, fits);
+
         let (prefix, result) = if self.faults.fails_write(call.fault_draws()) {
             (call.random_below(fits + 1), Err(DiskError::Write))
         } else if fits < bytes.len() {
@@ -355,13 +377,14 @@ impl SimulatedDisk {
 
     /// The greatest length up to `end` for which the file has space.
     fn max_len(&self, file: InodeId, end: u64) -> u64 {
-        let len = self.tree.file(file).bytes().len() as u64;
+        let len = self.file_len(file);
         if end <= len {
             return end;
         }
         if self.faults.is_full() {
             return len;
         }
+
         let free = self
             .options
             .capacity
@@ -375,9 +398,11 @@ impl SimulatedDisk {
         if self.faults.misdirects(call.fault_draws()) {
             target = self.misdirect(call, file, offset, bytes.len());
         }
-        let stamp = self.stamp(call);
+
+        let stamp = self.stamp(call.began);
         let edit = self.tree.file_mut(file).write(stamp, target, bytes, &mut self.undo_log.saved);
         self.undo_log.push(call.began, call.ended, Undo::Edit(file, edit));
+
         self.statistics.writes += 1;
         self.statistics.bytes += bytes.len() as u64;
     }
@@ -385,36 +410,37 @@ impl SimulatedDisk {
     /// Picks another sector of the same file for a write. The file still grows as for the intended
     /// write.
     fn misdirect(&mut self, call: &DiskCall, file: InodeId, offset: usize, len: usize) -> usize {
-        let stamp = self.stamp(call);
+        let stamp = self.stamp(call.began);
         let content = self.tree.file_mut(file);
         let file_len = content.bytes().len();
-        if file_len < offset + len {
-            let edit = content.allocate(
-                stamp,
-                offset.max(file_len)..offset + len,
-                &mut self.undo_log.saved,
-            );
+        let end = offset + len;
+        if file_len < end {
+            let edit = content.allocate(stamp, offset.max(file_len)..end, &mut self.undo_log.saved);
             self.undo_log.push(call.began, call.ended, Undo::Edit(file, edit));
         }
-        let sectors = Sector::containing((offset + len).max(file_len) - 1).0 as usize + 1;
-        let intended = Sector::containing(offset).0 as usize;
-        // A file of one sector has no other sector: the write goes to its start.
-        let other = call.random_below((sectors - 1).max(1));
-        let sector = if sectors > 1 && other >= intended { other + 1 } else { other };
+
+        let sectors = end.max(file_len).div_ceil(SECTOR_BYTES);
+        if sectors == 1 {
+            // The file has no other sector, so the write goes to its start.
+            return 0;
+        }
+
+        let intended = offset / SECTOR_BYTES;
+        let other = call.random_below(sectors - 1);
+        let sector = if other >= intended { other + 1 } else { other };
         Sector(sector as u32).start()
     }
 
     fn try_set_len(&mut self, call: &DiskCall, file: InodeId, len: u64) -> Result<(), DiskError> {
-        if self.faults.fails_write(call.fault_draws()) {
-            return Err(DiskError::Write);
-        }
+        self.check_can_write(call)?;
         if self.max_len(file, len) < len {
             return Err(DiskError::Full);
         }
-        if self.tree.file(file).bytes().len() as u64 != len {
+
+        if self.file_len(file) != len {
             self.write_back_if_old(call.began, file);
             self.note_effect(file, Some(ChangeKind::Resize), len..len);
-            let stamp = self.stamp(call);
+            let stamp = self.stamp(call.began);
             let edit =
                 self.tree.file_mut(file).set_len(stamp, len as usize, &mut self.undo_log.saved);
             self.undo_log.push(call.began, call.ended, Undo::Edit(file, edit));

@@ -16,11 +16,12 @@ pub const EXTENT_BYTES: usize = u64::BITS as usize * SECTOR_BYTES;
 pub struct Extent {
     /// A bit for each sector that is stored.
     stored: u64,
-    /// Those sectors, whole and in order.
+    /// The stored sectors, whole and in order.
     bytes: Vec<u8>,
     digest: OnceLock<u64>,
 }
 
+/// The bit of a sector in [`Extent::stored`].
 const fn bit(sector: Sector) -> u64 {
     1 << (sector.0 % u64::BITS)
 }
@@ -43,13 +44,16 @@ impl Extent {
     /// The bytes from `offset` up to the next hole or the end of the extent.
     pub fn run(&self, offset: usize) -> &[u8] {
         let sector = Sector::containing(offset);
-        let len = (self.stored >> (sector.0 % u64::BITS)).trailing_ones() as usize * SECTOR_BYTES;
-        &self.bytes[self.position(sector)..][len.min(offset % SECTOR_BYTES)..len]
+        let sectors = (self.stored >> (sector.0 % u64::BITS)).trailing_ones() as usize;
+        let len = sectors * SECTOR_BYTES;
+        let skipped = len.min(offset % SECTOR_BYTES);
+        &self.bytes[self.position(sector)..][skipped..len]
     }
 
-    /// At least one byte, for writing. Sectors in holes are stored from now on, with zeros.
+    /// The bytes of a range that is not empty, for writing. Its holes become sectors of zeros.
     pub fn bytes_mut(&mut self, range: Range<usize>) -> &mut [u8] {
         self.digest.take();
+
         for sector in Sector::covering(range.clone()) {
             if !self.has(sector) {
                 let position = self.position(sector);
@@ -58,6 +62,7 @@ impl Extent {
                 self.stored |= bit(sector);
             }
         }
+
         let start = self.position(Sector::containing(range.start)) + range.start % SECTOR_BYTES;
         &mut self.bytes[start..][..range.len()]
     }
@@ -66,12 +71,13 @@ impl Extent {
     pub fn remove(&mut self, sector: Sector) {
         assert!(self.has(sector), "the sector is stored");
         self.digest.take();
+
         let position = self.position(sector);
         self.bytes.drain(position..position + SECTOR_BYTES);
         self.stored &= !bit(sector);
     }
 
-    /// It is computed once for all who share the extent.
+    /// A digest of the stored sectors. It is computed once for all clones that share the extent.
     pub fn digest(&self) -> u64 {
         *self.digest.get_or_init(|| Digest::of(&(self.stored, &self.bytes)))
     }

@@ -18,7 +18,7 @@ use crate::world::fault::DiskFault;
 pub struct DiskFaults {
     active: Vec<ActiveDiskFault>,
     queued: Vec<QueuedFault>,
-    /// The strongest of each kind.
+    /// The strongest active effect of each kind.
     merged: DiskFault,
     /// When the last active stall ends.
     stalled_until: Option<Instant>,
@@ -77,13 +77,16 @@ impl DiskFaults {
                 QueuedFault::End(id) => self.active.retain(|active| active.id != id),
             }
         }
+
         self.merge();
         damages
     }
 
+    /// Recomputes `merged` and `stalled_until` from the active faults.
     fn merge(&mut self) {
         self.merged = DiskFault::default();
         self.stalled_until = None;
+
         for ActiveDiskFault { fault, until, .. } in &self.active {
             let merged = &mut self.merged;
             merged.sync_failure = merged.sync_failure.max(fault.sync_failure);
@@ -91,9 +94,9 @@ impl DiskFaults {
             merged.read_error = merged.read_error.max(fault.read_error);
             merged.write_error = merged.write_error.max(fault.write_error);
             merged.full = merged.full.max(fault.full);
-
             merged.misdirected_write = merged.misdirected_write.max(fault.misdirected_write);
             merged.slower = merged.slower.max(fault.slower);
+
             if fault.stalled == Some(true) {
                 self.stalled_until = self.stalled_until.max(Some(*until));
             }
@@ -114,9 +117,9 @@ impl DiskFaults {
     }
 
     pub fn sync_outcome(&self, draws: OperationDraws) -> SyncOutcome {
-        if holds(self.merged.sync_failure, draws.error) {
+        if happens(self.merged.sync_failure, draws.error) {
             SyncOutcome::Failed
-        } else if holds(self.merged.lying_sync, draws.silent) {
+        } else if happens(self.merged.lying_sync, draws.silent) {
             SyncOutcome::Lied
         } else {
             SyncOutcome::Durable
@@ -124,15 +127,15 @@ impl DiskFaults {
     }
 
     pub fn fails_read(&self, draws: OperationDraws) -> bool {
-        holds(self.merged.read_error, draws.error)
+        happens(self.merged.read_error, draws.error)
     }
 
     pub fn fails_write(&self, draws: OperationDraws) -> bool {
-        holds(self.merged.write_error, draws.error)
+        happens(self.merged.write_error, draws.error)
     }
 
     pub fn misdirects(&self, draws: OperationDraws) -> bool {
-        holds(self.merged.misdirected_write, draws.silent)
+        happens(self.merged.misdirected_write, draws.silent)
     }
 }
 
@@ -151,7 +154,7 @@ impl OperationDraws {
     }
 }
 
-fn holds(probability: Option<Probability>, draw: u32) -> bool {
+fn happens(probability: Option<Probability>, draw: u32) -> bool {
     probability.is_some_and(|probability| probability.happens(draw))
 }
 

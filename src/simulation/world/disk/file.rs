@@ -25,9 +25,15 @@ use elara_base::node::unsynced::BLOCK;
 
 use crate::world::disk::differences::{Capture, Differences, cut_by};
 pub use crate::world::disk::file::edit::{FileEdit, Overwritten};
-use crate::world::disk::sectors::{Sector, SectorState};
+use crate::world::disk::sectors::{Sector, SectorEntry, SectorState};
 use crate::world::disk::sparse::SparseBytes;
 
+const BLOCK_BYTES: usize = BLOCK as usize;
+
+/// A file in the cache and on the platter.
+///
+/// Each kind of sync takes `spare`, an old buffer to reuse, and returns the previous differences,
+/// with which [`undo_sync`](Self::undo_sync) undoes it.
 #[derive(Clone, Debug, Default)]
 pub struct FileContent {
     bytes: SparseBytes,
@@ -64,26 +70,32 @@ impl FileContent {
     /// is an old buffer to reuse.
     pub fn sync(&mut self, spare: Differences) -> Differences {
         let len = self.synced_len(self.dirty().next_back());
-        let old = self.begin_anew(spare, len);
+        let old = self.take_differences(spare, len);
+
+        // No sync writes an abandoned sector, so it still differs from the platter.
         for entry in old.sectors.entries() {
             if entry.state == SectorState::Abandoned && entry.sector.start() < self.bytes.len() {
                 let image = entry.sector.before(old.sectors.bytes_of(entry), cut_by(&old.history));
                 self.unsynced.sectors.push(entry.sector, SectorState::Abandoned, image);
             }
         }
+
         self.carry_over_reported_durable(&old);
         old
     }
 
     /// Replaces the differences by empty ones, and returns them.
-    fn begin_anew(&mut self, mut spare: Differences, platter_len: usize) -> Differences {
+    fn take_differences(&mut self, mut spare: Differences, platter_len: usize) -> Differences {
         spare.sectors.clear();
         spare.history.clear();
+
         let old = &self.unsynced;
-        let kept = old.platter_len.min(cut_by(&old.history));
-        spare.len_before_append = if kept < platter_len { kept } else { old.len_before_append };
+        let kept_len = old.platter_len.min(cut_by(&old.history));
+        let appends = kept_len < platter_len;
+        spare.len_before_append = if appends { kept_len } else { old.len_before_append };
         spare.platter_len = platter_len;
-        spare.is_reported_durable = self.unsynced.is_reported_durable;
+        spare.is_reported_durable = old.is_reported_durable;
+
         mem::replace(&mut self.unsynced, spare)
     }
 
@@ -125,18 +137,21 @@ impl FileContent {
                 .find(sector)
                 .is_some_and(|entry| capture.sectors.bytes_of(entry) == cached)
         });
+
         let (earlier, later) = old.history_around(capture.call);
         let remaining = earlier.iter().filter(|edit| edit.is_resize() || !capture.covers(edit));
         self.unsynced.history.extend(remaining.chain(later).cloned());
         old
     }
 
+    /// Abandons the listed sectors that `is_abandoned` selects, given their cached bytes. Returns
+    /// the previous differences, and leaves the history empty for the caller to refill.
     fn abandon_sectors(
         &mut self,
         spare: Differences,
         is_abandoned: impl Fn(Sector, &[u8]) -> bool,
     ) -> Differences {
-        let old = self.begin_anew(spare, self.unsynced.platter_len);
+        let old = self.take_differences(spare, self.unsynced.platter_len);
         for entry in old.sectors.entries() {
             let cached = self.bytes.sector(entry.sector);
             let state = if is_abandoned(entry.sector, cached) {
@@ -157,6 +172,7 @@ impl FileContent {
         for sector in self.dirty().filter(is_in_range) {
             spare.sectors.push(sector, SectorState::Dirty, self.bytes.sector(sector));
         }
+
         let platter_len = self.synced_len(spare.sectors.entries().last().map(|last| last.sector));
         Capture { sectors: spare.sectors, platter_len, call, range }
     }
@@ -176,48 +192,49 @@ impl FileContent {
         spare: Differences,
     ) -> Differences {
         // An earlier sync of another range may have lengthened the file since the capture.
-        let resized_len = self.unsynced.resized_len(self.unsynced.history_around(capture.call).0);
-        let old = self.begin_anew(spare, capture.platter_len.max(resized_len));
+        let (earlier, _) = self.unsynced.history_around(capture.call);
+        let platter_len = capture.platter_len.max(self.unsynced.resized_len(earlier));
+        let old = self.take_differences(spare, platter_len);
+
         let (synced, newer) = old.history_around(capture.call);
         let remaining = synced.iter().filter(|edit| !capture.covers(edit));
         self.unsynced.history.extend(remaining.chain(newer).cloned());
-        let (cut, later) = (cut_by(synced), (cut_by(newer), later));
+
+        // A captured sector stays dirty if the cache has changed since. It also stays dirty if a
+        // truncation or a running sync will still change the platter: the next sync must then write
+        // the newer content of the cache.
+        let later_cut = cut_by(newer);
+        let write_to_platter = |file: &mut Self, entry: &SectorEntry| {
+            let content = capture.sectors.bytes_of(entry);
+            let is_clean = file.bytes.sector(entry.sector) == content
+                && entry.sector.start() + content.len() <= later_cut
+                && later.clone().all(|later| later.leaves_unchanged(entry.sector, content));
+            if !is_clean {
+                file.unsynced.sectors.push(entry.sector, SectorState::Dirty, content);
+            }
+        };
+
+        // The new list must be sorted, so we merge the captured sectors with the listed ones.
+        let cut = cut_by(synced);
         let mut captured = capture.sectors.entries().iter().peekable();
         for entry in old.sectors.entries() {
             while let Some(early) = captured.next_if(|early| early.sector < entry.sector) {
-                self.write_to_platter(early.sector, capture.sectors.bytes_of(early), later);
+                write_to_platter(self, early);
             }
             let found = captured.next_if(|found| found.sector == entry.sector);
             if let (Some(found), SectorState::Dirty) = (found, entry.state) {
-                self.write_to_platter(entry.sector, capture.sectors.bytes_of(found), later);
+                write_to_platter(self, found);
             } else {
                 let image = entry.sector.before(old.sectors.bytes_of(entry), cut);
                 self.keep_on_platter(entry.sector, entry.state, image);
             }
         }
         for late in captured {
-            self.write_to_platter(late.sector, capture.sectors.bytes_of(late), later);
+            write_to_platter(self, late);
         }
+
         self.carry_over_reported_durable(&old);
         old
-    }
-
-    /// Writes `content` to a platter sector. The sector stays dirty if the cache has changed since.
-    /// It also stays dirty if a truncation or a running sync will still change the platter: the
-    /// next sync must then write the newer content of the cache.
-    fn write_to_platter<'a>(
-        &mut self,
-        sector: Sector,
-        content: &[u8],
-        (later_cut, later): (usize, &(impl Iterator<Item = &'a Capture> + Clone)),
-    ) {
-        let end = sector.start() + content.len();
-        let is_clean = self.bytes.sector(sector) == content
-            && end <= later_cut
-            && later.clone().all(|later| later.leaves_unchanged(sector, content));
-        if !is_clean {
-            self.unsynced.sectors.push(sector, SectorState::Dirty, content);
-        }
     }
 
     /// Keeps an uncaptured sector listed, unless the captured truncation removed it from the
@@ -246,27 +263,35 @@ impl FileContent {
     /// The last call that changes the inode if these bytes are synced: a resize, a write to them
     /// that lengthens the file, or the first write to one of their blocks that is a hole.
     pub fn last_change_of_inode(&self, range: &Range<usize>) -> Option<u64> {
-        const BLOCK_BYTES: usize = BLOCK as usize;
-        let list = &self.unsynced.sectors;
-        let is_empty = |sector: Sector| match list.find(sector) {
-            Some(entry) => list.bytes_of(entry).is_empty(),
-            None => self.bytes.stored(sector).is_empty(),
-        };
-        let is_hole =
-            |block| Sector::covering(block * BLOCK_BYTES..(block + 1) * BLOCK_BYTES).all(is_empty);
-        let (mut last, mut written) = (None, BTreeSet::new());
+        let mut last = None;
+        let mut written_blocks = BTreeSet::new();
         for edit in &self.unsynced.history {
             let bytes = edit.bytes.start.max(range.start)..edit.bytes.end.min(range.end);
-            let mut changes = edit.is_resize();
+            let mut changes_inode = edit.is_resize();
             if !bytes.is_empty() {
-                changes = bytes.end > edit.len_before;
+                changes_inode = bytes.end > edit.len_before;
                 for block in bytes.start / BLOCK_BYTES..bytes.end.div_ceil(BLOCK_BYTES) {
-                    changes |= written.insert(block) && !changes && is_hole(block);
+                    let is_first_write = written_blocks.insert(block);
+                    if is_first_write && !changes_inode {
+                        changes_inode = self.is_hole_on_platter(block);
+                    }
                 }
             }
-            last = changes.then_some(edit.stamp.call).or(last);
+
+            if changes_inode {
+                last = Some(edit.stamp.call);
+            }
         }
         last
+    }
+
+    fn is_hole_on_platter(&self, block: usize) -> bool {
+        let list = &self.unsynced.sectors;
+        let mut sectors = Sector::covering(block * BLOCK_BYTES..(block + 1) * BLOCK_BYTES);
+        sectors.all(|sector| match list.find(sector) {
+            Some(entry) => list.bytes_of(entry).is_empty(),
+            None => self.bytes.stored(sector).is_empty(),
+        })
     }
 
     /// The sectors that a sync would write now.
@@ -289,16 +314,19 @@ impl FileContent {
 
     /// The offset of the byte with this index among those that are not in a hole.
     pub fn offset_of_data(&self, index: usize) -> usize {
-        let holes = self.bytes.holes();
-        holes.fold(
-            index,
-            |offset, hole| if hole.start <= offset { offset + hole.len() } else { offset },
-        )
+        let mut offset = index;
+        for hole in self.bytes.holes() {
+            if hole.start <= offset {
+                offset += hole.len();
+            }
+        }
+        offset
     }
 
-    /// Whether the last sync that has appended to earlier content has brought this byte.
-    pub fn is_in_last_append(&self, offset: usize) -> bool {
-        (1..=offset).contains(&self.unsynced.len_before_append)
+    /// Whether this byte belongs to the last synced append. A file's first content is no append.
+    pub const fn is_in_last_append(&self, offset: usize) -> bool {
+        let start = self.unsynced.len_before_append;
+        start > 0 && offset >= start
     }
 
     /// Flips a bit on the platter, and in the cache unless the cache has newer data.
@@ -306,6 +334,7 @@ impl FileContent {
         assert!(offset < self.unsynced.platter_len, "only bits on the platter rot");
         let sector = Sector::containing(offset);
         let mask = 1 << (bit % 8);
+
         match self.unsynced.sectors.find(sector).copied() {
             None => self.bytes.flip(offset, mask),
             Some(entry) => {

@@ -10,7 +10,6 @@ use elara_base::node::unsynced::{AttributeKind, ChangeKind};
 use elara_base::primitives::time::Instant;
 
 use crate::world::disk::SimulatedDisk;
-use crate::world::disk::differences::CallStamp;
 use crate::world::disk::tree::InodeId;
 use crate::world::disk::undo_log::Undo;
 
@@ -45,11 +44,15 @@ impl InodeDriver for SimulatedDisk {
         assert!(bytes.len() <= ATTRIBUTE_BYTES_MAX, "attributes are short");
         let inode = self.find(target)?;
         let old = self.tree.replace_attributes(inode, bytes.into());
-        let joined = self.undo_log.start_of_name_change(now);
+
+        let name_change_began = self.undo_log.start_of_name_change(now);
+        let stamp = self.stamp(now);
         let marks = self.inode_marks.entry(inode).or_default();
-        let (old_marks, stamp) = (*marks, CallStamp { call: self.undo_log.calls, began: now });
-        marks.touch(stamp, old.is_empty(), joined.is_some());
-        self.undo_log.push(joined.unwrap_or(now), now, Undo::Attributes(inode, old, old_marks));
+        let old_marks = *marks;
+        marks.touch(stamp, old.is_empty(), name_change_began.is_some());
+
+        let began = name_change_began.unwrap_or(now);
+        self.undo_log.push(began, now, Undo::Attributes(inode, old, old_marks));
         Ok(())
     }
 
@@ -63,8 +66,8 @@ impl InodeDriver for SimulatedDisk {
         assert!(bytes.len() <= ATTRIBUTE_BYTES_MAX, "attributes are short");
         self.count_call(now);
         let inode = self.find(target)?;
-        let stamp = CallStamp { call: self.undo_log.calls, began: now };
-        self.tree.change_attribute(inode, kind, stamp, bytes);
+
+        self.tree.change_attribute(inode, kind, self.stamp(now), bytes);
         self.note_effect(inode, Some(ChangeKind::Attribute(kind)), 0..0);
         self.undo_log.push(now, now, Undo::AttributeChange);
         Ok(())
@@ -81,6 +84,7 @@ impl InodeDriver for SimulatedDisk {
         let inode = self.find(target)?;
         let is_directory = self.tree.is_directory(inode);
         let bytes = (!is_directory).then(|| self.tree.file(inode).bytes());
+
         Ok(DiskMetadata {
             inode: inode.number(),
             is_directory,

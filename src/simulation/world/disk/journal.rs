@@ -6,8 +6,8 @@
 //! too: a change is durable if it is old when somebody asks, and old data are written back before
 //! the next operation on their file.
 //!
-//! On `posix` only this is left: each inode has marks of its own, for the changes of its
-//! attributes.
+//! `posix` has no journal. There, each inode has marks of its own, which apply only to the changes
+//! of its attributes.
 
 use std::time::Duration;
 
@@ -39,17 +39,18 @@ pub struct InodeMarks {
     touched: u64,
     /// Until then, a write finds the time of modification up to date.
     next_tick: Instant,
-    /// On `posix`: they take the place of those of the journal.
+    /// The inode's own marks, which `posix` uses instead of the journal's.
     own: JournalMarks,
 }
 
 impl InodeMarks {
     /// Notes the new times after a call. A change of a name always changes the inode, but sets the
     /// time of modification only in a new one.
-    pub fn touch(&mut self, stamp: CallStamp, is_new: bool, follows_name: bool) {
-        if is_new || (!follows_name && self.next_tick <= stamp.began) {
-            (self.touched, self.next_tick) = (stamp.call, stamp.began + CLOCK_TICK);
-        } else if follows_name {
+    pub fn touch(&mut self, stamp: CallStamp, is_new: bool, follows_name_change: bool) {
+        if is_new || (!follows_name_change && self.next_tick <= stamp.began) {
+            self.touched = stamp.call;
+            self.next_tick = stamp.began + CLOCK_TICK;
+        } else if follows_name_change {
             self.touched = stamp.call;
         }
     }
@@ -116,14 +117,16 @@ impl SimulatedDisk {
         &self,
         now: Instant,
     ) -> impl Iterator<Item = &AttributeChange> {
-        self.tree.attribute_changes().iter().filter(move |it| {
-            self.marks(it.inode).committed < it.stamp.call && !self.is_committed(it.stamp, now)
+        self.tree.attribute_changes().iter().filter(move |change| {
+            self.marks(change.inode).committed < change.stamp.call
+                && !self.is_committed(change.stamp, now)
         })
     }
 
     /// The last call that has changed an attribute of this inode, unless that is settled.
     pub(super) fn last_attribute_change(&self, inode: InodeId) -> Option<u64> {
-        self.tree.attribute_changes().iter().rfind(|it| it.inode == inode).map(|it| it.stamp.call)
+        let last = self.tree.attribute_changes().iter().rfind(|change| change.inode == inode)?;
+        Some(last.stamp.call)
     }
 
     /// The call up to which a sync of a directory commits, if it does.
@@ -146,28 +149,36 @@ impl SimulatedDisk {
         file: InodeId,
         scope: &SyncScope,
     ) -> Option<u64> {
-        let changed = self.last_attribute_change(file).filter(|_| scope.has_inode);
+        let attribute_changed =
+            if scope.has_inode { self.last_attribute_change(file) } else { None };
         if !self.has_journal() {
-            return changed;
+            return attribute_changed;
         }
-        let touched = self.inode_marks.get(&file).filter(|_| scope.has_inode).map(|it| it.touched);
-        let names_it = |change: &&DirectoryChange| {
+
+        let touched = match self.inode_marks.get(&file) {
+            Some(marks) if scope.has_inode => Some(marks.touched),
+            _ => None,
+        };
+
+        let names_file = |change: &&DirectoryChange| {
             let mut named = change.names.iter().filter_map(|entry| entry.after);
             (scope.has_inode || change.kind == ChangeKind::Create)
                 && named.any(|entry| self.tree.follow(entry) == file)
         };
         let changes = self.tree.pending().iter().rev();
-        let mut pending = changes.take_while(|it| !self.journal.has_committed(it.stamp, now));
-        let named = pending.find(names_it).map(|change| change.stamp.call);
+        let mut pending = changes.take_while(|change| !self.is_committed(change.stamp, now));
+        let named = pending.find(names_file).map(|change| change.stamp.call);
+
         let written = self.tree.file(file).last_change_of_inode(&offsets(&scope.bytes));
-        named.max(written).max(changed).max(touched)
+        named.max(written).max(attribute_changed).max(touched)
     }
 
-    /// Commits up to this call for the sync of an inode, during this span of the current one.
+    /// Commits the changes up to `call`, for a sync of `inode` that runs from `began` to `ended`.
     pub(super) fn commit_journal(
         &mut self,
         inode: InodeId,
-        (began, ended): (Instant, Instant),
+        began: Instant,
+        ended: Instant,
         call: u64,
         outcome: SyncOutcome,
     ) {
@@ -178,15 +189,17 @@ impl SimulatedDisk {
     /// Writes a file back if it has been dirty for long.
     #[inline]
     pub(super) fn write_back_if_old(&mut self, now: Instant, file: InodeId) {
-        if self.has_journal() {
-            let history = &self.tree.file(file).unsynced().history;
-            if history.first().is_some_and(|first| first.stamp.began + WRITE_BACK_AFTER <= now) {
-                // The journal keeps its order: a resize takes all earlier changes with it.
-                if let Some(resize) = history.iter().rfind(|edit| edit.is_resize()) {
-                    self.commit_journal(file, (now, now), resize.stamp.call, SyncOutcome::Durable);
-                }
-                self.write_back(now, file);
+        if !self.has_journal() {
+            return;
+        }
+
+        let history = &self.tree.file(file).unsynced().history;
+        if history.first().is_some_and(|first| first.stamp.began + WRITE_BACK_AFTER <= now) {
+            // The journal keeps its order: a resize takes all earlier changes with it.
+            if let Some(resize) = history.iter().rfind(|edit| edit.is_resize()) {
+                self.commit_journal(file, now, now, resize.stamp.call, SyncOutcome::Durable);
             }
+            self.write_back(now, file);
         }
     }
 
@@ -199,6 +212,7 @@ impl SimulatedDisk {
     /// Moves the committed changes to the platter, so that the pending ones stay few.
     pub(super) fn settle_journal(&mut self, now: Instant) {
         assert!(self.undo_log.records.is_empty(), "no commit can be undone any more");
+
         if self.has_journal() {
             self.tree.settle(|change| self.journal.has_committed(change.stamp, now));
             self.tree.settle_attributes(|change| self.journal.has_committed(change.stamp, now));
@@ -206,7 +220,7 @@ impl SimulatedDisk {
             self.tree.settle_attributes(|change| {
                 self.inode_marks
                     .get(&change.inode)
-                    .is_some_and(|it| change.stamp.call <= it.own.committed)
+                    .is_some_and(|marks| change.stamp.call <= marks.own.committed)
             });
         }
     }

@@ -18,12 +18,14 @@ impl SimulatedDisk {
     /// failed sync has abandoned are left out: they are always lost.
     pub fn unsynced(&mut self, now: Instant) -> Unsynced {
         self.complete_syncs_until(now);
+
         let edited =
             self.tree.files().filter(|(_, content)| !content.unsynced().history.is_empty());
         let edited: Vec<InodeId> = edited.map(|(file, _)| file).collect();
         for &file in &edited {
             self.write_back_if_old(now, file);
         }
+
         let mut unsynced =
             Unsynced { file_system: self.options.file_system, ..Unsynced::default() };
         let committed = self.committed_changes(now);
@@ -44,6 +46,7 @@ impl SimulatedDisk {
         let interruption = interruption.into();
         let syncing = self.rewind(interruption);
         let unsynced = self.unsynced(interruption.at);
+
         let tear = self.pick_tear(&unsynced, interruption.at, syncing);
         let losses = draw_losses(&unsynced, tear, self.options.survival, &mut self.power_stream);
         self.lose_cache(interruption.at, unsynced, &losses)
@@ -67,6 +70,7 @@ impl SimulatedDisk {
         self.tree.pending().partition_point(|change| self.is_committed(change.stamp, now))
     }
 
+    /// The changes of names, lengths and attributes that are not durable, the oldest first.
     fn pending_changes(
         &self,
         now: Instant,
@@ -75,10 +79,13 @@ impl SimulatedDisk {
     ) -> Vec<PendingChange> {
         let names = &self.tree.pending()[self.committed_changes(now)..];
         let mut changes: Vec<_> =
-            names.iter().filter_map(|it| self.pending_change(it, paths)).collect();
-        for (file, path) in edited.iter().filter_map(|&file| Some((file, paths.of(file)?))) {
+            names.iter().filter_map(|change| self.pending_name_change(change, paths)).collect();
+
+        for &file in edited {
+            let Some(path) = paths.of(file) else { continue };
             let history = self.tree.file(file).unsynced().history.iter();
-            let resizes = history.filter(|it| it.is_resize() && !self.is_committed(it.stamp, now));
+            let resizes =
+                history.filter(|edit| edit.is_resize() && !self.is_committed(edit.stamp, now));
             changes.extend(resizes.map(|resize| PendingChange {
                 call: resize.stamp.call,
                 kind: ChangeKind::Resize,
@@ -90,8 +97,10 @@ impl SimulatedDisk {
                 lengths: Some((resize.len_before as u64, resize.bytes.end as u64)),
             }));
         }
+
         for change in self.pending_attributes(now) {
-            changes.extend(paths.of(change.inode).map(|path| PendingChange {
+            let Some(path) = paths.of(change.inode) else { continue };
+            changes.push(PendingChange {
                 call: change.stamp.call,
                 kind: ChangeKind::Attribute(change.kind),
                 path: if path.is_empty() { ROOT_PATH.to_owned() } else { path },
@@ -100,9 +109,11 @@ impl SimulatedDisk {
                 inode: change.inode.number(),
                 is_directory: self.tree.is_directory(change.inode),
                 lengths: None,
-            }));
+            });
         }
         changes.sort_by_key(|change| change.call);
+
+        // `back` tells apart the changes with the same kind and path: the latest one has 0.
         let mut counts = BTreeMap::new();
         for change in changes.iter_mut().rev() {
             let count = counts.entry((change.kind, change.path.clone())).or_insert(0);
@@ -112,13 +123,17 @@ impl SimulatedDisk {
         changes
     }
 
-    /// `None` if all its names are in directories that are gone for good.
-    fn pending_change(
+    /// Describes a change of names; `None` if all of them are in directories that are gone for
+    /// good.
+    fn pending_name_change(
         &self,
         change: &DirectoryChange,
         paths: &LastPaths<'_>,
     ) -> Option<PendingChange> {
-        change.names.iter().find_map(|entry| paths.of(entry.directory))?;
+        if change.names.iter().all(|entry| paths.of(entry.directory).is_none()) {
+            return None;
+        }
+
         let mut names = change.names.iter().map(|entry| {
             paths.of_name(entry.directory, &entry.name).unwrap_or_else(|| entry.name.to_string())
         });
@@ -135,6 +150,7 @@ impl SimulatedDisk {
         })
     }
 
+    /// The files with unsynced data, in the order of their last writes.
     fn pending_files(&self, edited: &[InodeId], paths: &LastPaths<'_>) -> Vec<PendingFile> {
         let pending = |&file: &InodeId| {
             let content = self.tree.file(file);
@@ -144,12 +160,19 @@ impl SimulatedDisk {
             Some((last_write.stamp.call, paths.unnamed_by(file), pending))
         };
         let mut files: Vec<_> = edited.iter().filter_map(pending).collect();
+
+        // `back` tells apart the files that have had the same path: the one that still has it keeps
+        // 0, and the one that lost it last gets 1.
         files.sort_by_key(|&(_, unnamed_by, _)| unnamed_by);
         let mut counts = BTreeMap::new();
-        for (.., file) in files.iter_mut().rev().filter(|(_, unnamed_by, _)| unnamed_by.is_some()) {
-            file.back =
-                *counts.entry(file.path.clone()).and_modify(|count| *count += 1).or_insert(1);
+        for (_, unnamed_by, file) in files.iter_mut().rev() {
+            if unnamed_by.is_some() {
+                let count = counts.entry(file.path.clone()).or_insert(0);
+                *count += 1;
+                file.back = *count;
+            }
         }
+
         files.sort_by_key(|&(last_write, ..)| last_write);
         files.into_iter().map(|(.., file)| file).collect()
     }
@@ -165,90 +188,128 @@ impl SimulatedDisk {
         if !self.power_stream.chance(self.options.tearing) {
             return None;
         }
+
         let mut dirty = Vec::new();
         for file in &unsynced.files {
             let sectors = file
                 .dirty
                 .iter()
                 .flat_map(|run| Sector::covering(run.start as usize..run.end as usize));
+            // A tear needs two bytes: one that survives, and one that is lost.
             let can_tear = |sector: &Sector| sector.start() as u64 + 1 < file.len;
             dirty.extend(sectors.filter(can_tear).map(|sector| (file, sector)));
         }
+
         let background = self.background_syncs.front().filter(|first| first.began <= at);
         let is_being_written =
             |&(file, sector): &(&PendingFile, Sector)| match (syncing, background) {
                 (Some(syncing), _) => syncing.number() == file.inode,
-                (_, Some(it)) => {
-                    it.file.number() == file.inode && it.capture.sectors.find(sector).is_some()
+                (None, Some(sync)) => {
+                    sync.file.number() == file.inode && sync.capture.sectors.find(sector).is_some()
                 }
                 (None, None) => false,
             };
         if dirty.iter().any(is_being_written) {
             dirty.retain(is_being_written);
         }
+
         let &(file, sector) = self.power_stream.pick(&dirty)?;
-        let (start, end) = (sector.start() as u64, file.len.min(sector.end() as u64));
+        let start = sector.start() as u64;
+        let end = file.len.min(sector.end() as u64);
         let first_lost = start + 1 + self.power_stream.below(end - start - 1);
         Some(Tear { inode: file.inode, lost: first_lost..end })
     }
 
+    /// Applies the [effective](Unsynced::effective) losses of a list. All else that was unsynced
+    /// becomes durable.
     fn lose_cache(&mut self, at: Instant, unsynced: Unsynced, listed: &[Loss]) -> PowerLoss {
         let losses = unsynced.effective(listed);
         let lost_changes = unsynced.lost_changes(listed);
-        let resizes = lost_changes.iter().rev().filter(|it| it.kind == ChangeKind::Resize);
-        let first_lost_resizes: BTreeMap<_, _> = resizes.map(|it| (it.inode, it.call)).collect();
-        let files: BTreeMap<_, _> = unsynced.files.iter().map(|it| (it.inode, it)).collect();
-        let mut lost_data: BTreeMap<_, Vec<&LostPart>> = BTreeMap::new();
-        for loss in &losses[lost_changes.len()..] {
-            lost_data.entry((&loss.path, loss.back)).or_default().push(&loss.part);
-        }
-        let mut total = PowerLoss::default();
-        for (file, content) in self.tree.files_mut() {
-            let lost_resize = first_lost_resizes.get(&file.number()).copied();
-            let pending = files.get(&file.number());
-            let parts =
-                pending.and_then(|it| lost_data.remove(&(&it.path, it.back))).unwrap_or_default();
-            let loss = content.lose_cache(lost_resize, &parts);
-            // The data of a file that is gone for good have not survived.
-            let survived_sectors = if pending.is_some() { loss.survived_sectors } else { 0 };
-            total.add(&PowerLoss { survived_sectors, ..loss });
-        }
-        // A crash gives the number of the call that it has interrupted to the next one too, so the
-        // number alone is ambiguous.
-        let lost: BTreeSet<_> =
-            lost_changes.iter().map(|it| (it.call, it.kind, it.inode)).collect();
-        let is_lost = |it: &DirectoryChange| {
-            lost.contains(&(it.stamp.call, it.kind, self.tree.follow(it.subject()).number()))
-        };
-        let fates: Vec<bool> = self.tree.pending().iter().map(is_lost).collect();
-        let mut fates = fates.into_iter();
-        self.tree.lose_cache(|change| {
-            let is_lost = fates.next().expect("a fate for each change");
-            total.was_reported_durable |= is_lost && change.is_reported_durable;
-            !is_lost
-        });
-        total.was_reported_durable |=
-            lost_changes.iter().any(|it| self.journal.has_reported(it.call));
-        let is_lost = |it: &AttributeChange| {
-            lost.contains(&(it.stamp.call, ChangeKind::Attribute(it.kind), it.inode.number()))
-        };
-        let mut attributes = self.tree.attribute_changes().iter().filter(|it| is_lost(it));
-        total.was_reported_durable |=
-            attributes.any(|it| self.marks(it.inode).has_reported(it.stamp.call));
-        self.tree.lose_attributes(is_lost);
-        self.restart_empty(at, &total);
+        // The effective losses begin with the lost changes.
+        let lost_data = &losses[lost_changes.len()..];
+
+        let mut total = self.lose_file_content(&unsynced, &lost_changes, lost_data);
+        total.was_reported_durable |= self.lose_names_and_attributes(&lost_changes);
+        self.reset_after_power_failure(at, &total);
         PowerLoss { unsynced, losses, ..total }
     }
 
-    /// Forgets all that was in memory besides the cache.
-    fn restart_empty(&mut self, at: Instant, loss: &PowerLoss) {
+    /// Applies the lost resizes and the lost data to all files, and counts their sectors.
+    fn lose_file_content(
+        &mut self,
+        unsynced: &Unsynced,
+        lost_changes: &[&PendingChange],
+        lost_data: &[Loss],
+    ) -> PowerLoss {
+        let mut first_lost_resizes = BTreeMap::new();
+        for resize in lost_changes.iter().filter(|change| change.kind == ChangeKind::Resize) {
+            first_lost_resizes.entry(resize.inode).or_insert(resize.call);
+        }
+
+        let mut lost_parts: BTreeMap<_, Vec<&LostPart>> = BTreeMap::new();
+        for loss in lost_data {
+            lost_parts.entry((&loss.path, loss.back)).or_default().push(&loss.part);
+        }
+
+        let files: BTreeMap<_, _> = unsynced.files.iter().map(|file| (file.inode, file)).collect();
+        let mut total = PowerLoss::default();
+        for (inode, content) in self.tree.files_mut() {
+            let lost_resize = first_lost_resizes.get(&inode.number()).copied();
+            let pending = files.get(&inode.number());
+            let parts = pending.and_then(|file| lost_parts.remove(&(&file.path, file.back)));
+
+            let mut loss = content.lose_cache(lost_resize, &parts.unwrap_or_default());
+            if pending.is_none() {
+                // The data of a file that is gone for good have not survived.
+                loss.survived_sectors = 0;
+            }
+            total.add(&loss);
+        }
+        total
+    }
+
+    /// Undoes the lost changes of names and attributes. Returns whether a lying sync had reported
+    /// one of `lost_changes` as durable.
+    fn lose_names_and_attributes(&mut self, lost_changes: &[&PendingChange]) -> bool {
+        let mut was_reported =
+            lost_changes.iter().any(|change| self.journal.has_reported(change.call));
+
+        // A crash gives the number of the call that it has interrupted to the next one too, so the
+        // number alone is ambiguous.
+        let lost: BTreeSet<_> =
+            lost_changes.iter().map(|change| (change.call, change.kind, change.inode)).collect();
+
+        let mut survives = Vec::with_capacity(self.tree.pending().len());
+        for change in self.tree.pending() {
+            let inode = self.tree.follow(change.subject());
+            let is_lost = lost.contains(&(change.stamp.call, change.kind, inode.number()));
+            was_reported |= is_lost && change.is_reported_durable;
+            survives.push(!is_lost);
+        }
+        let mut survives = survives.into_iter();
+        self.tree.lose_cache(|_| survives.next().expect("a fate for each change"));
+
+        let is_lost = |change: &AttributeChange| {
+            let kind = ChangeKind::Attribute(change.kind);
+            lost.contains(&(change.stamp.call, kind, change.inode.number()))
+        };
+        for change in self.tree.attribute_changes().iter().filter(|change| is_lost(change)) {
+            was_reported |= self.marks(change.inode).has_reported(change.stamp.call);
+        }
+        self.tree.lose_attributes(is_lost);
+
+        was_reported
+    }
+
+    /// Counts a power failure, and forgets all that was in memory besides the cache.
+    fn reset_after_power_failure(&mut self, at: Instant, loss: &PowerLoss) {
         self.power_failures += 1;
-        self.inode_marks.clear();
         self.statistics.lost_sectors += loss.lost_sectors;
         self.statistics.torn_sectors += loss.torn_sectors;
+
         self.background_syncs.clear();
-        self.sync_results.clear();
-        self.close_all();
+        self.inode_marks.clear();
+        self.forget_process();
         self.device_free_at = at;
         self.commit();
     }

@@ -113,6 +113,7 @@ impl SectorList {
         if self.entries.last().is_none_or(|end| end.sector < first) {
             return self.entries.len()..self.entries.len();
         }
+
         let start = self.entries.partition_point(|entry| entry.sector < first);
         let count = self.entries[start..].partition_point(|entry| entry.sector <= last);
         start..start + count
@@ -133,14 +134,15 @@ impl SectorList {
             positions.len() == listed_entries.len(),
             "`listed_entries` covers exactly this range"
         );
+
         let Self { entries, bytes } = self;
         let mut listed_entries = listed_entries.iter().peekable();
-        let merged = sectors.map(|sector| {
-            listed_entries.next_if(|entry| entry.sector == sector).map_or_else(
-                || store(bytes, sector, image(sector)),
-                |entry| SectorEntry { state: SectorState::Dirty, ..*entry },
-            )
-        });
+        let merged =
+            sectors.map(|sector| match listed_entries.next_if(|entry| entry.sector == sector) {
+                Some(entry) => SectorEntry { state: SectorState::Dirty, ..*entry },
+                None => store(bytes, sector, image(sector)),
+            });
+
         if positions.end == entries.len() {
             entries.truncate(positions.start);
             entries.extend(merged);
@@ -169,6 +171,7 @@ impl SectorList {
     }
 }
 
+/// Appends a sector's bytes to a list's buffer. Returns a dirty entry that points to them.
 fn store(buffer: &mut Vec<u8>, sector: Sector, bytes: &[u8]) -> SectorEntry {
     assert!(bytes.len() <= SECTOR_BYTES, "a sector's bytes fit in a sector");
     let offset = u32::try_from(buffer.len()).expect("a file has at most 2^31 bytes of data");

@@ -23,6 +23,12 @@ use elara_base::primitives::random::{Probability, Stream};
 /// short.
 const CUTS_MAX: usize = 15;
 
+/// One in this many files with holes or zeros is also cut short.
+const SHORTER_ONE_IN: u64 = 4;
+
+/// One in this many prefixes ends at the durable length, if that lies within the unsynced data.
+const NO_GROWTH_ONE_IN: u64 = 8;
+
 /// A sector of which only the first bytes reach the platter.
 #[derive(Clone, Debug)]
 pub struct Tear {
@@ -51,14 +57,20 @@ pub fn draw_losses(
     losses
 }
 
+/// The random choices of one power failure.
 struct Coins<'a> {
     survival: Probability,
     stream: &'a mut Stream,
 }
 
 impl Coins<'_> {
+    /// Tosses a coin for something unsynced. Returns whether it survives.
     fn keeps(&mut self) -> bool {
         self.stream.chance(self.survival)
+    }
+
+    fn one_in(&mut self, count: u64) -> bool {
+        self.stream.below(count) == 0
     }
 
     /// Whether all survives, if two coins agree.
@@ -67,11 +79,14 @@ impl Coins<'_> {
         (self.keeps() == first).then_some(first)
     }
 
+    /// Draws the lost changes. Without a journal, a coin decides for each. A journal loses all
+    /// changes from some point on, so only the first of them is listed.
     fn lost_changes(&mut self, unsynced: &Unsynced) -> Vec<Loss> {
         let changes = &unsynced.changes;
         if unsynced.file_system == FileSystem::Posix || changes.len() < 2 {
             return changes.iter().filter(|_| !self.keeps()).map(PendingChange::loss).collect();
         }
+
         let kept = match self.all_or_nothing() {
             Some(true) => changes.len(),
             Some(false) => 0,
@@ -80,10 +95,12 @@ impl Coins<'_> {
         changes.get(kept).map(PendingChange::loss).into_iter().collect()
     }
 
+    /// Draws the lost parts of a file without a torn sector.
     fn shape(&mut self, unsynced: &Unsynced, file: &PendingFile) -> Vec<LostPart> {
         if let Some(keeps) = self.all_or_nothing() {
             return if keeps { Vec::new() } else { vec![LostPart::Tail(0)] };
         }
+
         let cuts = boundaries(unsynced, file);
         match self.stream.below(3) {
             0 => match self.prefix(file, &cuts) {
@@ -92,50 +109,65 @@ impl Coins<'_> {
             },
             1 => self.zeros(file, &cuts),
             _ => {
-                let end = self.prefix(file, &cuts).filter(|_| self.stream.below(4) == 0);
-                let end = end.filter(|&end| end >= file.durable_len).map(LostPart::Tail);
-                self.holes(file, cuts).into_iter().chain(end).collect()
+                let tail = match self.prefix(file, &cuts) {
+                    Some(end) if self.one_in(SHORTER_ONE_IN) && end >= file.durable_len => {
+                        Some(LostPart::Tail(end))
+                    }
+                    _ => None,
+                };
+                let mut parts = self.holes(file, cuts);
+                parts.extend(tail);
+                parts
             }
         }
     }
 
-    /// A place within the unsynced data at which a write has ended, or a boundary: each as often as
-    /// the other. Now and then it is the durable length: the overwritten bytes have survived, but
-    /// not the growth.
+    /// Draws the end of a surviving prefix: the end of a write or one of the cuts, with even odds.
+    /// Now and then it is the durable length: the overwritten bytes have survived, but not the
+    /// growth.
     fn prefix(&mut self, file: &PendingFile, cuts: &[u64]) -> Option<u64> {
         let Range { start, end } = span(file);
-        if (start + 1..end).contains(&file.durable_len) && self.stream.below(8) == 0 {
+        if (start + 1..end).contains(&file.durable_len) && self.one_in(NO_GROWTH_ONE_IN) {
             return Some(file.durable_len);
         }
-        let at_write = cuts.is_empty() || (!file.lengths.is_empty() && self.stream.below(2) == 0);
+
+        let at_write = cuts.is_empty() || (!file.lengths.is_empty() && self.one_in(2));
         self.stream.pick(if at_write { &file.lengths } else { cuts }).copied()
     }
 
-    /// The data from some place on are lost, but the length survives: the last one, or one between.
+    /// Loses the data from some offset on, while the file keeps all or some of its new length.
     fn zeros(&mut self, file: &PendingFile, cuts: &[u64]) -> Vec<LostPart> {
         let Range { start, end } = span(file);
-        let is_all = self.stream.below(2) == 0;
-        let from = self.stream.pick(cuts).copied().filter(|_| !is_all).unwrap_or(start);
-        let is_shorter = self.stream.below(4) == 0;
-        match self.prefix(file, cuts).filter(|&len| is_shorter && len > from.max(file.durable_len))
-        {
-            Some(len) => vec![LostPart::Bytes(from..len), LostPart::Tail(len)],
-            None => vec![LostPart::Bytes(from..end)],
+        let loses_all = self.one_in(2);
+        let from = match self.stream.pick(cuts) {
+            Some(&cut) if !loses_all => cut,
+            _ => start,
+        };
+
+        let is_shorter = self.one_in(SHORTER_ONE_IN);
+        match self.prefix(file, cuts) {
+            Some(len) if is_shorter && len > from.max(file.durable_len) => {
+                vec![LostPart::Bytes(from..len), LostPart::Tail(len)]
+            }
+            _ => vec![LostPart::Bytes(from..end)],
         }
     }
 
+    /// Divides the unsynced data into pieces, and lets a coin decide for each.
     fn holes(&mut self, file: &PendingFile, cuts: Vec<u64>) -> Vec<LostPart> {
         let pieces = self.pieces(file, cuts, &[]);
         let lost = joined(pieces.into_iter().filter(|_| !self.keeps()));
         lost.into_iter().map(LostPart::Bytes).collect()
     }
 
-    /// One sector loses these last bytes, and a coin decides for the others. The file ends with the
-    /// last one that has new data.
+    /// Loses `rest`, the last bytes of a torn sector, and lets a coin decide for the other pieces.
+    /// The file ends with the last piece that has new data.
     fn torn(&mut self, unsynced: &Unsynced, file: &PendingFile, rest: Range<u64>) -> Vec<LostPart> {
         let start = rest.start / SECTOR * SECTOR;
         let pieces = self.pieces(file, boundaries(unsynced, file), &[start, rest.end]);
-        let mut lost = joined(pieces.into_iter().filter(|it| it.start != start && !self.keeps()));
+        let others = pieces.into_iter().filter(|piece| piece.start != start);
+        let mut lost = joined(others.filter(|_| !self.keeps()));
+
         let tail =
             lost.pop_if(|last| last.end == span(file).end).map(|last| LostPart::Tail(last.start));
         [rest].into_iter().chain(lost).map(LostPart::Bytes).chain(tail).collect()
@@ -151,6 +183,7 @@ impl Coins<'_> {
         if cuts.len() > CUTS_MAX {
             cuts = (0..CUTS_MAX).filter_map(|_| self.stream.pick(&cuts).copied()).collect();
         }
+
         let Range { start, end } = span(file);
         cuts.extend([start, end].iter().chain(needed));
         cuts.sort_unstable();
@@ -159,7 +192,7 @@ impl Coins<'_> {
     }
 }
 
-/// From the first unsynced byte of a file to the last.
+/// The range from the first unsynced byte of a file to the last.
 #[must_use]
 pub fn span(file: &PendingFile) -> Range<u64> {
     file.dirty[0].start..file.dirty[file.dirty.len() - 1].end

@@ -28,9 +28,9 @@ type Extents = Vec<(usize, Arc<Extent>)>;
 
 #[derive(Clone, Debug, Default)]
 pub struct SparseBytes {
-    /// Their sectors begin before `len`. The bytes beyond `len` are zeros.
+    /// All stored sectors begin before `len`. The bytes beyond `len` are zeros.
     extents: Extents,
-    /// The sum of their sizes.
+    /// The sum of the extents' sizes.
     size: usize,
     len: usize,
 }
@@ -57,6 +57,7 @@ impl SparseBytes {
 
     /// The number of bytes that are not in holes.
     pub fn data_len(&self) -> usize {
+        // The last sector is stored as a whole, even if the file ends within it.
         self.size - self.run(self.len).len()
     }
 
@@ -86,7 +87,7 @@ impl SparseBytes {
         &self.extents[index..]
     }
 
-    /// See [`Extent::run`].
+    /// The stored bytes from `offset` up to the next hole or the end of their extent.
     fn run(&self, offset: usize) -> &[u8] {
         self.find(offset).map_or(&[], |index| self.extents[index].1.run(offset))
     }
@@ -158,23 +159,31 @@ impl SparseBytes {
             };
             let count = bytes.len().min(buffer.len());
             buffer[..count].copy_from_slice(&bytes[..count]);
-            (offset, buffer) = (offset + count, &mut buffer[count..]);
+
+            offset += count;
+            buffer = &mut buffer[count..];
         }
     }
 
     /// Writes at `offset`, and adds the overwritten bytes to `saved`. Whole sectors of a gap become
     /// a hole.
     pub fn write(&mut self, offset: usize, data: &[u8], saved: &mut Vec<u8>) -> BytesEdit {
-        let (len, end, saved_at) = (self.len, offset + data.len(), saved.len());
+        let len = self.len;
+        let end = offset + data.len();
+
+        let saved_at = saved.len();
         if offset < len {
             saved.resize(saved_at + end.min(len) - offset, 0);
             self.read(offset, &mut saved[saved_at..]);
         }
+
         let mut holes = Vec::new();
-        if self.size < len {
-            let sectors = Sector::covering(offset..end);
-            holes.extend(sectors.filter(|it| it.start() < len && self.stored(*it).is_empty()));
+        let has_holes = self.size < len;
+        if has_holes {
+            let is_hole = |sector: &Sector| sector.start() < len && self.stored(*sector).is_empty();
+            holes.extend(Sector::covering(offset..end).filter(is_hole));
         }
+
         self.store(offset, data);
         self.len = len.max(end);
         BytesEdit { len, replaced: Replaced::Bytes { offset, saved_at, holes } }
@@ -182,14 +191,18 @@ impl SparseBytes {
 
     /// Truncates the bytes, or extends them with a hole.
     pub fn set_len(&mut self, len: usize) -> BytesEdit {
-        let tail = if len < self.len { self.extents_from(len).to_vec() } else { Vec::new() };
-        let edit = BytesEdit { len: self.len, replaced: Replaced::Tail(tail) };
+        let mut tail = Vec::new();
         if len < self.len {
+            tail = self.extents_from(len).to_vec();
+
+            // Drop whole extents, then whole sectors, and zero the rest of the last sector.
             self.remove_extents(len.next_multiple_of(EXTENT_BYTES));
             let end = len.next_multiple_of(SECTOR_BYTES);
             self.punch(&self.stored_from(Sector::containing(end)).collect::<Vec<_>>());
             self.store(len, &ZEROS[..self.run(len).len()]);
         }
+
+        let edit = BytesEdit { len: self.len, replaced: Replaced::Tail(tail) };
         self.len = len;
         edit
     }
@@ -213,6 +226,7 @@ impl SparseBytes {
         }
     }
 
+    /// Copies data into the extents, which it creates or unshares as needed. `len` stays as it is.
     fn store(&mut self, mut offset: usize, mut data: &[u8]) {
         while !data.is_empty() {
             let count = data.len().min(EXTENT_BYTES - offset % EXTENT_BYTES);
@@ -220,11 +234,14 @@ impl SparseBytes {
                 self.extents.insert(index, (offset / EXTENT_BYTES, Arc::default()));
                 index
             });
+
             let extent = Arc::make_mut(&mut self.extents[index].1);
             self.size -= extent.size();
             extent.bytes_mut(offset..offset + count).copy_from_slice(&data[..count]);
             self.size += extent.size();
-            (offset, data) = (offset + count, &data[count..]);
+
+            offset += count;
+            data = &data[count..];
         }
     }
 
@@ -244,7 +261,7 @@ impl SparseBytes {
     /// Removes the extents that end after `offset`.
     fn remove_extents(&mut self, offset: usize) {
         let (Ok(index) | Err(index)) = self.find(offset);
-        self.size -= self.extents.drain(index..).map(|(_, it)| it.size()).sum::<usize>();
+        self.size -= self.extents.drain(index..).map(|(_, extent)| extent.size()).sum::<usize>();
     }
 
     #[cfg(test)]
@@ -257,7 +274,8 @@ impl SparseBytes {
     /// The number of extents that no clone shares, or that the next digest must read.
     #[cfg(test)]
     pub fn costly_extents(&self) -> usize {
-        self.extents.iter().filter(|(_, it)| Arc::strong_count(it) == 1 || !it.has_digest()).count()
+        let extents = self.extents.iter().map(|(_, extent)| extent);
+        extents.filter(|extent| Arc::strong_count(extent) == 1 || !extent.has_digest()).count()
     }
 }
 

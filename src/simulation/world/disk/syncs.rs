@@ -13,7 +13,7 @@ use crate::world::disk::SimulatedDisk;
 use crate::world::disk::background::{BackgroundSync, SyncOutcome};
 use crate::world::disk::driver::DiskCall;
 use crate::world::disk::tree::InodeId;
-use crate::world::disk::undo_log::Undo;
+use crate::world::disk::undo_log::{CompletedSync, Undo};
 
 /// A range of a file, as far as memory could hold it.
 pub fn offsets(bytes: &Range<u64>) -> Range<usize> {
@@ -34,12 +34,15 @@ impl SimulatedDisk {
     pub fn sync_all_at_once(&mut self) {
         let dirty = self.tree.files().filter(|(file, _)| self.needs_sync(*file));
         let files = dirty.map(|(file, _)| SyncTarget::File(file.number()));
+
         let names = self.tree.pending().iter().flat_map(|change| &change.names);
         let changed = self.tree.attribute_changes().iter().map(|change| change.inode);
         let changed = changed.filter(|inode| self.tree.is_directory(*inode));
         let directories: SortedSet<InodeId> =
             names.map(|name| name.directory).chain(changed).collect();
-        let directories = directories.iter().map(|it| SyncTarget::Directory(self.tree.path(*it)));
+        let directories =
+            directories.iter().map(|&inode| SyncTarget::Directory(self.tree.path(inode)));
+
         for target in files.chain(directories).collect::<Vec<_>>() {
             self.sync_at_once(&target);
         }
@@ -59,18 +62,19 @@ impl SimulatedDisk {
     /// Makes the added sync if it follows the last call. Doing so twice changes nothing.
     #[cold]
     pub(super) fn make_added_sync(&mut self, now: Instant) {
-        let due = self.added_sync.as_ref().filter(|sync| sync.after_call == self.undo_log.calls);
-        if let Some(target) = due.map(|sync| sync.target.clone()) {
-            self.sync_without_call(now, &target);
+        if let Some(sync) = &self.added_sync
+            && sync.after_call == self.undo_log.calls
+        {
+            self.sync_without_call(now, &sync.target.clone());
         }
     }
 
+    /// Makes the target durable at `now`, in no time, if it exists.
     fn sync_without_call(&mut self, now: Instant, target: &SyncTarget) {
         let (inode, commits) = match target {
             SyncTarget::File(number) => {
-                let mut files = self.tree.files().map(|(file, _)| file);
-                let Some(file) = files.find(|file| file.number() == *number) else { return };
-                drop(files);
+                let found = self.tree.files().find(|(file, _)| file.number() == *number);
+                let Some((file, _)) = found else { return };
                 let commits = self.sync_commits(now, file, &SyncScope::ALL);
                 self.write_back(now, file);
                 (file, commits)
@@ -83,18 +87,21 @@ impl SimulatedDisk {
                 (directory, self.directory_sync_commits(directory))
             }
         };
+
         if let Some(last) = commits {
-            self.commit_journal(inode, (now, now), last, SyncOutcome::Durable);
+            self.commit_journal(inode, now, now, last, SyncOutcome::Durable);
         }
     }
 
+    /// Syncs a file while the node waits.
     pub(super) fn sync_file(&mut self, now: Instant, file: InodeId) -> TimedResult<()> {
         self.note_effect(file, None, 0..0);
         let call = self.begin_blocking_sync(now, Some(file));
         let outcome = self.faults.sync_outcome(call.fault_draws());
         if let Some(last) = self.sync_commits(call.began, file, &SyncScope::ALL) {
-            self.commit_journal(file, (call.began, call.ended), last, outcome);
+            self.commit_journal(file, call.began, call.ended, last, outcome);
         }
+
         let spare = self.buffers.unsynced();
         let content = self.tree.file_mut(file);
         let old = match outcome {
@@ -102,23 +109,28 @@ impl SimulatedDisk {
             SyncOutcome::Failed => content.fail_sync(spare),
             SyncOutcome::Lied => content.lying_sync(spare),
         };
+
         self.statistics.syncs += 1;
         self.undo_log.push(call.began, call.ended, Undo::Sync(file, old));
         call.timed(now, outcome.result())
     }
 
+    /// Syncs a directory while the node waits.
     pub(super) fn sync_names(&mut self, now: Instant, directory: InodeId) -> TimedResult<()> {
         let call = self.begin_blocking_sync(now, None);
         let outcome = self.faults.sync_outcome(call.fault_draws());
         if let Some(last) = self.directory_sync_commits(directory) {
-            self.commit_journal(directory, (call.began, call.ended), last, outcome);
+            self.commit_journal(directory, call.began, call.ended, last, outcome);
         }
+
         let undo = Undo::SyncDirectory(match outcome {
+            // With a journal, the commit above is the whole effect.
             _ if self.has_journal() => None,
             SyncOutcome::Durable => Some(self.tree.sync(directory)),
             SyncOutcome::Lied => Some(self.tree.lying_sync(directory)),
             SyncOutcome::Failed => None,
         });
+
         self.statistics.syncs += 1;
         self.undo_log.push(call.began, call.ended, undo);
         call.timed(now, outcome.result())
@@ -127,11 +139,13 @@ impl SimulatedDisk {
     /// Starts a sync when the device is free: all earlier syncs have ended by then.
     fn begin_blocking_sync(&mut self, now: Instant, file: Option<InodeId>) -> DiskCall {
         self.complete_syncs_until(now.max(self.device_free_at));
-        let dirty = file.map_or(0, |file| {
+
+        let mut sectors = 0;
+        if let Some(file) = file {
             self.write_back_if_old(now, file);
-            self.tree.file(file).unsynced().sectors.len()
-        });
-        self.occupy_device(now, dirty)
+            sectors = self.tree.file(file).unsynced().sectors.len();
+        }
+        self.occupy_device(now, sectors)
     }
 
     /// Starts the sync of a file, or of a part of it.
@@ -148,34 +162,32 @@ impl SimulatedDisk {
             self.sync_results.push((ticket, Err(DiskError::NotFound)));
             return (ticket, now);
         };
-        self.note_effect(
-            file,
-            None,
-            if scope.bytes == SyncScope::ALL.bytes { 0..0 } else { scope.bytes.clone() },
-        );
+
+        let is_whole_file = scope.bytes == SyncScope::ALL.bytes;
+        self.note_effect(file, None, if is_whole_file { 0..0 } else { scope.bytes.clone() });
         self.complete_syncs_until(now);
         self.write_back_if_old(now, file);
+
         let commits = self.sync_commits(now, file, scope);
         let range = offsets(&scope.bytes);
         let capture =
             self.tree.file(file).capture(self.undo_log.calls, range, self.buffers.capture());
-        let sync = self.occupy_device(now, capture.sectors.len());
-        let outcome = self.faults.sync_outcome(sync.fault_draws());
-        let DiskCall { began, ended, .. } = sync;
-        let background = BackgroundSync {
+
+        let call = self.occupy_device(now, capture.sectors.len());
+        self.background_syncs.push_back(BackgroundSync {
             ticket,
             file,
             called_at: now,
             commits,
-            began,
-            ended,
-            outcome,
+            began: call.began,
+            ended: call.ended,
+            outcome: self.faults.sync_outcome(call.fault_draws()),
             capture,
-        };
-        self.background_syncs.push_back(background);
+        });
+
         self.statistics.syncs += 1;
         self.undo_log.push(now, now, Undo::StartSync);
-        (ticket, ended)
+        (ticket, call.ended)
     }
 
     /// Completes the background syncs that end by `now`, in order.
@@ -189,9 +201,10 @@ impl SimulatedDisk {
     fn complete_next_sync(&mut self) {
         let Some(background) = self.background_syncs.pop_front() else { return };
         let BackgroundSync { ticket, file, ended, outcome, ref capture, .. } = background;
+
         let spare = self.buffers.unsynced();
         let content = self.tree.file_mut(file);
-        let old = match outcome {
+        let old_differences = match outcome {
             _ if content.is_obsolete(capture) => content.skip_sync(spare),
             SyncOutcome::Durable => {
                 let later = self.background_syncs.iter().filter(|later| later.file == file);
@@ -200,15 +213,19 @@ impl SimulatedDisk {
             SyncOutcome::Failed => content.fail_background_sync(capture, spare),
             SyncOutcome::Lied => content.lying_sync(spare),
         };
-        let journal = self.marks(file);
+
+        let old_marks = self.marks(file);
         if let Some(last) = background.commits {
             self.marks_mut(file).commit(last, outcome);
         }
+
         if outcome == SyncOutcome::Failed {
             self.failed_tickets.push(ticket.number);
         }
         self.sync_results.push((ticket, outcome.result()));
-        self.undo_log.completed.push((background, old, journal));
+
+        let completed = CompletedSync { sync: background, old_differences, old_marks };
+        self.undo_log.completed.push(completed);
         self.undo_log.push(ended, ended, Undo::Completed);
     }
 }

@@ -67,6 +67,7 @@ struct Directory {
     platter: Names,
 }
 
+/// The files and directories of one disk.
 #[derive(Clone, Debug)]
 pub struct FileTree {
     inodes: Vec<Inode>,
@@ -93,6 +94,7 @@ impl Default for FileTree {
     }
 }
 
+/// A name in a directory. The directory exists; the name may be unused.
 #[derive(Clone, Copy, Debug)]
 pub struct EntryLocation<'p> {
     directory: InodeId,
@@ -130,15 +132,21 @@ impl FileTree {
         })
     }
 
+    fn directories(&self) -> impl Iterator<Item = (InodeId, &Directory)> {
+        (0..).map(InodeId).zip(&self.inodes).filter_map(|(id, inode)| match inode {
+            Inode::Directory(directory) => Some((id, directory)),
+            _ => None,
+        })
+    }
+
     /// The total size, in bytes, of all files that have a name.
     pub fn used_bytes(&self) -> u64 {
-        let named = self.inodes.iter().filter_map(|inode| match inode {
-            Inode::Directory(directory) => Some(directory.cached.values()),
-            _ => None,
-        });
-        let mut named: Vec<_> = named.flatten().map(|&entry| self.follow(entry)).collect();
+        let entries = self.directories().flat_map(|(_, directory)| directory.cached.values());
+        let mut named: Vec<_> = entries.map(|&entry| self.follow(entry)).collect();
+        // A file with several names counts once.
         named.sort_unstable();
         named.dedup();
+
         let size = |inode: &InodeId| match &self.inodes[inode.0 as usize] {
             Inode::File(content) => content.bytes().len() as u64,
             _ => 0,
@@ -181,6 +189,7 @@ impl FileTree {
         if path.is_empty() {
             return Err(DiskError::WrongKind);
         }
+
         let (parent, name) = path.rsplit_once('/').unwrap_or(("", path));
         let directory = self.find_directory(parent)?;
         if name.is_empty() {
@@ -249,6 +258,7 @@ impl FileTree {
             Inode::Link(_) => ChangeKind::Link,
             Inode::File(_) | Inode::Free => ChangeKind::Create,
         };
+
         let id = self.allocate(inode);
         let entry = self.name_change(location, Some(id));
         assert!(entry.before.is_none(), "callers check that the name is unused");
@@ -263,6 +273,7 @@ impl FileTree {
             let before = set_name(names, &entry.name, entry.after);
             assert!(before == entry.before, "no name has changed since the plan");
         }
+
         self.unlinked += change.names.iter().filter(|entry| entry.before.is_some()).count();
         self.pending.push(change);
     }
@@ -272,7 +283,8 @@ impl FileTree {
     pub fn stamp_last(&mut self, stamp: CallStamp) -> (ChangeKind, InodeId) {
         let change = self.pending.last_mut().expect("a change was just made");
         change.stamp = stamp;
-        let (kind, subject) = (change.kind, change.subject());
+        let kind = change.kind;
+        let subject = change.subject();
         (kind, self.follow(subject))
     }
 
@@ -300,14 +312,14 @@ impl FileTree {
 
     /// Frees the inodes that no name or pending change refers to, except those `in_use`.
     pub fn collect_garbage(&mut self, in_use: impl Iterator<Item = InodeId>) {
+        let mut worklist: Vec<InodeId> = in_use.chain([ROOT]).collect();
+        for entry in self.pending.iter().flat_map(|change| &change.names) {
+            worklist.push(entry.directory);
+            worklist.extend(entry.before);
+            worklist.extend(entry.after);
+        }
+
         let mut used = vec![false; self.inodes.len()];
-        let in_changes = self.pending.iter().flat_map(|change| &change.names);
-        let mut worklist: Vec<InodeId> = in_changes
-            .flat_map(|entry| [Some(entry.directory), entry.before, entry.after])
-            .flatten()
-            .chain(in_use)
-            .chain([ROOT])
-            .collect();
         while let Some(inode) = worklist.pop() {
             if mem::replace(&mut used[inode.0 as usize], true) {
                 continue;
@@ -320,6 +332,7 @@ impl FileTree {
                 Inode::File(_) | Inode::Free => {}
             }
         }
+
         self.attributes.retain(|inode, _| used[inode.0 as usize]);
         self.attribute_changes.retain(|change| used[change.inode.0 as usize]);
         for (index, used) in used.into_iter().enumerate() {
@@ -334,12 +347,9 @@ impl FileTree {
     /// All names and pending changes as text, for comparisons.
     #[cfg(test)]
     pub fn describe(&self) -> String {
-        let directories = self.inodes.iter().enumerate().filter_map(|(index, inode)| match inode {
-            Inode::Directory(directory) => Some((index, directory)),
-            _ => None,
-        });
+        let directories: Vec<_> = self.directories().collect();
         let attributes = (&self.attributes, &self.attribute_changes);
-        format!("{:?} {:?} {attributes:?}", directories.collect::<Vec<_>>(), self.pending)
+        format!("{directories:?} {:?} {attributes:?}", self.pending)
     }
 
     fn directory(&self, directory: InodeId) -> &Directory {

@@ -19,9 +19,16 @@ pub struct UndoLog {
     pub calls: u64,
     pub records: Vec<UndoRecord>,
     pub saved: Overwritten,
-    /// The background syncs that ended during the handler, each with its file's previous
-    /// `Differences` and the previous journal.
-    pub completed: Vec<(BackgroundSync, Differences, JournalMarks)>,
+    /// The background syncs that ended during the handler.
+    pub completed: Vec<CompletedSync>,
+}
+
+/// A background sync that has ended, with the state that it replaced.
+#[derive(Clone, Debug)]
+pub struct CompletedSync {
+    pub sync: BackgroundSync,
+    pub old_differences: Differences,
+    pub old_marks: JournalMarks,
 }
 
 #[derive(Clone, Debug)]
@@ -65,7 +72,7 @@ impl UndoRecord {
     ///
     /// A change of a name or a length is atomic: the operating system finishes it once it has
     /// begun. A write may stop half-way, and a sync has no effect before its end.
-    pub const fn is_complete(&self, interruption: Interruption) -> bool {
+    pub fn is_complete(&self, interruption: Interruption) -> bool {
         match &self.undo {
             Undo::Edit(_, edit) if edit.written == 0 => self.has_begun(interruption),
             Undo::Name | Undo::Attributes(..) | Undo::AttributeChange | Undo::StartSync => {
@@ -78,11 +85,11 @@ impl UndoRecord {
             | Undo::WriteBackNames(_)
             | Undo::Commit(..) => interruption.comes_after(self.ended, self.call),
             // The device finishes it, even if the process crashes.
-            Undo::Completed => self.ended.as_nanos() <= interruption.at.as_nanos(),
+            Undo::Completed => self.ended <= interruption.at,
         }
     }
 
-    pub const fn has_begun(&self, interruption: Interruption) -> bool {
+    pub fn has_begun(&self, interruption: Interruption) -> bool {
         interruption.comes_after(self.began, self.call)
     }
 }
@@ -103,9 +110,8 @@ pub struct Interruption {
 
 impl Interruption {
     /// Whether it comes after this moment of the given call.
-    pub(super) const fn comes_after(self, moment: Instant, call: u64) -> bool {
-        let (moment, at) = (moment.as_nanos(), self.at.as_nanos());
-        moment < at || (moment == at && call <= self.completed_calls)
+    pub(super) fn comes_after(self, moment: Instant, call: u64) -> bool {
+        moment < self.at || (moment == self.at && call <= self.completed_calls)
     }
 }
 
@@ -165,9 +171,12 @@ impl UndoLog {
     /// The start of the change of a name that has just ended. New attributes begin with it, so that
     /// both happen or neither.
     pub fn start_of_name_change(&self, now: Instant) -> Option<Instant> {
-        let last = self.records.iter().rfind(|it| !matches!(it.undo, Undo::Attributes(..)))?;
-        (matches!(last.undo, Undo::Name) && (last.ended, last.call) == (now, self.calls))
-            .then_some(last.began)
+        let last =
+            self.records.iter().rfind(|record| !matches!(record.undo, Undo::Attributes(..)))?;
+        match last.undo {
+            Undo::Name if last.ended == now && last.call == self.calls => Some(last.began),
+            _ => None,
+        }
     }
 
     /// Clears the log, because all of its operations have happened.
@@ -177,9 +186,9 @@ impl UndoLog {
                 buffers.recycle(old);
             }
         }
-        for (background, old, _) in self.completed.drain(..) {
-            buffers.recycle(old);
-            buffers.recycle_capture(background.capture);
+        for completed in self.completed.drain(..) {
+            buffers.recycle(completed.old_differences);
+            buffers.recycle_capture(completed.sync.capture);
         }
         self.saved.clear();
     }

@@ -37,6 +37,7 @@ pub struct FileEdit {
 /// The effects of an edit on the lists of sectors.
 #[derive(Clone, Debug)]
 struct Marks {
+    /// The first and the last sector that the edit has touched.
     sectors: (Sector, Sector),
     /// Where this edit's entries begin in [`Overwritten`].
     saved_entries: usize,
@@ -57,6 +58,7 @@ impl FileContent {
         assert!(!data.is_empty(), "callers skip empty writes");
         let end = offset + data.len();
         let len_before = self.bytes.len();
+
         self.unsynced.history.push(PastEdit { stamp, bytes: offset..end, len_before });
         let marks = self.mark(offset.min(len_before)..end, offset..end, saved);
         let bytes = self.bytes.write(offset, data, &mut saved.bytes);
@@ -78,6 +80,7 @@ impl FileContent {
     pub fn set_len(&mut self, stamp: CallStamp, len: usize, saved: &mut Overwritten) -> FileEdit {
         let len_before = self.bytes.len();
         assert!(len != len_before, "callers skip unchanged lengths");
+
         self.unsynced.history.push(PastEdit { stamp, bytes: len..len, len_before });
         let marks = self.mark(len.min(len_before)..len.max(len_before), len..len, saved);
         let bytes = self.bytes.set_len(len);
@@ -92,40 +95,43 @@ impl FileContent {
         forced: Range<usize>,
         saved: &mut Overwritten,
     ) -> Marks {
-        let sectors = (Sector::containing(changed.start), Sector::containing(changed.end - 1));
+        let first = Sector::containing(changed.start);
+        let last = Sector::containing(changed.end - 1);
+        let sectors = (first, last);
         let marks = Marks {
             sectors,
             saved_entries: saved.entries.len(),
             buffer_len: self.unsynced.sectors.buffer_len(),
             healed: self.heal(changed.start, changed.end),
         };
+
         let Differences { sectors: list, platter_len, .. } = &mut self.unsynced;
-        saved.entries.extend_from_slice(&list.entries()[list.positions(sectors.0, sectors.1)]);
+        saved.entries.extend_from_slice(&list.entries()[list.positions(first, last)]);
         let listed = &saved.entries[marks.saved_entries..];
+
         // An unlisted sector is the same on the platter as in the cache.
         let image = |sector: Sector| sector.before(self.bytes.stored(sector), *platter_len);
         if forced == changed {
             list.make_dirty(sectors, Sector::covering(forced), listed, image);
         } else {
-            let dirty = dirty_at_the_end(&self.bytes, sectors.0, listed, forced);
+            let dirty = dirty_at_the_end(&self.bytes, first, listed, forced);
             list.make_dirty(sectors, dirty.into_iter(), listed, image);
         }
         marks
     }
 
-    /// Makes fully overwritten sectors readable again.
+    /// Makes fully overwritten sectors readable again, and returns them.
     fn heal(&mut self, start: usize, end: usize) -> Vec<Sector> {
         if self.unreadable.is_empty() {
             return Vec::new();
         }
+
         let reaches_end = end >= self.bytes.len();
-        let is_overwritten = |sector: &Sector| {
+        let is_overwritten = |sector: &mut Sector| {
             start <= sector.start()
                 && (sector.end() <= end || (reaches_end && sector.start() < end))
         };
-        let healed = self.unreadable.iter().copied().filter(is_overwritten).collect();
-        self.unreadable.retain(|sector| !is_overwritten(sector));
-        healed
+        self.unreadable.extract_if(.., is_overwritten).collect()
     }
 
     /// Undoes the last edit.
@@ -133,8 +139,10 @@ impl FileContent {
         let list = &mut self.unsynced.sectors;
         list.restore(marks.sectors, &saved.entries[marks.saved_entries..], marks.buffer_len);
         saved.entries.truncate(marks.saved_entries);
+
         self.unsynced.history.pop().expect("an edit that is undone is the last of the history");
         self.bytes.undo(bytes, &mut saved.bytes);
+
         self.unreadable.extend(marks.healed);
         self.unreadable.sort_unstable();
     }

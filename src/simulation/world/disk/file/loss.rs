@@ -16,18 +16,24 @@ use crate::world::disk::sectors::{SECTOR_BYTES, Sector, SectorState};
 impl FileContent {
     /// The file's unsynced data, without a path. `None` if it has none.
     pub fn pending(&self, inode: u64) -> Option<PendingFile> {
-        let (history, len) = (&self.unsynced.history, self.bytes.len());
         let written = self.written();
+        let first = written.first()?;
         let dirty = merged(written.iter().map(|run| self.whole_sectors(run)).collect());
+
+        let history = &self.unsynced.history;
         let durable_len = self.unsynced.resized_len(history);
+        let len = self.bytes.len();
+
+        // The file may also end where one of the appends since its last resize has ended.
         let writes = history.rsplit(PastEdit::is_resize).next().unwrap_or_default();
-        let ends = writes.iter().filter(|it| it.bytes.end > it.len_before).map(|it| it.bytes.end);
+        let ends = writes.iter().filter(|edit| edit.grows_file()).map(|edit| edit.bytes.end);
         let mut lengths: Vec<u64> =
             ends.filter(|&end| durable_len < end && end < len).map(|end| end as u64).collect();
         lengths.sort_unstable();
         lengths.dedup();
-        let growths = history.iter().filter(|edit| edit.bytes.end > edit.len_before);
-        written.first().map(|first| PendingFile {
+
+        let growths = history.iter().filter(|edit| edit.grows_file());
+        Some(PendingFile {
             inode,
             path: String::new(),
             back: 0,
@@ -43,7 +49,8 @@ impl FileContent {
     /// The runs of bytes that unsynced writes have set, without those that were cut off or
     /// abandoned since.
     fn written(&self) -> Vec<Range<usize>> {
-        let (mut runs, mut cut) = (Vec::new(), self.bytes.len());
+        let mut runs = Vec::new();
+        let mut cut = self.bytes.len();
         for edit in self.unsynced.history.iter().rev() {
             if edit.is_resize() {
                 cut = cut.min(edit.bytes.end);
@@ -51,16 +58,20 @@ impl FileContent {
                 runs.push(edit.bytes.start..edit.bytes.end.min(cut));
             }
         }
-        let is_dirty = |sector: &Sector| {
-            self.unsynced.sectors.find(*sector).is_some_and(|it| it.state == SectorState::Dirty)
-        };
-        let dirty_parts = merged(runs).into_iter().flat_map(|run| {
-            let sectors = Sector::covering(run.clone()).filter(is_dirty);
-            sectors.map(move |it| it.start().max(run.start)..it.end().min(run.end))
-        });
-        merged(dirty_parts.collect())
+
+        let mut dirty = Vec::new();
+        for run in merged(runs) {
+            for sector in Sector::covering(run.clone()) {
+                let entry = self.unsynced.sectors.find(sector);
+                if entry.is_some_and(|entry| entry.state == SectorState::Dirty) {
+                    dirty.push(sector.start().max(run.start)..sector.end().min(run.end));
+                }
+            }
+        }
+        merged(dirty)
     }
 
+    /// Widens a range to whole sectors, but not beyond the end of the file.
     fn whole_sectors(&self, bytes: &Range<usize>) -> Range<usize> {
         let end = bytes.end.next_multiple_of(SECTOR_BYTES).min(self.bytes.len());
         Sector::containing(bytes.start).start()..end
@@ -72,31 +83,40 @@ impl FileContent {
         let written = self.written();
         let old = mem::take(&mut self.unsynced);
         let (kept, _) = old.history_around(lost_from.map_or(u64::MAX, |call| call - 1));
-        let (cut, cached_len) = (cut_by(kept).min(old.platter_len), self.bytes.len());
+        let cut = cut_by(kept).min(old.platter_len);
+        let cached_len = self.bytes.len();
         let lost = LostBytes::new(parts);
+
+        // The last surviving resize sets the length, unless a surviving write reaches further.
         let last_written = written.iter().rfind(|run| run.start < lost.tail);
         let len = old.resized_len(kept).max(last_written.map_or(0, |run| run.end.min(lost.tail)));
         self.bytes.set_len(len);
+
         let mut loss = PowerLoss::default();
         for entry in old.sectors.entries() {
             let sector = entry.sector;
             let image = sector.before(old.sectors.bytes_of(entry), cut);
             let cached = sector.start()..sector.end().min(cached_len).max(sector.start());
-            if overlapping(&written, &cached).next().is_some() {
+
+            let is_written = overlapping(&written, &cached).next().is_some();
+            if is_written {
                 lost.count(&cached, &mut loss);
                 for bytes in overlapping(&lost.runs, &cached) {
                     self.restore(sector, image, bytes);
                 }
                 self.restore(sector, image, cached.end..sector.end());
             } else {
-                loss.lost_sectors +=
-                    u64::from(entry.state == SectorState::Abandoned && !cached.is_empty());
+                if entry.state == SectorState::Abandoned && !cached.is_empty() {
+                    loss.lost_sectors += 1;
+                }
                 self.restore(sector, image, sector.start()..sector.end());
             }
         }
+
         self.unreadable.retain(|sector| sector.start() < len);
         self.unsynced.platter_len = len;
         self.unsynced.len_before_append = old.len_before_append;
+
         let has_lost = lost_from.is_some() || loss.lost_sectors + loss.torn_sectors > 0;
         loss.was_reported_durable = old.is_reported_durable && has_lost;
         loss
@@ -127,7 +147,8 @@ struct LostBytes {
 impl LostBytes {
     fn new(parts: &[&LostPart]) -> Self {
         let offset = |offset: u64| usize::try_from(offset).unwrap_or(usize::MAX);
-        let (mut tail, mut runs) = (usize::MAX, Vec::new());
+        let mut tail = usize::MAX;
+        let mut runs = Vec::new();
         for part in parts {
             match part {
                 LostPart::Tail(from) => tail = tail.min(offset(*from)),
@@ -135,7 +156,9 @@ impl LostBytes {
                 LostPart::Change(_) => unreachable!("a file loses data"),
             }
         }
-        let tears = runs.iter().map(|run| run.start).filter(|it| it % SECTOR_BYTES != 0).collect();
+
+        let starts = runs.iter().map(|run| run.start);
+        let tears = starts.filter(|start| start % SECTOR_BYTES != 0).collect();
         runs.push(tail..usize::MAX);
         Self { tail, runs: merged(runs), tears }
     }

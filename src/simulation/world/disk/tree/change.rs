@@ -38,39 +38,41 @@ impl DirectoryChange {
         Self { kind, names, stamp, is_reported_durable: false, moves_directory: false }
     }
 
-    /// The inode that had the first name, or else has got it.
+    /// The inode that the change concerns: the one that loses the first name, or else gets it.
     pub fn subject(&self) -> InodeId {
         self.names[0].before.or(self.names[0].after).expect("a name that changes has an inode")
     }
 
-    /// Whether POSIX makes it durable with a sync of this directory. For a rename, only that of the
-    /// new name counts.
+    /// Whether POSIX makes the change durable with a sync of this directory. For a rename, only the
+    /// directory of the new name counts.
     fn belongs_to(&self, directory: InodeId) -> bool {
-        let mut names = self.names.iter().skip(usize::from(self.kind == ChangeKind::Rename));
-        names.any(|entry| entry.directory == directory)
+        let names = if self.kind == ChangeKind::Rename { &self.names[1..] } else { &self.names };
+        names.iter().any(|entry| entry.directory == directory)
     }
 }
 
 /// Whether a sync of `directory` makes each pending change durable: those in it, and the earlier
 /// changes of names that these also change.
 pub fn changes_made_durable(pending: &[DirectoryChange], directory: InodeId) -> Vec<bool> {
+    let has_moves_out = pending
+        .iter()
+        .any(|change| change.names[0].directory == directory && !change.belongs_to(directory));
+
+    // A change depends only on earlier ones, so one pass from the newest finds them all.
     let mut is_durable = vec![false; pending.len()];
     let mut needed: Vec<&NameChange> = Vec::new();
     let mut needs_moves = false;
-    let moves_out =
-        |it: &DirectoryChange| it.names[0].directory == directory && !it.belongs_to(directory);
-    let has_moves_out = pending.iter().any(moves_out);
     for (index, change) in pending.iter().enumerate().rev() {
         let depended_on = |entry: &NameChange| needed.iter().any(|later| later.is_same_name(entry));
         let is_needed = change.belongs_to(directory) || change.names.iter().any(depended_on);
         if is_needed || (change.moves_directory && needs_moves) {
             needs_moves |= change.moves_directory;
             is_durable[index] = true;
-            // Names in the directory itself mostly need no entry: all of their changes are durable
-            // anyway.
-            needed.extend(
-                change.names.iter().filter(|it| has_moves_out || it.directory != directory),
-            );
+
+            // Names in the directory itself need no entry, because all of their changes are durable
+            // anyway. The exception is a rename out of the directory.
+            let names = change.names.iter();
+            needed.extend(names.filter(|entry| has_moves_out || entry.directory != directory));
         }
     }
     is_durable

@@ -20,6 +20,7 @@ impl FileTree {
     pub fn sync(&mut self, directory: InodeId) -> DirectorySync {
         let pending = mem::take(&mut self.pending);
         let is_durable = changes_made_durable(&pending, directory);
+
         let mut written = Vec::new();
         for (change, is_durable) in pending.iter().zip(is_durable) {
             if !is_durable {
@@ -27,9 +28,7 @@ impl FileTree {
                 continue;
             }
             for entry in &change.names {
-                let names = &mut self.directory_mut(entry.directory).platter;
-                let before = set_name(names, &entry.name, entry.after);
-                self.unlinked += usize::from(before.is_some());
+                let before = self.write_to_platter(entry);
                 written.push(NameChange { before, ..entry.clone() });
             }
         }
@@ -39,9 +38,8 @@ impl FileTree {
     /// Makes nothing durable, though the sync of this directory reports success.
     pub fn lying_sync(&mut self, directory: InodeId) -> DirectorySync {
         let pending = self.pending.clone();
-        for (change, is_reported) in
-            self.pending.iter_mut().zip(changes_made_durable(&pending, directory))
-        {
+        let is_reported = changes_made_durable(&pending, directory);
+        for (change, is_reported) in self.pending.iter_mut().zip(is_reported) {
             change.is_reported_durable |= is_reported;
         }
         DirectorySync { pending, written: Vec::new() }
@@ -61,9 +59,7 @@ impl FileTree {
         let mut pending = mem::take(&mut self.pending);
         let count = pending.iter().take_while(|change| is_durable(change)).count();
         for entry in pending.drain(..count).flat_map(|change| change.names) {
-            let names = &mut self.directory_mut(entry.directory).platter;
-            let before = set_name(names, &entry.name, entry.after);
-            self.unlinked += usize::from(before.is_some());
+            self.write_to_platter(&entry);
         }
         self.pending = pending;
     }
@@ -77,24 +73,33 @@ impl FileTree {
                 lost_directory_move |= change.moves_directory;
                 continue;
             }
+
             let is_rename = change.names.len() > 1;
             for entry in change.names {
-                if let Some(file) = entry.after.filter(|_| is_rename) {
+                if is_rename && let Some(file) = entry.after {
                     self.remove_platter_names(file);
                 }
-                set_name(
-                    &mut self.directory_mut(entry.directory).platter,
-                    &entry.name,
-                    entry.after,
-                );
+                self.write_to_platter(&entry);
             }
         }
+
         for inode in &mut self.inodes {
             if let Inode::Directory(directory) = inode {
                 directory.cached.clone_from(&directory.platter);
             }
         }
+        // Any inode may have lost its name.
         self.unlinked = self.inodes.len();
+    }
+
+    /// Applies the change of one name to the platter. Returns the inode that had the name there.
+    fn write_to_platter(&mut self, entry: &NameChange) -> Option<InodeId> {
+        let names = &mut self.directory_mut(entry.directory).platter;
+        let before = set_name(names, &entry.name, entry.after);
+        if before.is_some() {
+            self.unlinked += 1;
+        }
+        before
     }
 
     fn remove_platter_names(&mut self, file: InodeId) {

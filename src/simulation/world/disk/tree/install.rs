@@ -8,11 +8,15 @@ impl FileTree {
     /// Adds a durable file with this content, or else a durable directory, under a name that has
     /// never been used.
     pub fn install(&mut self, location: EntryLocation<'_>, content: Option<&[u8]>) -> InodeId {
-        let file = content.map(|bytes| Inode::File(FileContent::durable(bytes)));
-        let id = self.allocate(file.unwrap_or_else(|| Inode::Directory(Directory::default())));
-        let Directory { cached, platter, .. } = self.directory_mut(location.directory);
+        let id = self.allocate(match content {
+            Some(bytes) => Inode::File(FileContent::durable(bytes)),
+            None => Inode::Directory(Directory::default()),
+        });
+
+        let Directory { cached, platter } = self.directory_mut(location.directory);
         for names in [cached, platter] {
-            assert!(set_name(names, location.name, Some(id)).is_none(), "the name was never used");
+            let before = set_name(names, location.name, Some(id));
+            assert!(before.is_none(), "the name was never used");
         }
         id
     }

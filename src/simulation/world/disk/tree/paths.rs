@@ -5,7 +5,7 @@ use std::hash::{Hash, Hasher};
 
 use elara_base::primitives::digest::Digest;
 
-use crate::world::disk::tree::{Directory, FileTree, Inode, InodeId, ROOT};
+use crate::world::disk::tree::{Directory, FileTree, InodeId, ROOT};
 
 /// For each inode its name in the cache, or else the last one that it may get back.
 pub struct LastPaths<'a> {
@@ -16,12 +16,12 @@ pub struct LastPaths<'a> {
 struct LastName<'a> {
     directory: InodeId,
     name: &'a str,
-    /// The last call that has changed it; `u64::MAX` if it is in the cache.
-    until: u64,
+    /// The last call that has changed the name; `None` if the name is in the cache.
+    until: Option<u64>,
 }
 
 impl LastPaths<'_> {
-    /// `None` if no power failure can leave the inode in the tree.
+    /// The path of an inode; `None` if no power failure can leave the inode in the tree.
     pub fn of(&self, mut inode: InodeId) -> Option<String> {
         let mut parts = Vec::new();
         while inode != ROOT {
@@ -29,27 +29,30 @@ impl LastPaths<'_> {
             parts.push(name);
             inode = directory;
             if parts.len() > self.names.len() {
-                return None; // names of different times may form a cycle
+                // Names of different times may form a cycle.
+                return None;
             }
         }
+
         parts.reverse();
         Some(parts.join("/"))
     }
 
     /// The path of a name in a directory; `None` as for [`of`](Self::of).
     pub fn of_name(&self, directory: InodeId, name: &str) -> Option<String> {
-        self.of(directory)
-            .map(|it| if it.is_empty() { name.to_owned() } else { format!("{it}/{name}") })
+        let parent = self.of(directory)?;
+        Some(if parent.is_empty() { name.to_owned() } else { format!("{parent}/{name}") })
     }
 
     /// The call by which an inode has lost its last name; `None` if it still has one.
     pub fn unnamed_by(&self, inode: InodeId) -> Option<u64> {
-        self.names[inode.0 as usize].map(|it| it.until).filter(|&until| until != u64::MAX)
+        self.names[inode.0 as usize]?.until
     }
 }
 
 impl FileTree {
-    /// `committed` is the number of the oldest pending changes that cannot be lost any more.
+    /// The paths of all inodes that a power failure could leave in the tree. `committed` is the
+    /// number of the oldest pending changes that cannot be lost any more.
     pub fn last_paths(&self, committed: usize) -> LastPaths<'_> {
         let mut names = vec![None; self.inodes.len()];
         for change in &self.pending[committed..] {
@@ -57,32 +60,27 @@ impl FileTree {
                 let name = LastName {
                     directory: entry.directory,
                     name: &entry.name,
-                    until: change.stamp.call,
+                    until: Some(change.stamp.call),
                 };
                 for inode in entry.before.into_iter().chain(entry.after) {
                     names[self.follow(inode).0 as usize] = Some(name);
                 }
             }
         }
+
         // A file's own name comes last, so that it is preferred to its links.
-        for is_link in [true, false] {
+        for wants_links in [true, false] {
             for (directory, Directory { cached, .. }) in self.directories() {
-                for (name, &entry) in
-                    cached.iter().filter(|it| (self.follow(*it.1) != *it.1) == is_link)
-                {
-                    names[self.follow(entry).0 as usize] =
-                        Some(LastName { directory, name, until: u64::MAX });
+                for (name, &entry) in cached {
+                    let inode = self.follow(entry);
+                    let is_link = inode != entry;
+                    if is_link == wants_links {
+                        names[inode.0 as usize] = Some(LastName { directory, name, until: None });
+                    }
                 }
             }
         }
         LastPaths { names }
-    }
-
-    pub(super) fn directories(&self) -> impl Iterator<Item = (InodeId, &Directory)> {
-        (0..).map(InodeId).zip(&self.inodes).filter_map(|(id, inode)| match inode {
-            Inode::Directory(directory) => Some((id, directory)),
-            _ => None,
-        })
     }
 
     /// A digest of the names, inode numbers, attributes and bytes in the cache.

@@ -14,17 +14,20 @@ impl FileTree {
     /// directory is not empty, or if a directory would move into itself.
     pub fn plan_rename(&self, from: &str, to: &str) -> Result<Option<DirectoryChange>, DiskError> {
         let is_into_itself = is_below(to, from);
-        let (from, to) = (self.locate(from)?, self.locate(to)?);
-        let (moved, replaced) = (self.entry(from).ok_or(DiskError::NotFound)?, self.entry(to));
+        let from = self.locate(from)?;
+        let to = self.locate(to)?;
+        let moved = self.entry(from).ok_or(DiskError::NotFound)?;
         if self.look_up(from) == self.look_up(to) {
             return Ok(None);
         }
+
         let moves_directory = self.is_directory(moved);
         let cannot_be_replaced =
             |inode| self.is_directory(inode) != moves_directory || self.has_entries(inode);
-        if is_into_itself || replaced.is_some_and(cannot_be_replaced) {
+        if is_into_itself || self.entry(to).is_some_and(cannot_be_replaced) {
             return Err(DiskError::WrongKind);
         }
+
         let names = vec![self.name_change(from, None), self.name_change(to, Some(moved))];
         Ok(Some(DirectoryChange {
             moves_directory,
@@ -42,14 +45,18 @@ impl FileTree {
         second: &str,
     ) -> Result<Option<DirectoryChange>, DiskError> {
         let is_nested = is_below(first, second) || is_below(second, first);
-        let (first, second) = (self.locate(first)?, self.locate(second)?);
-        let (one, other) = self.entry(first).zip(self.entry(second)).ok_or(DiskError::NotFound)?;
+        let first = self.locate(first)?;
+        let second = self.locate(second)?;
+        let one = self.entry(first).ok_or(DiskError::NotFound)?;
+        let other = self.entry(second).ok_or(DiskError::NotFound)?;
+
         if is_nested {
             return Err(DiskError::WrongKind);
         }
         if self.look_up(first) == self.look_up(second) {
             return Ok(None);
         }
+
         let moves_directory = self.is_directory(one) || self.is_directory(other);
         let names = vec![self.name_change(first, Some(other)), self.name_change(second, Some(one))];
         Ok(Some(DirectoryChange {
@@ -75,6 +82,7 @@ impl FileTree {
         Ok(DirectoryChange::new(ChangeKind::Remove, vec![self.name_change(location, None)]))
     }
 
+    /// The change that gives this name to `after`, or removes the name.
     pub(super) fn name_change(
         &self,
         location: EntryLocation<'_>,
