@@ -116,12 +116,14 @@ impl Assumptions {
                 reason: CLOCK_BOUND_EXCEEDED.to_owned(),
             });
         }
+
         let mut voter_sets = vec![self.voters.clone()];
         let mut damages: Vec<PastFault<'_>> = Vec::new();
         for (index, current) in faults.iter().enumerate() {
             if let Some(reason) = unsurvivable_reason(self.relies_on, current.fault) {
                 return Some(BrokenAssumption { at: current.from, reason: reason.to_owned() });
             }
+
             let traits = current.fault.traits();
             if !traits.threatens_majority() {
                 continue;
@@ -131,11 +133,13 @@ impl Assumptions {
             } else {
                 damages.push(*current);
             }
+
             let until_now = &faults[..=index];
             let unrepaired: Vec<&PastFault<'_>> =
                 damages.iter().filter(|damage| !self.is_repaired(damage, until_now)).collect();
             let damaged: SortedSet<NodeId> =
                 unrepaired.iter().flat_map(|damage| damage.nodes).copied().collect();
+
             let lacks_intact_majority = |voters: &&SortedSet<NodeId>| {
                 let count = voters.intersection(&damaged).count();
                 // Half is enough: two intact disks of four are not a majority.
@@ -160,6 +164,7 @@ impl Assumptions {
         if !damage.fault.traits().data.replaces_disk() || damage.to > now {
             return false;
         }
+
         let mut fault_free_since = damage.to;
         for other in faults {
             if fault_free_since + self.repair <= other.from.min(now) {

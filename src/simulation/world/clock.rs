@@ -42,6 +42,7 @@ const SLOWEST_PPM: i64 = -999_999;
 /// line rounds by one.
 const ROUNDING_NANOS: u64 = 1_000;
 
+/// The clocks of all machines, by node id.
 #[derive(Clone, Debug)]
 pub struct Clocks {
     options: ClockOptions,
@@ -52,6 +53,7 @@ pub struct Clocks {
 struct Clock {
     line: ClockLine,
     stream: Stream,
+    /// The number of times that the node has started.
     starts: u64,
     /// The drift without faults, in parts per million.
     drift_ppm: i64,
@@ -64,17 +66,17 @@ struct Clock {
 impl Clocks {
     /// The clocks of a cluster at the start of the run.
     pub fn new(seed: u64, cluster: &Cluster, options: &ClockOptions) -> Self {
+        let is_random = [options.offset, options.drift_ppm].iter().any(|(low, high)| low < high);
+
         let mut clocks = Self { options: *options, clocks: Vec::new() };
         for node in cluster.nodes() {
             let mut stream = Stream::new(seed, Purpose::Clock, cluster.stream_name(node), 0);
-            let is_random =
-                [options.offset, options.drift_ppm].iter().any(|(low, high)| low < high);
             let [offset, drift, ..] = if is_random { stream.draws(0) } else { [0; 4] };
-            let wall = WallTime::from_nanos(uniform_in(options.offset, offset));
-            let line = ClockLine { wall, ..ClockLine::default() };
-            let drift_ppm = uniform_in(options.drift_ppm, drift);
-            let (set_at, faults) = (Instant::ZERO, Vec::new());
-            clocks.clocks.push(Clock { line, stream, starts: 0, drift_ppm, set_at, faults });
+
+            let mut clock = Clock::without_error(stream);
+            clock.line.wall = WallTime::from_nanos(uniform_in(options.offset, offset));
+            clock.drift_ppm = uniform_in(options.drift_ppm, drift);
+            clocks.clocks.push(clock);
             clocks.start_line(node, Instant::ZERO);
         }
         clocks
@@ -82,9 +84,7 @@ impl Clocks {
 
     /// Adds a correct clock, for the machine of a client.
     pub(crate) fn add_correct_clock(&mut self) {
-        let (line, stream) = (ClockLine::default(), Stream::new(0, Purpose::Clock, 0, 0));
-        let (set_at, faults) = (Instant::ZERO, Vec::new());
-        self.clocks.push(Clock { line, stream, starts: 0, drift_ppm: 0, set_at, faults });
+        self.clocks.push(Clock::without_error(Stream::new(0, Purpose::Clock, 0, 0)));
     }
 
     #[inline]
@@ -104,6 +104,7 @@ impl Clocks {
         assert!(clock.faults.iter().all(|&(other, _)| other != id), "a fault begins once");
         clock.faults.push((id, *effect));
         self.start_line(node, at);
+
         let line = &mut self.clocks[node.index()].line;
         let step = effect.step.unwrap_or(0);
         line.wall = WallTime::from_nanos(line.wall.as_nanos().saturating_add(step));
@@ -123,11 +124,15 @@ impl Clocks {
     /// nanoseconds. For `at` see [`begin_fault`](Self::begin_fault).
     pub(crate) fn correct(&mut self, node: NodeId, at: Instant) -> i64 {
         self.start_line(node, at);
-        let (line, (low, high)) = (&mut self.clocks[node.index()].line, self.options.offset);
-        let (wrong, truth) = (line.wall.as_nanos(), true_wall(line.origin));
-        let right = wrong.clamp(truth.saturating_add(low), truth.saturating_add(high));
-        line.wall = WallTime::from_nanos(right);
-        right.saturating_sub(wrong)
+        let line = &mut self.clocks[node.index()].line;
+
+        let (low, high) = self.options.offset;
+        let truth = true_wall(line.origin);
+        let reading = line.wall.as_nanos();
+        let corrected = reading.clamp(truth.saturating_add(low), truth.saturating_add(high));
+
+        line.wall = WallTime::from_nanos(corrected);
+        corrected.saturating_sub(reading)
     }
 
     /// Starts the clocks of a node: its monotonic clock begins at 0. If its machine boots too, its
@@ -135,6 +140,7 @@ impl Clocks {
     pub fn start(&mut self, node: NodeId, boots: bool, now: Instant) {
         let clock = &mut self.clocks[node.index()];
         clock.starts += 1;
+
         let wall = if boots && self.options.reset_on_boot {
             let [offset, ..] = clock.stream.draws(clock.starts);
             clock.set_at = now;
@@ -142,6 +148,7 @@ impl Clocks {
         } else {
             wall_at(&clock.line, now)
         };
+
         clock.line.origin = now;
         clock.line.local = LocalTime::ZERO;
         clock.line.wall = WallTime::from_nanos(wall);
@@ -157,14 +164,17 @@ impl Clocks {
         let options = self.options;
         let clock = &mut self.clocks[node.index()];
         let at = at.max(clock.line.origin);
+
         let drifts = clock.faults.iter().filter_map(|(_, fault)| fault.drift_ppm);
         let ppm = drifts.fold(clock.drift_ppm, i64::saturating_add).max(SLOWEST_PPM);
         let rate = ppm.saturating_mul(RATE_PER_PPM).saturating_add(RATE_TRUE as i64);
+
         let fault_bound = clock.faults.iter().rev().find_map(|(_, fault)| fault.bound);
         let (bound, bound_growth) = match fault_bound.or(options.bound) {
             Some(bound) => (nanos(bound), 0),
             None => clock.default_bound(&options, at),
         };
+
         clock.line = ClockLine {
             origin: at,
             local: clock.line.local(at),
@@ -178,11 +188,23 @@ impl Clocks {
 }
 
 impl Clock {
+    fn without_error(stream: Stream) -> Self {
+        Self {
+            line: ClockLine::default(),
+            stream,
+            starts: 0,
+            drift_ppm: 0,
+            set_at: Instant::ZERO,
+            faults: Vec::new(),
+        }
+    }
+
     /// The honest bound at `at`, and its growth.
     fn default_bound(&self, options: &ClockOptions, at: Instant) -> (u64, u64) {
         let bound_growth = max_magnitude(options.drift_ppm).saturating_mul(RATE_PER_PPM as u64);
         let rounding = if bound_growth == 0 { 0 } else { ROUNDING_NANOS };
         let bound = max_magnitude(options.offset).saturating_add(rounding);
+
         let since_set =
             ClockLine { origin: self.set_at, bound, bound_growth, ..ClockLine::default() };
         (since_set.bound_at(at), bound_growth)
@@ -211,6 +233,8 @@ fn wall_at(line: &ClockLine, at: Instant) -> i64 {
     if at >= line.origin {
         return line.wall(at).time.as_nanos();
     }
+
+    // Go back from the line's origin by as much as a clock of this rate advances since `at`.
     let elapsed = ClockLine { origin: at, wall: WallTime::default(), ..*line }.wall(line.origin);
     line.wall.as_nanos() - elapsed.time.as_nanos()
 }

@@ -94,15 +94,19 @@ impl Cluster {
             let nodes = deployment.nodes().filter(|(_, other, _)| other.name == kind.name);
             Region { name: kind.name.clone(), nodes: nodes.map(|(node, ..)| node).collect() }
         });
+
         let names = deployment.nodes().map(|(node, ..)| deployment.host_name(node)).collect();
-        let spared = deployment.nodes().filter(|it| it.1.is_spared).map(|it| it.0).collect();
+        let spared = deployment.nodes().filter(|(_, kind, _)| kind.is_spared);
+        let spared = spared.map(|(node, ..)| node).collect();
         Self { names, spared, kinds: kinds.collect(), ..Self::default() }
     }
 
     /// Adds the other hosts of a system, after the nodes.
     pub fn add_other_hosts(&mut self, hosts: &[OtherHost]) {
         for host in hosts {
-            self.spared.extend(host.is_script.then_some(NodeId(self.size() as u32)));
+            if host.is_script {
+                self.spared.push(NodeId(self.size() as u32));
+            }
             self.names.push(host.name.to_owned());
         }
         self.other_hosts += hosts.len();

@@ -27,8 +27,7 @@ pub use crate::world::fault::traits::{
     ClockEffect, DataEffect, FaultClass, FaultEnd, FaultRole, FaultTraits, LinkHarm, ProcessEffect,
     RepairDelay,
 };
-pub use crate::world::fault::trigger::HELLO;
-pub use crate::world::fault::trigger::{EventFilter, Trigger};
+pub use crate::world::fault::trigger::{EventFilter, HELLO, Trigger};
 
 /// One entry of the fault schedule.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -363,14 +362,12 @@ impl LinkChange {
     /// Combines this change with a later one on the same link. The stronger fault wins, except for
     /// delays, which cannot be compared: there, the later one wins.
     pub(crate) fn merge(self, later: Self) -> Self {
-        let slower =
-            |bandwidth: u64| later.bandwidth.map_or(bandwidth, |other| other.min(bandwidth));
         Self {
             delay: later.delay.or(self.delay),
             loss: later.loss.max(self.loss),
             duplication: later.duplication.max(self.duplication),
             corruption: later.corruption.max(self.corruption),
-            bandwidth: self.bandwidth.map(slower).or(later.bandwidth),
+            bandwidth: self.bandwidth.into_iter().chain(later.bandwidth).min(),
         }
     }
 }
@@ -405,8 +402,8 @@ pub struct PowerFailure {
     /// If set, power always fails a second time: immediately after the k-th disk operation since
     /// the restart, from 1. So it can fail at each step of the recovery.
     pub again_after_operations: Option<u64>,
-    /// The losses of these nodes, when it first cuts their power. Those of other nodes, and of
-    /// later failures, are drawn.
+    /// The exact losses of these nodes when the fault first cuts their power. The losses of other
+    /// nodes, and of later failures, are drawn.
     pub loses: Vec<(NodeId, Vec<Loss>)>,
     /// If its nodes have nothing unsynced when it is due, it waits at most this long for a moment
     /// at which one of them has.

@@ -203,18 +203,18 @@ impl Network {
     pub fn begin_fault(&mut self, id: u32, effect: LinkEffect) {
         assert!(!self.has_fault(id), "a fault begins once");
         assert_eq!(effect.links.endpoints(), self.endpoints.len(), "the links are of this network");
+
         let loses_in_flight = effect.impairment == Impairment::Cut(InFlight::Affected);
         let links = effect.links.clone();
         if effect.impairment.blocks() {
             self.blocked.insert_set(&links);
         }
         self.faults.push((id, effect));
+
         for (from, to) in links.iter() {
-            let Some(index) = self.find_link(from, to) else { continue };
-            let condition = self.condition(from, to);
-            self.links[index].set_condition(condition);
+            let Some(link) = self.refresh_link(from, to) else { continue };
             if loses_in_flight {
-                self.links[index].lose_in_flight();
+                link.lose_in_flight();
             }
         }
     }
@@ -280,6 +280,7 @@ impl Network {
         let Some(index) = self.faults.iter().position(|&(other, _)| other == id) else {
             return Vec::new();
         };
+
         let (_, effect) = self.faults.remove(index);
         assert!(!self.has_fault(id), "active faults have distinct ids");
         if effect.impairment.blocks() {
@@ -290,10 +291,8 @@ impl Network {
 
         let mut released = Vec::new();
         for (from, to) in effect.links.iter() {
-            let Some(index) = self.find_link(from, to) else { continue };
-            let condition = self.condition(from, to);
-            self.links[index].set_condition(condition);
-            if self.links[index].release() {
+            let Some(link) = self.refresh_link(from, to) else { continue };
+            if link.release() {
                 released.push((from, to));
             }
         }
@@ -305,10 +304,7 @@ impl Network {
         self.options.make_reliable();
         for from in self.endpoints.all() {
             for to in self.endpoints.all() {
-                if let Some(index) = self.find_link(from, to) {
-                    let condition = self.condition(from, to);
-                    self.links[index].set_condition(condition);
-                }
+                self.refresh_link(from, to);
             }
         }
     }
@@ -357,6 +353,16 @@ impl Network {
         }
     }
 
+    /// Recomputes the condition of a link and returns the link, if it was used before.
+    fn refresh_link(&mut self, from: Endpoint, to: Endpoint) -> Option<&mut Link> {
+        let index = self.find_link(from, to)?;
+        let condition = self.condition(from, to);
+        let link = &mut self.links[index];
+        link.set_condition(condition);
+        Some(link)
+    }
+
+    /// The link between two endpoints, which is created at its first use.
     #[inline]
     fn link(&mut self, from: Endpoint, to: Endpoint) -> &mut Link {
         let index = match self.find_link(from, to) {
@@ -387,6 +393,7 @@ impl Network {
         let fates = self.fates.remove(&(from, to)).unwrap_or_default();
         let ordered = self.is_ordered(from, to);
         let link = Link::new(stream, self.condition(from, to), fates, ordered);
+
         let table_index = self.table_index(from, to);
         assert_eq!(self.table[table_index], 0, "a link is created once");
 
@@ -411,6 +418,7 @@ impl Network {
         if from == to {
             return LinkOptions::default();
         }
+
         let mut options = self.options.link;
         let ends = (self.endpoints.region(from), self.endpoints.region(to));
         for region in &self.options.regions {

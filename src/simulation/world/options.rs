@@ -18,7 +18,7 @@ pub struct NetworkOptions {
     pub link: LinkOptions,
     /// Properties of the links between or within regions. Later entries win.
     pub regions: Vec<RegionLink>,
-    /// The delay between clients and nodes, in both directions; `None`: that of the other links.
+    /// The delay between clients and nodes, in both directions; `None`: as on the other links.
     pub client_delay: Option<Distribution>,
     /// Whether nodes communicate over connections, as with TCP. Then the messages from one node to
     /// another arrive in order and once. A message that would be lost or damaged is retransmitted,
@@ -53,12 +53,13 @@ impl NetworkOptions {
     /// duplicated or damaged, unless it has an explicit fate.
     #[must_use]
     pub fn without_randomness(&self, delay: Duration) -> Self {
-        let delay = Distribution::Constant(delay);
-        let link = LinkOptions { delay, ..self.link };
-        let client_delay =
-            self.client_delay.map(|it| Distribution::Constant(it.tenth_percentile()));
-        let mut options = Self { link, client_delay, ..self.clone() };
+        let mut options = self.clone();
+        options.link.delay = Distribution::Constant(delay);
+        if let Some(client_delay) = &mut options.client_delay {
+            *client_delay = Distribution::Constant(client_delay.tenth_percentile());
+        }
         options.make_reliable();
+
         for region in &mut options.regions {
             region.change.delay = None;
         }
@@ -108,8 +109,8 @@ pub struct DiskOptions {
     pub capacity: Option<u64>,
     /// The rules by which a power failure loses unsynced changes.
     pub file_system: FileSystem,
-    /// The chance of each coin that decides in favour of something unsynced. With 0 nothing
-    /// survives, and with 1 all.
+    /// A power failure tosses coins for unsynced data and changes. This is the chance that a coin
+    /// keeps them: with 0 nothing survives, and with 1 everything does.
     pub survival: Probability,
     /// The probability that a power failure tears one of the sectors being written.
     pub tearing: Probability,

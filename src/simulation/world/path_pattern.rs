@@ -3,24 +3,38 @@
 use elara_base::node::layout::{OUTSIDE, REMOVED};
 use regex_lite::Regex;
 
+/// Each wildcard with its regular expression. A wildcard comes before those that it begins with.
+const WILDCARDS: [(&str, &str); 4] =
+    [("**/", "(?:.*/)?"), ("**", ".*"), ("*", "[^/]*"), ("?", "[^/]")];
+
 /// The regular expression of a pattern. [`FileDamage::file`](super::fault::FileDamage::file) has
 /// the rules.
 pub(crate) fn compile(pattern: &str) -> Regex {
+    // A pattern without `/` matches a name in any directory.
     let mut expression = String::from(if pattern.contains('/') { "^" } else { "(?:^|/)" });
     let mut rest = pattern.strip_prefix("./").unwrap_or(pattern);
-    let wildcards = [("**/", "(?:.*/)?"), ("**", ".*"), ("*", "[^/]*"), ("?", "[^/]")];
+
     while let Some(first) = rest.chars().next() {
-        let wildcard = wildcards.into_iter().find(|(wildcard, _)| rest.starts_with(wildcard));
-        let (taken, after) = rest.split_at(wildcard.map_or(first.len_utf8(), |it| it.0.len()));
-        expression += &wildcard.map_or_else(|| regex_lite::escape(taken), |it| it.1.to_owned());
-        rest = after;
+        let found = WILDCARDS.into_iter().find(|(wildcard, _)| rest.starts_with(wildcard));
+        if let Some((wildcard, translation)) = found {
+            expression += translation;
+            rest = &rest[wildcard.len()..];
+        } else {
+            let (literal, after) = rest.split_at(first.len_utf8());
+            expression += &regex_lite::escape(literal);
+            rest = after;
+        }
     }
+
     Regex::new(&format!("{expression}$")).expect("all other characters are escaped")
 }
 
 /// A path of the disk as its node knows it; `None` for the kernel's own entries.
 pub(crate) fn known_path(path: &str) -> Option<&str> {
-    (!path.starts_with(REMOVED)).then(|| path.strip_prefix(OUTSIDE).unwrap_or(path))
+    if path.starts_with(REMOVED) {
+        return None;
+    }
+    Some(path.strip_prefix(OUTSIDE).unwrap_or(path))
 }
 
 #[cfg(test)]

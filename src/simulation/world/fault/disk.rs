@@ -28,6 +28,7 @@ pub struct DiskFault {
     pub latent_sectors: Option<u32>,
 }
 
+/// `None` is less than any `Some`, so `chance > NEVER` means that an effect is set and possible.
 const NEVER: Option<Probability> = Some(Probability::NEVER);
 
 impl DiskFault {

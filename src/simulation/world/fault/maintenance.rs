@@ -8,7 +8,7 @@ use elara_base::trace::DamageKind;
 use crate::world::fault::Target;
 use crate::world::path_pattern::{compile, known_path};
 
-/// The usual time that a process gets to shut down. It is that of `docker stop`.
+/// The default time that a process gets to shut down, as with `docker stop`.
 pub const DEFAULT_GRACE: Duration = Duration::from_secs(10);
 
 /// A rolling upgrade or rollback. It takes the nodes in the order of the cluster, and ends early if
@@ -71,12 +71,13 @@ impl FileDamage {
         Self { target, file, kind, offset: None, bytes: None, restart: None }
     }
 
-    /// Whether its pattern ends in any name, and so spares the `files` of a server.
+    /// Whether the pattern ends in a bare wildcard. Such a pattern spares a server's settings: the
+    /// `files` that the scenario gives it.
     pub(crate) fn spares_settings(&self) -> bool {
         matches!(self.file.rsplit('/').next(), Some("*" | "**"))
     }
 
-    /// Whether it can hit this one of the `files` of a server.
+    /// Whether the fault can damage this file, which is one of a server's settings.
     #[must_use]
     #[doc(hidden)]
     pub fn can_hit_settings(&self, path: &str) -> bool {

@@ -28,7 +28,7 @@ pub enum Target {
     Leader,
     /// A random running node that does not lead.
     Follower,
-    /// The leader among these nodes. If they lead several groups, that of a random one.
+    /// The leader among these nodes. If they lead several groups, the leader of a random group.
     LeaderOf(Box<Target>),
     /// A random running one of these nodes that leads no group.
     FollowerOf(Box<Target>),
@@ -48,20 +48,22 @@ impl Target {
     /// Whether it is or contains [`Target::TriggerNode`].
     #[must_use]
     pub fn contains_trigger_node(&self) -> bool {
-        self.contains(&|it| *it == Self::TriggerNode)
+        self.contains(&|target| *target == Self::TriggerNode)
     }
 
-    /// Whether it is or contains such a target.
+    /// Whether it is or contains a target for which `is_such` holds.
     #[must_use]
     pub fn contains(&self, is_such: &dyn Fn(&Self) -> bool) -> bool {
-        is_such(self)
-            || match self {
-                Self::List(parts) | Self::OneOf(parts) => {
-                    parts.iter().any(|it| it.contains(is_such))
-                }
-                Self::LeaderOf(nodes) | Self::FollowerOf(nodes) => nodes.contains(is_such),
-                _ => false,
+        if is_such(self) {
+            return true;
+        }
+        match self {
+            Self::List(parts) | Self::OneOf(parts) => {
+                parts.iter().any(|part| part.contains(is_such))
             }
+            Self::LeaderOf(nodes) | Self::FollowerOf(nodes) => nodes.contains(is_such),
+            _ => false,
+        }
     }
 
     /// Replaces a named role by its nodes.
@@ -69,6 +71,7 @@ impl Target {
         self.replace(&Self::Role(role), nodes);
     }
 
+    /// Replaces each occurrence of `old` by these nodes.
     fn replace(&mut self, old: &Self, nodes: &[NodeId]) {
         match self {
             Self::List(parts) | Self::OneOf(parts) => {
@@ -126,6 +129,7 @@ impl Target {
             | Self::Most
             | Self::TriggerNode => return None,
         };
+
         nodes.sort_unstable();
         nodes.dedup();
         Some(nodes)
@@ -193,8 +197,10 @@ impl ScheduledFault {
     #[must_use]
     pub fn names_role(&self, role: u32) -> bool {
         let name = NodeName::Role(role);
-        matches!(self.trigger, Some(Trigger::Event { node, .. }) if node == Some(name))
-            || self.fault.targets().iter().any(|it| it.contains(&|it| *it == Target::Role(role)))
+        let is_in_trigger =
+            matches!(self.trigger, Some(Trigger::Event { node, .. }) if node == Some(name));
+        let is_role = |target: &Target| *target == Target::Role(role);
+        is_in_trigger || self.fault.targets().iter().any(|target| target.contains(&is_role))
     }
 
     /// Replaces a named role by its nodes.

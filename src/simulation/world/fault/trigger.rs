@@ -47,7 +47,7 @@ pub enum EventFilter {
     CoveragePoint(&'static str),
     /// It logs a line in which this regular expression matches. The expression must be valid.
     Log(&'static str),
-    /// It sends a message of this type; `reply` is that of an answer to a client.
+    /// It sends a message of this type. An answer to a client has the type `reply`.
     Message(&'static str),
     /// It completes an operation on a file or a directory whose path matches this
     /// [pattern](super::FileDamage::file). `None`: any kind of operation.
@@ -63,8 +63,9 @@ impl Trigger {
     #[must_use]
     pub fn is_action(fact: &Fact) -> bool {
         match fact {
-            Fact::Sent { kind, digest, .. } => (*kind, *digest) != (HELLO, 0),
-            _ => matches!(fact, Fact::Disk { .. }),
+            Fact::Sent { kind: HELLO, digest: 0, .. } => false,
+            Fact::Sent { .. } | Fact::Disk { .. } => true,
+            _ => false,
         }
     }
 }

@@ -7,12 +7,14 @@ use elara_base::trace::LinkSet;
 use crate::world::fault::{LinkChange, Partition, PartitionMode};
 use crate::world::network::Envelope;
 
+/// An active network fault: its links, and its effect on each of them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LinkEffect {
     pub links: LinkSet,
     pub impairment: Impairment,
 }
 
+/// The effect of one fault on one link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Impairment {
     /// Messages are lost.

@@ -77,6 +77,7 @@ impl LinkEnd {
 /// The explicit fates on one link, by message number, the next one last.
 pub(super) type LinkFates = Vec<(u64, ExplicitFate)>;
 
+/// Groups explicit fates by their links, in a cluster of `nodes` nodes.
 pub(super) fn by_link(
     fates: &[MessageFate],
     nodes: usize,
@@ -85,6 +86,7 @@ pub(super) fn by_link(
     for &MessageFate { from, to, number, fate } in fates {
         links.entry((from.endpoint(nodes), to.endpoint(nodes))).or_default().push((number, fate));
     }
+
     for fates in links.values_mut() {
         fates.sort_unstable_by_key(|&(number, _)| std::cmp::Reverse(number));
     }
@@ -107,24 +109,28 @@ pub fn fates_from_trace(events: &[Event], nodes: usize, end: Instant) -> Vec<Mes
     for event in events {
         if let Fact::Sent { from, to, number, .. } = event.fact {
             if from != to {
-                sent.insert(event.number, TracedMessage::new((from, to), number, event.at));
+                sent.insert(event.number, TracedMessage::new(from, to, number, event.at));
             }
         } else if let Some(message) = sent.get_mut(&event.cause) {
             message.add(event);
         }
     }
+
     let fates = sent.into_values().filter_map(|message| {
-        let (from, to) = message.link;
-        let (from, to) = (LinkEnd::from_endpoint(from, nodes), LinkEnd::from_endpoint(to, nodes));
-        let number = message.number;
-        message.fate(end).map(|fate| MessageFate { from, to, number, fate })
+        Some(MessageFate {
+            from: LinkEnd::from_endpoint(message.from, nodes),
+            to: LinkEnd::from_endpoint(message.to, nodes),
+            number: message.number,
+            fate: message.fate(end)?,
+        })
     });
     fates.collect()
 }
 
 /// The fate of one message, as the trace shows it.
 struct TracedMessage {
-    link: (Endpoint, Endpoint),
+    from: Endpoint,
+    to: Endpoint,
     number: u64,
     sent_at: Instant,
     /// The delay of each copy that reached the end of its link, in the order of arrival.
@@ -139,13 +145,13 @@ struct TracedMessage {
 }
 
 impl TracedMessage {
-    const fn new(link: (Endpoint, Endpoint), number: u64, sent_at: Instant) -> Self {
-        let delays = Vec::new();
+    const fn new(from: Endpoint, to: Endpoint, number: u64, sent_at: Instant) -> Self {
         Self {
-            link,
+            from,
+            to,
             number,
             sent_at,
-            delays,
+            delays: Vec::new(),
             damaged: None,
             held: 0,
             lost: false,
@@ -153,6 +159,7 @@ impl TracedMessage {
         }
     }
 
+    /// Takes note of an event that the send of this message has caused.
     fn add(&mut self, event: &Event) {
         let delay = event.at.since(self.sent_at);
         match event.fact {
@@ -194,6 +201,7 @@ impl TracedMessage {
         if self.lost {
             return Some(ExplicitFate::Lost);
         }
+
         if self.delays.is_empty() && !self.is_forced {
             // It was in flight at the end: it arrives later.
             self.delays.push(end.since(self.sent_at) + Duration::from_nanos(1));
@@ -202,6 +210,7 @@ impl TracedMessage {
         if self.damaged == Some(1) && self.delays.len() > 1 {
             self.delays.swap(0, 1);
         }
+
         let plan = DeliveryPlan {
             delay: self.delays.first().copied(),
             duplicate: self.delays.get(1).copied(),

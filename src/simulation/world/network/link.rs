@@ -45,8 +45,9 @@ pub const HELD_MAX: u32 = 1_024;
 /// of TCP on Linux.
 pub const RETRANSMISSION: Duration = Duration::from_millis(200);
 
-/// The queue of a link that a fault has narrowed, unless the scenario states one. Queued messages
-/// keep their times, so an endless queue would go on delivering long after the fault has ended.
+/// The queue of a link whose bandwidth a fault limits holds this many seconds of traffic, unless
+/// the scenario states a size. Queued messages keep their times, so an endless queue would go on
+/// delivering long after the fault has ended.
 const FAULT_QUEUE_SECONDS: u64 = 2;
 
 const NANOS_PER_SECOND: u64 = 1_000_000_000;
@@ -60,6 +61,7 @@ pub(super) struct Link {
     /// Whether the link is one direction of a connection, which retransmits lost messages.
     ordered: bool,
     epoch: u32,
+    /// The number of messages that a stall holds.
     held: u32,
     /// When the last queued message has been transmitted, if the bandwidth is limited.
     busy_until: Instant,
@@ -174,6 +176,7 @@ impl LinkCondition {
             Delay::Random(word) => word,
             Delay::Explicit(span) => return now + span,
         };
+
         let mut nanos = self.options.delay.sample_nanos(word);
         for (index, extra) in self.slowdowns.iter().enumerate() {
             nanos = nanos.saturating_add(extra.sample_nanos(mix(word, index)));
@@ -197,12 +200,14 @@ impl Link {
     pub(super) fn send(&mut self, now: Instant, size: usize) -> SendResult {
         let number = self.next_number;
         self.next_number += 1;
+
         let draws = self.stream.draws(number);
         let planned = match self.take_explicit_fate(number) {
             None => PlannedFate::random(&self.condition.options, draws),
             Some(fate) => PlannedFate::explicit(fate, draws),
         };
         let planned = if self.ordered { planned.on_connection() } else { planned };
+
         let (fate, duplicate) = self.decide_fate(now, size as u64, &planned);
         SendResult { number, epoch: self.epoch, fate, duplicate }
     }
@@ -216,6 +221,7 @@ impl Link {
             }
             return sent;
         }
+
         let number = self.next_number;
         self.next_number += 1;
         SendResult {
@@ -240,6 +246,8 @@ impl Link {
         None
     }
 
+    /// Applies the link's condition to a planned fate. Returns the message's fate, and the arrival
+    /// of its second copy if it has one.
     #[inline]
     fn decide_fate(
         &mut self,
@@ -250,6 +258,7 @@ impl Link {
         if self.condition.cut {
             return (Fate::Lost(LossReason::Cut), None);
         }
+
         let stalled = self.condition.stalled;
         let departs = if stalled { Some(now) } else { self.enqueue(now, size) };
         let Some(departs) = departs else {
@@ -259,10 +268,17 @@ impl Link {
         if planned.lost {
             return (Fate::Lost(LossReason::Loss), None);
         }
+
         let frame = planned.frame;
         if stalled {
-            return (self.hold().map_or_else(Fate::Lost, |()| Fate::Held { frame }), None);
+            let fate = if self.try_hold() {
+                Fate::Held { frame }
+            } else {
+                Fate::Lost(LossReason::QueueFull)
+            };
+            return (fate, None);
         }
+
         let arrival = |delay: &Delay| self.condition.arrival(now, departs, delay);
         let duplicate = planned.duplicate.as_ref().map(arrival);
         (Fate::Deliver { at: arrival(&planned.delay), frame }, duplicate)
@@ -273,20 +289,23 @@ impl Link {
     pub(super) fn arrives(&mut self, epoch: u32) -> ArrivalFate {
         assert!(epoch <= self.epoch, "a message is sent before it arrives");
         if epoch != self.epoch {
-            return ArrivalFate::Lost(LossReason::CutInFlight);
+            ArrivalFate::Lost(LossReason::CutInFlight)
+        } else if !self.condition.holds_arrivals {
+            ArrivalFate::Received
+        } else if self.try_hold() {
+            ArrivalFate::Held
+        } else {
+            ArrivalFate::Lost(LossReason::QueueFull)
         }
-        if self.condition.holds_arrivals {
-            return self.hold().map_or_else(ArrivalFate::Lost, |()| ArrivalFate::Held);
-        }
-        ArrivalFate::Received
     }
 
-    const fn hold(&mut self) -> Result<(), LossReason> {
+    /// Holds one more message in a stall. Returns whether there was room for it.
+    const fn try_hold(&mut self) -> bool {
         if self.held == HELD_MAX && !self.ordered {
-            return Err(LossReason::QueueFull);
+            return false;
         }
         self.held += 1;
-        Ok(())
+        true
     }
 
     /// Adds a message to the bandwidth queue, and returns when it leaves; `None` if the queue is
@@ -296,9 +315,13 @@ impl Link {
         let LinkOptions { bandwidth, queue_bytes, .. } = self.condition.options;
         let Some(bandwidth) = bandwidth else { return Some(now) };
         let bandwidth = bandwidth.max(1);
-        let of_fault =
-            self.condition.changes.bandwidth.map(|it| it.saturating_mul(FAULT_QUEUE_SECONDS));
-        let queue_bytes = queue_bytes.or(of_fault);
+
+        let fault_bandwidth = self.condition.changes.bandwidth;
+        let fault_queue_bytes =
+            fault_bandwidth.map(|rate| rate.saturating_mul(FAULT_QUEUE_SECONDS));
+        let queue_bytes = queue_bytes.or(fault_queue_bytes);
+
+        // The queue is not stored: its size follows from the time that it takes to drain.
         let wait = self.busy_until.as_nanos().saturating_sub(now.as_nanos());
         let queued_bytes = u128::from(wait) * u128::from(bandwidth) / u128::from(NANOS_PER_SECOND);
         let has_room = self.ordered
@@ -306,6 +329,7 @@ impl Link {
         if wait > 0 && !has_room {
             return None;
         }
+
         let span = size.saturating_mul(NANOS_PER_SECOND).div_ceil(bandwidth);
         self.busy_until = add_nanos(self.busy_until.max(now), span);
         Some(self.busy_until)

@@ -25,6 +25,7 @@ pub fn draw_shape(
         }
         PartitionShape::RandomShape => {
             stream.shuffle(&mut nodes);
+            // Jepsen's shapes are equally likely: one node, less than a third, a ring, or half.
             let size = match stream.below(4) {
                 0 => 1,
                 1 => ((nodes.len() - 1) / 3).max(1),
@@ -110,7 +111,8 @@ pub fn partition_links(endpoints: &Endpoints, shape: &PartitionShape) -> LinkSet
 /// The links that a link fault changes.
 pub fn fault_links(endpoints: &Endpoints, fault: &LinkFault) -> LinkSet {
     let mut links = LinkSet::empty(endpoints.len());
-    let (from, to) = (endpoints.resolve(&fault.from), endpoints.resolve(&fault.to));
+    let from = endpoints.resolve(&fault.from);
+    let to = endpoints.resolve(&fault.to);
     if fault.both_ways {
         links.insert_between(&from, &to);
     } else {
@@ -155,8 +157,10 @@ fn ring_majority(ring: &[NodeId]) -> Vec<(NodeId, NodeId)> {
     if size == 3 {
         return vec![(ring[0], ring[2])];
     }
+
     let majority = size / 2 + 1;
     let reach = (majority - 1).div_ceil(2);
+
     let mut pairs = Vec::new();
     for (index, &node) in ring.iter().enumerate() {
         for (distance, &other) in ring[index..].iter().enumerate() {
