@@ -72,14 +72,12 @@
 //! [`begin_handler`]: SimulatedDisk::begin_handler
 
 mod alterations;
-mod background;
 mod crash;
 mod differences;
 mod driver;
 mod extent;
 mod faults;
 mod file;
-mod inodes;
 mod journal;
 mod power;
 mod sectors;
@@ -103,10 +101,10 @@ use elara_base::primitives::time::Instant;
 use serde::Serialize;
 
 pub(crate) use crate::world::disk::alterations::DiskCopy;
-use crate::world::disk::background::BackgroundSync;
 use crate::world::disk::faults::{DiskFaults, InitialDamage};
 use crate::world::disk::journal::{InodeMarks, JournalMarks};
 use crate::world::disk::sectors::Sector;
+use crate::world::disk::syncs::BackgroundSync;
 use crate::world::disk::tree::{FileTree, InodeId};
 pub use crate::world::disk::undo_log::Interruption;
 use crate::world::disk::undo_log::{BufferPool, UndoLog};

@@ -3,8 +3,6 @@
 //! A fault has a [`Target`], which is resolved to nodes when the fault begins. A fault with a
 //! duration is undone afterwards. A fault without a duration lasts until it is healed.
 
-mod disk;
-mod maintenance;
 mod target;
 mod traits;
 mod trigger;
@@ -20,14 +18,13 @@ use elara_base::primitives::random::Probability;
 use elara_base::primitives::time::Instant;
 pub use elara_base::trace::{DamageKind, FaultKind};
 
-pub use crate::world::fault::disk::DiskFault;
-pub use crate::world::fault::maintenance::{DEFAULT_GRACE, FileDamage, Upgrade};
 pub use crate::world::fault::target::Target;
 pub use crate::world::fault::traits::{
     ClockEffect, DataEffect, FaultClass, FaultEnd, FaultRole, FaultTraits, LinkHarm, ProcessEffect,
     RepairDelay,
 };
 pub use crate::world::fault::trigger::{EventFilter, HELLO, Trigger};
+use crate::world::path_pattern::{compile, known_path};
 
 /// One entry of the fault schedule.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -424,6 +421,140 @@ impl PowerFailure {
             loses: Vec::new(),
             aim: Duration::ZERO,
         }
+    }
+}
+
+/// The default time that a process gets to shut down, as with `docker stop`.
+pub const DEFAULT_GRACE: Duration = Duration::from_secs(10);
+
+/// A rolling upgrade or rollback. It takes the nodes in the order of the cluster, and ends early if
+/// it is healed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Upgrade {
+    /// The nodes. Real servers whose kind does not have the version are left out.
+    pub target: Target,
+    /// The new version. `None`: for each node the one after its own, and after the last one the
+    /// initial one.
+    pub version: Option<&'static str>,
+    /// The time after which a process that has not shut down is killed.
+    pub grace: Duration,
+    /// The delay from the end of a process until its node starts again.
+    pub restart: Distribution,
+    /// The time from the start of one node until the next one is asked to stop.
+    pub gap: Duration,
+}
+
+impl Upgrade {
+    /// The only version besides the initial one, unless the nodes are real servers, whose kinds
+    /// list their own.
+    pub const NEXT_VERSION: &'static str = "next";
+
+    /// An upgrade of `target` to the next version, with the default times.
+    #[must_use]
+    pub const fn of(target: Target) -> Self {
+        let restart = Distribution::Constant(Duration::from_millis(100));
+        Self { target, version: None, grace: DEFAULT_GRACE, restart, gap: Duration::from_secs(2) }
+    }
+}
+
+/// Damage to one file on each of some nodes.
+///
+/// The *data* of a file end with its last byte that is not zero. Logs are often allocated in
+/// advance, and damage to their unused part would test nothing.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FileDamage {
+    /// The nodes. Those without such a file are left out.
+    pub target: Target,
+    /// A pattern of paths; one of the matching files is drawn. `*` is any part of a name, `**` any
+    /// part of a path, and `?` one character. A pattern without `/` matches a name in any
+    /// directory.
+    pub file: &'static str,
+    /// The kind of damage.
+    pub kind: DamageKind,
+    /// The first damaged byte. `None`: it is drawn within the data, unless `bytes` says how much of
+    /// them is cut off.
+    pub offset: Option<u64>,
+    /// The number of damaged bytes, at least 1. `None`: 1 for flipped bits, and 512 for zeros.
+    pub bytes: Option<u64>,
+    /// The delay until the node restarts; `None`: not by itself.
+    pub restart: Option<Distribution>,
+}
+
+impl FileDamage {
+    /// Damage at a random place of a file. The node stays down.
+    #[must_use]
+    pub const fn of(target: Target, file: &'static str, kind: DamageKind) -> Self {
+        Self { target, file, kind, offset: None, bytes: None, restart: None }
+    }
+
+    /// Whether the pattern ends in a bare wildcard. Such a pattern spares a server's settings: the
+    /// `files` that the scenario gives it.
+    pub(crate) fn spares_settings(&self) -> bool {
+        matches!(self.file.rsplit('/').next(), Some("*" | "**"))
+    }
+
+    /// Whether the fault can damage this file, which is one of a server's settings.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn can_hit_settings(&self, path: &str) -> bool {
+        !self.spares_settings()
+            && known_path(path).is_some_and(|path| compile(self.file).is_match(path))
+    }
+}
+
+/// The effects of a disk fault while it lasts. `None` means: no such effect.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct DiskFault {
+    /// A sync returns an error, and the unsynced pages are dropped.
+    pub sync_failure: Option<Probability>,
+    /// A sync returns success, but makes nothing durable.
+    pub lying_sync: Option<Probability>,
+    /// A read returns an error.
+    pub read_error: Option<Probability>,
+    /// A write returns an error.
+    pub write_error: Option<Probability>,
+    /// Whether writes that need space return an error.
+    pub full: Option<bool>,
+    /// The factor by which operations are slower.
+    pub slower: Option<u32>,
+    /// Whether operations block until the fault ends.
+    pub stalled: Option<bool>,
+    /// The number of random bits of the durable data that flip when the fault begins.
+    pub bit_rot: Option<u32>,
+    /// A write goes to another sector of the same file.
+    pub misdirected_write: Option<Probability>,
+    /// The number of random sectors that become unreadable when the fault begins, until they are
+    /// written again.
+    pub latent_sectors: Option<u32>,
+}
+
+/// `None` is less than any `Some`, so `chance > NEVER` means that an effect is set and possible.
+const NEVER: Option<Probability> = Some(Probability::NEVER);
+
+impl DiskFault {
+    pub(crate) fn has_lying_sync(&self) -> bool {
+        self.lying_sync > NEVER
+    }
+
+    /// Whether it may silently lose or change durable data.
+    pub(crate) fn breaks_durability(&self) -> bool {
+        self.has_lying_sync() || self.silent_damage().next().is_some()
+    }
+
+    /// The names of the ways in which it silently changes durable data.
+    pub(crate) fn silent_damage(&self) -> impl Iterator<Item = &'static str> + use<> {
+        let kinds = [
+            ("misdirected-write", self.misdirected_write > NEVER),
+            ("bit-rot", self.bit_rot > Some(0)),
+            ("latent-sectors", self.latent_sectors > Some(0)),
+        ];
+        kinds.into_iter().filter(|(_, is_possible)| *is_possible).map(|(name, _)| name)
+    }
+
+    /// Whether the node may get errors.
+    pub(crate) fn reports_errors(&self) -> bool {
+        [self.sync_failure, self.read_error, self.write_error].iter().any(|&chance| chance > NEVER)
+            || self.full == Some(true)
     }
 }
 

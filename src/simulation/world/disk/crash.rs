@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use crate::world::disk::SimulatedDisk;
-use crate::world::disk::background::BackgroundSync;
 use crate::world::disk::differences::{CallStamp, Differences};
 use crate::world::disk::file::FileEdit;
+use crate::world::disk::syncs::BackgroundSync;
 use crate::world::disk::tree::{DirectoryChange, InodeId};
 use crate::world::disk::undo_log::{CompletedSync, Interruption, Undo, UndoLog};
 

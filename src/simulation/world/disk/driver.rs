@@ -3,9 +3,14 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use elara_base::node::disk::{DiskDriver, DiskError, DiskTicket, FileId, OpenMode, TimedResult};
-use elara_base::node::inodes::{FILE_BYTES_MAX, InodeDriver, SyncScope};
-use elara_base::node::unsynced::{CallEffect, ChangeKind};
+use elara_base::node::disk::{
+    DiskDriver, DiskError, DiskResult, DiskTicket, FileId, OpenMode, TimedResult,
+};
+use elara_base::node::inodes::{
+    ATTRIBUTE_BYTES_MAX, DiskMetadata, DiskSpace, DiskTarget, FILE_BYTES_MAX, InodeDriver,
+    SyncScope,
+};
+use elara_base::node::unsynced::{AttributeKind, CallEffect, ChangeKind};
 use elara_base::primitives::random::{Draws, scaled};
 use elara_base::primitives::time::Instant;
 
@@ -202,6 +207,107 @@ impl DiskDriver for SimulatedDisk {
     }
 }
 
+/// Hard links, exchanges, attributes and holes: the operations that only a kernel calls.
+impl InodeDriver for SimulatedDisk {
+    fn link(&mut self, now: Instant, file: FileId, path: &str) -> TimedResult<()> {
+        self.count_call(now);
+        let call = self.begin_cache_call(now, 0);
+        let result = self.find(DiskTarget::Open(file)).and_then(|file| {
+            let location = self.tree.locate_unused(path)?;
+            self.check_can_create(&call)?;
+            self.tree.create_link(location, file);
+            self.record_change(&call);
+            Ok(())
+        });
+        call.timed(now, result)
+    }
+
+    fn exchange(&mut self, now: Instant, first: &str, second: &str) -> TimedResult<()> {
+        self.change_names(now, |tree| tree.plan_exchange(first, second))
+    }
+
+    fn start_range_sync(
+        &mut self,
+        now: Instant,
+        file: FileId,
+        scope: SyncScope,
+    ) -> (DiskTicket, Instant) {
+        self.start_background_sync(now, file, &scope)
+    }
+
+    fn set_attributes(&mut self, now: Instant, target: DiskTarget<'_>, bytes: &[u8]) -> DiskResult {
+        assert!(bytes.len() <= ATTRIBUTE_BYTES_MAX, "attributes are short");
+        let inode = self.find(target)?;
+        let old = self.tree.replace_attributes(inode, bytes.into());
+
+        let name_change_began = self.undo_log.start_of_name_change(now);
+        let stamp = self.stamp(now);
+        let marks = self.inode_marks.entry(inode).or_default();
+        let old_marks = *marks;
+        marks.touch(stamp, old.is_empty(), name_change_began.is_some());
+
+        let began = name_change_began.unwrap_or(now);
+        self.undo_log.push(began, now, Undo::Attributes(inode, old, old_marks));
+        Ok(())
+    }
+
+    fn change_attribute(
+        &mut self,
+        now: Instant,
+        target: DiskTarget<'_>,
+        kind: AttributeKind,
+        bytes: &[u8],
+    ) -> DiskResult {
+        assert!(bytes.len() <= ATTRIBUTE_BYTES_MAX, "attributes are short");
+        self.count_call(now);
+        let inode = self.find(target)?;
+
+        self.tree.change_attribute(inode, kind, self.stamp(now), bytes);
+        self.note_effect(inode, Some(ChangeKind::Attribute(kind)), 0..0);
+        self.undo_log.push(now, now, Undo::AttributeChange);
+        Ok(())
+    }
+
+    fn install(&mut self, path: &str, attributes: &[u8], content: Option<&[u8]>) -> DiskResult {
+        assert!(attributes.len() <= ATTRIBUTE_BYTES_MAX, "attributes are short");
+        let inode = self.tree.install(self.tree.locate_unused(path)?, content);
+        self.tree.replace_attributes(inode, attributes.into());
+        Ok(())
+    }
+
+    fn metadata(&self, target: DiskTarget<'_>) -> DiskResult<DiskMetadata> {
+        let inode = self.find(target)?;
+        let is_directory = self.tree.is_directory(inode);
+        let bytes = (!is_directory).then(|| self.tree.file(inode).bytes());
+
+        Ok(DiskMetadata {
+            inode: inode.number(),
+            is_directory,
+            len: bytes.map_or(0, |bytes| bytes.len() as u64),
+            data_bytes: bytes.map_or(0, |bytes| bytes.data_len() as u64),
+            attributes: self.tree.attributes(inode).to_vec(),
+        })
+    }
+
+    fn names(&self, path: &str) -> DiskResult<Vec<String>> {
+        Ok(self.tree.list(self.tree.find_directory(path)?))
+    }
+
+    fn next_data(&self, file: FileId, offset: u64) -> Option<Range<u64>> {
+        let bytes = self.tree.file(*self.open.get(&file)?).bytes();
+        let data = bytes.next_data(usize::try_from(offset).ok()?)?;
+        Some(data.start as u64..data.end as u64)
+    }
+
+    fn space(&self) -> DiskSpace {
+        DiskSpace {
+            capacity: self.options.capacity,
+            used: self.tree.used_bytes(),
+            is_full: self.faults.is_full(),
+        }
+    }
+}
+
 impl SimulatedDisk {
     /// Begins a call. An added sync is made only now, so that it cannot come between a new name and
     /// its attributes.
@@ -214,8 +320,18 @@ impl SimulatedDisk {
     }
 
     /// The stamp of the current call.
-    pub(super) const fn stamp(&self, began: Instant) -> CallStamp {
+    const fn stamp(&self, began: Instant) -> CallStamp {
         CallStamp { call: self.undo_log.calls, began }
+    }
+
+    fn find(&self, target: DiskTarget<'_>) -> DiskResult<InodeId> {
+        match target {
+            DiskTarget::Path("") => self.tree.find_directory(""),
+            DiskTarget::Path(path) => {
+                self.tree.look_up(self.tree.locate(path)?).ok_or(DiskError::NotFound)
+            }
+            DiskTarget::Open(file) => self.open.get(&file).copied().ok_or(DiskError::NotFound),
+        }
     }
 
     fn file_len(&self, file: InodeId) -> u64 {
@@ -234,14 +350,14 @@ impl SimulatedDisk {
     }
 
     /// Records the change of names that this call has just made.
-    pub(super) fn record_change(&mut self, call: &DiskCall) {
+    fn record_change(&mut self, call: &DiskCall) {
         let (kind, inode) = self.tree.stamp_last(self.stamp(call.began));
         self.note_effect(inode, Some(kind), 0..0);
         self.undo_log.push(call.began, call.ended, Undo::Name);
     }
 
     /// A call that changes existing names. Its plan is `None` if nothing has to change.
-    pub(super) fn change_names(
+    fn change_names(
         &mut self,
         now: Instant,
         plan: impl FnOnce(&FileTree) -> Result<Option<DirectoryChange>, DiskError>,
@@ -261,7 +377,7 @@ impl SimulatedDisk {
     }
 
     /// Starts a cache operation that moves this many bytes. It does not wait for the device.
-    pub(super) fn begin_cache_call(&mut self, now: Instant, bytes: usize) -> DiskCall {
+    fn begin_cache_call(&mut self, now: Instant, bytes: usize) -> DiskCall {
         self.complete_syncs_until(now);
         let draws = self.next_draws();
         let took = self.options.access.sample(draws[0]) + self.transfer_time(bytes);
@@ -331,7 +447,7 @@ impl SimulatedDisk {
         Ok(())
     }
 
-    pub(super) fn check_can_create(&self, call: &DiskCall) -> Result<(), DiskError> {
+    fn check_can_create(&self, call: &DiskCall) -> Result<(), DiskError> {
         if self.faults.is_full() {
             return Err(DiskError::Full);
         }

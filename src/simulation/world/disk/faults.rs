@@ -10,7 +10,7 @@ use std::time::Duration;
 use elara_base::primitives::random::Probability;
 use elara_base::primitives::time::Instant;
 
-use crate::world::disk::background::SyncOutcome;
+use crate::world::disk::syncs::SyncOutcome;
 use crate::world::fault::DiskFault;
 
 /// The active faults, and the changes queued for the next handler.

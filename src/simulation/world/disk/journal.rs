@@ -16,9 +16,8 @@ use elara_base::node::unsynced::{ChangeKind, FileSystem};
 use elara_base::primitives::time::Instant;
 
 use crate::world::disk::SimulatedDisk;
-use crate::world::disk::background::SyncOutcome;
 use crate::world::disk::differences::CallStamp;
-use crate::world::disk::syncs::offsets;
+use crate::world::disk::syncs::{SyncOutcome, offsets};
 use crate::world::disk::tree::{AttributeChange, DirectoryChange, InodeId};
 use crate::world::disk::undo_log::Undo;
 

@@ -10,10 +10,45 @@ use elara_base::primitives::sorted::SortedSet;
 use elara_base::primitives::time::Instant;
 
 use crate::world::disk::SimulatedDisk;
-use crate::world::disk::background::{BackgroundSync, SyncOutcome};
+use crate::world::disk::differences::Capture;
 use crate::world::disk::driver::DiskCall;
 use crate::world::disk::tree::InodeId;
 use crate::world::disk::undo_log::{CompletedSync, Undo};
+
+/// The outcome of a blocking or background sync.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SyncOutcome {
+    Durable,
+    /// The sync reports success, but makes nothing durable.
+    Lied,
+    /// The sync reports an error, and drops the dirty data.
+    Failed,
+}
+
+impl SyncOutcome {
+    pub const fn result(self) -> Result<(), DiskError> {
+        match self {
+            Self::Durable | Self::Lied => Ok(()),
+            Self::Failed => Err(DiskError::Sync),
+        }
+    }
+}
+
+/// A sync that runs while the node continues.
+#[derive(Clone, Debug)]
+pub struct BackgroundSync {
+    pub ticket: DiskTicket,
+    pub file: InodeId,
+    pub called_at: Instant,
+    /// The call up to which it commits the journal, if it does.
+    pub commits: Option<u64>,
+    /// When the device started it.
+    pub began: Instant,
+    pub ended: Instant,
+    /// Its outcome, decided at the start.
+    pub outcome: SyncOutcome,
+    pub capture: Capture,
+}
 
 /// A range of a file, as far as memory could hold it.
 pub fn offsets(bytes: &Range<u64>) -> Range<usize> {

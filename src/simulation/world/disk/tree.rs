@@ -16,10 +16,8 @@
 
 mod attributes;
 mod change;
-mod install;
 mod durable;
 mod paths;
-mod plan;
 #[cfg(test)]
 mod tests;
 
@@ -33,6 +31,7 @@ use crate::world::disk::differences::CallStamp;
 use crate::world::disk::file::FileContent;
 pub use crate::world::disk::tree::attributes::AttributeChange;
 pub use crate::world::disk::tree::change::DirectoryChange;
+use crate::world::disk::tree::change::NameChange;
 pub use crate::world::disk::tree::durable::DirectorySync;
 pub use crate::world::disk::tree::paths::LastPaths;
 
@@ -266,6 +265,118 @@ impl FileTree {
         id
     }
 
+    /// Adds a durable file with this content, or else a durable directory, under a name that has
+    /// never been used.
+    pub fn install(&mut self, location: EntryLocation<'_>, content: Option<&[u8]>) -> InodeId {
+        let id = self.allocate(match content {
+            Some(bytes) => Inode::File(FileContent::durable(bytes)),
+            None => Inode::Directory(Directory::default()),
+        });
+
+        let Directory { cached, platter } = self.directory_mut(location.directory);
+        for names in [cached, platter] {
+            let before = set_name(names, location.name, Some(id));
+            assert!(before.is_none(), "the name was never used");
+        }
+        id
+    }
+
+    /// Creates an empty file without a name.
+    pub fn create_unnamed(&mut self) -> InodeId {
+        self.unlinked += 1;
+        self.allocate(Inode::File(FileContent::default()))
+    }
+
+    fn allocate(&mut self, inode: Inode) -> InodeId {
+        if let Some(free) = self.free.pop() {
+            self.inodes[free.0 as usize] = inode;
+            return free;
+        }
+        self.inodes.push(inode);
+        InodeId(u32::try_from(self.inodes.len() - 1).expect("fewer than 2^32 files"))
+    }
+
+    /// The change for a rename; `None` if both names lead to the same inode.
+    ///
+    /// # Errors
+    /// `NotFound`; `WrongKind` if a file and a directory would replace each other, if the replaced
+    /// directory is not empty, or if a directory would move into itself.
+    pub fn plan_rename(&self, from: &str, to: &str) -> Result<Option<DirectoryChange>, DiskError> {
+        let is_into_itself = is_below(to, from);
+        let from = self.locate(from)?;
+        let to = self.locate(to)?;
+        let moved = self.entry(from).ok_or(DiskError::NotFound)?;
+        if self.look_up(from) == self.look_up(to) {
+            return Ok(None);
+        }
+
+        let moves_directory = self.is_directory(moved);
+        let cannot_be_replaced =
+            |inode| self.is_directory(inode) != moves_directory || self.has_entries(inode);
+        if is_into_itself || self.entry(to).is_some_and(cannot_be_replaced) {
+            return Err(DiskError::WrongKind);
+        }
+
+        let names = vec![self.name_change(from, None), self.name_change(to, Some(moved))];
+        Ok(Some(DirectoryChange {
+            moves_directory,
+            ..DirectoryChange::new(ChangeKind::Rename, names)
+        }))
+    }
+
+    /// The change that swaps two names; `None` if both lead to the same inode.
+    ///
+    /// # Errors
+    /// `NotFound`; `WrongKind` if one is a directory that contains the other.
+    pub fn plan_exchange(
+        &self,
+        first: &str,
+        second: &str,
+    ) -> Result<Option<DirectoryChange>, DiskError> {
+        let is_nested = is_below(first, second) || is_below(second, first);
+        let first = self.locate(first)?;
+        let second = self.locate(second)?;
+        let one = self.entry(first).ok_or(DiskError::NotFound)?;
+        let other = self.entry(second).ok_or(DiskError::NotFound)?;
+
+        if is_nested {
+            return Err(DiskError::WrongKind);
+        }
+        if self.look_up(first) == self.look_up(second) {
+            return Ok(None);
+        }
+
+        let moves_directory = self.is_directory(one) || self.is_directory(other);
+        let names = vec![self.name_change(first, Some(other)), self.name_change(second, Some(one))];
+        Ok(Some(DirectoryChange {
+            moves_directory,
+            ..DirectoryChange::new(ChangeKind::Exchange, names)
+        }))
+    }
+
+    fn has_entries(&self, inode: InodeId) -> bool {
+        self.is_directory(inode) && !self.directory(inode).cached.is_empty()
+    }
+
+    /// The change for the removal of a file or an empty directory.
+    ///
+    /// # Errors
+    /// `NotFound`; `WrongKind` if it is a directory that is not empty.
+    pub fn plan_remove(&self, path: &str) -> Result<DirectoryChange, DiskError> {
+        let location = self.locate(path)?;
+        let inode = self.entry(location).ok_or(DiskError::NotFound)?;
+        if self.has_entries(inode) {
+            return Err(DiskError::WrongKind);
+        }
+        Ok(DirectoryChange::new(ChangeKind::Remove, vec![self.name_change(location, None)]))
+    }
+
+    /// The change that gives this name to `after`, or removes the name.
+    fn name_change(&self, location: EntryLocation<'_>, after: Option<InodeId>) -> NameChange {
+        let before = self.entry(location);
+        NameChange { directory: location.directory, name: location.name.into(), before, after }
+    }
+
     /// Applies a change to the cache. It is pending from now on.
     pub fn apply(&mut self, change: DirectoryChange) {
         for entry in &change.names {
@@ -373,4 +484,8 @@ fn set_name(names: &mut Names, name: &str, new: Option<InodeId>) -> Option<Inode
         Some(inode) => names.insert(name.into(), inode),
         None => names.remove(name),
     }
+}
+
+fn is_below(path: &str, directory: &str) -> bool {
+    path.strip_prefix(directory).is_some_and(|rest| rest.starts_with('/'))
 }

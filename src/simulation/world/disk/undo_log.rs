@@ -6,10 +6,10 @@
 
 use elara_base::primitives::time::Instant;
 
-use crate::world::disk::background::BackgroundSync;
 use crate::world::disk::differences::{Capture, Differences};
 use crate::world::disk::file::{FileEdit, Overwritten};
 use crate::world::disk::journal::{InodeMarks, JournalMarks};
+use crate::world::disk::syncs::BackgroundSync;
 use crate::world::disk::tree::{DirectorySync, InodeId};
 
 /// The operations of the current handler, in order, with the data to undo them.
