@@ -9,8 +9,8 @@
 //! - `info` if an attempt was not answered, or its outcome is unknown to the node: it may take
 //!   effect at any later time.
 //!
-//! While faults happen, a client gives up an operation after a timeout. In the
-//! recovery phase it keeps trying, so that a leader change only delays the answer.
+//! While faults happen, a client gives up an operation after a timeout. In the recovery phase it
+//! keeps trying, so that a leader change only delays the answer.
 
 mod operation;
 pub(crate) mod pace;
@@ -99,6 +99,7 @@ pub(crate) type ListedOperation = (Operation, Option<NodeId>);
 pub(crate) struct Client {
     id: ClientId,
     endpoint: u32,
+
     /// Draws the operations, and the pauses between them.
     workload_stream: Stream,
     /// Draws everything else: the nodes for requests, and the probes of the recovery phase. It
@@ -111,6 +112,7 @@ pub(crate) struct Client {
     source: OperationSource,
     routing: Routing,
     sessions: SessionSupport,
+
     /// Set from the recovery phase on, and always for an administrator.
     retries_forever: bool,
     /// An operation that ended without a definite reply while `retries_forever` was set. It is the
@@ -121,6 +123,7 @@ pub(crate) struct Client {
     recovery: Option<RecoveryWork>,
     /// The reason of the latest attempt that a node has not served.
     last_refusal: &'static str,
+
     /// The nodes, near ones first.
     nodes: Vec<NodeId>,
     /// The number of near nodes; if no node is near, all count as near.
@@ -130,6 +133,7 @@ pub(crate) struct Client {
     scripted_node: Option<NodeId>,
     /// The only node that gets the requests of the current operation.
     pinned_node: Option<NodeId>,
+
     pace: ClientPace,
     schedule: Option<Schedule>,
     /// The process number in the history. As in Jepsen, it grows by `process_stride` after each
@@ -139,6 +143,7 @@ pub(crate) struct Client {
     session: u64,
     session_open: bool,
     sequence: u64,
+
     state: State,
     /// The number of the current attempt, counted over all operations.
     attempt: u64,
@@ -177,6 +182,8 @@ pub(crate) fn create_clients(
     administrators: usize,
 ) -> Vec<Client> {
     let total: u64 = workload.clients.iter().map(|group| u64::from(group.count)).sum();
+    let process_stride = total + administrators as u64;
+
     let mut generators = workload.generators().into_iter();
     let mut clients = Vec::new();
     for group in &workload.clients {
@@ -186,7 +193,7 @@ pub(crate) fn create_clients(
             client.routing = group.routing.unwrap_or(workload.routing);
             client.sessions = sessions;
             client.schedule = workload.interval().map(Schedule::new);
-            client.process_stride = total + administrators as u64;
+            client.process_stride = process_stride;
             client.order_nodes(cluster, group.near);
             if let Some(script) = &workload.script {
                 let entries = script.iter().filter(|entry| entry.client == id.0);
@@ -197,6 +204,7 @@ pub(crate) fn create_clients(
             clients.push(client);
         }
     }
+
     for _ in 0..administrators {
         let id = ClientId(clients.len() as u32);
         let mut administrator = Client::new(seed, id, cluster, workload, Mix::empty());
@@ -207,7 +215,7 @@ pub(crate) fn create_clients(
         if administrator.routing == Routing::Fixed {
             administrator.routing = Routing::Leader;
         }
-        administrator.process_stride = total + administrators as u64;
+        administrator.process_stride = process_stride;
         administrator.order_nodes(cluster, None);
         clients.push(administrator);
     }
@@ -257,7 +265,6 @@ impl Client {
             backing_off: false,
             invocations: 0,
             awaits_role: false,
-
             options: ClientOptions {
                 think: workload.think,
                 timeout: workload.timeout,
@@ -278,6 +285,7 @@ impl Client {
         if near.is_empty() {
             std::mem::swap(&mut near, &mut far);
         }
+
         self.stream.shuffle(&mut near);
         self.stream.shuffle(&mut far);
         self.near_count = near.len();
@@ -294,11 +302,14 @@ impl Client {
 
     /// Pauses until the next operation is due. A client at the end of its script is done.
     fn think(&mut self, now: Instant, actions: &mut Vec<Action>) {
+        if self.to_reinvoke.is_some() {
+            return actions.push(Action::Wake(now + self.backoff(now)));
+        }
+        if let Some((pause, _)) = self.follow_up {
+            return actions.push(Action::Wake(now + pause));
+        }
+
         let due = match &self.source {
-            _ if self.to_reinvoke.is_some() => now + self.backoff(now),
-            _ if self.follow_up.is_some() => {
-                now + self.follow_up.as_ref().map_or(Duration::ZERO, |it| it.0)
-            }
             OperationSource::Random => self.next_random_start(now),
             OperationSource::Single(_) => now + self.task_pause(now),
             OperationSource::Script(script) => {
@@ -325,6 +336,7 @@ impl Client {
         self.is_busy() || matches!(self.source, OperationSource::Single(Some(_)))
     }
 
+    /// Whether the client has an operation in progress, or one that it must invoke again.
     const fn is_busy(&self) -> bool {
         self.to_reinvoke.is_some() || matches!(self.state, State::Waiting { .. })
     }
@@ -361,6 +373,7 @@ impl Client {
             // The operation has ended.
             return;
         }
+
         match self.state {
             State::Waiting { request_state: RequestState::OpeningSession, .. }
                 if matches!(reply, Reply::Ok { .. }) =>

@@ -9,11 +9,14 @@ use elara_base::node::{Reply, ReplyToken, Request};
 use elara_base::primitives::ids::{NodeId, RequestId};
 use elara_base::primitives::time::Instant;
 
-use crate::client::schedule::Schedule;
 use crate::client::script::ScriptedOperation;
 use crate::client::workload::Routing;
 use crate::client::{Action, Client, OperationSource, RequestState, SessionSupport, State};
 
+/// The number of redirections that a client follows without a pause.
+const QUICK_REDIRECTS_MAX: usize = 2;
+
+/// The way in which an operation ends.
 enum Completion {
     Ok {
         value: Value,
@@ -28,6 +31,7 @@ enum Completion {
 }
 
 impl Client {
+    /// Sends the operation that has waited for its session.
     pub(super) fn on_session_opened(&mut self, now: Instant, actions: &mut Vec<Action>) {
         let State::Waiting { request_state, .. } = &mut self.state else {
             unreachable!("a session is opened for an operation");
@@ -39,6 +43,7 @@ impl Client {
         self.send_attempt(now, actions);
     }
 
+    /// Ends the current operation, or prepares its next attempt, as the reply demands.
     pub(super) fn on_operation_reply(
         &mut self,
         reply: Reply,
@@ -83,7 +88,11 @@ impl Client {
                 self.last_refusal = "not-leader";
                 self.leader = Some(leader);
                 self.backing_off = true;
-                let pause = if self.refusals > 2 { self.backoff(now) } else { Duration::ZERO };
+                let pause = if self.refusals > QUICK_REDIRECTS_MAX {
+                    self.backoff(now)
+                } else {
+                    Duration::ZERO
+                };
                 actions.push(Action::Wake(now + pause));
             }
             Reply::NotLeader(_) => self.on_refusal("no-leader", now, actions),
@@ -96,6 +105,7 @@ impl Client {
     fn on_refusal(&mut self, reason: &'static str, now: Instant, actions: &mut Vec<Action>) {
         self.refusals += 1;
         self.last_refusal = reason;
+
         if self.retries_forever {
             self.refusals = 0;
             self.round_robin_index = (self.round_robin_index + 1) % self.nodes.len();
@@ -122,17 +132,16 @@ impl Client {
         self.grown(self.options.backoff, now)
     }
 
-    /// The node to which it is bound, if its routing is `fixed`.
+    /// The node to which the client is bound, if its routing is `fixed`.
     pub fn home(&self) -> Option<NodeId> {
         (self.routing == Routing::Fixed).then(|| NodeId(self.id.0 % self.nodes.len() as u32))
     }
 
-    /// Whether it waits for an answer from this node, and would notice at once if the node were
-    /// down. A client with a fixed node does: it has no other node to try, so it would test nothing
-    /// until its timeout.
+    /// Whether the client waits for an answer from this node, and would notice at once if the node
+    /// were down. A client with a fixed node does: it has no other node to try, so it would test
+    /// nothing until its timeout.
     pub fn is_connected_to(&self, node: NodeId) -> bool {
-        let is_waiting = matches!(self.state, State::Waiting { .. }) && !self.backing_off;
-        self.routing == Routing::Fixed && self.pinned_node == Some(node) && is_waiting
+        self.routing == Routing::Fixed && self.pinned_node == Some(node) && self.awaits_reply()
     }
 
     /// Ends the current operation, because its node has stopped.
@@ -175,12 +184,14 @@ impl Client {
             unreachable!("only an operation that was invoked is retried");
         };
         let has_timed_out = !self.retries_forever && now >= *invoked_at + self.options.timeout;
+
         let unanswered = !std::mem::take(&mut self.backing_off);
         if unanswered {
             request_state.mark_in_doubt();
             self.refusals = 0;
             self.rotate_nodes();
         }
+
         if has_timed_out || (unanswered && !self.may_retry()) {
             self.complete(Completion::GivenUp("timeout", EndedBy::Timeout), now, actions);
         } else {
@@ -201,22 +212,30 @@ impl Client {
         is_harmless && (self.routing != Routing::Fixed || self.retries_forever)
     }
 
+    /// Records the invocation of the next operation, and sends its first attempt. Without a next
+    /// operation, the client is done.
     pub(super) fn invoke_next(&mut self, now: Instant, actions: &mut Vec<Action>) {
         if self.to_reinvoke.is_some() {
             self.reinvoked_attempt = self.attempt + 1;
         }
+
         let is_new = self.to_reinvoke.is_none() && self.follow_up.is_none();
-        let due = self.schedule.as_mut().filter(|_| is_new).and_then(Schedule::advance);
+        let due = match &mut self.schedule {
+            Some(schedule) if is_new => schedule.advance(),
+            _ => None,
+        };
         let Some(mut operation) = self.take_operation() else {
             self.state = State::Done;
             return;
         };
+
         self.generator.complete(&mut operation);
         self.invocations += 1;
         let request_state = self.begin_request(&operation);
         self.refusals = 0;
         self.backing_off = false;
         self.first_attempt = self.attempt + 1;
+
         let mut event = self.history_event(Phase::Invoke, operation.clone(), now);
         event.lateness = due.map(|due| Lateness(now.since(due))).unwrap_or_default();
         self.state = State::Waiting { operation, invoked_at: now, request_state };
@@ -224,14 +243,16 @@ impl Client {
         self.send_attempt(now, actions);
     }
 
+    /// The next operation: a reinvocation, or else a follow-up, or else a new one from the source.
     fn take_operation(&mut self) -> Option<Operation> {
         if let Some(operation) = self.to_reinvoke.take() {
             return Some(operation);
         }
-        // It goes to the same node.
+        // A follow-up keeps the pinned node of the operation before it.
         if let Some((_, operation)) = self.follow_up.take() {
             return Some(operation);
         }
+
         self.pinned_node = self.home();
         match &mut self.source {
             OperationSource::Random
@@ -242,7 +263,7 @@ impl Client {
             OperationSource::Random => self.draw_operation(),
             OperationSource::Script(script) => {
                 let ScriptedOperation { to, operation, .. } = script.pop_front()?;
-                let to = to.map(|it| it.fixed().expect("it has waited for the role"));
+                let to = to.map(|name| name.fixed().expect("it has waited for the role"));
                 self.scripted_node = to;
                 self.pinned_node = self.pinned_node.map(|own| to.unwrap_or(own));
                 Some(operation)
@@ -264,6 +285,7 @@ impl Client {
                 return RequestState::OpeningSession;
             }
         }
+
         self.sequence += 1;
         RequestState::Sent
     }
@@ -283,6 +305,7 @@ impl Client {
         let remaining = (*invoked_at + self.options.timeout).since(now);
         let wait =
             if self.retries_forever { attempt_timeout } else { attempt_timeout.min(remaining) };
+
         let operation = match request_state {
             RequestState::OpeningSession => {
                 Operation::new(functions::OPEN_SESSION, Value::Nil, Value::Nil)
@@ -295,15 +318,18 @@ impl Client {
             operation,
             token: ReplyToken { client: self.endpoint, attempt: self.attempt },
         };
+
         actions.push(Action::Send(to, request));
         actions.push(Action::Wake(now + wait));
     }
 
+    /// Chooses the node that gets the current attempt.
     fn route(&mut self, operation: &Operation) -> NodeId {
         if let Some(node) = self.pinned_node {
             self.scripted_node = None;
             return node;
         }
+
         let is_roaming = match self.routing {
             Routing::Leader | Routing::Fixed => false,
             Routing::ReadsNear => operation.is_read(),
@@ -312,6 +338,7 @@ impl Client {
         // Drawn even if the script names the node, so that later draws are the same.
         let random_index = (is_roaming && self.attempt == self.first_attempt)
             .then(|| self.stream.below(self.near_count as u64) as usize);
+
         if let Some(node) = self.scripted_node.take() {
             let near = &mut self.nodes[..self.near_count];
             match near.iter().position(|&other| other == node) {
@@ -320,6 +347,7 @@ impl Client {
             }
             return node;
         }
+
         // Later attempts continue after the drawn node, so that each node gets a request before any
         // node gets a second one.
         if let Some(index) = random_index {
@@ -369,20 +397,24 @@ impl Client {
         }
     }
 
+    /// Records the end of the current operation, and pauses until the next one.
     fn complete(&mut self, completion: Completion, now: Instant, actions: &mut Vec<Action>) {
         let waiting = std::mem::replace(&mut self.state, State::Thinking);
         let State::Waiting { operation, request_state, invoked_at } = waiting else {
             unreachable!("only an operation that was invoked can end");
         };
+
         let is_definite = matches!(completion, Completion::Ok { .. } | Completion::Fail(_));
         self.pace.on_completion(is_definite, invoked_at);
         if is_definite {
             self.end_warm_up(now);
         }
+
         let is_final = is_definite || (self.options.once && !operation.is_read());
         if self.retries_forever && !is_final && !self.is_repeated_by_task() {
             self.to_reinvoke = Some(operation.clone());
         }
+
         let (phase, reason, ended_by) = match completion {
             Completion::Ok { .. } => (Phase::Ok, "", EndedBy::Answer),
             Completion::Fail(reason) => (Phase::Fail, reason, EndedBy::Answer),
@@ -392,6 +424,7 @@ impl Client {
             }
             Completion::GivenUp(reason, by) => (Phase::Fail, reason, by),
         };
+
         let argument = operation.value.clone();
         let mut event =
             HistoryEvent { reason, ended_by, ..self.history_event(phase, operation, now) };
@@ -406,11 +439,13 @@ impl Client {
             self.process += self.process_stride;
             self.session_open &= event.operation.is_read();
         }
+
         // A reinvocation comes between an operation and its follow-up.
         if let Some(next) = self.generator.learn(&argument, &event) {
             self.follow_up = Some(next);
         }
         self.advance_task(&event);
+
         actions.push(Action::Record(event));
         self.first_attempt = self.attempt + 1;
         self.think(now, actions);

@@ -16,33 +16,44 @@ const HURRY: Duration = Duration::from_millis(1);
 /// longest time between its operations.
 const LONG_OUTAGE: Duration = Duration::from_secs(2);
 
+/// A client that slows down pauses for the time beyond [`LONG_OUTAGE`], divided by this.
+const OUTAGE_DIVISOR: u32 = 4;
+
+/// One seed in this many has bursts, and then at one fault in this many. Bursts cost much, and most
+/// bugs need none.
+const BURSTS_ONE_IN: u64 = 4;
+
+/// A burst has this many operations, or two or four times as many.
+const BURST_MIN: u32 = 8;
+
 /// The first key of the random streams of bursts. It is the id of no client.
 const BURST_STREAMS: u64 = u64::MAX;
 
 /// A moment at which eager clients stop thinking.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Occasion {
-    /// Any operation will do: the fault should meet some in flight.
+    /// A fault is due. Any operation will do: the fault should meet some in flight.
     FaultDue,
-    /// The same, but this many operations follow without a pause. Queues fill up, and the victim
-    /// of the fault falls far behind.
+    /// A fault is due, and this many operations follow without a pause. Queues fill up, and the
+    /// victim of the fault falls far behind.
     Burst(u32),
-    /// They update, so that the former leader misses something.
+    /// Clients update, so that the former leader misses something.
     NewLeader,
-    /// They read, before the next update hides what is stale or lost.
+    /// Clients read, before the next update hides what is stale or lost.
     FaultEnded,
-    /// The same, but until they get an answer: a recovery takes time.
+    /// Clients read until they get an answer, because a recovery takes time.
     Restart,
 }
 
 impl Occasion {
-    /// The occasion when the fault with this stream is due. One seed in four has bursts, at a
-    /// quarter of its faults: they cost much, and most bugs need none.
+    /// The occasion when the fault with this stream is due.
     pub fn of_fault(seed: u64, stream_id: u64) -> Self {
         let stream = |id| Stream::new(seed, Purpose::Client, BURST_STREAMS, id);
-        let (mut of_run, mut of_fault) = (stream(u64::MAX), stream(stream_id));
-        if of_run.below(4) == 0 && of_fault.below(4) == 0 {
-            Self::Burst(8 << of_fault.below(3))
+        let mut of_run = stream(u64::MAX);
+        let mut of_fault = stream(stream_id);
+
+        if of_run.below(BURSTS_ONE_IN) == 0 && of_fault.below(BURSTS_ONE_IN) == 0 {
+            Self::Burst(BURST_MIN << of_fault.below(3))
         } else {
             Self::FaultDue
         }
@@ -51,11 +62,11 @@ impl Occasion {
 
 #[derive(Debug, Default)]
 pub(super) struct ClientPace {
-    /// Whether it slows down during a long outage.
+    /// Whether the client slows down during a long outage.
     spares_attempts: bool,
     /// Since when its operations have had no definite answer.
     unserved_since: Option<Instant>,
-    /// It thinks at least until then.
+    /// The earliest start of the next random operation.
     pub backs_off_until: Instant,
     /// The faults that are due before this time belong to the last one.
     calm_until: Instant,
@@ -68,36 +79,42 @@ pub(super) struct ClientPace {
 }
 
 impl ClientPace {
-    /// The attempts of a long outage would be most of a run's cost, and of its history.
+    /// Adapts the pace to the end of an operation.
     pub fn on_completion(&mut self, is_definite: bool, invoked_at: Instant) {
-        self.awaits_recovery &= !is_definite;
-        if !is_definite {
-            self.burst = 0;
+        if is_definite {
+            self.awaits_recovery = false;
+            self.unserved_since = None;
+            return;
         }
-        self.unserved_since = self.unserved_since.or(Some(invoked_at)).filter(|_| !is_definite);
-        if self.spares_attempts
-            && let Some(since) = self.unserved_since
-        {
+
+        self.burst = 0;
+        let since = *self.unserved_since.get_or_insert(invoked_at);
+
+        // The attempts of a long outage would be most of a run's cost, and of its history.
+        if self.spares_attempts {
             let beyond = invoked_at.since(since + LONG_OUTAGE);
-            self.backs_off_until = invoked_at + (beyond / 4).min(LONG_OUTAGE);
+            self.backs_off_until = invoked_at + (beyond / OUTAGE_DIVISOR).min(LONG_OUTAGE);
         }
     }
 }
 
 impl Client {
-    /// Makes it slow down during a long outage, because each of its attempts is expensive.
+    /// Makes the client slow down during a long outage, because each of its attempts is expensive.
     pub(crate) const fn spare_attempts(&mut self) {
         self.pace.spares_attempts = true;
     }
 
+    /// The time of the next random operation: by the fixed rate, or else after a think time.
     pub(super) fn next_random_start(&mut self, now: Instant) -> Instant {
         let stream = &mut self.workload_stream;
         if let Some(schedule) = &mut self.schedule {
             return now.max(schedule.next_due(now, |max| stream.duration(Duration::ZERO, max)));
         }
+
         let mut think = self.options.think.draw(stream);
         if self.pace.burst > 0 {
-            (self.pace.burst, think) = (self.pace.burst - 1, think.min(HURRY));
+            self.pace.burst -= 1;
+            think = think.min(HURRY);
         }
         self.pace.backs_off_until.max(now + think)
     }
@@ -107,6 +124,7 @@ impl Client {
         if self.schedule.is_some() {
             return;
         }
+
         if let Occasion::Burst(operations) = occasion {
             self.pace.burst = operations;
         }
@@ -118,6 +136,7 @@ impl Client {
         }
         self.pace.occasion = Some(occasion);
         self.pace.awaits_recovery |= occasion == Occasion::Restart;
+
         let is_idle = self.state == State::Thinking && self.follow_up.is_none();
         if is_idle && self.source == OperationSource::Random {
             let pause = self.workload_stream.duration(HURRY / 1_000, HURRY);
@@ -125,6 +144,7 @@ impl Client {
         }
     }
 
+    /// Draws an operation, if possible a read or an update as the latest occasion asks for.
     pub(super) fn draw_operation(&mut self) -> Option<Operation> {
         let stream = &mut self.workload_stream;
         let preferred = match self.pace.occasion.take() {

@@ -51,9 +51,9 @@ pub(super) struct RecoveryWork {
     limit: Duration,
     task: Option<Task>,
     purpose: Purpose,
-    /// The first and the latest attempt since it has last come nearer to the end of its work.
+    /// The times of the first and the latest attempt since the client last made progress.
     attempts: Option<(Instant, Instant)>,
-    /// The least work that it has had left in this task.
+    /// The least work that the client has had left in this task.
     least_left: usize,
     has_just_failed: bool,
     is_unserved: bool,
@@ -64,13 +64,14 @@ impl RecoveryWork {
         self.attempts.get_or_insert((now, now)).1 = now;
     }
 
+    /// Whether an attempt has begun after the client had made no progress for the whole limit.
     pub fn is_overdue(&self) -> bool {
         self.attempts.is_some_and(|(first, latest)| first + self.limit <= latest)
     }
 }
 
 impl Client {
-    /// Ends the load. That includes the operations of a script with which it has fallen behind.
+    /// Ends the load, including the scripted operations with which the client has fallen behind.
     pub fn begin_recovery(&mut self, limit: Duration) {
         self.retries_forever = true;
         self.recovery =
@@ -80,7 +81,7 @@ impl Client {
         }
     }
 
-    /// Gives it a task, which follows the operations that it has begun.
+    /// Gives the client a task, which follows the operations that it has begun.
     pub fn assign(&mut self, task: Task, now: Instant, actions: &mut Vec<Action>) {
         let work = self.recovery.as_mut().expect("only the recovery phase has tasks");
         assert!(work.task.is_none() && !work.is_unserved, "the client has finished its last task");
@@ -93,18 +94,19 @@ impl Client {
         }
     }
 
-    /// Whether it has given up for good.
+    /// Whether the client has given up for good.
     pub fn is_unserved(&self) -> bool {
         self.recovery.as_ref().is_some_and(|work| work.is_unserved)
     }
 
-    /// The number of final reads that it has not finished. Those that depend on answers count as
-    /// one.
+    /// The number of final reads that the client has not finished. Reads that depend on answers
+    /// count as one.
     pub fn unfinished_reads(&self) -> usize {
         let Some(RecoveryWork { task: Some(Task::Reads(reads)), .. }) = &self.recovery else {
             return 0;
         };
-        reads.len() + self.generator.final_left().0.min(1)
+        let (generated_left, _) = self.generator.final_left();
+        reads.len() + generated_left.min(1)
     }
 
     /// A timeout or a pause of the workload, as it has grown by now.
@@ -117,7 +119,7 @@ impl Client {
         }
     }
 
-    /// The time after which it gives up an update that cannot be retried.
+    /// The time after which the client gives up an update that cannot be retried.
     pub(super) fn update_timeout(&self) -> Duration {
         match self.recovery {
             Some(_) => self.options.timeout.max(TIMEOUT_MIN),
@@ -125,14 +127,15 @@ impl Client {
         }
     }
 
-    /// The pause before the next operation of its task.
+    /// The pause before the next operation of the client's task.
     pub(super) fn task_pause(&self, now: Instant) -> Duration {
         let has_just_failed = self.recovery.as_ref().is_some_and(|work| work.has_just_failed);
         let pause = if has_just_failed { self.backoff(now) } else { Duration::ZERO };
-        pause.max(PAUSE) + self.generator.final_left().1
+        let (_, generator_pause) = self.generator.final_left();
+        pause.max(PAUSE) + generator_pause
     }
 
-    /// The next operation of its task; `None` if that is done.
+    /// The next operation of the client's task; `None` if the task is done.
     pub(super) fn next_of_task(&mut self) -> Option<Operation> {
         let work = self.recovery.as_mut()?;
         let before = std::mem::take(&mut work.purpose);
@@ -147,6 +150,7 @@ impl Client {
                     self.pinned_node = node.or(self.pinned_node);
                     return Some(read.clone());
                 }
+
                 let operation = self.generator.next_final();
                 if operation.is_none() {
                     work.task = None;
@@ -162,18 +166,19 @@ impl Client {
                     work.purpose = Purpose::Unblock;
                     return Some(operation);
                 }
+
                 work.purpose = Purpose::Attempt;
                 Some(self.generator.attempt(probe, &mut self.stream))
             }
         }
     }
 
-    /// Whether its task repeats the current operation if that does not succeed.
+    /// Whether the client's task repeats the current operation if that does not succeed.
     pub(super) fn is_repeated_by_task(&self) -> bool {
         self.recovery.as_ref().is_some_and(|work| !matches!(work.purpose, Purpose::Other))
     }
 
-    /// Advances its task after an operation has ended, and its generator has learned of that.
+    /// Advances the task after an operation has ended, and the generator has learned of that.
     pub(super) fn advance_task(&mut self, ended: &HistoryEvent) {
         let Some(work) = &mut self.recovery else { return };
         work.has_just_failed = !ended.is_served();
@@ -197,7 +202,8 @@ impl Client {
             Some(Task::Probe(_)) => 1,
             None => 0,
         };
-        let left = of_task.saturating_add(usize::from(self.to_reinvoke.is_some()));
+        let left = if self.to_reinvoke.is_some() { of_task.saturating_add(1) } else { of_task };
+
         let is_answered = ended.ended_by == EndedBy::Answer && ended.phase != Phase::Info;
         if is_answered && left < work.least_left {
             work.least_left = left;

@@ -24,19 +24,22 @@ impl Schedule {
         Self { interval, next: None, is_warming_up: true }
     }
 
-    /// The intended start of the next operation. `phase` draws that of the first.
+    /// The intended start of the next operation. `phase` draws the delay of the very first one.
     pub fn next_due(&mut self, now: Instant, phase: impl FnOnce(Duration) -> Duration) -> Instant {
         *self.next.get_or_insert_with(|| now + phase(self.interval))
     }
 
     /// Takes the next intended start.
     pub fn advance(&mut self) -> Option<Instant> {
-        self.next.replace(self.next? + self.interval)
+        let due = self.next?;
+        self.next = Some(due + self.interval);
+        Some(due)
     }
 }
 
 impl Client {
-    /// From now on, operations that it cannot invoke in time are late.
+    /// Drops the backlog of the warm-up. From now on, operations that the client cannot invoke in
+    /// time are late.
     pub fn end_warm_up(&mut self, now: Instant) {
         let Some(Schedule { interval, next, is_warming_up }) = &mut self.schedule else { return };
         if std::mem::take(is_warming_up)
@@ -47,9 +50,13 @@ impl Client {
         }
     }
 
-    /// Ends its fixed rate, and passes each operation that is overdue to `missed`.
+    /// Ends the client's fixed rate, and passes each operation that is overdue to `missed`.
     pub fn end_schedule(&mut self, now: Instant, mut missed: impl FnMut(ClientId, Instant)) {
-        let Some(mut schedule) = self.schedule.take().filter(|_| !self.is_done()) else { return };
+        let Some(mut schedule) = self.schedule.take() else { return };
+        if self.is_done() {
+            return;
+        }
+
         for _ in self.invocations..self.options.limit.unwrap_or(u64::MAX) {
             let Some(due) = schedule.advance().filter(|due| *due < now) else { break };
             missed(self.id, due);

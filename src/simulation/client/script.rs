@@ -42,7 +42,7 @@ impl ScriptedOperation {
 }
 
 impl Client {
-    /// The rest of its script.
+    /// The rest of the client's script.
     pub fn script_mut(&mut self) -> impl Iterator<Item = &mut ScriptedOperation> {
         let script = match &mut self.source {
             OperationSource::Script(script) => Some(script),
@@ -51,16 +51,16 @@ impl Client {
         script.into_iter().flatten()
     }
 
-    /// Whether its next operation goes to a role that has no node yet.
+    /// Whether the client's next operation goes to a role that has no node yet.
     pub(super) fn needs_role(&mut self) -> bool {
-        self.script_mut().next().is_some_and(|it| matches!(it.to, Some(NodeName::Role(_))))
+        self.script_mut().next().is_some_and(|next| matches!(next.to, Some(NodeName::Role(_))))
             && self.to_reinvoke.is_none()
             && self.follow_up.is_none()
     }
 
-    /// Replaces a role in its script, and goes on if it has waited for one.
+    /// Replaces a role in the client's script, and wakes the client if it has waited for one.
     pub fn bind(&mut self, role: u32, nodes: &[NodeId], now: Instant, actions: &mut Vec<Action>) {
-        self.script_mut().flat_map(|it| &mut it.to).for_each(|to| to.bind(role, nodes));
+        self.script_mut().flat_map(|entry| &mut entry.to).for_each(|to| to.bind(role, nodes));
         if self.awaits_role {
             actions.push(Action::Wake(now));
         }
@@ -82,6 +82,7 @@ pub fn script_from_trace(trace: &[Event], clients: u32, until: Instant) -> Vec<S
             first_receivers.entry(event.cause).or_insert(NodeId(to.0));
         }
     }
+
     let mut script = Vec::new();
     for event in trace {
         let Fact::History(history) = &event.fact else { continue };

@@ -8,28 +8,30 @@ use crate::client::script::as_scripted;
 use crate::client::{Action, Client, State};
 
 impl Client {
-    /// Whether its last request has been neither answered nor refused.
+    /// Whether the client's last request has been neither answered nor refused.
     pub const fn awaits_reply(&self) -> bool {
         matches!(self.state, State::Waiting { .. }) && !self.backing_off
     }
 
-    /// Whether it has a request that it would send again by itself.
+    /// Whether the client has a request that it would send again by itself.
     pub fn can_resend(&self) -> bool {
         matches!(self.state, State::Waiting { .. }) && (self.backing_off || self.may_retry())
     }
 
-    /// The node to which its last request was referred, if it was.
+    /// The node to which the client's last request was redirected, if it was.
     pub const fn redirected_to(&self) -> Option<NodeId> {
         if self.backing_off { self.leader } else { None }
     }
 
     pub fn resend_now(&mut self, to: NodeId, now: Instant, actions: &mut Vec<Action>) {
         assert!(self.can_resend(), "an update without a session is never sent twice");
+
         if !std::mem::take(&mut self.backing_off)
             && let State::Waiting { request_state, .. } = &mut self.state
         {
             request_state.mark_in_doubt();
         }
+
         self.scripted_node = Some(to);
         self.send_attempt(now, actions);
     }

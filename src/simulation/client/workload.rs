@@ -84,11 +84,13 @@ impl WorkloadOptions {
         let regions = &cluster.regions;
         let name =
             |near: Option<usize>| near.map_or("clients", |region| regions[region].name.as_str());
+
         let mut next_id = 0;
         let names = groups.iter().map(|group| {
-            let (first_id, last_id) =
-                (ClientId(next_id), ClientId(next_id + group.count.saturating_sub(1)));
+            let first_id = ClientId(next_id);
+            let last_id = ClientId(next_id + group.count.saturating_sub(1));
             next_id += group.count;
+
             let is_unique =
                 groups.iter().filter(|other| name(other.near) == name(group.near)).count() == 1;
             match name(group.near) {
@@ -103,7 +105,11 @@ impl WorkloadOptions {
     /// The time between two operations of one client, if they are sent at a fixed rate.
     #[must_use]
     pub fn interval(&self) -> Option<Duration> {
-        let rate = self.rate.filter(|_| self.script.is_none())?;
+        if self.script.is_some() {
+            return None;
+        }
+
+        let rate = self.rate?;
         let clients: u32 = self.clients.iter().map(|group| group.count).sum();
         Some(Duration::from_secs(clients.into()) / rate)
     }
@@ -172,8 +178,12 @@ impl WorkloadOptions {
     pub fn of_kind(kind: Workload) -> Self {
         let drawn = kind.functions.iter().filter(|(_, weight)| *weight > 0);
         let weights: Vec<_> = drawn.map(|(function, weight)| (function.name, *weight)).collect();
-        let (keys, writes_per_key) = (kind.keys.max(1), kind.writes_per_key);
-        Self { kind: Some(kind), keys, writes_per_key, ..Self::of(3, &weights) }
+        Self {
+            kind: Some(kind),
+            keys: kind.keys.max(1),
+            writes_per_key: kind.writes_per_key,
+            ..Self::of(3, &weights)
+        }
     }
 
     /// The default workload, with this many clients that choose among these weighted operations.
