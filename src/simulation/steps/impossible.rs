@@ -7,7 +7,7 @@ use crate::client::step::{MessageName, Step};
 use crate::steps::messages::HeldMessage;
 use crate::steps::stepper::Stepper;
 
-/// The messages in flight that are named.
+/// The most messages in flight that an explanation names.
 const NAMED_MAX: usize = 12;
 
 impl Stepper<'_> {
@@ -42,6 +42,7 @@ impl Stepper<'_> {
         }
     }
 
+    /// Says that a message is not in flight, and lists those that are, the most similar first.
     fn missing_message(&self, MessageName { from, to, kind, .. }: MessageName) -> String {
         let mut in_flight: Vec<&HeldMessage> = self.messages.all.iter().rev().collect();
         in_flight.retain(|message| message.can_arrive() && !message.has_arrived);

@@ -62,6 +62,20 @@ const OTHER_TIMEOUTS: u32 = 6;
 /// The share of requests among the inputs of a reign. The others are heartbeats.
 const REQUEST: Percent = 65;
 
+/// The chance that an input which bypasses the leader goes to the former leader.
+const TO_FORMER_LEADER: Percent = 50;
+
+/// The chance that a node which still leads during an election gets a heartbeat, not a timeout.
+const STALE_HEARTBEAT: Percent = 50;
+
+/// The chance that the voters are drawn from the members that the candidate last asked for.
+const CHANGED_MEMBERS: Percent = 75;
+
+/// While the first update is awaited: the chance of a request although a client still waits, and
+/// the chance that a request goes to the leader.
+const IMPATIENT_REQUEST: Percent = 10;
+const TO_LEADER: Percent = 50;
+
 /// The further steps that a system gets for its first update, if the reigns are too short for it.
 const CALM_STEPS_MAX: u64 = 12_000;
 
@@ -99,7 +113,7 @@ struct Scheduler<'a, 'b> {
     elections_won: u64,
     /// Whether any node has claimed a role.
     sees_roles: bool,
-    /// By node.
+    /// The scheduler's memory of each node.
     views: Vec<NodeView>,
     traffic: Traffic,
     handlers: HandlerCounts,
@@ -146,6 +160,7 @@ impl<'a, 'b> Scheduler<'a, 'b> {
         }
     }
 
+    /// Alternates reigns and elections, until the steps or the time are spent.
     fn play_reigns(&mut self, steps: u64, time: Duration) {
         self.steps_left = steps;
         self.end = self.stepper.simulation.now + time;
@@ -161,12 +176,7 @@ impl<'a, 'b> Scheduler<'a, 'b> {
     /// Gives the leader a few requests and heartbeats.
     fn reign(&mut self) {
         while self.restarted.is_none() && self.random.below(self.theme.reign_length + 1) > 0 {
-            let node = match self.chance(self.theme.bypass_leader) {
-                true if self.chance(50) => self.former_leader,
-                true => self.any_of_cast(),
-                false if self.group.contains(&self.leader) => self.leader,
-                false => self.any_of_group(),
-            };
+            let node = self.choose_input_node();
             if self.chance(REQUEST) {
                 self.request(node);
             } else {
@@ -181,12 +191,24 @@ impl<'a, 'b> Scheduler<'a, 'b> {
         self.deliver_within_group();
     }
 
+    /// The node that gets the next request or heartbeat of a reign.
+    fn choose_input_node(&mut self) -> NodeId {
+        if self.chance(self.theme.bypass_leader) {
+            if self.chance(TO_FORMER_LEADER) { self.former_leader } else { self.any_of_cast() }
+        } else if self.group.contains(&self.leader) {
+            self.leader
+        } else {
+            self.any_of_group()
+        }
+    }
+
     /// Gives a candidate a majority, and lets nodes time out until one of them leads.
     fn election(&mut self) {
         let won_before = self.elections_won;
         let candidate = self.choose_candidate();
         let voters = self.choose_voters(candidate);
         self.regroup(voters);
+
         if !self.sees_roles {
             self.crown(candidate);
         }
@@ -202,7 +224,7 @@ impl<'a, 'b> Scheduler<'a, 'b> {
 
             // In many protocols, a node votes only if it has given up on the leader too.
             let node = if attempt < CANDIDATE_TIMEOUTS { candidate } else { self.any_of_group() };
-            if self.leads(node) && self.chance(50) {
+            if self.leads(node) && self.chance(STALE_HEARTBEAT) {
                 // The answers tell a deposed leader that it is one.
                 self.heartbeat(node);
             } else {
@@ -224,13 +246,14 @@ impl<'a, 'b> Scheduler<'a, 'b> {
         }
     }
 
+    /// The group of an election: all nodes, or a bare majority that includes the candidate.
     fn choose_voters(&mut self, candidate: NodeId) -> Vec<NodeId> {
         if self.chance(self.theme.everybody) {
             return self.cast.clone();
         }
 
         // Another leader may have undone the change of members that the candidate began.
-        let is_changed = self.chance(75);
+        let is_changed = self.chance(CHANGED_MEMBERS);
         let members = if is_changed { &self.views[candidate.index()].members } else { &self.cast };
         let mut voters = members.clone();
         let majority = voters.len() / 2 + 1;
@@ -283,12 +306,14 @@ impl<'a, 'b> Scheduler<'a, 'b> {
         } else {
             self.theme.cut_at_any_step
         };
+
         if self.chance(chance_of_cut) {
             self.cut_around(node);
         }
         self.maybe_restart(node, has_new_role);
     }
 
+    /// Takes this node for the leader from now on.
     fn crown(&mut self, node: NodeId) {
         if node != self.leader {
             self.former_leader = std::mem::replace(&mut self.leader, node);
@@ -323,12 +348,16 @@ impl<'a, 'b> Scheduler<'a, 'b> {
 
         while self.lacks_update() && self.spend_step() {
             self.regroup(self.stepper.simulation.options.cluster.nodes().collect());
+
             // Each new request makes a client give up, unless it has had its answer.
             let clients = &self.stepper.simulation.clients;
-            if clients.iter().all(|slot| !slot.client.awaits_reply()) || self.chance(10) {
-                let node = if self.chance(50) { self.leader } else { self.any_of_group() };
+            if clients.iter().all(|slot| !slot.client.awaits_reply())
+                || self.chance(IMPATIENT_REQUEST)
+            {
+                let node = if self.chance(TO_LEADER) { self.leader } else { self.any_of_group() };
                 self.request(node);
             }
+
             self.deliver_within_group();
             for _ in 0..self.group.len() {
                 self.fire_earliest_timer();
@@ -338,6 +367,7 @@ impl<'a, 'b> Scheduler<'a, 'b> {
         self.theme = theme;
     }
 
+    /// Whether the workload has updates, and none has succeeded yet.
     fn lacks_update(&self) -> bool {
         let simulation = &self.stepper.simulation;
         simulation.observer.outcome.first_update.is_none() && !simulation.plan_probes().is_empty()
@@ -347,7 +377,7 @@ impl<'a, 'b> Scheduler<'a, 'b> {
         self.steps_left > 0 && self.stepper.simulation.now < self.end && !self.stepper.is_over()
     }
 
-    /// Returns false if there is none left.
+    /// Takes a step from the budget. Returns false if there is none left.
     fn spend_step(&mut self) -> bool {
         if !self.has_budget() {
             return false;

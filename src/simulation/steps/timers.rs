@@ -45,6 +45,7 @@ fn first_word(name: &str) -> &str {
 }
 
 impl Stepper<'_> {
+    /// Notes that a timer has been set, and that its event is no longer in the queue.
     pub fn hold_timer(&mut self, node: NodeId, incarnation: u32, key: TimerKey) {
         let machine = &mut self.simulation.machines[node.index()];
         if !machine.is_running(incarnation) {
@@ -68,6 +69,7 @@ impl Stepper<'_> {
         })
     }
 
+    /// The `Debug` text of a timer, by which a step names it.
     pub fn name_of(&mut self, HeldTimer { node, key, .. }: HeldTimer) -> Arc<str> {
         let (digest, _) = self.simulation.machines[node.index()].timers.digest_and_cause(key);
         let describe = || {
@@ -119,6 +121,7 @@ impl Stepper<'_> {
         true
     }
 
+    /// The node's timer with this name, or else its last one with the same first word.
     fn find_timer(&mut self, node: NodeId, name: &str) -> Option<HeldTimer> {
         let mut similar = None;
         for timer in self.timers_of(node).collect::<Vec<_>>() {

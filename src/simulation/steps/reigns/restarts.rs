@@ -52,6 +52,8 @@ impl Scheduler<'_, '_> {
         }
     }
 
+    /// Crashes a node or cuts its power, if the system and the budget allow it. Returns whether
+    /// they do.
     fn restart(&mut self, node: NodeId, after_disk_waits: Option<u32>) -> bool {
         if !self.stepper.simulation.may_stop(&[node]) || !self.spend_step() {
             return false;

@@ -7,12 +7,20 @@ use elara_base::primitives::ids::NodeId;
 use crate::client::step::Step;
 use crate::steps::messages::{HeldMessage, MessageId};
 use crate::steps::reigns::Scheduler;
+use crate::world::nemesis::swarm::theme::Percent;
 
 /// The deliveries for each node after which the scheduler moves on, if a group keeps talking.
 const EXCHANGE_MAX: usize = 40;
 
 /// A message can come back while it is among this many latest ones to its receiver.
 const MEMORY: usize = 64;
+
+/// An old message is drawn from a window of one of this many sizes: [`MEMORY`], its half, and so
+/// on.
+const WINDOW_SIZES: u64 = 5;
+
+/// The chance that an old message must be one that has never arrived.
+const UNDELIVERED_ONLY: Percent = 50;
 
 /// On an unordered link, a message waits until each node has sent about this many more.
 const PATIENCE: usize = 12;
@@ -22,7 +30,7 @@ pub(super) struct Traffic {
     collected: usize,
     /// The messages within the group, oldest first.
     ready: VecDeque<MessageId>,
-    /// Those that wait for a group with both their ends, oldest first.
+    /// The messages that wait for a group with both their ends, oldest first.
     stalled: Vec<MessageId>,
     /// All messages to each node, oldest first.
     inboxes: Vec<Vec<MessageId>>,
@@ -99,9 +107,9 @@ impl Scheduler<'_, '_> {
             return;
         }
 
-        let reach = MEMORY >> self.random.below(5);
+        let reach = MEMORY >> self.random.below(WINDOW_SIZES);
         let mut latest: Vec<MessageId> = self.latest_to(to).take(reach).collect();
-        if self.chance(50) {
+        if self.chance(UNDELIVERED_ONLY) {
             latest.retain(|&id| !self.message(id).has_arrived);
         }
         if let Some(&id) = self.random.pick(&latest) {
@@ -128,6 +136,7 @@ impl Scheduler<'_, '_> {
         }
     }
 
+    /// Takes the next message within the group: the oldest, or at times any that its link allows.
     fn take_ready(&mut self) -> Option<MessageId> {
         // A message that is taken must arrive, or it would block its connection.
         if self.traffic.ready.is_empty() || !self.has_budget() {
@@ -160,6 +169,7 @@ impl Scheduler<'_, '_> {
         self.step(delivery.to, Step::Deliver(delivery));
     }
 
+    /// Files an undelivered message as ready or as stalled, unless it has waited for too long.
     fn route(&mut self, id: MessageId) {
         let message = self.message(id);
         if !message.can_arrive() || message.has_arrived {
