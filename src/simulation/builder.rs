@@ -237,10 +237,12 @@ impl SimulationBuilder {
                 SimulationOptions { recording: RecordingLevel::Trace, ..self.options.clone() };
             Simulation::with_host(options, (self.host)(), Checkers::default()).run()
         };
-        let (first_run, second_run) = (run(), run());
+        let first_run = run();
+        let second_run = run();
         let Some((first, second)) = first_difference(&first_run.trace, &second_run.trace) else {
             return Ok(first_run.digest);
         };
+
         let text = |event: Option<&Event>, run: &Outcome| {
             event.and_then(|event| run.texts.get(&event.number)).cloned().unwrap_or_default()
         };

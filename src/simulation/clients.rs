@@ -1,6 +1,8 @@
 //! Connects the clients to the simulation: wakes them, carries out their actions, and passes
 //! replies to them.
 
+use std::ops::{Deref, DerefMut, Range};
+
 use elara_base::node::host::Input;
 use elara_base::node::{Reply, ReplyToken};
 use elara_base::primitives::ids::{ClientId, NodeId};
@@ -8,10 +10,12 @@ use elara_base::primitives::time::Instant;
 use elara_base::trace::{Endpoint, Fact, Milestone};
 
 use crate::client::pace::Occasion;
-use crate::client::{Action, Client};
+use crate::client::{Action, Client, create_clients};
 use crate::faults::Invocations;
-use crate::{QueuedEvent, Simulation, SimulationPhase};
+use crate::options::SimulationOptions;
+use crate::{QueuedEvent, Simulation};
 
+/// A client, and the event loop's records about it.
 pub(super) struct ClientSlot {
     pub client: Client,
     /// Identifies the last wake-up; earlier ones are stale.
@@ -21,9 +25,80 @@ pub(super) struct ClientSlot {
     pub invocations: Invocations,
 }
 
-impl ClientSlot {
-    pub fn new(client: Client) -> Self {
-        Self { client, wake_id: 0, cause: 0, invocations: Invocations::default() }
+/// All clients of a run, as a slice: first those of the workload, and then the administrators.
+pub(super) struct Clients {
+    slots: Vec<ClientSlot>,
+    /// The number of the workload's clients.
+    workload_size: usize,
+    /// The endpoint of the first client. The lower ones belong to the nodes.
+    first_endpoint: u32,
+    /// A buffer for the current client's actions.
+    actions: Vec<Action>,
+}
+
+impl Clients {
+    pub fn new(options: &SimulationOptions) -> Self {
+        let SimulationOptions { seed, cluster, workload, sessions, .. } = options;
+        let mut clients =
+            create_clients(*seed, cluster, workload, *sessions, options.administrators());
+        if options.host.has_client_programs {
+            clients.iter_mut().for_each(Client::spare_attempts);
+        }
+
+        let slot = |client| ClientSlot {
+            client,
+            wake_id: 0,
+            cause: 0,
+            invocations: Invocations::default(),
+        };
+        Self {
+            slots: clients.into_iter().map(slot).collect(),
+            workload_size: workload.groups().count(),
+            first_endpoint: cluster.size() as u32,
+            actions: Vec::new(),
+        }
+    }
+
+    /// The indices of the workload's clients.
+    pub const fn of_workload(&self) -> Range<usize> {
+        0..self.workload_size
+    }
+
+    /// The indices of the administrators.
+    pub fn administrators(&self) -> Range<usize> {
+        self.workload_size..self.len()
+    }
+
+    pub fn endpoint(&self, index: usize) -> Endpoint {
+        assert!(index < self.len(), "the client exists");
+        Endpoint(self.first_endpoint + index as u32)
+    }
+
+    /// The machine of a client that is a real program.
+    pub fn machine(&self, index: usize) -> NodeId {
+        NodeId(self.endpoint(index).0)
+    }
+
+    pub const fn index_of(&self, endpoint: Endpoint) -> usize {
+        endpoint.0.checked_sub(self.first_endpoint).expect("a node is no client") as usize
+    }
+
+    pub fn are_done(&self) -> bool {
+        self.iter().all(|slot| slot.client.is_done())
+    }
+}
+
+impl Deref for Clients {
+    type Target = [ClientSlot];
+
+    fn deref(&self) -> &[ClientSlot] {
+        &self.slots
+    }
+}
+
+impl DerefMut for Clients {
+    fn deref_mut(&mut self) -> &mut [ClientSlot] {
+        &mut self.slots
     }
 }
 
@@ -34,12 +109,14 @@ impl Simulation {
         }
     }
 
+    /// Makes eager clients skip their think time.
     pub(super) fn hurry_clients(&mut self, occasion: Occasion) {
-        let are_at_work =
-            self.waiting_for_setup.is_none() && self.phase < SimulationPhase::Recovery;
+        let are_at_work = !self.lifecycle.is_setting_up() && !self.lifecycle.is_in_recovery();
         if self.options.workload.eager && are_at_work {
             for index in 0..self.clients.len() {
-                self.with_client(index, 0, |it, now, actions| it.hurry(occasion, now, actions));
+                self.with_client(index, 0, |client, now, actions| {
+                    client.hurry(occasion, now, actions);
+                });
             }
         }
     }
@@ -49,10 +126,9 @@ impl Simulation {
         if slot.wake_id != wake_id {
             return;
         }
-        let cause = slot.cause;
-        self.with_client(client as usize, cause, Client::wake);
-        if self.phase == SimulationPhase::Recovery && self.clients[client as usize].client.is_done()
-        {
+
+        self.with_client(client as usize, slot.cause, Client::wake);
+        if self.lifecycle.is_in_recovery() && self.clients[client as usize].client.is_done() {
             self.on_client_done();
         }
     }
@@ -64,8 +140,7 @@ impl Simulation {
         reply: Reply,
         cause: u64,
     ) {
-        let index = to.0 as usize - self.options.cluster.size();
-        self.with_client(index, cause, |client, now, actions| {
+        self.with_client(self.clients.index_of(to), cause, |client, now, actions| {
             client.on_reply(token, reply, now, actions);
         });
     }
@@ -77,11 +152,11 @@ impl Simulation {
         if self.options.host.has_client_programs {
             return;
         }
-        for (client, slot) in (0..).zip(&self.clients) {
-            let ends =
-                (Endpoint::from(node), Endpoint(self.options.cluster.size() as u32 + client));
+
+        for (client, slot) in (0..).zip(self.clients.iter()) {
+            let endpoint = self.clients.endpoint(client as usize);
             // A reset cannot overtake the reply on its connection.
-            let has_reply = || self.packets.iter().any(|(_, it)| (it.from, it.to) == ends);
+            let has_reply = || self.packets.is_any_on_link(node.into(), endpoint);
             if slot.client.is_connected_to(node) && !has_reply() {
                 self.queue.push(
                     self.now,
@@ -91,8 +166,9 @@ impl Simulation {
         }
     }
 
+    /// Tells a client that the node of its operation has stopped, unless the operation has ended
+    /// meanwhile.
     pub(super) fn disconnect(&mut self, client: u32, wake_id: u32, node: NodeId) {
-        // Otherwise the operation has ended meanwhile.
         if self.clients[client as usize].wake_id == wake_id {
             let cause = self.machines[node.index()].last_stop_event;
             self.with_client(client as usize, cause, Client::on_connection_reset);
@@ -101,7 +177,7 @@ impl Simulation {
 
     /// Lets a connected client notice that its request has found its node down.
     pub(super) fn refuse_connection(&mut self, node: NodeId, token: ReplyToken, cause: u64) {
-        let index = token.client as usize - self.options.cluster.size();
+        let index = self.clients.index_of(Endpoint(token.client));
         if self.clients[index].client.is_connected_to(node) {
             self.with_client(index, cause, |client, now, actions| {
                 client.on_reply(token, Reply::Refused("connection refused"), now, actions);
@@ -117,8 +193,9 @@ impl Simulation {
         mut cause: u64,
         act: impl FnOnce(&mut Client, Instant, &mut Vec<Action>),
     ) {
-        let mut actions = std::mem::take(&mut self.client_actions);
+        let mut actions = std::mem::take(&mut self.clients.actions);
         act(&mut self.clients[index].client, self.now, &mut actions);
+
         let mut invocation = None;
         for action in actions.drain(..) {
             match action {
@@ -127,8 +204,7 @@ impl Simulation {
                     invocation = Some((cause, Input::Invocation(to, Box::new(request))));
                 }
                 Action::Send(to, request) => {
-                    let from = Endpoint((self.options.cluster.size() + index) as u32);
-                    self.send_request(from, to, request, cause);
+                    self.send_request(self.clients.endpoint(index), to, request, cause);
                 }
                 Action::Wake(at) => {
                     let slot = &mut self.clients[index];
@@ -147,10 +223,11 @@ impl Simulation {
                 }
             }
         }
-        self.client_actions = actions;
-        // It comes last, because its result may follow at once.
+        self.clients.actions = actions;
+
+        // The client's program is called last, because its result may follow at once.
         if let Some((cause, input)) = invocation {
-            self.deliver_input(NodeId((self.options.cluster.size() + index) as u32), cause, input);
+            self.deliver_input(self.clients.machine(index), cause, input);
         }
     }
 }

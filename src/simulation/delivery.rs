@@ -2,7 +2,7 @@
 
 use std::fmt::{self, Write};
 
-use elara_base::node::host::{Host, Input, MessageHandle, MessageKey};
+use elara_base::node::host::{Host, Input, MessageHandle};
 use elara_base::node::tap::Tapped;
 use elara_base::node::{Reply, ReplyToken, Request};
 use elara_base::primitives::digest::Digest;
@@ -15,6 +15,7 @@ use elara_base::trace::{Endpoint, Fact, LossReason};
 use crate::faults::NodeEvent;
 use crate::observe::Observer;
 use crate::options::RecordingLevel;
+use crate::packets::{Packet, PacketContent};
 use crate::panics::run_node_code;
 use crate::world::network::{ArrivalFate, Envelope, Fate, Frame, NetworkStatistics};
 use crate::{QueuedEvent, Simulation};
@@ -22,32 +23,8 @@ use crate::{QueuedEvent, Simulation};
 /// The size of a client's request or reply on the wire, in bytes.
 const REQUEST_BYTES: usize = 128;
 
-/// The payload of a packet. Large variants are boxed, because each packet is moved several times.
-pub(super) enum PacketContent {
-    Message(MessageKey),
-    Request(Box<Request>),
-    Reply(ReplyToken, Box<Reply>),
-    /// The first message of a new connection.
-    Hello,
-}
-
-/// A message in flight, or held by a stalled link.
-pub(super) struct Packet {
-    pub from: Endpoint,
-    pub to: Endpoint,
-    pub number: u64,
-    /// The link's epoch at the send: see
-    /// [`SendResult::epoch`](crate::world::network::SendResult::epoch).
-    pub epoch: u32,
-    /// The name of the content's type; empty if it was not needed yet.
-    pub kind: &'static str,
-    /// The trace event of the send.
-    pub cause: u64,
-    pub frame: Frame,
-    pub content: PacketContent,
-}
-
 impl Simulation {
+    /// Sends a message of a running process, and begins the faults that the message triggers.
     pub(super) fn send_message(
         &mut self,
         from: NodeId,
@@ -57,28 +34,33 @@ impl Simulation {
     ) {
         let MessageHandle { message, size, digest } = message;
         let receiver_exists = to.index() < self.machines.len();
+
         // Looking up the type name costs a fifth of a delivery, so skip it unless it is used.
         let needs_kind = !receiver_exists
             || self.network.has_pending_drops()
             || self.observer.sees_messages()
             || !self.faults.armed.is_empty();
         let kind = if needs_kind { run_node_code(from, || self.host.kind(message)) } else { "" };
+
         if !receiver_exists {
             run_node_code(from, || self.host.discard(message));
             self.observer.misaddressed += 1;
             self.record(cause, Some(from), Fact::Misaddressed { to, kind, digest });
             return;
         }
+
         let envelope = Envelope { from: from.into(), to: to.into(), kind, size: size as usize };
         let sent = self.observer.trace.last_number() + 1;
-        self.observer.outcome.node_messages +=
-            u64::from(from.max(to).index() < self.options.cluster.size());
+        if self.node_of(from.into()).is_some() && self.node_of(to.into()).is_some() {
+            self.observer.outcome.node_messages += 1;
+        }
         self.transmit(envelope, digest, PacketContent::Message(message), cause);
+
         self.check_send_triggers(from, sent, kind);
         // elara does not know the protocols of servers, so all their data for a client is a reply.
         if kind == TCP_DATA
             && let Some(client) = to.index().checked_sub(self.options.cluster.size())
-            && client < self.options.workload.groups().count()
+            && self.clients.of_workload().contains(&client)
         {
             self.check_event_triggers(from, sent, NodeEvent::Message("reply"));
         }
@@ -94,6 +76,7 @@ impl Simulation {
         cause: u64,
     ) {
         assert!(!self.machines[from.index()].needs_boot, "a machine without power sends nothing");
+
         let MessageHandle { message, size, digest } = message;
         let kind = run_node_code(from, || self.host.kind(message));
         let envelope = Envelope { from: from.into(), to: to.into(), kind, size: size as usize };
@@ -105,12 +88,15 @@ impl Simulation {
         let nodes = self.options.cluster.size();
         let clients = nodes..nodes + self.clients.len();
         let is_client = clients.contains(&(to.0 as usize));
+        // The assertion runs as node code, so that the node is blamed for it.
         run_node_code(from, || {
             assert!(is_client, "it replies to a client that does not exist in this run");
         });
+
         let digest = Digest::of(&reply);
         let traced = Traced::when(self.observer.trace.is_kept(), || reply.clone());
         let replied = self.record(cause, Some(from), Fact::Replied { to, digest, reply: traced });
+
         let envelope = Envelope { from: from.into(), to, kind: "reply", size: REQUEST_BYTES };
         self.transmit(envelope, digest, PacketContent::Reply(token, Box::new(reply)), cause);
         self.check_send_triggers(from, replied, "reply");
@@ -128,6 +114,8 @@ impl Simulation {
         self.transmit(envelope, digest, PacketContent::Request(Box::new(request)), cause);
     }
 
+    /// Hands a packet to the network, which delays, duplicates, holds or loses it. A packet of a
+    /// node to itself bypasses the network, and arrives at once.
     pub(super) fn transmit(
         &mut self,
         envelope: Envelope,
@@ -139,6 +127,7 @@ impl Simulation {
         if self.effects.tap_interest.frames {
             self.tap_frames([from, to], &content);
         }
+
         let sender = self.node_of(from);
         if from == to {
             self.observer.loopback += 1;
@@ -150,9 +139,11 @@ impl Simulation {
             self.queue.push(self.now, QueuedEvent::Arrive(self.packets.insert(packet)));
             return;
         }
+
         let may_be_dropped = self.network.has_pending_drops();
         let sent = self.network.send(self.now, envelope);
-        let (number, epoch) = (sent.number, sent.epoch);
+        let number = sent.number;
+        let epoch = sent.epoch;
         let cause = self.record(cause, sender, Fact::Sent { from, to, number, kind, digest });
         self.describe_content(from, &content);
         if may_be_dropped {
@@ -169,6 +160,7 @@ impl Simulation {
             Fate::Deliver { at, frame } => (Some(at), frame),
             Fate::Held { frame } => (None, frame),
         };
+
         if let (Some(at), &PacketContent::Message(message)) = (sent.duplicate, &content) {
             let copy = run_node_code(NodeId(from.0), || self.host.duplicate(message));
             let content = PacketContent::Message(copy);
@@ -176,7 +168,10 @@ impl Simulation {
             let packet = Packet { from, to, number, epoch, kind, cause, frame, content };
             self.queue.push(at, QueuedEvent::Arrive(self.packets.insert(packet)));
         }
-        self.push_to_stream(from, to, number);
+
+        if self.network.is_ordered(from, to) {
+            self.packets.push_to_stream(from, to, number);
+        }
         let packet = Packet { from, to, number, epoch, kind, cause, frame, content };
         let key = self.packets.insert(packet);
         match at {
@@ -185,6 +180,7 @@ impl Simulation {
         }
     }
 
+    /// Shows the frames of a message to the tap. `ends` has its sender and its receiver.
     #[cold]
     fn tap_frames(&self, ends: [Endpoint; 2], content: &PacketContent) {
         let &PacketContent::Message(message) = content else { return };
@@ -194,27 +190,23 @@ impl Simulation {
     }
 
     fn hold_packet(&mut self, key: usize) {
-        let packet = &self.packets[key];
-        let (from, to, number, cause) = (packet.from, packet.to, packet.number, packet.cause);
+        let Packet { from, to, number, cause, .. } = self.packets[key];
         self.record(cause, self.node_of(from), Fact::Held { to, number });
-        self.held_packets.entry((from, to)).or_default().push(key);
+        self.packets.hold(key);
     }
 
     /// Releases a stalled link: its held messages arrive now, in the order in which they were sent.
     pub(super) fn release(&mut self, from: Endpoint, to: Endpoint) {
-        let mut held = self.held_packets.remove(&(from, to)).unwrap_or_default();
-        held.sort_by_key(|&key| self.packets[key].number);
-        for key in held {
+        for key in self.packets.release(from, to) {
             self.queue.push(self.now, QueuedEvent::Arrive(key));
         }
     }
 
     /// Handles a message that reaches the end of its link.
     pub(super) fn on_arrival(&mut self, key: usize) {
-        let packet = &self.packets[key];
-        let (from, to, epoch) = (packet.from, packet.to, packet.epoch);
+        let Packet { from, to, epoch, .. } = self.packets[key];
         if from != to {
-            if self.buffer_if_out_of_order(key) {
+            if self.packets.has_streams() && self.packets.buffer_if_out_of_order(key) {
                 return;
             }
             match self.network.arrives(from, to, epoch) {
@@ -223,11 +215,13 @@ impl Simulation {
                 ArrivalFate::Lost(reason) => return self.drop_packet(key, reason),
             }
         }
+
         match self.packets[key].frame {
             Frame::Intact => {}
             Frame::Damaged => return self.drop_at_receiver(key, LossReason::Damaged),
             Frame::Lost => return self.drop_at_receiver(key, LossReason::Loss),
         }
+
         let receiver = self.node_of(to);
         if let Some(node) = receiver {
             let machine = &self.machines[node.index()];
@@ -239,10 +233,12 @@ impl Simulation {
                 return self.drop_at_receiver(key, LossReason::MailboxFull);
             }
         }
+
         let Packet { number, kind, cause, content, .. } = self.packets.remove(key);
         self.remove_from_stream(from, to, number);
         let cause = self.record(cause, receiver, Fact::Delivered { from, number, kind });
         self.observer.delivered += 1;
+
         match (content, receiver) {
             (PacketContent::Message(message), _) => {
                 self.deliver_input(NodeId(to.0), cause, Input::Message(NodeId(from.0), message));
@@ -256,6 +252,16 @@ impl Simulation {
                 self.on_client_reply(to, token, *reply, cause);
             }
             _ => unreachable!("requests go to nodes and replies to clients"),
+        }
+    }
+
+    /// Lets the next packet on an ordered link arrive, if it has only waited for this one.
+    #[inline]
+    fn remove_from_stream(&mut self, from: Endpoint, to: Endpoint, number: u64) {
+        if self.packets.has_streams()
+            && let Some(next) = self.packets.advance_stream(from, to, number)
+        {
+            self.queue.push(self.now, QueuedEvent::Arrive(next));
         }
     }
 
@@ -276,11 +282,14 @@ impl Simulation {
         self.drop_packet(key, reason);
     }
 
+    /// Loses a packet. If its receiver is down, the sender may get a refusal.
     fn drop_packet(&mut self, key: usize, reason: LossReason) {
         let Packet { from, to, number, kind, cause, content, .. } = self.packets.remove(key);
         let kind = content.kind(kind, from, &*self.host);
         let token =
             if let PacketContent::Request(request) = &content { Some(request.token) } else { None };
+
+        // The kernel of a machine that has power still answers for its stopped process.
         let receiver = NodeId(to.0);
         let refusal = match content {
             PacketContent::Message(message)
@@ -291,9 +300,11 @@ impl Simulation {
             }
             _ => None,
         };
+
         content.discard(from, &mut *self.host);
         self.remove_from_stream(from, to, number);
         let lost = self.record(cause, self.node_of(from), Fact::Lost { to, number, kind, reason });
+
         if let (Some(token), LossReason::ReceiverDown) = (token, reason) {
             self.refuse_connection(receiver, token, lost);
         }
@@ -333,30 +344,6 @@ impl Simulation {
             // The write fails when the excerpt is full.
             let _ = run_node_code(node, || write(&*self.host, &mut text));
             self.observer.trace.describe(text);
-        }
-    }
-}
-
-impl PacketContent {
-    /// The name of the payload's type. It is looked up only if `cached` is empty.
-    pub(super) fn kind(
-        &self,
-        cached: &'static str,
-        from: Endpoint,
-        host: &dyn Host,
-    ) -> &'static str {
-        match self {
-            &Self::Message(message) if cached.is_empty() => {
-                run_node_code(NodeId(from.0), || host.kind(message))
-            }
-            _ => cached,
-        }
-    }
-
-    /// Drops an undelivered message. Its `Drop` code belongs to the sender.
-    pub(super) fn discard(self, from: Endpoint, host: &mut dyn Host) {
-        if let Self::Message(message) = self {
-            run_node_code(NodeId(from.0), || host.discard(message));
         }
     }
 }

@@ -2,7 +2,6 @@
 
 mod administration;
 mod aim;
-mod backlog;
 mod budget;
 mod healing;
 mod intervention;
@@ -42,18 +41,26 @@ use crate::world::assumptions::SilentLoss;
 use crate::world::fault::{Fault, FaultEnd, FileDamage, ScheduledFault, Target, Trigger};
 use crate::world::nemesis::swarm::RoundScheduler;
 use crate::world::network::effect::LinkEffect;
-use crate::{QueuedEvent, Simulation, SimulationPhase};
+use crate::{QueuedEvent, Simulation};
 
 /// A fault whose target does not exist yet (no leader, say) is retried at this interval, until the
 /// timeout.
 const TARGET_RETRY_INTERVAL: Duration = Duration::from_millis(10);
 const TARGET_RETRY_TIMEOUT: Duration = Duration::from_secs(5);
 
+// Each fault has a random stream for each of these purposes.
+const EFFECT_STREAM: u64 = 0;
+const TARGET_STREAM: u64 = 1;
+const AIM_STREAM: u64 = 2;
+/// An upgrade has a stream for each node, from this one on.
+const FIRST_UPGRADE_STREAM: u64 = 3;
+
 /// An index into the fault schedule.
 pub(super) type ScheduleIndex = u32;
 /// Identifies a fault that has begun: an index into `Faults::injected` and `Faults::spans`.
 pub(super) type FaultId = u32;
 
+/// A fault that has begun.
 struct InjectedFault {
     index: ScheduleIndex,
     /// The trace event of its start.
@@ -94,14 +101,17 @@ pub(super) struct Faults {
     tasks: SortedMap<usize, FaultId>,
     /// The faults of scripts, by the script's host and its own number for them.
     of_scripts: SortedMap<(NodeId, u32), FaultId>,
+
     /// The node at which the trigger of the current fault occurred.
     trigger_node: Option<NodeId>,
     /// The last trace event that was matched against the armed triggers.
     trigger_event: u64,
     newest_leader_generation: Option<Generation>,
+
     scheduler: Option<Box<RoundScheduler>>,
     /// The main fault of the swarm's latest step.
     last_swarm_fault: Option<ScheduleIndex>,
+
     spans: Vec<FaultSpan>,
     /// Whether each due entry of the schedule has taken effect.
     took_effect: SortedMap<ScheduleIndex, bool>,
@@ -113,8 +123,18 @@ pub(super) struct Faults {
 }
 
 impl Faults {
+    /// The trace event of a fault's start.
+    fn start_event(&self, fault_id: FaultId) -> u64 {
+        self.injected[fault_id as usize].start_event
+    }
+
+    fn schedule_index(&self, fault_id: FaultId) -> ScheduleIndex {
+        self.injected[fault_id as usize].index
+    }
+
+    /// Notes that a fault has taken effect, so that it is not reported as missed.
     fn mark_effective(&mut self, fault_id: FaultId) {
-        self.took_effect.insert(self.injected[fault_id as usize].index, true);
+        self.took_effect.insert(self.schedule_index(fault_id), true);
     }
 
     /// Notes that a node was in the state already into which this fault would have put it.
@@ -134,33 +154,44 @@ impl Faults {
 
 impl Simulation {
     fn scheduled_fault(&self, fault_id: FaultId) -> &ScheduledFault {
-        self.options.fault(self.faults.injected[fault_id as usize].index)
+        self.options.fault(self.faults.schedule_index(fault_id))
+    }
+
+    /// The key of a fault's random streams.
+    fn stream_id(&self, index: ScheduleIndex) -> u64 {
+        self.options.fault(index).stream_id.unwrap_or_else(|| u64::from(index))
+    }
+
+    fn fault_stream(&self, index: ScheduleIndex, part: u64) -> Stream {
+        Stream::new(self.options.seed, Purpose::Fault, self.stream_id(index), part)
     }
 
     /// Begins or arms a fault that is due. No fault begins in the recovery phase, because nothing
     /// would heal it.
     pub(super) fn on_fault_due(&mut self, index: ScheduleIndex) {
-        if let Some(waiting) = &mut self.waiting_for_setup
-            && self.options.fault(index).can_be_held_back
-            && !matches!(self.options.fault(index).trigger, Some(Trigger::Action { .. }))
-        {
-            return waiting.push(index);
+        let ScheduledFault { at, trigger, can_be_held_back, .. } = *self.options.fault(index);
+        let counts_actions = matches!(trigger, Some(Trigger::Action { .. }));
+        if self.lifecycle.is_setting_up() && can_be_held_back && !counts_actions {
+            return self.lifecycle.defer_fault(index);
         }
+
         self.faults.took_effect.entry(index).or_insert(false);
-        if self.phase >= SimulationPhase::Recovery {
+        if self.lifecycle.is_in_recovery() {
             return;
         }
 
-        let ScheduledFault { at, trigger, .. } = *self.options.fault(index);
         if at == self.now {
             self.hurry_clients(Occasion::of_fault(self.options.seed, self.stream_id(index)));
         }
         if let Some(trigger) = trigger {
-            self.arm(index, trigger);
-        } else if !self.takes_aim(index)
-            && !self.begin_fault(index)
-            && self.now.since(at) < TARGET_RETRY_TIMEOUT
-        {
+            return self.arm(index, trigger);
+        }
+        if self.takes_aim(index) {
+            return;
+        }
+
+        let lacks_target = !self.begin_fault(index);
+        if lacks_target && self.now.since(at) < TARGET_RETRY_TIMEOUT {
             self.queue.push(self.now + TARGET_RETRY_INTERVAL, QueuedEvent::FaultDue(index));
         }
     }
@@ -186,11 +217,10 @@ impl Simulation {
             self.queue.push(self.now + lasts, QueuedEvent::FaultEnds(fault_id));
         }
 
-        let start_event = self.faults.injected[fault_id as usize].start_event;
-        let outer_cause = std::mem::replace(&mut self.cause, start_event);
         self.count_command(fault_id, 0);
-        self.apply_fault(fault_id, &fault, &nodes);
-        self.cause = outer_cause;
+        self.with_cause(self.faults.start_event(fault_id), |simulation| {
+            simulation.apply_fault(fault_id, &fault, &nodes);
+        });
         if fault.traits().ends == FaultEnd::AtOnce {
             self.end_span(fault_id);
         }
@@ -205,12 +235,14 @@ impl Simulation {
         self.faults.spans.last_mut().expect("it has begun").origin = FaultOrigin::Step;
     }
 
+    /// Carries out a fault whose targets have been resolved to `nodes`.
     fn apply_fault(&mut self, fault_id: FaultId, fault: &Fault, nodes: &[NodeId]) {
         if !fault.traits().may_miss {
             self.faults.mark_effective(fault_id);
         }
-        let index = self.faults.injected[fault_id as usize].index;
-        let stream = &mut Stream::new(self.options.seed, Purpose::Fault, self.stream_id(index), 0);
+
+        let index = self.faults.schedule_index(fault_id);
+        let stream = &mut self.fault_stream(index, EFFECT_STREAM);
         match fault {
             Fault::Partition(_) | Fault::Link(_) | Fault::DropMessage(_) => {
                 self.begin_network_fault(fault_id, fault);
@@ -275,24 +307,28 @@ impl Simulation {
         }
     }
 
+    /// Ends a fault for good, unless that has happened.
     pub(super) fn end_fault(&mut self, fault_id: FaultId) {
-        let InjectedFault { index, start_event, nodes, state, .. } =
-            &mut self.faults.injected[fault_id as usize];
-        if *state == FaultState::Ended {
+        let fault = &mut self.faults.injected[fault_id as usize];
+        if fault.state == FaultState::Ended {
             return;
         }
-        *state = FaultState::Ended;
+        fault.state = FaultState::Ended;
 
-        let (index, start_event, nodes) = (*index, *start_event, nodes.clone());
-        let ScheduledFault { fault, lasts, .. } = self.options.fault(index).clone();
-        let ended = self.end_span(fault_id).unwrap_or(start_event);
-        let outer_cause = std::mem::replace(&mut self.cause, ended);
+        let cause = self.end_span(fault_id).unwrap_or(self.faults.start_event(fault_id));
+        self.with_cause(cause, |simulation| simulation.undo_fault(fault_id));
+    }
+
+    fn undo_fault(&mut self, fault_id: FaultId) {
+        let nodes = self.faults.injected[fault_id as usize].nodes.clone();
+        let ScheduledFault { fault, lasts, .. } = self.scheduled_fault(fault_id).clone();
 
         // Clients skip their think time to observe the recovery, unless a later fault is active.
         let spans = &self.faults.spans[fault_id as usize..];
         if spans.iter().all(|span| span.from == spans[0].from || span.to <= self.now) {
             self.hurry_clients(Occasion::FaultEnded);
         }
+
         match fault {
             Fault::Partition(_) | Fault::Link(_) | Fault::DropMessage(_) => {
                 self.end_network_fault(fault_id);
@@ -317,7 +353,6 @@ impl Simulation {
             | Fault::Reconfigure { .. }
             | Fault::Heal { .. } => {}
         }
-        self.cause = outer_cause;
     }
 
     /// The faults that were due, except those that only undo others, with whether each took effect.
@@ -330,14 +365,16 @@ impl Simulation {
 
     /// The faults that were due but never took effect, except those that the nemesis drew.
     pub(super) fn missed_faults(&self) -> Vec<MissedFault> {
-        let missed = self
-            .due_faults()
-            .filter(|(_, scheduled, took_effect)| !took_effect && !scheduled.can_be_held_back);
+        let mut missed = Vec::new();
+        for (index, scheduled, took_effect) in self.due_faults() {
+            if !took_effect && !scheduled.can_be_held_back {
+                missed.push(MissedFault { index, kind: scheduled.fault.kind() });
+            }
+        }
         missed
-            .map(|(index, scheduled, _)| MissedFault { index, kind: scheduled.fault.kind() })
-            .collect()
     }
 
+    /// Whether a step has been played, or a random fault has taken effect.
     pub(super) fn nemesis_took_effect(&self) -> bool {
         let steps = self.observer.outcome.played.steps.as_ref();
         steps.is_some_and(|steps| !steps.is_empty())
@@ -351,7 +388,8 @@ impl Simulation {
         let fault_id = self.faults.injected.len() as FaultId;
         assert_eq!(self.faults.spans.len(), fault_id as usize, "each injected fault has one span");
 
-        let (index, kind) = (span.index, span.fault.kind());
+        let index = span.index;
+        let kind = span.fault.kind();
         let start_event = self.record(cause, None, Fact::FaultBegan { index, kind });
         self.faults.injected.push(InjectedFault {
             index,
@@ -376,7 +414,7 @@ impl Simulation {
         span.to = self.now;
 
         let fact = Fact::FaultEnded { index: span.index, kind: span.fault.kind() };
-        Some(self.record(self.faults.injected[fault_id as usize].start_event, None, fact))
+        Some(self.record(self.faults.start_event(fault_id), None, fact))
     }
 
     /// Records that a fault takes effect again. Returns the trace event; `None` if its effect had
@@ -389,6 +427,6 @@ impl Simulation {
         span.to = Instant::MAX;
 
         let fact = Fact::FaultResumed { index: span.index, kind: span.fault.kind() };
-        Some(self.record(self.faults.injected[fault_id as usize].start_event, None, fact))
+        Some(self.record(self.faults.start_event(fault_id), None, fact))
     }
 }

@@ -15,7 +15,7 @@ use elara_base::trace::{Fact, Stop};
 use crate::faults::NodeEvent;
 use crate::machine::{PendingEffect, QueuedInput};
 use crate::panics::run_node_code;
-use crate::{QueuedEvent, Simulation, SimulationPhase};
+use crate::{QueuedEvent, Simulation};
 
 /// The delay after which an operator restarts a node that stopped itself in the recovery phase
 /// because of an earlier disk fault.
@@ -48,6 +48,7 @@ impl Simulation {
         machine.disk.begin_handler();
         self.effects.now = self.now + machine.handler_time;
         machine.timers.cause = cause;
+
         let parts = MachineParts {
             node,
             nodes: machines,
@@ -60,6 +61,7 @@ impl Simulation {
         };
         let view = Machine::new(parts).with_version(machine.version);
         run_node_code(node, || self.host.handle(input, view, &mut machine.timers));
+
         assert!(self.now <= self.effects.now, "a handler does not end before it begins");
         machine.busy_until = self.effects.now;
         if is_watched {
@@ -106,6 +108,7 @@ impl Simulation {
         let mut messages = std::mem::take(&mut self.effects.messages);
         let mut unsent = messages.drain(..);
         let mut next_message = || unsent.next().expect("the host has kept a message for each send");
+
         let incarnation = self.machines[node.index()].incarnation;
         let mut must_defer = false;
         for (at, effect) in list.drain(..) {
@@ -113,6 +116,7 @@ impl Simulation {
             if !machine.is_running(incarnation) {
                 break; // an effect stopped the node
             }
+
             must_defer |= at > self.now || machine.paused_since.is_some();
             if must_defer {
                 let message = matches!(effect, Effect::Send(_)).then(&mut next_message);
@@ -138,6 +142,7 @@ impl Simulation {
         if !machine.is_up {
             return;
         }
+
         match machine.next_wake(self.now) {
             Some(at) => {
                 machine.wake_at = Some(at);
@@ -156,6 +161,7 @@ impl Simulation {
         }
         machine.wake_at = None;
         machine.initialized |= machine.busy_until <= self.now;
+
         while let Some(pending) = self.machines[node.index()].pop_due_effect(self.now) {
             let cause = self.machines[node.index()].pending_cause;
             match (pending.effect, pending.message) {
@@ -166,6 +172,7 @@ impl Simulation {
                 return; // an effect triggered a fault that paused the process
             }
         }
+
         self.drain_mailbox(node);
     }
 
@@ -173,7 +180,7 @@ impl Simulation {
     pub(super) fn drain_mailbox(&mut self, node: NodeId) {
         loop {
             let machine = &mut self.machines[node.index()];
-            if !machine.is_up || self.ended {
+            if !machine.is_up || self.lifecycle.has_ended() {
                 return;
             }
             if machine.is_busy(self.now) {
@@ -182,6 +189,7 @@ impl Simulation {
                 }
                 return;
             }
+
             let Some(QueuedInput { cause, input }) = machine.mailbox.pop_front() else { return };
             if let Input::Timer(timer) = input
                 && !machine.timers.take_waiting(timer)
@@ -199,6 +207,7 @@ impl Simulation {
         if self.node_of(node.into()).is_none() {
             return self.perform_effect_of_client(node, cause, effect);
         }
+
         match effect {
             Effect::Send(_) => unreachable!("the caller sends messages"),
             Effect::Reply(token, reply) => self.send_reply(node, token, reply, cause),
@@ -209,11 +218,8 @@ impl Simulation {
             }
             Effect::CoveragePoint(point) => {
                 self.reach_coverage_point(Some(node), cause, point);
-                self.check_event_triggers(
-                    node,
-                    self.observer.trace.last_number(),
-                    NodeEvent::CoveragePoint(point),
-                );
+                let event = self.observer.trace.last_number();
+                self.check_event_triggers(node, event, NodeEvent::CoveragePoint(point));
             }
             Effect::DeclareCoveragePoint(point) => {
                 _ = self.observer.outcome.declared_coverage_points.insert(point);
@@ -227,23 +233,19 @@ impl Simulation {
             Effect::Log(line) => {
                 self.observer.read_log(node, self.now, &line);
                 // If a trace is kept, the note of the line has just been recorded.
-                self.check_event_triggers(
-                    node,
-                    self.observer.trace.last_number(),
-                    NodeEvent::Log(&line),
-                );
+                let event = self.observer.trace.last_number();
+                self.check_event_triggers(node, event, NodeEvent::Log(&line));
             }
             Effect::Note(group, note) => {
                 self.record_in_group(cause, node, group, Fact::Note(note));
             }
             Effect::Disk { action, bytes, error, file } => {
-                let is_recovering = self.phase >= SimulationPhase::Recovery;
                 let machine = &mut self.machines[node.index()];
                 machine.disk_calls += 1;
                 if let Some(change) = action.change() {
                     machine.last_disk_change = Some((cause, change));
                 }
-                machine.disk_has_failed |= error.is_some() && !is_recovering;
+                machine.disk_has_failed |= error.is_some() && !self.lifecycle.is_in_recovery();
                 self.end_disk_operation(node, cause, Fact::Disk { action, bytes, error, file });
             }
             Effect::Background(ticket, end, file) => {
@@ -265,13 +267,12 @@ impl Simulation {
         if self.machines[node.index()].stopping.is_some() {
             return self.finish_stop(node, cause, stop);
         }
-        let outer_cause = std::mem::replace(&mut self.cause, cause);
-        self.stop_node(node, stop, None);
-        self.cause = outer_cause;
-        let is_recovering = self.phase >= SimulationPhase::Recovery;
+
+        self.with_cause(cause, |simulation| simulation.stop_node(node, stop, None));
+
         if self.options.host.is_supervised {
             self.supervise(node);
-        } else if is_recovering && self.machines[node.index()].disk_has_failed {
+        } else if self.lifecycle.is_in_recovery() && self.machines[node.index()].disk_has_failed {
             self.restart_at(node, self.now + OPERATOR_RESTART_DELAY);
         }
     }
@@ -280,6 +281,7 @@ impl Simulation {
     fn end_disk_operation(&mut self, node: NodeId, cause: u64, operation: Fact) -> u64 {
         let watched = (!self.faults.armed.is_empty()).then(|| operation.clone());
         let event = self.record(cause, Some(node), operation);
+
         self.count_down_to_power_failure(node);
         self.check_disk_triggers(node);
         if let Some(Fact::Disk { action, error: None, file, .. }) = watched
@@ -290,6 +292,7 @@ impl Simulation {
         event
     }
 
+    /// Records a coverage point. Two of them are signals from the host to the event loop.
     pub(super) fn reach_coverage_point(
         &mut self,
         node: Option<NodeId>,
@@ -298,7 +301,8 @@ impl Simulation {
     ) {
         self.observer.count_coverage_point(point);
         self.record(cause, node, Fact::Covered(point));
-        if self.waiting_for_setup.is_some() && point == SETUP_DONE {
+
+        if self.lifecycle.is_setting_up() && point == SETUP_DONE {
             self.end_setup();
         } else if self.options.host.has_processes && point == THREAD_STARVED {
             self.give_up_starved(node);
@@ -310,17 +314,17 @@ impl Simulation {
         // A clock fault on a busy node takes effect when the handler ends, which may be after now.
         let clock = self.clocks.line(node);
         let now = clock.local(self.now.max(clock.origin));
-        if let Some(symptoms) = run_node_code(node, || self.host.symptoms(node, now)) {
-            let outcome = &mut self.observer.outcome;
-            // A server may exit and restart harmlessly, so newer symptoms replace older ones until
-            // there is a violation that disk damage does not explain.
-            if self.options.host.is_supervised
-                && outcome.violations.iter().all(|(_, found)| found.damaged.is_some())
-            {
-                outcome.symptoms.remove(&node);
-            }
-            outcome.symptoms.entry(node).or_insert(symptoms);
+        let Some(symptoms) = run_node_code(node, || self.host.symptoms(node, now)) else { return };
+        let outcome = &mut self.observer.outcome;
+
+        // A server may exit and restart harmlessly, so newer symptoms replace older ones until
+        // there is a violation that disk damage does not explain.
+        if self.options.host.is_supervised
+            && outcome.violations.iter().all(|(_, found)| found.damaged.is_some())
+        {
+            outcome.symptoms.remove(&node);
         }
+        outcome.symptoms.entry(node).or_insert(symptoms);
     }
 
     pub(super) fn on_timer(&mut self, node: NodeId, incarnation: u32, timer: TimerKey) {
@@ -328,6 +332,7 @@ impl Simulation {
         if !machine.is_running(incarnation) {
             return;
         }
+
         let fired = machine.timers.fires(timer, self.now);
         self.queue_timers(node);
         if fired {
@@ -364,10 +369,12 @@ impl Simulation {
         if !machine.is_running(incarnation) {
             return;
         }
+
         machine.disk_has_failed |= result.is_err();
         if self.node_of(node.into()).is_none() {
             return self.deliver_input(node, begun_by, Input::Disk(ticket, result));
         }
+
         let fact = Fact::Disk { action: DiskAction::Sync, bytes: 0, error: result.err(), file };
         let cause = self.end_disk_operation(node, begun_by, fact);
         if self.machines[node.index()].is_running(incarnation) {
@@ -380,13 +387,15 @@ impl Simulation {
         let machine = &mut self.machines[node.index()];
         assert!(!machine.is_up, "only a stopped process is started");
         run_node_code(node, || self.host.start(node));
+
         machine.incarnation += 1;
         machine.disk_has_failed = false;
         machine.first_start = !machine.initialized;
         machine.is_up = true;
         machine.outage = None;
 
-        let (incarnation, last_stop_event) = (machine.incarnation, machine.last_stop_event);
+        let incarnation = machine.incarnation;
+        let last_stop_event = machine.last_stop_event;
         let stopped_by = machine.stopped_by.take();
         let needs_boot = std::mem::take(&mut machine.needs_boot);
         let version = machine.installed_version;
@@ -399,6 +408,7 @@ impl Simulation {
             self.record(start_cause, Some(node), Fact::Upgraded(version));
         }
         let cause = self.record(start_cause, Some(node), Fact::Started { incarnation });
+
         // The hello must be the first message on a connection, before those of `on_start`.
         self.connect(node, cause);
         self.deliver_input(node, cause, Input::Start);
@@ -413,6 +423,7 @@ impl Simulation {
         {
             self.machines.iter_mut().for_each(|machine| _ = machine.roles.remove(&group));
         }
+
         let machine = &mut self.machines[node.index()];
         match claim {
             Claim::Role { generation, role, .. } => {

@@ -14,9 +14,9 @@ use crate::world::disk::{FirstDisk, SimulatedDisk};
 
 /// The disks of a run. The machines of clients have the numbers after those of the nodes.
 pub struct RunDisks {
-    /// Those that have lost power, as their last power failure has left them.
+    /// The disks that have lost power, as their last power failure has left them.
     pub after_power_failure: SortedMap<NodeId, SimulatedDisk>,
-    /// All of them at the end, with their unsynced changes.
+    /// All disks at the end, with their unsynced changes.
     pub at_end: SortedMap<NodeId, SimulatedDisk>,
 }
 
@@ -25,8 +25,10 @@ impl Simulation {
     /// `None` if the node has none then, or if the run ends before.
     #[must_use]
     pub fn detach_at(mut self, node: NodeId, time: Instant) -> Option<Detached> {
-        let detached =
-            catch_node_panic(|| self.run_to(time, &mut |_| {}).then(|| self.host.detach(node))?);
+        let detached = catch_node_panic(|| {
+            let is_running = self.run_to(time, &mut |_| {});
+            if is_running { self.host.detach(node) } else { None }
+        });
         self.drop_nodes();
         detached.ok()?
     }
@@ -43,9 +45,11 @@ impl Simulation {
                 }
             }
         };
+
         // A node that panics ends the run, and is often the reason why somebody wants its disk.
         let _ = catch_node_panic(|| self.run_to(end, &mut keep_disks));
         self.drop_nodes();
+
         let at_end = self.machines.into_iter().map(|machine| (machine.id, machine.disk)).collect();
         RunDisks { after_power_failure: disks, at_end }
     }
@@ -85,14 +89,16 @@ impl Simulation {
 
         loop {
             watch(self);
-            let has_ended = self.is_over();
-            let Some((at, event)) = self.queue.pop().filter(|_| !has_ended) else { return false };
+            if self.is_over() {
+                return false;
+            }
+
+            let Some((at, event)) = self.queue.pop() else { return false };
             if at > time {
                 return true;
             }
-            self.now = at;
-            self.events += 1;
-            self.dispatch(event);
+            self.budget.count_event();
+            self.dispatch(at, event);
         }
     }
 }

@@ -25,13 +25,18 @@
 //!
 //! # Modules
 //!
-//! `machine` holds the state of one node; `handlers` runs node code and performs its effects;
-//! `delivery` moves messages; `links` keeps connections between nodes; `faults` executes the fault
-//! schedule; `clients` runs the clients; `servers` has what only real servers need; `observe`
-//! passes facts to trace and checkers; `limits` stops a run that would not end; `outcome` is the
-//! result of a run; `inspection` runs a part of it, to look inside the machines; `start` plans a
-//! run, `recovery` is its last phase, and `finish` collects its results. In a stepped run, `steps`
-//! decides what happens next until the recovery phase.
+//! | module | role |
+//! |---|---|
+//! | `lifecycle`, `recovery` | start a run, take it through its phases, and end it |
+//! | `machine`, `handlers` | hold the state of a node, run its code, and perform its effects |
+//! | `packets`, `delivery`, `links` | store messages, move them, and keep connections |
+//! | `client`, `clients` | model one client, and connect all of them to the event loop |
+//! | `faults` | executes the fault schedule |
+//! | `steps` | chooses the next event of a stepped run, until the recovery phase |
+//! | `servers` | has the parts that only real servers need |
+//! | `observe`, `outcome` | pass facts to the trace and the checkers, and hold the result |
+//! | `limits` | stops a run that would not end |
+//! | `inspection` | runs a part of a run, to look inside the machines |
 //!
 //! **This crate is internal to elara.** Any release may change it; depend on `elara` instead.
 
@@ -42,9 +47,9 @@ pub mod client;
 mod clients;
 mod delivery;
 mod faults;
-mod finish;
 mod handlers;
 pub mod inspection;
+mod lifecycle;
 mod limits;
 mod links;
 mod machine;
@@ -52,10 +57,10 @@ mod metrics;
 mod observe;
 pub mod options;
 pub mod outcome;
+mod packets;
 mod panics;
 mod recovery;
 mod servers;
-mod start;
 mod states;
 mod steps;
 pub mod world;
@@ -67,23 +72,20 @@ use elara_base::node::host::{Host, Nodes};
 use elara_base::node::timers::TimerKey;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::queue::EventQueue;
-use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::Instant;
-use elara_base::trace::{Endpoint, Fact, Stage};
+use elara_base::trace::{Fact, Stage};
 use elara_checkers::Checkers;
 pub use elara_checkers::PANIC;
-use slab::Slab;
 
-use crate::client::Action;
-use crate::clients::ClientSlot;
-use crate::delivery::Packet;
+use crate::clients::Clients;
 use crate::faults::{FaultId, Faults, ScheduleIndex};
+use crate::lifecycle::Lifecycle;
 use crate::limits::Budget;
-use crate::links::OrderedStreams;
 use crate::machine::SimulatedMachine;
 use crate::observe::Observer;
 use crate::options::{RecordingLevel, SimulationOptions};
 use crate::outcome::Outcome;
+use crate::packets::Packets;
 use crate::panics::catch_node_panic;
 use crate::recovery::Recovery;
 use crate::states::StateRecorder;
@@ -92,7 +94,7 @@ use crate::world::fault::EventFilter;
 use crate::world::nemesis::swizzle;
 use crate::world::network::Network;
 
-/// An event in the queue. It is small and `Copy`: payloads wait in a slab.
+/// An event in the queue. It is small and `Copy`: payloads wait in [`Packets`].
 #[derive(Clone, Copy, Debug)]
 enum QueuedEvent {
     /// A message reaches the end of its link.
@@ -159,37 +161,33 @@ pub struct Simulation {
     options: SimulationOptions,
     /// The code under test.
     host: Box<dyn Host>,
+
+    // The event loop.
     now: Instant,
-    phase: SimulationPhase,
     queue: EventQueue<QueuedEvent>,
-    packets: Slab<Packet>,
-    /// The packets that each stalled link holds.
-    held_packets: SortedMap<(Endpoint, Endpoint), Vec<usize>>,
+    lifecycle: Lifecycle,
+    budget: Budget,
+
+    // The simulated world.
     /// The machines, indexed by endpoint: first the nodes and then, with real servers, the clients.
     machines: Vec<SimulatedMachine>,
-    clients: Vec<ClientSlot>,
-    network: Network,
-    streams: OrderedStreams,
     clocks: Clocks,
+    network: Network,
+    packets: Packets,
+
+    // The test.
+    clients: Clients,
     faults: Faults,
     recovery: Recovery,
     observer: Observer,
     states: StateRecorder,
+
+    // The current event.
     /// A buffer for the current handler's effects.
     effects: Effects,
-    /// A buffer for the current client's actions.
-    client_actions: Vec<Action>,
-    /// Until the nodes are set up: the random faults that are due.
-    waiting_for_setup: Option<Vec<ScheduleIndex>>,
-    ended: bool,
-    /// The machine of the administrator, while it runs the command `check`.
-    checking: Option<NodeId>,
     /// The trace event that caused what the simulation is doing now (a fault's start or end, a new
     /// phase); 0 if none.
     cause: u64,
-    /// The number of events handled so far.
-    events: u64,
-    budget: Budget,
 }
 
 impl Simulation {
@@ -212,35 +210,24 @@ impl Simulation {
     ) -> Self {
         let end = Instant::ZERO + options.duration;
         swizzle::expand(&mut options.faults, options.seed, &options.cluster, end);
+
         let cluster = &options.cluster;
         let seed = options.seed;
-        let mut clients = crate::client::create_clients(
-            seed,
-            cluster,
-            &options.workload,
-            options.sessions,
-            options.administrators(),
-        );
-        if options.host.has_client_programs {
-            clients.iter_mut().for_each(crate::client::Client::spare_attempts);
-        }
-        let machines = cluster.nodes().map(|node| SimulatedMachine::new(node, &options)).collect();
         Self {
-            network: Network::new(seed, cluster, &options.network, &options.client_locations()),
-            streams: OrderedStreams::default(),
+            host,
+            now: Instant::ZERO,
+            queue: EventQueue::default(),
+            lifecycle: Lifecycle::new(&options),
+            budget: Budget::new(&options),
+            machines: cluster.nodes().map(|node| SimulatedMachine::new(node, &options)).collect(),
             clocks: Clocks::new(seed, cluster, &options.clock),
+            network: Network::new(seed, cluster, &options.network, &options.client_locations()),
+            packets: Packets::default(),
+            clients: Clients::new(&options),
             faults: Faults::default(),
             recovery: Recovery::default(),
             observer: Observer::new(&options, checkers),
             states: StateRecorder::new(&options),
-            host,
-            now: Instant::ZERO,
-            phase: SimulationPhase::Calm,
-            queue: EventQueue::default(),
-            packets: Slab::default(),
-            held_packets: SortedMap::new(),
-            machines,
-            clients: clients.into_iter().map(ClientSlot::new).collect(),
             effects: Effects {
                 tracing: options.recording >= RecordingLevel::Events
                     || options.watches(|filter| matches!(filter, EventFilter::File(..))),
@@ -249,13 +236,7 @@ impl Simulation {
                 tap_interest: options.tap.as_ref().map(|tap| tap.interest()).unwrap_or_default(),
                 ..Effects::default()
             },
-            client_actions: Vec::new(),
-            waiting_for_setup: options.host.has_setup.then(Vec::new),
-            ended: false,
-            checking: None,
             cause: 0,
-            events: 0,
-            budget: Budget::new(&options),
             options,
         }
     }
@@ -274,6 +255,7 @@ impl Simulation {
         on_progress: &mut dyn FnMut(Instant) -> ControlFlow<()>,
     ) -> Outcome {
         panics::WANTS_BACKTRACE.set(self.options.states_from.is_some());
+
         if let Err(panic) = catch_node_panic(|| self.run_events(on_progress)) {
             let dump = self.dump_at_panic(&panic);
             self.observer.record_panic(self.now, &panic, dump);
@@ -283,8 +265,9 @@ impl Simulation {
 
     fn run_events(&mut self, on_progress: &mut dyn FnMut(Instant) -> ControlFlow<()>) {
         self.begin();
+
         let mut check_limits = |simulation: &mut Self| {
-            if simulation.events < simulation.budget.next_check {
+            if !simulation.budget.is_check_due() {
                 return ControlFlow::Continue(());
             }
             simulation.check_limits(on_progress)
@@ -295,14 +278,16 @@ impl Simulation {
 
         while !self.is_over() && check_limits(self).is_continue() {
             let Some((at, event)) = self.queue.pop() else { break };
-            assert!(self.now <= at, "time never goes back");
-            self.now = at;
-            self.events += 1;
-            self.dispatch(event);
+            self.budget.count_event();
+            self.dispatch(at, event);
         }
     }
 
-    fn dispatch(&mut self, event: QueuedEvent) {
+    /// Advances the clock to the time of an event, and handles the event.
+    fn dispatch(&mut self, at: Instant, event: QueuedEvent) {
+        assert!(self.now <= at, "time never goes back");
+        self.now = at;
+
         match event {
             QueuedEvent::Arrive(packet) => self.on_arrival(packet),
             QueuedEvent::Timer { node, incarnation, timer } => {
@@ -320,7 +305,8 @@ impl Simulation {
                 self.disconnect(client, wake_id, node);
             }
             QueuedEvent::FaultDue(index) => self.on_fault_due(index),
-            QueuedEvent::FaultEnds(_) | QueuedEvent::FaultFlaps(_) if self.do_faults_last() => {}
+            QueuedEvent::FaultEnds(_) | QueuedEvent::FaultFlaps(_)
+                if self.are_faults_permanent() => {}
             QueuedEvent::FaultEnds(fault) => self.end_fault(fault),
             QueuedEvent::FaultFlaps(fault) => self.toggle_flapping_fault(fault),
             QueuedEvent::PowerOff { node, fault, stop_count } => {
@@ -337,24 +323,30 @@ impl Simulation {
             QueuedEvent::SetupTimeout => self.give_up_setup(" within `setup-timeout`"),
             // This event only observes the run, so it is not counted.
             QueuedEvent::PollRecovery => {
-                self.events -= 1;
+                self.budget.refund_event();
                 self.poll_recovery();
             }
             // A replay of a swarm's schedule has neither polls nor their redundant phase changes.
             // They are not counted, so that both runs have the same number of events.
             QueuedEvent::PollSwarm => {
-                self.events -= 1;
+                self.budget.refund_event();
                 self.poll_swarm();
             }
-            QueuedEvent::Phase(phase) if phase <= self.phase || self.is_postponed(phase) => {
-                self.events -= 1;
-            }
+            QueuedEvent::Phase(phase) if !self.is_phase_due(phase) => self.budget.refund_event(),
             QueuedEvent::Phase(phase) => self.enter_phase(phase),
         }
     }
 
+    /// Runs `act` with this trace event as the cause of the facts that it records.
+    fn with_cause<R>(&mut self, cause: u64, act: impl FnOnce(&mut Self) -> R) -> R {
+        let outer_cause = std::mem::replace(&mut self.cause, cause);
+        let result = act(self);
+        self.cause = outer_cause;
+        result
+    }
+
     fn enter_phase(&mut self, phase: SimulationPhase) {
-        self.phase = phase;
+        self.lifecycle.enter(phase);
         match phase {
             SimulationPhase::Calm => {}
             SimulationPhase::Chaos => {

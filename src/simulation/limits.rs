@@ -1,8 +1,8 @@
 //! Stops a run that would not end, or would fill the memory, and tells what kept it busy.
 //!
 //! The event loop compares one counter for each event, and calls [`Simulation::check_limits`] once
-//! in [`CHECK_INTERVAL`] events. Who sends what is counted only while a run has used more than half
-//! of a limit, so other runs do not pay for it.
+//! in [`CHECK_INTERVAL`] events. The actions of nodes are tallied only while a run has used more
+//! than half of a limit, so other runs do not pay for it.
 //!
 //! Events and memory are counted, not measured, and in the same way with and without a trace. So
 //! each repetition of a run stops at the same event, unless its trace is full before.
@@ -25,11 +25,13 @@ use crate::panics::run_node_code;
 
 /// The number of events between two checks.
 const CHECK_INTERVAL: u64 = 1_024;
-/// The same for real programs, where one event may be the start of a process.
+/// The interval for real programs, where one event may be the start of a process.
 const PROGRAM_CHECK_INTERVAL: u64 = 16;
 
 /// The events that any run may have at one instant.
 const BURST_MIN: u64 = 1_000_000;
+/// If a scenario states its pace, the events of this many seconds may happen at one instant.
+const BURST_SECONDS: u64 = 4;
 /// The events of one node per second: more than ten times those of the busiest shipped scenario.
 const NODE_EVENTS_PER_SECOND: u64 = 100_000;
 /// A client that neither pauses nor waits for the network counts as one that needs this time for an
@@ -48,10 +50,12 @@ const TRACE_MIN: u64 = 10_000_000;
 /// The number of activities that a report names.
 const BUSIEST_MAX: usize = 3;
 
-/// The limits of a run.
+/// The limits of a run, and the events that it has spent.
 pub(super) struct Budget {
+    /// The number of events handled so far.
+    events: u64,
     /// The number of events after which the next check is due.
-    pub next_check: u64,
+    next_check: u64,
     events_max: u64,
     /// `None` if the scenario limits the number of events instead.
     pace: Option<Pace>,
@@ -61,22 +65,25 @@ pub(super) struct Budget {
 
 /// A leaky bucket: events fill it, and virtual time drains it. So a storm is stopped as soon in a
 /// long run as in a short one.
+#[derive(Default)]
 struct Pace {
     capacity: u64,
     per_second: u64,
     level: u64,
-    /// The time and the number of events at the last check.
-    checked: (Instant, u64),
+    checked_at: Instant,
+    /// The number of events at the last check.
+    checked_events: u64,
 }
 
 impl Pace {
+    /// The pace that the scenario states, or else a generous estimate from its size and its load.
     fn of(options: &SimulationOptions) -> Self {
         if let Some(per_second) = options.limits.pace {
-            let capacity = per_second.saturating_mul(4);
-            return Self { capacity, per_second, level: 0, checked: (Instant::ZERO, 0) };
+            let capacity = per_second.saturating_mul(BURST_SECONDS);
+            return Self { capacity, per_second, ..Self::default() };
         }
-        let (nodes, workload) = (options.cluster.size() as u64, &options.workload);
-        let operation_events = 20 + 10 * nodes;
+
+        let workload = &options.workload;
         // At a fixed rate, clients catch up without pauses.
         let think = if workload.script.is_some() || workload.rate.is_some() {
             Duration::ZERO
@@ -86,43 +93,80 @@ impl Pace {
         let operation_time = think + 2 * options.network.fast_delay();
         let operations =
             1_000_000_000_u128.div_ceil(operation_time.max(OPERATION_TIME_MIN).as_nanos());
+
+        let nodes = options.cluster.size() as u64;
         let clients = workload.groups().count() as u64;
+        let operation_events = 20 + 10 * nodes;
         // Each node may also exchange messages with each other one, a hundred times a second.
         let of_nodes = nodes * (NODE_EVENTS_PER_SECOND + 200 * nodes);
         Self {
             capacity: BURST_MIN + 4 * nodes * nodes + clients * operation_events,
             per_second: of_nodes + clients * operations as u64 * operation_events,
-            level: 0,
-            checked: (Instant::ZERO, 0),
+            ..Self::default()
         }
     }
 
+    /// Fills and drains the bucket for the time since the last check. `events` is the run's total.
     fn advance(&mut self, now: Instant, events: u64) {
-        let (then, before) = std::mem::replace(&mut self.checked, (now, events));
-        let drained = now.since(then).as_nanos() * u128::from(self.per_second) / 1_000_000_000;
-        self.level = u128::from(self.level + events - before).saturating_sub(drained) as u64;
+        let filled = self.level + events - self.checked_events;
+        let elapsed = now.since(self.checked_at);
+        let drained = elapsed.as_nanos() * u128::from(self.per_second) / 1_000_000_000;
+
+        self.level = u128::from(filled).saturating_sub(drained) as u64;
+        self.checked_at = now;
+        self.checked_events = events;
     }
 }
 
 impl Budget {
     pub fn new(options: &SimulationOptions) -> Self {
-        let (nodes, limits) = (options.cluster.size() as u64, options.limits);
+        let limits = options.limits;
+        let nodes = options.cluster.size() as u64;
         let clients = options.workload.groups().count() as u64;
+
         // Some full mailboxes, and a few messages on each link.
         let messages =
             MESSAGES_MIN + nodes.min(16) * MAILBOX_MAX as u64 + 4 * nodes * nodes + 1_000 * clients;
+
         Self {
+            events: 0,
             next_check: 0,
             events_max: limits
                 .events
-                .into_iter()
-                .chain(options.events_max)
-                .min()
-                .unwrap_or(u64::MAX),
+                .unwrap_or(u64::MAX)
+                .min(options.events_max.unwrap_or(u64::MAX)),
             pace: limits.events.is_none().then(|| Pace::of(options)),
             memory_max: limits.memory.unwrap_or(messages * MESSAGE_BYTES),
             trace_max: limits.trace.unwrap_or(TRACE_MIN + 20 * nodes * nodes),
         }
+    }
+
+    pub const fn events(&self) -> u64 {
+        self.events
+    }
+
+    #[inline]
+    pub const fn count_event(&mut self) {
+        self.events += 1;
+    }
+
+    /// Takes the current event out of the count again.
+    pub const fn refund_event(&mut self) {
+        assert!(self.events > 0, "the current event has been counted");
+        self.events -= 1;
+    }
+
+    #[inline]
+    pub const fn is_check_due(&self) -> bool {
+        self.events >= self.next_check
+    }
+
+    /// Plans the next check after `interval` events, or earlier to meet half or all of `events_max`
+    /// exactly.
+    fn plan_check(&mut self, interval: u64) {
+        let thresholds = [self.events_max / 2, self.events_max, self.events + interval];
+        let next = thresholds.into_iter().filter(|&threshold| threshold > self.events).min();
+        self.next_check = next.expect("the interval ends later");
     }
 }
 
@@ -168,7 +212,10 @@ impl Simulation {
             self.observer.set_tally(None);
             return self.cut_off(StopCause::Interrupted);
         }
-        let (events, memory, budget) = (self.events, self.memory(), &mut self.budget);
+
+        let memory = self.memory();
+        let budget = &mut self.budget;
+        let events = budget.events;
         let pace = budget.pace.as_mut().map(|pace| {
             pace.advance(self.now, events);
             (StopCause::Pace, pace.level, pace.capacity)
@@ -177,52 +224,56 @@ impl Simulation {
             Some((StopCause::Events, events, budget.events_max)),
             pace,
             Some((StopCause::Memory, memory, budget.memory_max)),
-            Some((StopCause::Trace, self.observer.trace.kept_count() as u64, budget.trace_max)),
         ];
-        let mut usages = usages.into_iter().flatten();
+
         let is_counting = self.observer.tally.is_some();
-        // A run that jumps over a limit goes on until the next check, so that the report can name
-        // the cause. The number of events is exact.
-        let is_spent = |&(cause, used, max): &(StopCause, u64, u64)| {
-            used >= max && (is_counting || cause == StopCause::Events)
-        };
-        // A trace must not change where the other limits stop a run, so it starts no count.
-        let is_full =
-            |&(cause, used, max): &(StopCause, u64, u64)| cause == StopCause::Trace && used >= max;
-        if let Some((cause, ..)) = usages.clone().find(|usage| is_spent(usage) || is_full(usage)) {
-            return self.cut_off(cause);
+        let mut is_near = false;
+        for (cause, used, max) in usages.into_iter().flatten() {
+            // A run that jumps over a limit goes on until the next check, so that the report can
+            // name the cause. The number of events is exact.
+            if used >= max && (is_counting || cause == StopCause::Events) {
+                return self.cut_off(cause);
+            }
+            is_near |= used >= max / 2;
         }
-        let is_near = usages.any(|(cause, used, max)| cause != StopCause::Trace && used >= max / 2);
+
+        // A trace must not change where the other limits stop a run, so it starts no tally.
+        if self.observer.trace.kept_count() as u64 >= budget.trace_max {
+            return self.cut_off(StopCause::Trace);
+        }
+
         if is_near != is_counting {
-            self.observer
-                .set_tally(is_near.then(|| Tally { after: events, counts: SortedMap::new() }));
+            let tally = is_near.then(|| Tally { after: events, counts: SortedMap::new() });
+            self.observer.set_tally(tally);
         }
+
         let interval = if self.options.host.has_slow_events() {
             PROGRAM_CHECK_INTERVAL
         } else {
             CHECK_INTERVAL
         };
-        let thresholds = [budget.events_max / 2, budget.events_max, events + interval];
-        let next = thresholds.into_iter().filter(|threshold| *threshold > events).min();
-        budget.next_check = next.expect("the interval ends later");
+        budget.plan_check(interval);
         ControlFlow::Continue(())
     }
 
     /// The estimated memory of undelivered messages and queued events, in bytes.
     fn memory(&self) -> u64 {
-        let at_machines = self.machines.iter().map(|it| it.mailbox.len() + it.pending.len());
+        let at_machines =
+            self.machines.iter().map(|machine| machine.mailbox.len() + machine.pending.len());
         let messages = self.packets.len() + at_machines.sum::<usize>();
         messages as u64 * MESSAGE_BYTES + self.queue.count() as u64 * EVENT_BYTES
     }
 
+    /// Stops the run, and reports the commonest actions of its tally.
     fn cut_off(&mut self, cause: StopCause) -> ControlFlow<()> {
         let tally = self.observer.tally.take();
-        let counted_events = tally.as_ref().map_or(0, |tally| self.events - tally.after);
+        let counted_events = tally.as_ref().map_or(0, |tally| self.budget.events - tally.after);
         let busiest = tally.map(Tally::busiest).unwrap_or_default();
-        self.observer.cutoff = Some(Cutoff { cause, counted_events, busiest });
+        self.observer.outcome.cutoff = Some(Cutoff { cause, counted_events, busiest });
         ControlFlow::Break(())
     }
 
+    /// Adds a timer that has fired to the tally.
     #[cold]
     pub(super) fn count_timer(&mut self, node: NodeId, timer: TimerKey) {
         let mut name = TraceText::default();

@@ -1,26 +1,24 @@
 //! Ordered links: connections between nodes, as in TCP.
 //!
-//! The network decides when each message would arrive. This module makes an early message wait for
-//! those that were sent before it on the same link. A new connection begins with a hello in each
-//! direction, which is ordered like any other message. So a node is notified of the connection
-//! ([`Node::on_link`]) before anything arrives on it, and after all messages of the old one.
+//! The network decides when each message would arrive, and `Packets` makes an early message wait
+//! for those that were sent before it on the same link. A new connection begins with a hello in
+//! each direction, which is ordered like any other message. So a node is notified of the connection
+//! (`Node::on_link`) before anything arrives on it, and after all messages of the old one.
 //!
 //! ```text
 //!     a cut, or a process that stops        the link is open, and both processes run
 //!     -> 500 ms of silence -> Down          -> hello, both ways -> Up
 //! ```
 
-use std::collections::VecDeque;
 use std::time::Duration;
 
 use elara_base::node::LinkState;
 use elara_base::node::host::Input;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::random::Probability;
-use elara_base::primitives::sorted::SortedMap;
-use elara_base::trace::{Endpoint, Fact};
+use elara_base::trace::Fact;
 
-use crate::delivery::{Packet, PacketContent};
+use crate::packets::PacketContent;
 use crate::world::fault::{HELLO, LinkChange};
 use crate::world::network::Envelope;
 use crate::world::network::effect::{Impairment, InFlight, LinkEffect};
@@ -32,68 +30,13 @@ const LINK_TIMEOUT: Duration = Duration::from_millis(500);
 /// The size of the first message of a connection, in bytes.
 const HELLO_BYTES: usize = 64;
 
-/// The messages in flight on ordered links, by sender and receiver.
-pub(super) type OrderedStreams = SortedMap<(Endpoint, Endpoint), OrderedStream>;
-
-#[derive(Debug, Default)]
-pub(super) struct OrderedStream {
-    /// The numbers of the messages in flight, in the order in which they were sent.
-    in_flight: VecDeque<u64>,
-    /// The packets that arrived out of order, by number.
-    out_of_order: SortedMap<u64, usize>,
-}
-
 impl Simulation {
-    pub(super) fn push_to_stream(&mut self, from: Endpoint, to: Endpoint, number: u64) {
-        if self.network.is_ordered(from, to) {
-            self.streams.entry((from, to)).or_default().in_flight.push_back(number);
-        }
-    }
-
-    /// Whether a packet is the oldest one in flight on its ordered link.
-    pub(super) fn is_next_on_link(&self, packet: &Packet) -> bool {
-        self.streams[&(packet.from, packet.to)].in_flight.front() == Some(&packet.number)
-    }
-
-    /// Buffers a message that has overtaken an earlier one. Returns whether it did.
-    pub(super) fn buffer_if_out_of_order(&mut self, key: usize) -> bool {
-        if self.streams.is_empty() {
-            return false;
-        }
-        let packet = &self.packets[key];
-        let Some(stream) = self.streams.get_mut(&(packet.from, packet.to)) else { return false };
-        let is_early = stream.in_flight.front().is_some_and(|&first| first < packet.number);
-        if is_early {
-            stream.out_of_order.insert(packet.number, key);
-        }
-        is_early
-    }
-
-    /// Removes a message that arrived or was lost. The next one may be waiting already.
-    #[inline]
-    pub(super) fn remove_from_stream(&mut self, from: Endpoint, to: Endpoint, number: u64) {
-        if !self.streams.is_empty() {
-            self.release_next(from, to, number);
-        }
-    }
-
-    fn release_next(&mut self, from: Endpoint, to: Endpoint, number: u64) {
-        let Some(stream) = self.streams.get_mut(&(from, to)) else { return };
-        if let Some(index) = stream.in_flight.iter().position(|&other| other == number) {
-            stream.in_flight.remove(index);
-        }
-        if let Some(next) = stream.in_flight.front()
-            && let Some(key) = stream.out_of_order.remove(next)
-        {
-            self.queue.push(self.now, QueuedEvent::Arrive(key));
-        }
-    }
-
     /// Opens new connections between a started process and all peers that it can reach.
     pub(super) fn connect(&mut self, node: NodeId, cause: u64) {
         if !self.options.network.ordered {
             return;
         }
+
         for peer in self.options.cluster.nodes().filter(|&peer| peer != node) {
             self.network.lose_in_flight(peer.into(), node.into());
             if self.is_connected(node, peer) {
@@ -113,8 +56,8 @@ impl Simulation {
     }
 
     pub(super) fn send_hello(&mut self, from: NodeId, to: NodeId, cause: u64) {
-        let (from, to) = (from.into(), to.into());
-        let envelope = Envelope { from, to, kind: HELLO, size: HELLO_BYTES };
+        let envelope =
+            Envelope { from: from.into(), to: to.into(), kind: HELLO, size: HELLO_BYTES };
         self.transmit(envelope, 0, PacketContent::Hello, cause);
     }
 
@@ -160,6 +103,7 @@ impl Simulation {
         }
     }
 
+    /// Whether both nodes run, and the link between them is open.
     pub(super) fn is_connected(&mut self, one: NodeId, other: NodeId) -> bool {
         [one, other].iter().all(|node| self.machines[node.index()].is_up)
             && self.network.is_open(one.into(), other.into())
@@ -170,6 +114,7 @@ impl Simulation {
         if !self.options.network.ordered || !matches!(effect.impairment, Impairment::Cut(_)) {
             return Vec::new();
         }
+
         let links = effect.links.iter().filter(|&(from, to)| self.network.is_ordered(from, to));
         links.map(|(from, to)| (NodeId(from.0), NodeId(to.0))).collect()
     }
@@ -177,8 +122,11 @@ impl Simulation {
     /// A fault's effect on connections: TCP needs both directions, so a one-way cut or 100% loss
     /// cuts both.
     pub(super) fn connection_effect(&self, effect: LinkEffect) -> LinkEffect {
+        if !self.options.network.ordered {
+            return effect;
+        }
+
         let impairment = match effect.impairment {
-            _ if !self.options.network.ordered => return effect,
             Impairment::Changed(LinkChange { loss: Some(Probability::ALWAYS), .. }) => {
                 Impairment::Cut(InFlight::Kept)
             }

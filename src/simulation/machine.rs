@@ -52,7 +52,7 @@ pub(super) struct PowerCountdown {
     pub fault: FaultId,
 }
 
-/// A process has been asked to stop.
+/// The state of a process that has been asked to stop.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Stopping {
     pub fault: FaultId,
@@ -60,10 +60,18 @@ pub(super) struct Stopping {
     pub restart: Option<Duration>,
 }
 
+/// One fault's pause of a process.
+pub(super) struct Pause {
+    pub fault: FaultId,
+    /// Whether the kernel keeps running. Only a pause that halts it too stops the handlers.
+    pub kernel_goes_on: bool,
+}
+
 #[expect(clippy::struct_excessive_bools, reason = "they are independent")]
 pub(super) struct SimulatedMachine {
     pub id: NodeId,
     pub is_up: bool,
+    /// The number of processes that the machine has started.
     pub incarnation: u32,
     /// Whether the node has ever completed `on_start` and the recoveries that it began.
     pub initialized: bool,
@@ -71,28 +79,34 @@ pub(super) struct SimulatedMachine {
     pub first_start: bool,
     /// Whether the next start is a boot of the machine, not only a restart of the process.
     pub needs_boot: bool,
+
     pub disk: SimulatedDisk,
     /// The number of disk calls that have ended. A crash undoes later ones.
     pub disk_calls: u64,
     /// The last operation that changed the disk: the cause of its handler, and its description.
     pub last_disk_change: Option<(u64, &'static str)>,
+
     pub random: Stream,
     pub timers: Timers,
     pub mailbox: VecDeque<QueuedInput>,
     pub pending: VecDeque<PendingEffect>,
+    /// The trace event that caused the handler whose effects are pending.
     pub pending_cause: u64,
     pub busy_until: Instant,
     /// The time of the queued wake-up; others are stale.
     pub wake_at: Option<Instant>,
+
+    /// Since when the handlers have been stopped by a pause.
     pub paused_since: Option<Instant>,
-    /// The faults that pause it, each with whether its kernel goes on. Only the others stop its
-    /// handlers, and count for `paused_since`.
-    pub paused_by: Vec<(FaultId, bool)>,
+    pub paused_by: Vec<Pause>,
+
+    /// The processor time of each handler.
     pub handler_time: Duration,
     /// The handler time under each active `slow-cpu` fault.
     slowdowns: Vec<(FaultId, Duration)>,
     /// The enabled fault points, by name.
     pub fault_points: Vec<(FaultId, &'static str)>,
+
     /// The last role that the process claimed in each group.
     pub roles: SortedMap<GroupId, (Generation, Role)>,
     /// The groups in which it has claimed `Recovering`, and not yet `Recovered`.
@@ -100,6 +114,7 @@ pub(super) struct SimulatedMachine {
     /// The connections that the process believes to be open, with their opening times. Empty
     /// without ordered links.
     pub connections: SortedMap<NodeId, Instant>,
+
     /// The number of stops and power losses. A restart that was planned for an earlier one is
     /// stale.
     pub stop_count: u32,
@@ -107,9 +122,12 @@ pub(super) struct SimulatedMachine {
     pub stopped_by: Option<FaultId>,
     pub outage: Option<Outage>,
     pub stopping: Option<Stopping>,
-    /// The version of the last process, and that of the next one.
+
+    /// The version of the last process.
     pub version: &'static str,
+    /// The version of the next process.
     pub installed_version: &'static str,
+
     /// Whether a disk operation that began before the recovery phase has failed. The process may
     /// get the error only in the recovery phase. If it then stops itself, an operator restarts it.
     pub disk_has_failed: bool,
@@ -118,6 +136,7 @@ pub(super) struct SimulatedMachine {
     /// The cause and the file of each running background sync. Empty unless the effects name their
     /// files.
     pub sync_causes: SortedMap<DiskTicket, (u64, Traced<DiskFile>)>,
+
     pub power_countdown: Option<PowerCountdown>,
     /// The number of consecutive power failures during recovery.
     pub repeated_outages: u32,
@@ -132,9 +151,10 @@ impl SimulatedMachine {
         if let Some((_, sync)) = options.added_sync.as_ref().filter(|(node, _)| *node == id) {
             disk.add_sync(sync.clone());
         }
-        if let Some(kind) = options.deployment.as_ref().and_then(|it| it.kind_of(id)) {
+        if let Some(kind) = options.server_kind(id) {
             disk.spare(kind.files.iter().map(|(path, _)| path.clone()).collect());
         }
+
         Self {
             id,
             is_up: false,
@@ -178,15 +198,21 @@ impl SimulatedMachine {
         self.is_up && self.incarnation == incarnation
     }
 
+    /// Whether the machine has never started, and no fault keeps it from doing so.
+    pub const fn awaits_first_start(&self) -> bool {
+        self.incarnation == 0 && self.stopped_by.is_none()
+    }
+
     /// Whether the process has run `on_start`, and has not decided to exit. A handler that gives
     /// up, for example after a disk error, may leave its memory in any state.
     pub fn has_valid_memory(&self) -> bool {
-        let awaits_start = self.mailbox.front().is_some_and(|it| matches!(it.input, Input::Start));
-        let will_exit = self.pending.iter().any(|it| matches!(it.effect, Effect::Stop(_)));
+        let awaits_start =
+            self.mailbox.front().is_some_and(|next| matches!(next.input, Input::Start));
+        let will_exit = self.pending.iter().any(|later| matches!(later.effect, Effect::Stop(_)));
         self.is_up && !awaits_start && !will_exit
     }
 
-    /// Whether it is down, or has restarted and not yet recovered.
+    /// Whether the node is down, or has restarted and not yet recovered.
     pub fn is_down_or_recovering(&self) -> bool {
         let will_recover =
             |pending: &PendingEffect| matches!(pending.effect, Effect::Claim(_, Claim::Recovering));
@@ -198,8 +224,8 @@ impl SimulatedMachine {
     /// Whether this fault keeps the machine down or paused, or waits for its process to end.
     pub fn is_held_by(&self, fault: FaultId) -> bool {
         self.stopped_by == Some(fault)
-            || self.stopping.is_some_and(|it| it.fault == fault)
-            || self.paused_by.iter().any(|&(pause, _)| pause == fault)
+            || self.stopping.is_some_and(|stopping| stopping.fault == fault)
+            || self.paused_by.iter().any(|pause| pause.fault == fault)
     }
 
     /// A snapshot of the disk. The machine does not notice it.
@@ -218,11 +244,15 @@ impl SimulatedMachine {
     /// The disk changes before and after the current point, if the handler is between two of them.
     pub fn crash_point(&self) -> Option<(&'static str, &'static str)> {
         let (cause, last) = self.last_disk_change?;
-        let mut changes = self.pending.iter().filter_map(|pending| match &pending.effect {
+        if cause != self.pending_cause {
+            return None; // the last change belongs to an earlier handler
+        }
+
+        let next = self.pending.iter().find_map(|pending| match &pending.effect {
             Effect::Disk { action, .. } => action.change(),
             _ => None,
-        });
-        changes.next().filter(|_| cause == self.pending_cause).map(|next| (last, next))
+        })?;
+        Some((last, next))
     }
 
     pub fn is_mailbox_full(&self) -> bool {
@@ -247,6 +277,7 @@ impl SimulatedMachine {
                 }
             }
         });
+
         self.timers = Timers::default();
         self.wake_at = None;
         self.busy_until = Instant::ZERO;
@@ -254,17 +285,20 @@ impl SimulatedMachine {
         self.paused_by.clear();
         self.sync_causes.clear();
         self.roles.clear();
-        // A node that stops during its first recovery has acknowledged nothing, so its next start
-        // is a first start again.
-        self.initialized &= !self.first_start || self.recovering.is_empty();
-        self.recovering.clear();
         self.connections.clear();
         self.power_countdown = None;
+
+        // A node that stops during its first recovery has acknowledged nothing, so its next start
+        // is a first start again.
+        if self.first_start && !self.recovering.is_empty() {
+            self.initialized = false;
+        }
+        self.recovering.clear();
     }
 
     /// Whether effects are pending that would also exist if nobody looked at the run.
     pub fn has_pending_actions(&self) -> bool {
-        self.pending.iter().any(|it| !matches!(it.effect, Effect::Note(..) | Effect::Tap(_)))
+        self.pending.iter().any(|later| !matches!(later.effect, Effect::Note(..) | Effect::Tap(_)))
     }
 
     /// When the next pending effect is due, or the handler ends; `None` if the machine is idle.

@@ -1,7 +1,6 @@
 //! Gives the meter of a run those facts that are no events.
 
 use elara_base::primitives::ids::NodeId;
-use elara_base::primitives::time::Instant;
 use elara_base::system::SERVICE_CALLED;
 use elara_checkers::metrics::leadership::{LeaderSpan, LeaderTerm};
 use elara_checkers::metrics::{MeasuredClients, Meter, RunTotals};
@@ -22,7 +21,7 @@ pub(super) fn new_meter(SimulationOptions { workload, cluster, .. }: &Simulation
     })
 }
 
-/// Whether only a `heal` or the recovery phase ends it.
+/// Whether only a `heal` or the recovery phase ends the fault.
 fn is_endless(scheduled: &ScheduledFault) -> bool {
     scheduled.lasts.is_none() && scheduled.fault.traits().ends == FaultEnd::WhenUndone
 }
@@ -32,12 +31,14 @@ fn members(span: LeaderSpan, outcome: &Outcome, cluster: &Cluster) -> Vec<NodeId
     if let Some(kind) = cluster.kinds.iter().find(|kind| kind.nodes.contains(&span.node)) {
         return kind.nodes.clone();
     }
+
     let followers = outcome.followers.get(&span.group);
     let is_member =
         |node: &NodeId| *node == span.node || followers.is_none_or(|all| all.contains(node));
     cluster.members().filter(is_member).collect()
 }
 
+/// A leader's time in office, with its members and the faults that stalled it.
 fn term(span: LeaderSpan, outcome: &Outcome, cluster: &Cluster) -> LeaderTerm {
     let next =
         outcome.leaders.iter().find(|next| next.group == span.group && span.from < next.from);
@@ -55,13 +56,13 @@ fn term(span: LeaderSpan, outcome: &Outcome, cluster: &Cluster) -> LeaderTerm {
 
 pub(super) fn totals(outcome: &Outcome, options: &SimulationOptions) -> RunTotals {
     let service_calls = outcome.coverage.get(SERVICE_CALLED).copied().unwrap_or(0);
-    let recovery = Instant::ZERO + options.duration;
+    let recovery = options.recovery_start();
     let mut healed = outcome.faults.iter().filter(|fault| fault.to == recovery);
+    let is_healing_forced = healed.any(|fault| is_endless(options.fault(fault.index)));
+
     RunTotals {
         terms: outcome.leaders.iter().map(|span| term(*span, outcome, &options.cluster)).collect(),
-        forced_healing: healed
-            .any(|fault| is_endless(options.fault(fault.index)))
-            .then_some(recovery),
+        forced_healing: is_healing_forced.then_some(recovery),
         messages: outcome.node_messages + 2 * service_calls,
         fsyncs: outcome.disk.syncs,
     }
@@ -71,7 +72,7 @@ impl Simulation {
     /// Ends the fixed rate, and counts the operations with which clients are still behind.
     pub(super) fn end_schedules(&mut self) {
         let meter = &mut self.observer.checkers.meter().service;
-        for slot in &mut self.clients {
+        for slot in self.clients.iter_mut() {
             slot.client
                 .end_schedule(self.now, |client, due| meter.on_missed(client, due, self.now));
         }

@@ -23,13 +23,12 @@ use regex_lite::Regex;
 use crate::Simulation;
 use crate::limits::Tally;
 use crate::options::{RecordingLevel, SimulationOptions};
-use crate::outcome::{
-    Cutoff, LeaderSpan, NoticeCount, OperationCounts, Outcome, RunPhase, TimelineStep,
-};
+use crate::outcome::{LeaderSpan, NoticeCount, OperationCounts, Outcome, RunPhase, TimelineStep};
 use crate::panics::{NodePanic, run_node_code};
 use crate::world::network::NetworkStatistics;
 
-const TIMELINE_STEPS: u64 = 72;
+/// The number of steps into which the timeline divides the `duration` of a run.
+const TIMELINE_STEPS: u32 = 72;
 
 /// A run that stops at a wrong answer lacks the verdicts of its other checkers. That pays only if
 /// this part of its `duration` is left: with slow events, and with fast ones.
@@ -46,7 +45,7 @@ pub(super) fn early_stop_until(options: &SimulationOptions) -> Instant {
 }
 
 pub(super) fn timeline_step(options: &SimulationOptions) -> Duration {
-    (options.duration / TIMELINE_STEPS as u32).max(Duration::from_millis(1))
+    (options.duration / TIMELINE_STEPS).max(Duration::from_millis(1))
 }
 
 /// Everything that observes the run without influencing it.
@@ -55,9 +54,10 @@ pub(super) struct Observer {
     pub checkers: Checkers,
     /// The classes of facts that the trace, the checkers or the summary need.
     interest: Interest,
-    /// The same without those that only the tally needs.
+    /// The value of `interest` while there is no tally.
     usual_interest: Interest,
     pub outcome: Outcome,
+
     pub delivered: u64,
     /// Messages that reached the end of their link, but not their receiver.
     pub dropped_at_receiver: u64,
@@ -65,15 +65,18 @@ pub(super) struct Observer {
     pub misaddressed: u64,
     /// Messages of nodes to themselves, which do not use the network.
     pub loopback: u64,
-    /// Counts who does what, while the run is near a limit.
+
+    /// Counts the actions of nodes and clients, while the run is near a limit.
     pub tally: Option<Tally>,
-    pub cutoff: Option<Cutoff>,
+    /// The checker whose first violation ends the run.
     stop_at: Option<String>,
     pub early_stop_until: Instant,
     watched_lines: Vec<(&'static str, Regex)>,
     pub recording: RecordingLevel,
+
     /// The index of each client's group in the workload.
     client_groups: Vec<usize>,
+    /// The time of each client's latest invocation.
     invoked_at: Vec<Instant>,
     /// The servers whose logs do not show that they step down. Each is taken to lead until another
     /// one does.
@@ -85,18 +88,24 @@ pub(super) struct Observer {
 impl Observer {
     pub fn new(options: &SimulationOptions, mut checkers: Checkers) -> Self {
         *checkers.meter() = crate::metrics::new_meter(options);
+
         let summary = Interest::CLAIMS.and(Interest::HISTORY).and(Interest::FAULTS);
         let is_traced = options.recording >= RecordingLevel::Events;
         let wanted = if is_traced { Interest::ALL } else { summary };
+
         let client_groups: Vec<usize> = options.workload.groups().collect();
         let step = timeline_step(options);
         let servers = options.deployment.iter().flat_map(Deployment::nodes);
         let silent = servers.filter(|(_, kind, _)| !kind.logs_role(Role::Follower));
         let compiled =
             |&pattern| (pattern, Regex::new(pattern).expect("it was checked with the scenario"));
+
         Self {
             silent_leaders: silent.map(|(server, ..)| server).collect(),
-            notices: options.deployment.as_ref().map(|it| (NoticeReader::default(), it.size())),
+            notices: options
+                .deployment
+                .as_ref()
+                .map(|servers| (NoticeReader::default(), servers.size())),
             trace: if is_traced { Trace::kept() } else { Trace::default() },
             interest: wanted.and(checkers.interest),
             usual_interest: wanted.and(checkers.interest),
@@ -111,7 +120,6 @@ impl Observer {
             misaddressed: 0,
             loopback: 0,
             tally: None,
-            cutoff: None,
             stop_at: options.stop_at.clone(),
             early_stop_until: early_stop_until(options),
             watched_lines: options.watched_lines.iter().map(compiled).collect(),
@@ -148,12 +156,14 @@ impl Observer {
         number
     }
 
+    /// Shows an event to the summary and to the checkers, and collects their violations.
     fn notify(&mut self, event: &Event, class: Interest) {
         if class == Interest::FAULTS {
             self.outcome.health.observe(event);
         }
         self.summarize(event);
         self.count_notice(event);
+
         let Self { checkers, outcome, stop_at, early_stop_until, .. } = self;
         checkers.observe(event, class, |property, violation, novelty| {
             let is_wrong_answer = property.severity <= Severity::WrongAnswer
@@ -168,12 +178,14 @@ impl Observer {
     fn count_notice(&mut self, event: &Event) {
         let Some((reader, servers)) = &mut self.notices else { return };
         let Some((kind, reason)) = reader.read(event) else { return };
+
         let new = NoticeCount { first: event.at, ..NoticeCount::default() };
         let notice = self.outcome.notices.entry((kind, reason.to_owned())).or_insert(new);
         notice.count += 1;
         notice.machines.extend(event.endpoint(*servers, |_| None));
     }
 
+    /// Updates the parts of the outcome that reports show: operations, phases and leaders.
     fn summarize(&mut self, event: &Event) {
         match &event.fact {
             Fact::History(history) => self.count_operation(history),
@@ -185,10 +197,13 @@ impl Observer {
                     for earlier in self.silent_leaders.clone() {
                         self.end_leadership(earlier, Some(event.group), event.at);
                     }
-                    let (generation, from) = (*generation, event.at);
-                    let group = event.group;
-                    let span = LeaderSpan { node, group, generation, from, to: Instant::MAX };
-                    self.outcome.leaders.push(span);
+                    self.outcome.leaders.push(LeaderSpan {
+                        node,
+                        group: event.group,
+                        generation: *generation,
+                        from: event.at,
+                        to: Instant::MAX,
+                    });
                 } else {
                     self.outcome.followers.entry(event.group).or_default().insert(node);
                 }
@@ -222,34 +237,40 @@ impl Observer {
 
     /// Ends the leadership of one group at a node, or of all groups if the node stopped.
     fn end_leadership(&mut self, node: NodeId, group: Option<GroupId>, at: Instant) {
-        let must_end = |span: &&mut LeaderSpan| {
-            span.node == node && span.to == Instant::MAX && group.is_none_or(|id| id == span.group)
-        };
-        self.outcome.leaders.iter_mut().filter(must_end).for_each(|span| span.to = at);
+        for span in &mut self.outcome.leaders {
+            let is_open = span.to == Instant::MAX;
+            if is_open && span.node == node && group.is_none_or(|group| group == span.group) {
+                span.to = at;
+            }
+        }
     }
 
+    /// Adds the invocation or the end of an operation to the history, the timeline and the totals.
     fn count_operation(&mut self, event: &HistoryEvent) {
         let client = event.client.index();
         if self.recording >= RecordingLevel::History {
             self.outcome.history.push(event.clone());
         }
+
         let Some(&group) = self.client_groups.get(client) else { return }; // an administrator
         if event.phase == Phase::Invoke {
             self.invoked_at[client] = event.at;
             return;
         }
+
         let step_ns = elara_base::primitives::time::nanos(self.outcome.step);
-        let [first, last] =
-            [self.invoked_at[client], event.at].map(|at| (at.as_nanos() / step_ns) as usize);
+        let first = (self.invoked_at[client].as_nanos() / step_ns) as usize;
+        let last = (event.at.as_nanos() / step_ns) as usize;
         let steps = &mut self.outcome.timeline[group];
         if steps.len() <= last {
             steps.resize(last + 1, TimelineStep::default());
         }
         steps[last].ended.add(event.phase);
-        // A command works while it runs.
+        // A client that runs a command is working, not waiting.
         if event.operation.function != functions::RUN {
             steps[last.min(first + 1)..last].iter_mut().for_each(|step| step.has_waited = true);
         }
+
         self.outcome.operations.add(event.phase);
         if let Some(phase) = self.outcome.phases.last_mut() {
             phase.operations.add(event.phase);
@@ -266,6 +287,7 @@ impl Observer {
         *self.outcome.coverage.entry(point).or_default() += 1;
     }
 
+    /// Notes which of the watched patterns match a line of a node's log.
     pub fn read_log(&mut self, node: NodeId, at: Instant, line: &str) {
         let matching = self.watched_lines.iter().filter(|(_, regex)| regex.is_match(line));
         self.outcome.logged.extend(matching.map(|&(pattern, _)| (pattern, node, at)));
@@ -281,8 +303,9 @@ impl Observer {
         if self.has_panicked() {
             return;
         }
+
         let NodePanic { node, message, location, .. } = panic;
-        let place = location.as_ref().map(|it| format!(", at {it}")).unwrap_or_default();
+        let place = location.as_ref().map(|place| format!(", at {place}")).unwrap_or_default();
         let message = Text::from(format!("{node} panicked: ")).quote(message).quote(place);
         let violation = Violation::new(at, message);
         let violation =
@@ -290,23 +313,25 @@ impl Observer {
         self.outcome.add_violation(PANIC, violation, Novelty::New, self.stop_at.as_deref());
     }
 
+    /// Asks the checkers for their final verdicts, and completes the outcome.
     pub fn into_outcome(mut self, end: Instant, network: NetworkStatistics) -> (Outcome, Meter) {
         self.end_phase(end);
-        // Whoever stops a run at a violation does not wait for other verdicts.
+
+        // A run that was told to stop at a violation does not wait for other verdicts.
         let is_at_stop = |property: Property| self.stop_at.as_deref() == Some(property.name);
-        let is_answered = self.outcome.ended_by.is_some_and(is_at_stop);
+        let has_stopped_early = self.outcome.ended_by.is_some_and(is_at_stop);
         self.outcome.found_under_way = self.outcome.violations.len();
-        for (property, verdict) in if is_answered { Vec::new() } else { self.checkers.finish(end) }
-        {
+        let verdicts = if has_stopped_early { Vec::new() } else { self.checkers.finish(end) };
+        for (property, verdict) in verdicts {
             match verdict {
                 Verdict::Violation(found) => self.outcome.violations.push((property, found)),
                 verdict => self.outcome.verdicts.push((property, verdict)),
             }
         }
-        self.outcome.figures = self.checkers.figures();
-        self.outcome.cutoff = self.cutoff;
-        self.outcome.stop_at = self.stop_at;
+
         let mut outcome = self.outcome;
+        outcome.figures = self.checkers.figures();
+        outcome.stop_at = self.stop_at;
         outcome.health.finish(end);
         for span in &mut outcome.leaders {
             span.to = span.to.min(end);
@@ -314,6 +339,7 @@ impl Observer {
         outcome.digest = self.trace.digest();
         (outcome.trace, outcome.texts) = self.trace.into_events();
         outcome.end = end;
+
         outcome.network = network;
         outcome.network.sent += self.misaddressed + self.loopback;
         outcome.network.lost += self.dropped_at_receiver + self.misaddressed;
@@ -323,6 +349,7 @@ impl Observer {
 }
 
 impl Outcome {
+    /// Lists a violation unless it is a repetition, and notes if it ends the run.
     fn add_violation(
         &mut self,
         property: Property,
@@ -346,29 +373,28 @@ impl Simulation {
         let nodes: Vec<_> = running
             .filter_map(|machine| Some((machine.id, self.host.memory(machine.id)?)))
             .collect();
+
         let moment = Moment { at: self.now, event };
         let states = &self.states;
-        let dump = &|| states.has_budget().then(|| states.dump(moment.at, &nodes, None))?;
+        let dump =
+            &|| if states.has_budget() { states.dump(moment.at, &nodes, None) } else { None };
         let inspection = Inspection { moment, handled_by, nodes: &nodes, dump };
 
         // An invariant catches its own panics. As node code, it does not print them.
         let observer = &mut self.observer;
         let node = handled_by.unwrap_or(NodeId(0));
-        for (property, mut violation, novelty) in
-            run_node_code(node, || observer.checkers.inspect(inspection))
-        {
+        let violations = run_node_code(node, || observer.checkers.inspect(inspection));
+
+        let stop_at = observer.stop_at.as_deref();
+        for (property, mut violation, novelty) in violations {
             if novelty != Novelty::Repeated {
                 violation.dump = states.dump(moment.at, &nodes, handled_by);
             }
-            observer.outcome.add_violation(
-                property,
-                violation,
-                novelty,
-                observer.stop_at.as_deref(),
-            );
+            observer.outcome.add_violation(property, violation, novelty, stop_at);
         }
     }
 
+    /// Shows a system call or a frame of this machine to the run's tap.
     pub(super) fn tap(&self, machine: Endpoint, item: &Tapped) {
         let tap = self.options.tap.as_ref().expect("only a tap asks for items");
         let clients = self.observer.client_groups.len();

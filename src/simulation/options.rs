@@ -9,7 +9,7 @@ use elara_base::node::tap::Tap;
 use elara_base::node::unsynced::AddedSync;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::time::Instant;
-use elara_base::system::deployment::Deployment;
+use elara_base::system::deployment::{Deployment, ServerKind};
 use elara_base::system::{HostProfile, SessionSupport};
 use elara_checkers::invariant::StateFormat;
 
@@ -116,7 +116,6 @@ impl Default for SimulationOptions {
             tail: HealScope::All,
             duration: Duration::from_secs(10),
             recovery: HostProfile::RUST_NODES.default_recovery(),
-
             limits: Limits::default(),
             events_max: None,
             stop_at: None,
@@ -149,6 +148,21 @@ pub enum RecordingLevel {
 }
 
 impl SimulationOptions {
+    /// The time at which the recovery phase begins.
+    pub(crate) fn recovery_start(&self) -> Instant {
+        Instant::ZERO + self.duration
+    }
+
+    /// The kind of a node; `None` unless the node is a real server.
+    pub(crate) fn server_kind(&self, node: NodeId) -> Option<&ServerKind> {
+        self.deployment.as_ref()?.kind_of(node)
+    }
+
+    /// Whether an administrator runs the command `check` in the recovery phase.
+    pub(crate) fn has_check(&self) -> bool {
+        self.deployment.as_ref().is_some_and(|deployment| deployment.check.is_some())
+    }
+
     /// The fault with this index, of the schedule or of a script.
     pub(crate) fn fault(&self, index: u32) -> &ScheduledFault {
         match index.checked_sub(FIRST_SCRIPT_FAULT) {
@@ -160,16 +174,19 @@ impl SimulationOptions {
     /// The number of administrators. A client has one operation at a time, so each of their faults
     /// may need its own.
     pub(super) fn administrators(&self) -> usize {
-        let tasks = self.faults.iter().filter(|it| it.fault.needs_administrator());
-        let has_check = self.deployment.as_ref().is_some_and(|it| it.check.is_some());
-        (tasks.count() + usize::from(has_check)).clamp(1, ADMINISTRATORS_MAX)
+        let mut tasks =
+            self.faults.iter().filter(|entry| entry.fault.needs_administrator()).count();
+        if self.has_check() {
+            tasks += 1;
+        }
+        tasks.clamp(1, ADMINISTRATORS_MAX)
     }
 
-    /// Whether a trigger of the run has such an event filter.
-    pub(super) fn watches(&self, is_such: fn(EventFilter) -> bool) -> bool {
+    /// Whether a trigger of the run has an event filter that `accepts` accepts.
+    pub(super) fn watches(&self, accepts: fn(EventFilter) -> bool) -> bool {
         let scheduled = self.faults.iter().filter_map(|fault| fault.trigger);
         let mut triggers = scheduled.chain(self.swarm.iter().flat_map(Swarm::triggers));
-        triggers.any(|it| matches!(it, Trigger::Event { filter, .. } if is_such(filter)))
+        triggers.any(|trigger| matches!(trigger, Trigger::Event { filter, .. } if accepts(filter)))
     }
 
     /// The clients as the network sees them, the administrators last.

@@ -6,8 +6,7 @@ use std::time::Duration;
 use elara_base::history::{HistoryEvent, Phase};
 use elara_base::node::Symptoms;
 use elara_base::node::script::FIRST_SCRIPT_FAULT;
-use elara_base::primitives::ids::LogIndex;
-use elara_base::primitives::ids::{GroupId, NodeId};
+use elara_base::primitives::ids::{GroupId, LogIndex, NodeId};
 use elara_base::primitives::notice::NoticeKind;
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_base::primitives::text::Text;
@@ -48,6 +47,7 @@ pub struct Outcome {
     pub verdicts: Vec<(Property, Verdict)>,
     /// The watched lines of logs: the pattern that has matched, the node, and the time.
     pub logged: Vec<(&'static str, NodeId, Instant)>,
+
     /// The digest over every fact of the run.
     pub digest: u64,
     /// The number of handled events.
@@ -72,6 +72,7 @@ pub struct Outcome {
     pub coverage: SortedMap<&'static str, u64>,
     /// The coverage points that programs have declared during the run.
     pub declared_coverage_points: SortedSet<&'static str>,
+
     /// The phases, in order.
     pub phases: Vec<RunPhase>,
     /// The faults that happened.
@@ -84,6 +85,7 @@ pub struct Outcome {
     pub played: PlayedSchedule,
     /// The number of the clients' operations that overlapped a fault.
     pub operations_in_faults: u64,
+
     /// Whether the workload has updates. It is known when the recovery phase begins.
     pub has_updates: bool,
     /// When an update of the workload first succeeded.
@@ -94,6 +96,7 @@ pub struct Outcome {
     pub limit_passed: Option<Instant>,
     /// The longest effect of a fault that the recovery phase could not end.
     pub aftermath: Option<Aftermath>,
+
     /// The faults that were held back, in order.
     pub held_back: Vec<HeldBackFault>,
     /// Power failures that lost data which a sync had reported as durable.
@@ -108,6 +111,7 @@ pub struct Outcome {
     pub unfinished_reads: u64,
     /// How often each command of a fault has succeeded.
     pub command_successes: SortedMap<String, u64>,
+
     /// The leaders over time.
     pub leaders: Vec<LeaderSpan>,
     /// The nodes of each group that have claimed another role than leader.
@@ -121,6 +125,7 @@ pub struct Outcome {
     pub timeline: Vec<Vec<TimelineStep>>,
     /// The duration of one step of the timeline.
     pub step: Duration,
+
     /// The condition that each running node was waiting for at the end, in its own words.
     pub waiting: Vec<(NodeId, String)>,
     /// The symptoms of each node: when it first stopped itself, or else at the end.
@@ -129,6 +134,7 @@ pub struct Outcome {
     pub notices: SortedMap<(NoticeKind, String), NoticeCount>,
     /// The measurements of the checkers.
     pub figures: Vec<Figure>,
+
     /// The history, if it was kept.
     pub history: Vec<HistoryEvent>,
     /// The trace, if it was kept.
@@ -143,6 +149,7 @@ pub struct Outcome {
 }
 
 impl Outcome {
+    /// Keeps this aftermath if it is the longest so far.
     pub(super) fn add_aftermath(&mut self, aftermath: Aftermath) {
         if self.aftermath.is_none_or(|longest| longest.lasts < aftermath.lasts) {
             self.aftermath = Some(aftermath);
@@ -409,7 +416,7 @@ pub struct NodePowerLoss {
     pub at: Instant,
     /// Whether this fault has cut the power of this node before, and now repeats itself.
     pub is_repeat: bool,
-    /// All that it could have lost, and has lost.
+    /// The data that the disk could have lost, and the data that it has lost.
     pub loss: PowerLoss,
 }
 

@@ -2,9 +2,9 @@
 //!
 //! Node code is more than the handlers: the event loop also calls the `Hash`, `Clone` and `Drop` of
 //! messages. All of these calls go through [`run_node_code`], which records the node and costs two
-//! stores. The whole event loop runs inside
-//! [`catch_node_panic`]: one `catch_unwind` for each run, not for each message. A panic outside
-//! node code is a bug in elara or a checker, and is passed on.
+//! stores. The whole event loop runs inside [`catch_node_panic`]: one `catch_unwind` for each run,
+//! not for each message. A panic outside node code is a bug in elara or a checker, and is passed
+//! on.
 
 use std::backtrace::Backtrace;
 use std::cell::Cell;
@@ -33,6 +33,7 @@ pub(super) struct NodePanic {
     pub backtrace: Option<Backtrace>,
 }
 
+/// Runs code for whose panics this node is to blame.
 #[inline]
 pub(super) fn run_node_code<R>(node: NodeId, run: impl FnOnce() -> R) -> R {
     RUNNING.set(Some(node));
@@ -44,10 +45,12 @@ pub(super) fn run_node_code<R>(node: NodeId, run: impl FnOnce() -> R) -> R {
 /// Runs code that may call node code. Returns a panic of node code as an error, and prints nothing.
 pub(super) fn catch_node_panic<R>(run: impl FnOnce() -> R) -> Result<R, NodePanic> {
     install_hook();
+
     // Node code may itself run a simulation.
     let outer = RUNNING.take();
     let result = catch_unwind(AssertUnwindSafe(run));
     let running = RUNNING.replace(outer);
+
     result.map_err(|panic| match running {
         Some(node) => NodePanic {
             node,

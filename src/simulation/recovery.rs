@@ -17,19 +17,21 @@
 //!
 //! Sources: the liveness mode of `TigerBeetle`'s VOPR, and the quiescence check of `FoundationDB`.
 
-mod tasks;
-
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use elara_base::history::{HistoryEvent, Operation, Phase};
+use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::random::{Purpose, Stream};
+use elara_base::primitives::sorted::SortedSet;
 use elara_base::primitives::time::Instant;
 use elara_base::trace::{Fact, Milestone, Stage};
 use elara_checkers::registry::PROGRESS;
 use elara_checkers::{Awaited, STEADY};
+use elara_workloads::generator::Probe;
 
+use crate::client::ListedOperation;
 use crate::client::recovery::Task;
-use crate::recovery::tasks::AssignedProbe;
 use crate::{QueuedEvent, Simulation};
 
 /// The shortest time between two questions to the checkers.
@@ -46,6 +48,16 @@ const LINGER_DIVISOR: u32 = 12;
 /// The id of the random stream that decides this. It cannot collide with the index of a generator.
 const LINGER_STREAM: u64 = u64::MAX - 1;
 
+/// The most keys that the probes of one function update. Of more keys, they take an even sample,
+/// and those whose updates have failed last.
+const PROBED_KEYS_MAX: u64 = 64;
+
+/// The number of failed updates that are remembered for the probes.
+const SUSPECTS_MAX: usize = 32;
+
+/// The index of a client, and a probe for it.
+type AssignedProbe = (usize, Probe);
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Step {
     /// Waits for [`STEADY`].
@@ -58,7 +70,7 @@ enum Step {
     Probe,
     /// Waits until no checker has awaited anything for this long.
     Settle(Duration),
-    /// The same after the limit has passed: the run ends as soon as a checker awaits anything, so
+    /// Settles after the limit has passed: the run ends as soon as a checker awaits anything, so
     /// that it reports even a condition that comes and goes.
     LastSettle(Duration),
 }
@@ -76,15 +88,16 @@ pub(super) struct Recovery {
     /// The latest updates that have not succeeded.
     suspects: VecDeque<AssignedProbe>,
     /// The first poll since which nothing has been awaited.
-    content_since: Option<Instant>,
+    settled_since: Option<Instant>,
     has_unserved_client: bool,
 }
 
 impl Simulation {
+    /// Ends the load and the faults, and begins the first step.
     pub(super) fn begin_recovery(&mut self) {
         self.cause = self.record(0, None, Fact::PhaseBegan(Stage::Recovery));
         self.end_schedules();
-        for slot in &mut self.clients {
+        for slot in self.clients.iter_mut() {
             slot.client.begin_recovery(self.options.recovery);
         }
         self.skip_used_values();
@@ -121,13 +134,14 @@ impl Simulation {
         steps
     }
 
+    /// Advances the recovery phase, and queues the next poll.
     pub(super) fn poll_recovery(&mut self) {
         self.advance_recovery();
 
         // A short lapse must not go unnoticed while the cluster seems to have settled.
         let is_settling =
             matches!(self.recovery.steps.front(), Some(Step::Settle(_) | Step::LastSettle(_)));
-        let pause = if is_settling && self.recovery.content_since.is_some() {
+        let pause = if is_settling && self.recovery.settled_since.is_some() {
             POLL_INTERVAL
         } else {
             self.grown_pause(POLL_INTERVAL)
@@ -135,25 +149,28 @@ impl Simulation {
         self.queue.push(self.now + pause, QueuedEvent::PollRecovery);
     }
 
+    /// A pause that grows with the age of the current step.
     fn grown_pause(&self, least: Duration) -> Duration {
         least.max(self.now.since(self.recovery.step_began) / PAUSE_DIVISOR)
     }
 
     /// Goes on at once if this was the last client at work.
     pub(super) fn on_client_done(&mut self) {
-        if !self.clients.iter().all(|slot| slot.client.is_done()) {
+        if !self.clients.are_done() {
             return;
         }
 
         if self.clients.iter().any(|slot| slot.client.is_unserved())
-            && !std::mem::replace(&mut self.recovery.has_unserved_client, true)
+            && !self.recovery.has_unserved_client
         {
+            self.recovery.has_unserved_client = true;
             self.recovery.probes.clear();
             self.record_milestone(Milestone::LimitPassed);
             self.give_up_if_untested();
             // The other clients may still show that data is lost.
             self.continue_with(vec![Step::LastRead]);
         }
+
         if !self.assign_next_probe() {
             self.advance_recovery();
         }
@@ -164,28 +181,27 @@ impl Simulation {
         let Some(&step) = self.recovery.steps.front() else { return };
         let awaited = self.observer.checkers.awaited(self.now);
         if awaited.is_some() || self.is_administrator_at_work() {
-            self.recovery.content_since = None;
+            self.recovery.settled_since = None;
         } else {
-            self.recovery.content_since.get_or_insert(self.now);
+            self.recovery.settled_since.get_or_insert(self.now);
         }
 
         let age = self.now.since(self.recovery.step_began);
         let is_overdue = age >= self.options.recovery;
-        let are_clients_done = self.clients.iter().all(|slot| slot.client.is_done());
         match step {
             Step::Rest => {
-                if age >= STEADY && (self.waiting_for_setup.is_none() || is_overdue) {
+                if age >= STEADY && (!self.lifecycle.is_setting_up() || is_overdue) {
                     self.next_step();
                 }
             }
-            Step::Read | Step::LastRead | Step::Probe if !are_clients_done => {}
+            Step::Read | Step::LastRead | Step::Probe if !self.clients.are_done() => {}
             Step::Read if awaited == Some(Awaited::Data) => self.wait_for_data(),
             Step::Read | Step::LastRead => self.next_step(),
             Step::Probe => {
                 self.record_milestone(Milestone::ProbesSucceeded);
                 self.next_step();
             }
-            Step::Settle(span) | Step::LastSettle(span) => match self.recovery.content_since {
+            Step::Settle(span) | Step::LastSettle(span) => match self.recovery.settled_since {
                 Some(since) if since + span <= self.now => self.next_step(),
                 None if step == Step::LastSettle(span) => self.next_step(),
                 None if is_overdue => {
@@ -225,8 +241,9 @@ impl Simulation {
     fn begin_step(&mut self) {
         self.recovery.step_began = self.now;
         self.recovery.first_round_ended = None;
+
         match self.recovery.steps.front() {
-            None => self.ended = true,
+            None => self.lifecycle.end(),
             Some(Step::Rest) => {}
             Some(Step::Read | Step::LastRead) => self.begin_reads(),
             Some(Step::Probe) => {
@@ -245,7 +262,7 @@ impl Simulation {
         self.assign_final_reads();
     }
 
-    /// Returns whether there was another probe.
+    /// Gives the next probe to its client. Returns whether there was one.
     fn assign_next_probe(&mut self) -> bool {
         let Some((index, probe)) = self.recovery.probes.pop_front() else { return false };
         self.with_client(index, 0, |client, now, actions| {
@@ -260,4 +277,170 @@ impl Simulation {
         }
         self.record(0, None, Fact::Recovery(milestone));
     }
+}
+
+// The choice of the final reads and the probes, and of the client of each.
+impl Simulation {
+    /// Remembers an update of the load that has not succeeded: its key may be stuck.
+    pub(crate) fn note_suspect(&mut self, client: usize, ended: &HistoryEvent) {
+        let operation = &ended.operation;
+        if ended.phase == Phase::Ok
+            || operation.is_read()
+            || !self.clients[client].client.generator.draws(operation.function)
+        {
+            return;
+        }
+
+        let suspects = &mut self.recovery.suspects;
+        if suspects.len() == SUSPECTS_MAX {
+            suspects.pop_front();
+        }
+        suspects.push_back((client, Probe::Like(operation.clone())));
+    }
+
+    /// Makes sure that no probe writes a value that the load has written.
+    fn skip_used_values(&mut self) {
+        let script = self.options.workload.script.clone().unwrap_or_default();
+        self.skip_values_of(script.iter().map(|entry| &entry.operation));
+    }
+
+    /// Makes sure that no client draws a value that these operations write.
+    pub(crate) fn skip_values_of<'a>(&mut self, stated: impl Iterator<Item = &'a Operation>) {
+        let highest = stated.map(|operation| operation.value.highest_number()).max();
+        let highest = highest.unwrap_or(0).clamp(0, u32::MAX.into()) as u32;
+        for slot in self.clients.iter_mut() {
+            slot.client.generator.skip_values(highest);
+        }
+    }
+
+    /// The probes of the workload, in order; none if it has no updates.
+    pub(crate) fn plan_probes(&self) -> VecDeque<AssignedProbe> {
+        if self.options.workload.script.is_some() {
+            self.probes_of_script()
+        } else {
+            self.probes_of_generators()
+        }
+    }
+
+    /// A probe like each update of the script, unless another one has its function, its keys and
+    /// its node.
+    fn probes_of_script(&self) -> VecDeque<AssignedProbe> {
+        let workload = &self.options.workload;
+        let mut seen = SortedSet::new();
+        let mut probes = VecDeque::new();
+        for entry in workload.script.iter().flatten() {
+            let client = entry.client as usize;
+            let update = workload.resolved(entry).operation;
+            let home = self.clients[client].client.home();
+            if !update.is_read()
+                && seen.insert((update.function, update.key.clone(), update.final_reads(), home))
+            {
+                probes.push_back((client, Probe::Like(update)));
+            }
+        }
+        probes
+    }
+
+    /// A probe of each kind of update for each key. Each further group of clients, and each further
+    /// node that has clients of its own, gets one probe of each kind.
+    fn probes_of_generators(&self) -> VecDeque<AssignedProbe> {
+        let mut places = SortedSet::new();
+        let mut covered = SortedSet::new();
+        let mut probes = VecDeque::new();
+        let mut is_sample = false;
+
+        for (index, group) in self.options.workload.groups().enumerate() {
+            let client = &self.clients[index].client;
+            if !places.insert((group, client.home())) {
+                continue;
+            }
+            for (function, keys) in client.generator.updates() {
+                let count = if covered.insert(function) { keys.min(PROBED_KEYS_MAX) } else { 1 };
+                is_sample |= keys > PROBED_KEYS_MAX;
+                for position in 0..count {
+                    probes.push_back((index, Probe::OfKey(function, position * keys / count)));
+                }
+            }
+        }
+
+        if is_sample {
+            probes.extend(self.recovery.suspects.iter().cloned());
+        }
+        probes
+    }
+
+    /// Distributes a round of final reads among the clients that have not given up.
+    fn assign_final_reads(&mut self) {
+        let reads = self.all_final_reads();
+        let mut readers: Vec<usize> = self.clients.of_workload().collect();
+        readers.retain(|&index| !self.clients[index].client.is_unserved());
+        let homes: Vec<_> =
+            readers.iter().map(|&index| self.clients[index].client.home()).collect();
+
+        for (rank, &index) in readers.iter().enumerate() {
+            let task = Task::Reads(share_of(&reads, rank, &homes));
+            self.with_client(index, 0, |client, now, actions| client.assign(task, now, actions));
+        }
+    }
+
+    /// A read of each key that the clients may have used, on any node or on every one that should
+    /// be up.
+    fn all_final_reads(&mut self) -> Vec<ListedOperation> {
+        let workload = &self.options.workload;
+        let clients = &mut self.clients[..workload.groups().count()];
+        let reads_every_node = workload.kind.is_some_and(|kind| kind.reads_every_node);
+
+        let mut reads: Vec<Operation> = match &workload.script {
+            Some(script) if !reads_every_node => script
+                .iter()
+                .flat_map(|entry| workload.resolved(entry).operation.final_reads())
+                .collect(),
+            _ => clients.iter().flat_map(|slot| slot.client.generator.final_reads()).collect(),
+        };
+        reads.extend(clients.iter_mut().flat_map(|slot| slot.client.generator.begin_final()));
+        if !reads_every_node {
+            let steps = self.observer.outcome.played.steps.iter().flatten();
+            let stated = steps.filter_map(|played| played.step.operation().cloned());
+            reads.extend(stated.flat_map(|operation| workload.define(operation).final_reads()));
+        }
+        reads.sort_unstable();
+        reads.dedup();
+
+        let core = self.observer.outcome.health.core();
+        let must_answer = |node: &NodeId| {
+            let returns = self.machines[node.index()].is_up || self.options.host.is_supervised;
+            returns && core.is_none_or(|core| core.contains(node))
+        };
+        let nodes = if reads_every_node {
+            self.options.cluster.served().filter(must_answer).map(Some).collect()
+        } else {
+            vec![None]
+        };
+        reads.iter().flat_map(|read| nodes.iter().map(|node| (read.clone(), *node))).collect()
+    }
+}
+
+/// The final operations of the client with this index. `homes` has the node to which each client is
+/// bound, if any. The clients of each home share all reads among them, because a replica that has
+/// diverged shows that only to its own clients. Other operations are shared by all.
+fn share_of(
+    operations: &[ListedOperation],
+    client: usize,
+    homes: &[Option<NodeId>],
+) -> VecDeque<ListedOperation> {
+    let neighbours = |among: &[_]| among.iter().filter(|home| **home == homes[client]).count();
+    let rank = neighbours(&homes[..client]);
+    let sharers = neighbours(homes);
+
+    let mut share = VecDeque::new();
+    for (position, (operation, node)) in operations.iter().enumerate() {
+        let is_own = match node {
+            None if operation.is_read() => position % sharers == rank,
+            _ => position % homes.len() == client,
+        };
+        if is_own {
+            share.push_back((operation.clone(), *node));
+        }
+    }
+    share
 }

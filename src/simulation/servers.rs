@@ -20,27 +20,34 @@ use crate::{QueuedEvent, Simulation};
 const SETUP_STARTS_MAX: u32 = 5;
 
 impl Simulation {
+    /// Adds and starts a machine for each client, if the clients are real programs.
     pub(super) fn start_client_machines(&mut self) {
         if !self.options.host.has_client_programs {
             return;
         }
+
         for _ in 0..self.clients.len() {
             let id = NodeId(self.machines.len() as u32);
             let mut machine = SimulatedMachine::new(id, &self.options);
-            (machine.is_up, machine.incarnation) = (true, 1);
+            machine.is_up = true;
+            machine.incarnation = 1;
             self.machines.push(machine);
             self.clocks.add_correct_clock();
         }
-        for id in (self.options.cluster.size() as u32..self.machines.len() as u32).map(NodeId) {
+
+        for client in 0..self.clients.len() {
+            let id = self.clients.machine(client);
             run_node_code(id, || self.host.start(id));
             self.deliver_input(id, 0, Input::Start);
         }
     }
 
     pub(super) fn perform_effect_of_client(&mut self, machine: NodeId, cause: u64, effect: Effect) {
-        let client = Some(ClientId(machine.0 - self.options.cluster.size() as u32));
+        let client = Some(ClientId(self.clients.index_of(machine.into()) as u32));
         match effect {
-            Effect::Reply(..) if self.checking == Some(machine) => self.checking = None,
+            Effect::Reply(..) if self.lifecycle.checking == Some(machine) => {
+                self.lifecycle.checking = None;
+            }
             Effect::Reply(token, reply) => {
                 assert_eq!(token.client, machine.0, "a program answers only its own client");
                 if !self.take_command_result(token, &reply) {
@@ -84,20 +91,19 @@ impl Simulation {
 
     /// Starts a server again that has ended by itself, after the delay of its kind.
     pub(super) fn supervise(&mut self, node: NodeId) {
-        let kind = self.options.deployment.as_ref().and_then(|it| it.kind_of(node));
-        let at = self.now + kind.expect("only servers are supervised").restart;
-        self.restart_at(node, at);
+        let kind = self.options.server_kind(node).expect("only servers are supervised");
+        self.restart_at(node, self.now + kind.restart);
+
         if self.machines[node.index()].incarnation >= SETUP_STARTS_MAX {
             self.give_up_setup("");
         }
     }
 
-    /// Ends the run unless the set-up is over.
+    /// Ends the run unless the set-up is over. `limit` is a phrase for the message, or empty.
     pub(super) fn give_up_setup(&mut self, limit: &str) {
-        if self.waiting_for_setup.is_some() {
+        if self.lifecycle.is_setting_up() {
             // The first administrator takes the steps of the set-up.
-            let clients = self.options.workload.groups().count();
-            let machine = NodeId((self.options.cluster.size() + clients) as u32);
+            let machine = self.clients.machine(self.clients.administrators().start);
             let reason = run_node_code(machine, || self.host.waits_for(machine));
             self.give_up(format!("the cluster never formed{limit}: {reason}"));
         }
@@ -112,7 +118,7 @@ impl Simulation {
         }
     }
 
-    /// Ends the run without blame: the end of this program is elara's doing.
+    /// Ends the run without blaming the system: elara's scheduling has starved one of its threads.
     pub(super) fn give_up_starved(&mut self, node: Option<NodeId>) {
         self.observer.checkers = Checkers::default();
         let name = node.map_or("a client", |node| self.options.cluster.name(node));
@@ -122,14 +128,9 @@ impl Simulation {
         ));
     }
 
-    /// Whether the run is over. After its last phase, it waits for the command `check`.
-    #[inline]
-    pub(super) const fn is_over(&self) -> bool {
-        self.observer.outcome.ended_by.is_some() || (self.ended && self.checking.is_none())
-    }
-
+    /// Ends the run at once, and reports that it has tested nothing.
     fn give_up(&mut self, reason: String) {
         self.observer.outcome.untested.get_or_insert(reason);
-        (self.ended, self.checking) = (true, None);
+        self.lifecycle.abort();
     }
 }

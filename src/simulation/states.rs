@@ -69,14 +69,17 @@ impl StateRecorder {
         self.kept_bytes <= KEPT_BYTES_MAX && !self.skipped.iter().any(|span| span.contains(&now))
     }
 
-    /// Looking must not change the verdict, so a panic of `Debug` is only shown.
+    /// Formats the memory of a node. Looking must not change the verdict, so a panic of `Debug` is
+    /// only shown.
     fn text(&self, node: NodeId, memory: &dyn Any) -> Option<String> {
-        let (format, mut text) = (self.format?, LimitedText::default());
+        let format = self.format?;
+        let mut text = LimitedText::default();
         let text = match catch_node_panic(|| run_node_code(node, || format(memory, &mut text))) {
             Ok(Ok(())) => text.0,
             Ok(Err(fmt::Error)) => text.0 + "...",
             Err(panic) => format!("its `Debug` panicked: {}", panic.message),
         };
+
         self.formatted_bytes.set(self.formatted_bytes.get() + text.len());
         Some(text)
     }
@@ -91,18 +94,21 @@ impl StateRecorder {
         if !self.is_on(at) {
             return None;
         }
+
         let states =
             nodes.iter().filter_map(|&(node, memory)| Some((node, self.text(node, memory)?)));
         let mut dump =
             StateDump { at, states: states.collect(), handled_by, ..StateDump::default() };
         if handled_by.is_some() {
-            (dump.before, dump.notes) = (self.before.clone(), self.notes.clone());
+            dump.before.clone_from(&self.before);
+            dump.notes.clone_from(&self.notes);
             dump.is_late = self.before.is_none() && !self.has_budget();
         }
         Some(Box::new(dump))
     }
 }
 
+/// A text that refuses to grow beyond [`STATE_BYTES_MAX`].
 #[derive(Default)]
 struct LimitedText(String);
 
@@ -121,6 +127,7 @@ impl Simulation {
         self.states.text(node, self.host.memory(node)?)
     }
 
+    /// Saves the state of a node, in case its next handler panics or breaks an invariant.
     #[cold]
     pub(super) fn before_watched_handler(&mut self, node: NodeId) {
         let mut resumes = self.states.kept_bytes == 0 && self.now > Instant::ZERO;
@@ -139,8 +146,9 @@ impl Simulation {
                 self.take_snapshot(other, self.now);
             }
         }
+
         self.states.running = Some(node);
-        self.states.before = self.states.has_budget().then(|| self.state_of(node)).flatten();
+        self.states.before = if self.states.has_budget() { self.state_of(node) } else { None };
     }
 
     #[cold]
@@ -158,18 +166,21 @@ impl Simulation {
         self.states.notes = notes.collect();
     }
 
-    /// The notes of a handler that has panicked never reach the trace, so only this has them.
+    /// The state of a node that has panicked. It includes the notes of the handler, which never
+    /// reach the trace.
     pub(super) fn dump_at_panic(&mut self, panic: &NodePanic) -> Option<Box<StateDump>> {
         self.keep_notes();
         let memory =
             Vec::from_iter(self.host.memory(panic.node).map(|memory| (panic.node, memory)));
         let mut dump = self.states.dump(self.now, &memory, self.states.running)?;
+
         dump.input = self.states.running.map(|node| self.machines[node.index()].timers.cause);
         dump.backtrace =
             panic.backtrace.iter().flat_map(|frames| own_frames(&frames.to_string())).collect();
         Some(dump)
     }
 
+    /// The period without snapshots that has not ended yet, if there is one.
     fn open_snapshot_gap(&mut self) -> Option<&mut Range<Instant>> {
         self.observer.outcome.snapshot_gaps.last_mut().filter(|gap| gap.end == Instant::MAX)
     }
@@ -184,15 +195,18 @@ impl Simulation {
             }
             return;
         }
+
         let timers = self.machines[node.index()].timers.deadlines().map(|(timer, deadline)| {
             let mut name = TraceText::default();
             // The write fails when the excerpt is full.
             let _ = self.host.describe_timer(node, timer, &mut name);
             (name.into(), deadline)
         });
-        let (timers, variables) =
-            run_node_code(node, || (timers.collect(), self.host.variables(node)));
-        let (after, state) = (self.observer.trace.last_number(), self.state_of(node));
+        let timers = run_node_code(node, || timers.collect());
+        let variables = run_node_code(node, || self.host.variables(node));
+        let after = self.observer.trace.last_number();
+        let state = self.state_of(node);
+
         let items: usize = variables.iter().map(|(_, items)| 1 + items.len()).sum();
         self.states.kept_bytes += (1 + items) * ITEM_BYTES + state.as_ref().map_or(0, String::len);
         self.observer.outcome.snapshots.push(NodeSnapshot {

@@ -12,17 +12,17 @@ use elara_base::primitives::time::nanos;
 use elara_base::system::deployment::CHECK;
 use elara_base::trace::{CommandEnd, Fact};
 
+use crate::Simulation;
 use crate::client::Client;
 use crate::faults::FaultId;
 use crate::world::fault::Fault;
-use crate::{Simulation, SimulationPhase};
 
 /// The flag in the token of a command, whose other bits are its fault. The attempts of operations
 /// never reach it.
 const COMMAND: u64 = 1 << 63;
 
 static RECONFIGURE: Function = Function {
-    words: |it| Phrases::new(it, "membership change", "requests a membership change"),
+    words: |operation| Phrases::new(operation, "membership change", "requests a membership change"),
     ..Function::new(functions::RECONFIGURE, "Changes the members to these nodes.")
 };
 
@@ -30,21 +30,25 @@ impl Simulation {
     /// The first administrator that waits neither for an answer nor for a command. The set-up of
     /// servers occupies them all.
     pub(super) fn idle_administrator(&self) -> Option<usize> {
-        let is_idle = |&index: &usize| {
-            let task = self.faults.tasks.get(&index).map(|&it| &self.scheduled_fault(it).fault);
-            !self.clients[index].client.has_request()
-                && !matches!(task, Some(Fault::Administer { .. }))
-        };
-        let mut administrators = self.options.workload.groups().count()..self.clients.len();
-        administrators
-            .find(is_idle)
-            .filter(|_| !self.options.host.has_client_programs || self.waiting_for_setup.is_none())
+        if self.options.host.has_client_programs && self.lifecycle.is_setting_up() {
+            return None;
+        }
+
+        self.clients.administrators().find(|&index| {
+            let runs_command =
+                self.faults.tasks.get(&index).is_some_and(|&task| self.is_command(task));
+            !runs_command && !self.clients[index].client.has_request()
+        })
+    }
+
+    fn is_command(&self, fault_id: FaultId) -> bool {
+        matches!(self.scheduled_fault(fault_id).fault, Fault::Administer { .. })
     }
 
     /// Whether the command of a fault or of the key `check` is still running.
     pub(crate) fn is_administrator_at_work(&self) -> bool {
-        let mut tasks = self.faults.tasks.values().map(|&task| &self.scheduled_fault(task).fault);
-        self.checking.is_some() || tasks.any(|fault| matches!(fault, Fault::Administer { .. }))
+        self.lifecycle.checking.is_some()
+            || self.faults.tasks.values().any(|&task| self.is_command(task))
     }
 
     /// Adds to the successes of the command of a fault, if it has one.
@@ -60,10 +64,6 @@ impl Simulation {
         administrator
     }
 
-    fn machine_of_client(&self, client: usize) -> NodeId {
-        NodeId((self.options.cluster.size() + client) as u32)
-    }
-
     /// Makes an administrator request these members now, and repeat that until it succeeds or is
     /// given up.
     pub(super) fn reconfigure(&mut self, fault_id: FaultId, members: &[NodeId]) {
@@ -75,17 +75,20 @@ impl Simulation {
         });
     }
 
+    /// Makes an administrator run a command against this server.
     pub(super) fn administer(&mut self, fault_id: FaultId, command: &str, server: NodeId) {
         assert!(
             self.options.host.has_client_programs,
             "only real servers have machines for commands"
         );
+
         let administrator = self.assign_administrator(fault_id);
         // A command that may be given up need not succeed.
         if self.scheduled_fault(fault_id).lasts.is_some() {
             self.faults.mark_effective(fault_id);
         }
-        let machine = self.machine_of_client(administrator);
+
+        let machine = self.clients.machine(administrator);
         let request = Request {
             id: RequestId { session: 0, sequence: u64::from(fault_id) },
             operation: Operation::new(functions::RUN, Value::Nil, command),
@@ -97,18 +100,20 @@ impl Simulation {
     /// Hands the command `check` to an administrator, who replies when it is decided. Its
     /// argument is the limit `recovery`, in nanoseconds.
     pub(crate) fn begin_check(&mut self) {
-        if self.options.deployment.as_ref().is_none_or(|it| it.check.is_none()) {
+        if !self.options.has_check() {
             return;
         }
-        // If commands that never end occupy all that a run may have, it replaces one of them.
+
+        // If commands that never end occupy all administrators, the check replaces one of them.
         let administrator = self.idle_administrator().unwrap_or(self.clients.len() - 1);
-        let machine = self.machine_of_client(administrator);
+        let machine = self.clients.machine(administrator);
         let request = Request {
             id: RequestId { session: 0, sequence: 0 },
             operation: Operation::new(CHECK, Value::Nil, nanos(self.options.recovery) as i64),
             token: ReplyToken { client: machine.0, attempt: 0 },
         };
-        self.checking = Some(machine);
+
+        self.lifecycle.checking = Some(machine);
         self.deliver_input(machine, self.cause, Input::Invocation(NodeId(0), Box::new(request)));
     }
 
@@ -118,8 +123,9 @@ impl Simulation {
         if token.attempt & COMMAND == 0 {
             return false;
         }
+
         let fault_id = (token.attempt & !COMMAND) as FaultId;
-        // Otherwise it was given up a moment ago.
+        // A command without an administrator was given up a moment ago.
         if self.release_administrator(fault_id).is_some() {
             let end = match *reply {
                 Reply::Fail(why) => CommandEnd::Failed(why),
@@ -139,7 +145,7 @@ impl Simulation {
     /// is pending then.
     pub(super) fn give_up_request(&mut self, fault_id: FaultId) {
         if let Some(administrator) = self.release_administrator(fault_id)
-            && self.phase < SimulationPhase::Recovery
+            && !self.lifecycle.is_in_recovery()
         {
             self.with_client(administrator, self.cause, Client::give_up);
         }
@@ -149,10 +155,11 @@ impl Simulation {
     pub(super) fn give_up_command(&mut self, fault_id: FaultId) {
         if let Some(administrator) = self.release_administrator(fault_id) {
             let cause = self.record_command_end(fault_id, CommandEnd::GivenUp);
-            self.deliver_input(self.machine_of_client(administrator), cause, Input::Stop);
+            self.deliver_input(self.clients.machine(administrator), cause, Input::Stop);
         }
     }
 
+    /// Frees the administrator that works on this fault, if one does, and returns its index.
     fn release_administrator(&mut self, fault_id: FaultId) -> Option<usize> {
         let (&administrator, _) = self.faults.tasks.iter().find(|(_, task)| **task == fault_id)?;
         self.faults.tasks.remove(&administrator);
@@ -160,8 +167,7 @@ impl Simulation {
     }
 
     fn record_command_end(&mut self, fault_id: FaultId, end: CommandEnd) -> u64 {
-        let cause = self.faults.injected[fault_id as usize].start_event;
-        let ended = self.record(cause, None, Fact::CommandEnded(end));
+        let ended = self.record(self.faults.start_event(fault_id), None, Fact::CommandEnded(end));
         self.end_span(fault_id);
         ended
     }

@@ -7,41 +7,44 @@
 //! update.
 
 use elara_base::primitives::ids::NodeId;
-use elara_base::primitives::random::{Purpose, Stream};
 use elara_base::primitives::time::Instant;
 
-use crate::faults::ScheduleIndex;
 use crate::faults::trigger::ArmedFault;
-use crate::world::fault::{Fault, ScheduledFault};
+use crate::faults::{AIM_STREAM, ScheduleIndex};
+use crate::world::fault::Fault;
 use crate::{QueuedEvent, Simulation};
 
-/// It strikes at one of this many moments. An update by a rename has five to seven.
+/// A power failure strikes at one of this many moments. An update by a rename has five to seven.
 const MOMENTS_MAX: u64 = 8;
 
 impl Simulation {
-    /// Whether a fault that is due waits, or has begun while it waited. At the end of its time it
-    /// is due again, and waits no more.
+    /// Arms a power failure that is due, if it should wait for unsynced data. Returns false if the
+    /// caller must begin the fault now.
+    ///
+    /// When its wait is over, the fault is due a second time. It must begin then, unless it has
+    /// struck meanwhile.
     pub(super) fn takes_aim(&mut self, index: ScheduleIndex) -> bool {
         if self.faults.aimed.remove(&index).is_some() {
             let position = self.faults.armed.iter().position(|armed| armed.index == index);
-            return position.map(|position| self.faults.armed.remove(position)).is_none();
-        }
-        let ScheduledFault { fault: Fault::PowerFailure(failure), .. } = self.options.fault(index)
-        else {
+            let Some(position) = position else { return true };
+            self.faults.armed.remove(position);
             return false;
-        };
-        let last_chance = Instant::from_nanos(
-            (Instant::ZERO + self.options.duration).as_nanos().saturating_sub(1),
-        );
+        }
+
+        let Fault::PowerFailure(failure) = &self.options.fault(index).fault else { return false };
+        let last_chance =
+            Instant::from_nanos(self.options.recovery_start().as_nanos().saturating_sub(1));
         let until = (self.now + failure.aim).min(last_chance);
         if until <= self.now {
             return false;
         }
+
         let Some((_, nodes)) = self.resolve_targets(index) else { return false };
         if nodes.iter().any(|&node| self.has_unsynced(node)) {
             return false;
         }
-        let mut stream = Stream::new(self.options.seed, Purpose::Fault, self.stream_id(index), 2);
+
+        let mut stream = self.fault_stream(index, AIM_STREAM);
         self.faults.armed.push(ArmedFault::aimed(index, 1 + stream.below(MOMENTS_MAX)));
         self.faults.aimed.insert(index, nodes);
         self.queue.push(until, QueuedEvent::FaultDue(index));

@@ -17,6 +17,7 @@ impl Simulation {
         if !can_be_held_back {
             return false;
         }
+
         let reason = match exclusion_reason(assumptions.relies_on, fault) {
             Some(reason) => Some(reason.to_owned()),
             None if fault.traits().process == ProcessEffect::Stopped && !self.may_stop(nodes) => {
@@ -28,6 +29,7 @@ impl Simulation {
             None => None,
         };
         let Some(reason) = reason else { return false };
+
         let held = HeldBackFault { index, kind: fault.kind(), at: self.now, reason };
         self.faults.held_back.push(held);
         true

@@ -19,11 +19,9 @@ impl Simulation {
     /// All faults, those that stop or pause nodes last: a node that resumes must find its disk and
     /// network healed.
     pub(super) fn healing_order(&self) -> Vec<FaultId> {
-        let stops_or_pauses =
-            |&fault_id: &FaultId| self.scheduled_fault(fault_id).fault.traits().halts_nodes();
-        let (last, first): (Vec<FaultId>, Vec<FaultId>) =
-            (0..self.faults.injected.len() as u32).partition(stops_or_pauses);
-        [first, last].concat()
+        let mut order: Vec<FaultId> = (0..self.faults.injected.len() as FaultId).collect();
+        order.sort_by_key(|&fault_id| self.scheduled_fault(fault_id).fault.traits().halts_nodes());
+        order
     }
 
     /// Ends all faults that affect these nodes, and starts the nodes. A fault that also stopped
@@ -34,6 +32,7 @@ impl Simulation {
             if !fault.nodes.iter().any(|node| nodes.contains(node)) {
                 continue;
             }
+
             if self.options.fault(fault.index).fault.traits().process == ProcessEffect::Stopped {
                 fault.nodes.retain(|node| !nodes.contains(node));
                 if !fault.nodes.is_empty() {
@@ -42,6 +41,7 @@ impl Simulation {
             }
             self.end_fault(fault_id);
         }
+
         self.start_nodes(nodes);
     }
 

@@ -11,23 +11,14 @@ use crate::world::fault::{Fault, MachineFault};
 use crate::{QueuedEvent, Simulation};
 
 impl Simulation {
-    pub(super) fn begin_intervention(
-        &mut self,
-        node: NodeId,
-        fault_id: FaultId,
-        intervention: Intervention,
-        word: u64,
-    ) {
-        self.order(node, fault_id, InterventionOrder::Begin(intervention, word));
-    }
-
     /// Gives the kernel of a node an order, if it runs. The order overtakes the inputs that wait,
     /// but not the current handler, whose effects a trigger may have interrupted.
     pub(super) fn order(&mut self, node: NodeId, fault_id: FaultId, order: InterventionOrder) {
         let machine = &mut self.machines[node.index()];
         if machine.is_up {
-            let is_urgent =
-                |it: &&QueuedInput| matches!(it.input, Input::Start | Input::Intervention(..));
+            let is_urgent = |queued: &&QueuedInput| {
+                matches!(queued.input, Input::Start | Input::Intervention(..))
+            };
             let place = machine.mailbox.iter().take_while(is_urgent).count();
             let input = Input::Intervention(fault_id, Box::new(order));
             machine.mailbox.insert(place, QueuedInput { cause: self.cause, input });
@@ -35,7 +26,8 @@ impl Simulation {
         }
     }
 
-    /// A command counts from its start until it fails, because it may end with its machine.
+    /// Notes that a kernel has begun to carry out an order. A command counts as effective from its
+    /// start until it fails, because it may end with its machine.
     pub(crate) fn on_order_taken(&mut self, fault_id: FaultId, order: &InterventionOrder) {
         if matches!(order, InterventionOrder::Begin(Intervention::Execute(_), _))
             && self.faults.injected[fault_id as usize].handled_nodes.is_empty()
@@ -44,6 +36,7 @@ impl Simulation {
         }
     }
 
+    /// Records the result that the kernel of a node reports for a fault.
     pub(crate) fn on_intervened(
         &mut self,
         node: NodeId,
@@ -53,6 +46,7 @@ impl Simulation {
         if result == InterventionResult::Executed(CommandEnd::Succeeded) {
             self.count_command(fault_id, 1);
         }
+
         let fault = &self.faults.injected[fault_id as usize];
         let cause = fault.start_event;
         match result {
@@ -67,6 +61,7 @@ impl Simulation {
             }
             _ => {}
         }
+
         self.record(cause, Some(node), Fact::Intervened(result));
         if !result.is_pause() {
             self.end_intervention_on(node, fault_id);
@@ -92,6 +87,7 @@ impl Simulation {
         if fault.handled_nodes.contains(&node) {
             return;
         }
+
         fault.handled_nodes.push(node);
         if fault.handled_nodes.len() == fault.nodes.len() {
             self.end_span(fault_id);

@@ -24,12 +24,14 @@ impl Simulation {
         stream: &mut Stream,
     ) {
         let stalls_until = self.disk_fault_end(fault_id, nodes);
-        let stream_id = self.stream_id(self.faults.injected[fault_id as usize].index);
+        let stream_id = self.stream_id(self.faults.schedule_index(fault_id));
+
         for &node in nodes {
             let machine = &mut self.machines[node.index()];
             match effect {
-                MachineFault::Kernel(it) => {
-                    self.begin_intervention(node, fault_id, *it, stream.word());
+                MachineFault::Kernel(intervention) => {
+                    let order = InterventionOrder::Begin(*intervention, stream.word());
+                    self.order(node, fault_id, order);
                 }
                 MachineFault::Pause | MachineFault::Freeze => {
                     let kernel_goes_on =
@@ -76,7 +78,7 @@ impl Simulation {
         for &node in nodes {
             let machine = &mut self.machines[node.index()];
             match effect {
-                MachineFault::Kernel(it) if it.is_instantaneous() => {}
+                MachineFault::Kernel(intervention) if intervention.is_instantaneous() => {}
                 MachineFault::Kernel(_) => self.order(node, fault_id, InterventionOrder::End),
                 MachineFault::Pause | MachineFault::Freeze => self.resume(node, fault_id),
                 MachineFault::SlowCpu(_) => {
@@ -100,21 +102,21 @@ impl Simulation {
                 span.fault.traits().clock == ClockEffect::Moved && span.nodes.contains(&node)
             });
             let Some(last) = last else { continue };
+
             let mut step = 0;
             self.change_clock(node, |clocks, at| step = clocks.correct(node, at));
             if step == 0 {
                 continue;
             }
-            let span = Duration::from_nanos(step.unsigned_abs());
+
             if step < 0 {
                 let cause = "the leases of a clock that was set back";
-                self.observer.outcome.add_aftermath(Aftermath { node, cause, lasts: span });
+                let lasts = Duration::from_nanos(step.unsigned_abs());
+                self.observer.outcome.add_aftermath(Aftermath { node, cause, lasts });
             }
-            self.record(
-                self.faults.injected[last].start_event,
-                Some(node),
-                Fact::ClockCorrected(step),
-            );
+
+            let cause = self.faults.start_event(last as FaultId);
+            self.record(cause, Some(node), Fact::ClockCorrected(step));
             let incarnation = self.machines[node.index()].incarnation;
             self.queue.push(self.now, QueuedEvent::ClockStep { node, incarnation });
         }
@@ -132,7 +134,7 @@ impl Simulation {
     /// because it computes the end of a stalled operation as soon as the operation is called. The
     /// recovery phase heals all remaining faults.
     fn disk_fault_end(&self, fault_id: FaultId, nodes: &[NodeId]) -> Instant {
-        let recovery = Instant::ZERO + self.options.duration;
+        let recovery = self.options.recovery_start();
         let lasts = self.scheduled_fault(fault_id).lasts;
         let ends = lasts.map_or(recovery, |lasts| recovery.min(self.now + lasts));
         // A heal ends the fault on all nodes.
@@ -150,6 +152,7 @@ impl Simulation {
         if before.rate == after.rate {
             return;
         }
+
         machine.timers.reschedule_all(|deadline| {
             if deadline <= at {
                 return deadline;

@@ -29,9 +29,11 @@ impl Simulation {
             }
             other => unreachable!("{} is not a network fault", other.kind()),
         };
+
         if !links.is_empty() {
             self.faults.mark_effective(fault_id);
         }
+
         let effect = self.connection_effect(LinkEffect { links, impairment });
         self.network.begin_fault(fault_id, effect.clone());
         self.record_severed_links();
@@ -66,6 +68,7 @@ impl Simulation {
         }
     }
 
+    /// Queues the next switch of a flapping partition. Does nothing for another fault.
     fn schedule_flap(&mut self, fault_id: FaultId) {
         if let Fault::Partition(partition) = &self.scheduled_fault(fault_id).fault
             && let Some(period) = partition.flapping
@@ -94,6 +97,7 @@ impl Simulation {
                 self.record_severed_links();
             }
         }
+
         self.cause = outer_cause;
         self.schedule_flap(fault_id);
     }

@@ -22,7 +22,7 @@ use elara_base::trace::{Fact, Stop};
 
 use crate::client::pace::Occasion;
 use crate::faults::{FaultId, FaultState};
-use crate::machine::{Outage, PowerCountdown, SimulatedMachine, Stopping};
+use crate::machine::{Outage, Pause, PowerCountdown, SimulatedMachine, Stopping};
 use crate::outcome::{FaultOrigin, NodePowerLoss};
 use crate::panics::run_node_code;
 use crate::world::assumptions::SilentLoss;
@@ -46,6 +46,7 @@ impl Simulation {
         if !machine.is_up {
             return false;
         }
+
         let was_recovering = !machine.recovering.is_empty();
         machine.end_pause(self.now);
         let loss = if stop == Stop::PowerFailure {
@@ -54,14 +55,16 @@ impl Simulation {
             machine.disk.crash(machine.interruption(self.now));
             None
         };
+
         let machine = &mut self.machines[node.index()];
-        let crash_point = machine.crash_point().filter(|_| self.observer.trace.is_kept());
+        let crash_point = if self.observer.trace.is_kept() { machine.crash_point() } else { None };
         let interrupted_stop = machine.stopping.take();
         let has_power = loss.is_none();
         let is_interrupted =
             machine.has_pending_actions() || self.faults.trigger_node == Some(node);
         let last_messages = has_power
             .then(|| run_node_code(node, || self.host.last_messages(node, is_interrupted)));
+
         let pauses = std::mem::take(&mut machine.paused_by);
         machine.drop_process(&mut *self.host);
         self.keep_down(node, fault_id);
@@ -70,8 +73,8 @@ impl Simulation {
         }
 
         // The faults that acted on the process end with it.
-        for (pause, _) in pauses {
-            self.end_span_if_all_up(Some(pause));
+        for pause in pauses {
+            self.end_span_if_all_up(Some(pause.fault));
         }
         self.end_interventions_on(node);
         if let Some(Stopping { fault, .. }) = interrupted_stop {
@@ -86,11 +89,13 @@ impl Simulation {
             self.record(cause, Some(node), Fact::Note(Box::new(note.kind(NoteKind::Routine))));
         }
         self.machines[node.index()].last_stop_event = cause;
+
         for (to, message) in last_messages.into_iter().flatten() {
             self.send_for_stopped(node, to, message, cause);
         }
         self.start_timeouts_for_peer(node);
         self.reset_client_connections(node);
+
         if was_recovering {
             self.observer.count_coverage_point(RECOVERY_INTERRUPTED);
         }
@@ -105,8 +110,8 @@ impl Simulation {
         if self.stop_node(node, Stop::PowerFailure, Some(fault_id)) {
             return;
         }
-        let machine = &self.machines[node.index()];
-        let awaits_first_start = machine.incarnation == 0 && machine.stopped_by.is_none();
+
+        let awaits_first_start = self.machines[node.index()].awaits_first_start();
         self.keep_down(node, Some(fault_id));
         if awaits_first_start {
             let stopped = self.record(self.cause, Some(node), Fact::Stopped(Stop::PowerFailure));
@@ -117,7 +122,9 @@ impl Simulation {
         self.record_loss(self.cause, node, Some(fault_id), loss);
     }
 
-    /// Lets a disk lose what the fault lists for it, or else what the seed draws.
+    /// Loses the page cache of a machine. The first time that a fault strikes a node, the disk
+    /// loses the data that the fault lists for it, if there is such a list. Otherwise the seed
+    /// decides.
     fn drop_cache(&mut self, node: NodeId, fault_id: Option<FaultId>) -> PowerLoss {
         let listed = fault_id.and_then(|fault_id| {
             let injected = &mut self.faults.injected[fault_id as usize];
@@ -130,6 +137,7 @@ impl Simulation {
             injected.handled_nodes.push(node);
             failure.loses.iter().find(|(listed, _)| *listed == node)
         });
+
         let machine = &mut self.machines[node.index()];
         machine.needs_boot = true;
         let interruption = machine.interruption(self.now);
@@ -139,6 +147,7 @@ impl Simulation {
         }
     }
 
+    /// Adds the data that a disk has lost in a power failure to the trace and to the outcome.
     fn record_loss(
         &mut self,
         cause: u64,
@@ -150,12 +159,13 @@ impl Simulation {
         // A scenario can list the losses only of the faults that it lists.
         let span = fault_id.map(|fault_id| &self.faults.spans[fault_id as usize]);
         let fault = span.filter(|span| span.origin == FaultOrigin::Schedule).map(|span| span.index);
+
+        let changes = losses.iter().filter(|lost| matches!(lost.part, LostPart::Change(_)));
         let fact = Fact::DiskLost {
             lost: loss.lost_sectors,
             survived: loss.survived_sectors,
             torn: loss.torn_sectors,
-            changes: losses.iter().filter(|it| matches!(it.part, LostPart::Change(_))).count()
-                as u64,
+            changes: changes.count() as u64,
             was_reported_durable: loss.was_reported_durable,
             details: Traced::when(self.observer.trace.is_kept(), || DiskLosses {
                 unsynced: unsynced.clone(),
@@ -163,6 +173,7 @@ impl Simulation {
                 fault,
             }),
         };
+
         if !losses.is_empty() && span.is_some_and(|span| span.origin != FaultOrigin::RecoveryPhase)
         {
             self.observer.outcome.lossy_power_failures += 1;
@@ -186,6 +197,7 @@ impl Simulation {
         let machine = &mut self.machines[node.index()];
         machine.stop_count += 1;
         machine.outage = None;
+
         let previous = std::mem::replace(&mut machine.stopped_by, fault_id);
         if let Some(fault_id) = fault_id {
             self.reopen_span(fault_id);
@@ -226,12 +238,14 @@ impl Simulation {
         if is_stale(&self.machines[node.index()]) {
             return;
         }
+
         // Ending a pause runs node code, which may trigger a fault that stops this node again.
         self.end_due_faults();
         let machine = &mut self.machines[node.index()];
         if is_stale(machine) {
             return;
         }
+
         if let Some(outage) = machine.outage.take() {
             self.maybe_fail_again(node, outage.fault);
         }
@@ -251,6 +265,7 @@ impl Simulation {
         }
     }
 
+    /// Cuts the power of each node at a random time within the fault's window.
     pub(crate) fn begin_power_failure(
         &mut self,
         nodes: &[NodeId],
@@ -258,8 +273,7 @@ impl Simulation {
         fault_id: FaultId,
         stream: &mut Stream,
     ) {
-        let is_aimed =
-            self.faults.aimed.contains_key(&self.faults.injected[fault_id as usize].index);
+        let is_aimed = self.faults.aimed.contains_key(&self.faults.schedule_index(fault_id));
         for &node in nodes {
             self.machines[node.index()].repeated_outages = 0;
             let after = stream.duration(Duration::ZERO, failure.within);
@@ -286,6 +300,8 @@ impl Simulation {
         if fault.state == FaultState::Ended || !fault.nodes.contains(&node) || is_stale {
             return;
         }
+
+        // The outage lasts until the node restarts or the fault ends, whichever is first.
         let machine = &self.machines[node.index()];
         let mut stream = self.recovery_stream(node, machine.incarnation);
         let restart = self.power_failure(fault_id).restart;
@@ -294,7 +310,7 @@ impl Simulation {
         let ends = lasts.map(|lasts| self.faults.spans[fault_id as usize].from + lasts);
         let until = restart.into_iter().chain(ends).min().unwrap_or(Instant::MAX);
         let has_longer_outage = machine.outage.is_some_and(|outage| outage.until >= until);
-        let start_event = self.faults.injected[fault_id as usize].start_event;
+
         self.faults.mark_effective(fault_id);
         if has_longer_outage {
             // There is no power to lose.
@@ -302,9 +318,9 @@ impl Simulation {
             self.end_span_if_all_up(Some(fault_id));
             return;
         }
-        let outer_cause = std::mem::replace(&mut self.cause, start_event);
-        self.lose_power(node, fault_id);
-        self.cause = outer_cause;
+
+        let cause = self.faults.start_event(fault_id);
+        self.with_cause(cause, |simulation| simulation.lose_power(node, fault_id));
         self.machines[node.index()].outage = Some(Outage { fault: fault_id, until });
         if let Some(at) = restart {
             self.restart_at(node, at);
@@ -326,9 +342,12 @@ impl Simulation {
         if has_ended || machine.repeated_outages >= REPEATED_OUTAGES_MAX {
             return;
         }
-        let (is_first, stop_count) = (machine.repeated_outages == 0, machine.stop_count);
+
+        let is_first = machine.repeated_outages == 0;
+        let stop_count = machine.stop_count;
         let mut stream = self.recovery_stream(node, machine.incarnation + 1);
         stream.word(); // skip the word that `power_off` uses for the restart delay
+
         let failure = self.power_failure(fault_id);
         if is_first && let Some(operations_left) = failure.again_after_operations {
             let machine = &mut self.machines[node.index()];
@@ -370,13 +389,15 @@ impl Simulation {
         if !machine.is_up {
             return false;
         }
+
         let is_first = machine.paused_by.is_empty();
-        machine.paused_by.push((fault_id, kernel_goes_on));
+        machine.paused_by.push(Pause { fault: fault_id, kernel_goes_on });
         if kernel_goes_on {
             self.order(node, fault_id, InterventionOrder::PauseAll);
         } else {
             machine.paused_since.get_or_insert(self.now);
         }
+
         if is_first {
             self.record(self.cause, Some(node), Fact::Paused);
         }
@@ -386,15 +407,16 @@ impl Simulation {
     /// Ends one pause of a process. The process continues, unless another fault still pauses it.
     pub(crate) fn resume(&mut self, node: NodeId, fault_id: FaultId) {
         let pauses = &mut self.machines[node.index()].paused_by;
-        let Some(place) = pauses.iter().position(|it| it.0 == fault_id) else { return };
-        let (_, kernel_went_on) = pauses.remove(place);
+        let Some(place) = pauses.iter().position(|pause| pause.fault == fault_id) else { return };
+        let ended = pauses.remove(place);
         if pauses.is_empty() {
             self.record(self.cause, Some(node), Fact::Resumed);
         }
+
         let machine = &mut self.machines[node.index()];
-        if kernel_went_on {
+        if ended.kernel_goes_on {
             self.order(node, fault_id, InterventionOrder::End);
-        } else if machine.paused_by.iter().all(|&(_, kernel_goes_on)| kernel_goes_on) {
+        } else if machine.paused_by.iter().all(|pause| pause.kernel_goes_on) {
             machine.wake_at = None;
             machine.end_pause(self.now);
             self.drain_mailbox(node);

@@ -8,7 +8,7 @@ use elara_base::primitives::digest::Digest;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::random::{Purpose, Stream};
 
-use crate::faults::{TARGET_RETRY_INTERVAL, TARGET_RETRY_TIMEOUT};
+use crate::faults::{TARGET_RETRY_INTERVAL, TARGET_RETRY_TIMEOUT, TARGET_STREAM};
 use crate::outcome::BoundRole;
 use crate::world::fault::{Target, Trigger};
 use crate::{QueuedEvent, Simulation};
@@ -25,12 +25,13 @@ impl Simulation {
     /// Binds the roles of one time. Like a fault, they wait a while for nodes that fit.
     pub(crate) fn bind_roles(&mut self, first: u32) {
         let Some(roles) = self.resolve_named_roles(first) else {
-            if self.now.since(self.options.cluster.roles[first as usize].at) < TARGET_RETRY_TIMEOUT
-            {
+            let due = self.options.cluster.roles[first as usize].at;
+            if self.now.since(due) < TARGET_RETRY_TIMEOUT {
                 self.queue.push(self.now + TARGET_RETRY_INTERVAL, QueuedEvent::Bind(first));
             }
             return;
         };
+
         for &BoundRole { index, ref nodes, .. } in &roles {
             self.options.faults.iter_mut().for_each(|fault| fault.bind(index, nodes));
             for armed in &mut self.faults.armed {
@@ -39,28 +40,34 @@ impl Simulation {
                 }
             }
             for client in 0..self.clients.len() {
-                self.with_client(client, 0, |it, now, actions| it.bind(index, nodes, now, actions));
+                self.with_client(client, 0, |client, now, actions| {
+                    client.bind(index, nodes, now, actions);
+                });
             }
         }
         self.observer.outcome.roles.extend(roles);
     }
 
+    /// Finds nodes for the role `first` and the others of its time; `None` if one of them has none.
     fn resolve_named_roles(&self, first: u32) -> Option<Vec<BoundRole>> {
         let roles = &self.options.cluster.roles[first as usize..];
         let mut bound: Vec<BoundRole> = Vec::new();
-        for (index, role) in (first..).zip(roles).take_while(|(_, it)| it.at == roles[0].at) {
+        for (index, role) in (first..).zip(roles).take_while(|(_, role)| role.at == roles[0].at) {
             let mut target = role.target.clone();
             for earlier in self.observer.outcome.roles.iter().chain(&bound) {
                 target.bind(earlier.index, &earlier.nodes);
             }
-            let is_named = |index| role.target.contains(&|it| *it == Target::Role(index));
+
+            // A role draws no node of another role of its time, unless its target names that role.
+            let is_named = |index| role.target.contains(&|part| *part == Target::Role(index));
             let taken: Vec<NodeId> = bound
                 .iter()
-                .filter(|it| !is_named(it.index))
-                .flat_map(|it| it.nodes.clone())
+                .filter(|earlier| !is_named(earlier.index))
+                .flat_map(|earlier| earlier.nodes.clone())
                 .collect();
+
             let id = Digest::of(role.name.as_str());
-            let mut stream = Stream::new(self.options.seed, Purpose::Fault, id, 1);
+            let mut stream = Stream::new(self.options.seed, Purpose::Fault, id, TARGET_STREAM);
             let (_, nodes) = self.resolve_target(&target, &taken, &mut stream)?;
             bound.push(BoundRole { index, nodes, at: self.now });
         }

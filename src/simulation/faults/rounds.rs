@@ -43,7 +43,8 @@ impl Simulation {
     pub(crate) fn note_operation(&mut self, client: usize, event: &HistoryEvent) {
         let invocations = &mut self.clients[client].invocations;
         if event.phase == Phase::Invoke {
-            return invocations.latest = event.at;
+            invocations.latest = event.at;
+            return;
         }
 
         let invoked = invocations.latest;
@@ -60,9 +61,9 @@ impl Simulation {
         let mut spans =
             self.faults.spans.iter().rev().filter(|span| span.origin == FaultOrigin::Schedule);
         let is_among_steps =
-            self.observer.outcome.played.steps.is_some() && self.phase < SimulationPhase::Recovery;
+            self.observer.outcome.played.steps.is_some() && !self.lifecycle.is_in_recovery();
         if (is_among_steps || spans.any(|span| invoked < span.to && harms(&span.fault)))
-            && client < self.options.workload.groups().count()
+            && self.clients.of_workload().contains(&client)
         {
             self.observer.outcome.operations_in_faults += 1;
         }
@@ -70,13 +71,15 @@ impl Simulation {
 
     /// Advances the swarm's rounds.
     pub(crate) fn poll_swarm(&mut self) {
-        let next = match self.phase {
-            SimulationPhase::Recovery => return,
-            _ if self.waiting_for_setup.is_some() => self.now + IDLE_INTERVAL,
-            _ => {
-                let delay = self.advance_rounds();
-                (self.now + delay).min(Instant::ZERO + self.options.duration + IDLE_INTERVAL)
-            }
+        if self.lifecycle.is_in_recovery() {
+            return;
+        }
+
+        let next = if self.lifecycle.is_setting_up() {
+            self.now + IDLE_INTERVAL
+        } else {
+            let delay = self.advance_rounds();
+            (self.now + delay).min(self.options.recovery_start() + IDLE_INTERVAL)
         };
         self.queue.push(next, QueuedEvent::PollSwarm);
     }
@@ -86,6 +89,7 @@ impl Simulation {
         let mut scheduler = self.faults.scheduler.take().expect("only a swarm is polled");
         let (faults, delay) = scheduler.poll(&self.cluster_view());
 
+        // The swarm may prolong the run. Its times do not include the set-up.
         let duration = scheduler.end().since(Instant::ZERO);
         let in_run = duration + self.now.since(self.scenario_time());
         if in_run > self.options.duration {
@@ -96,15 +100,18 @@ impl Simulation {
         self.faults.scheduler = Some(scheduler);
 
         if let Some(first) = faults.iter().map(|fault| fault.at).min() {
-            let (now, scenario_now) = (self.now, self.scenario_time());
+            let now = self.now;
+            let scenario_now = self.scenario_time();
             assert!(scenario_now < first, "a swarm schedules no fault in the past");
             let in_run = |at: Instant| now + at.since(scenario_now);
+
             self.faults.last_swarm_fault = Some(self.options.faults.len() as ScheduleIndex);
             for fault in &faults {
-                let (index, at) = (self.options.faults.len() as ScheduleIndex, in_run(fault.at));
-                self.options.faults.push(ScheduledFault { at, ..fault.clone() });
+                let index = self.options.faults.len() as ScheduleIndex;
+                self.options.faults.push(ScheduledFault { at: in_run(fault.at), ..fault.clone() });
                 self.plan_fault(index);
             }
+
             self.queue.push(in_run(first), QueuedEvent::Phase(SimulationPhase::Chaos));
             self.observer.outcome.played.faults.extend(faults);
         }
@@ -113,10 +120,11 @@ impl Simulation {
 
     /// The invocation times of the workload's clients that have not finished.
     fn invocations(&self) -> impl Iterator<Item = Invocations> {
-        let clients = self.clients[..self.options.workload.groups().count()].iter();
+        let clients = self.clients[self.clients.of_workload()].iter();
         clients.filter(|slot| !slot.client.is_done()).map(|slot| slot.invocations)
     }
 
+    /// The time until the last timer of any node fires; `None` for nodes that cannot be stepped.
     fn longest_timer(&self) -> Option<Duration> {
         if !self.options.host.can_be_stepped() {
             return None;
@@ -125,12 +133,14 @@ impl Simulation {
         timers.map(|(_, deadline)| deadline.since(self.now)).max()
     }
 
+    /// The state of the cluster for the swarm's scheduler, with times as a scenario states them.
     fn cluster_view(&self) -> ClusterView<'_> {
         let outcome = &self.observer.outcome;
         let time = |at: Instant| Instant::ZERO + at.since(outcome.setup_end.unwrap_or_default());
         let leader = self.leader();
         let last_fault =
             self.faults.spans.iter().rfind(|span| Some(span.index) == self.faults.last_swarm_fault);
+
         let follows_another = |&(index, span): &(usize, &LeaderSpan)| {
             let former = outcome.leaders[..index].iter().rfind(|former| former.group == span.group);
             former.is_some_and(|former| former.node != span.node)

@@ -14,12 +14,14 @@ use crate::world::fault::{
 use crate::{Simulation, SimulationPhase};
 
 impl Simulation {
+    /// Begins or ends a fault for the script that runs on the node `script`.
     pub(crate) fn on_script_order(&mut self, script: NodeId, cause: u64, order: ScriptOrder) {
+        // The checkers of liveness rely on a recovery phase without faults.
+        if self.lifecycle.is_in_recovery() {
+            return self.reach_coverage_point(Some(script), cause, LATE_FAULT);
+        }
+
         match order {
-            // The checkers of liveness rely on a recovery phase without faults.
-            _ if self.phase >= SimulationPhase::Recovery => {
-                self.reach_coverage_point(Some(script), cause, LATE_FAULT);
-            }
             ScriptOrder::Begin(number, fault) => {
                 let fault_id = self.begin_script_fault(ordinary(fault));
                 self.faults.of_scripts.insert((script, number), fault_id);
@@ -29,7 +31,7 @@ impl Simulation {
     }
 
     fn begin_script_fault(&mut self, fault: Fault) -> FaultId {
-        if self.phase < SimulationPhase::Chaos {
+        if self.is_phase_due(SimulationPhase::Chaos) {
             self.enter_phase(SimulationPhase::Chaos);
         }
 
@@ -43,6 +45,7 @@ impl Simulation {
     }
 }
 
+/// The fault of a script, as a scenario would state it.
 fn ordinary(fault: ScriptFault) -> Fault {
     let sides = |groups: [Vec<NodeId>; 2]| {
         PartitionShape::Sides(groups.iter().map(|nodes| Target::of(nodes)).collect())

@@ -14,13 +14,12 @@ use elara_base::node::host::Input;
 use elara_base::node::incident::{Incident, IncidentKind};
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::names::interned;
-use elara_base::primitives::random::{Purpose, Stream};
 use elara_base::trace::{Fact, Stop};
 
-use crate::faults::{FaultId, FaultState};
+use crate::faults::{FIRST_UPGRADE_STREAM, FaultId, FaultState};
 use crate::machine::Stopping;
 use crate::world::fault::{Fault, Upgrade};
-use crate::{QueuedEvent, Simulation, SimulationPhase};
+use crate::{QueuedEvent, Simulation};
 
 impl Simulation {
     /// Asks a process to stop. Returns false if there is none, or if it has been asked before.
@@ -35,10 +34,12 @@ impl Simulation {
         if !machine.is_up || machine.stopping.is_some() {
             return false;
         }
+
         machine.stopping = Some(Stopping { fault, restart });
         let incarnation = machine.incarnation;
         self.faults.mark_effective(fault);
         self.reopen_span(fault);
+
         // The request is queued, because a trigger may have interrupted the effects of this very
         // process.
         self.queue.push(self.now, QueuedEvent::StopRequest { node, incarnation });
@@ -53,7 +54,8 @@ impl Simulation {
         }
     }
 
-    /// Only a server that has had all of its grace is to blame for its kill.
+    /// Kills a process whose grace period is over. A server is blamed for that, unlike one whose
+    /// grace a heal has cut short.
     pub(crate) fn on_grace_over(&mut self, node: NodeId, incarnation: u32) {
         if self.options.host.is_supervised
             && let Some(cause) = self.cause_of_stop(node, incarnation)
@@ -76,8 +78,10 @@ impl Simulation {
     /// stopping.
     fn cause_of_stop(&self, node: NodeId, incarnation: u32) -> Option<u64> {
         let machine = &self.machines[node.index()];
-        let stopping = machine.stopping.filter(|_| machine.is_running(incarnation))?;
-        Some(self.faults.injected[stopping.fault as usize].start_event)
+        if !machine.is_running(incarnation) {
+            return None;
+        }
+        Some(self.faults.start_event(machine.stopping?.fault))
     }
 
     /// Ends a process that has been asked to stop. Only the fault starts it again, not a
@@ -85,9 +89,8 @@ impl Simulation {
     pub(crate) fn finish_stop(&mut self, node: NodeId, cause: u64, stop: Stop) {
         let stopping = self.machines[node.index()].stopping.take();
         let Stopping { fault, restart } = stopping.expect("the process has been asked to stop");
-        let outer_cause = std::mem::replace(&mut self.cause, cause);
-        self.stop_node(node, stop, Some(fault));
-        self.cause = outer_cause;
+        self.with_cause(cause, |simulation| simulation.stop_node(node, stop, Some(fault)));
+
         if let Some(delay) = restart {
             self.restart_at(node, self.now + delay);
         }
@@ -108,22 +111,22 @@ impl Simulation {
         let Fault::Upgrade(upgrade) = self.scheduled_fault(fault_id).fault.clone() else {
             unreachable!("only an upgrade has a next node");
         };
+
         let fault = &mut self.faults.injected[fault_id as usize];
+        if fault.state == FaultState::Ended || self.lifecycle.is_in_recovery() {
+            return;
+        }
         let next = fault.nodes.iter().copied().find(|node| !fault.handled_nodes.contains(node));
-        let is_active = fault.state != FaultState::Ended && self.phase < SimulationPhase::Recovery;
-        let Some(node) = next.filter(|_| is_active) else { return };
+        let Some(node) = next else { return };
         fault.handled_nodes.push(node);
-        let (index, part) = (fault.index, 3 + u64::from(node.0));
-        let mut stream =
-            Stream::new(self.options.seed, Purpose::Fault, self.stream_id(index), part);
+
         let version = self.new_version(node, &upgrade).expect("other nodes were left out");
         self.machines[node.index()].installed_version = version;
-        if !self.request_stop(
-            node,
-            fault_id,
-            upgrade.grace,
-            Some(upgrade.restart.draw(&mut stream)),
-        ) {
+
+        let index = self.faults.schedule_index(fault_id);
+        let mut stream = self.fault_stream(index, FIRST_UPGRADE_STREAM + u64::from(node.0));
+        let restart = upgrade.restart.draw(&mut stream);
+        if !self.request_stop(node, fault_id, upgrade.grace, Some(restart)) {
             self.end_span_if_all_up(Some(fault_id));
             self.plan_next_upgrade(fault_id, Duration::ZERO);
         }
@@ -132,13 +135,14 @@ impl Simulation {
     /// The version that an upgrade would give this node; `None` if it is a server without that
     /// version, or without any other.
     pub(super) fn new_version(&self, node: NodeId, upgrade: &Upgrade) -> Option<&'static str> {
-        let versions = match self.options.deployment.as_ref().and_then(|it| it.kind_of(node)) {
+        let versions = match self.options.server_kind(node) {
             Some(kind) => kind.version_names().map(interned).collect(),
             None if upgrade.version.is_some() => return upgrade.version,
             None => vec![INITIAL_VERSION, Upgrade::NEXT_VERSION],
         };
+
         let installed = self.machines[node.index()].installed_version;
-        let next = versions.iter().position(|it| *it == installed).map_or(0, |own| own + 1);
+        let next = versions.iter().position(|name| *name == installed).map_or(0, |own| own + 1);
         let version = upgrade.version.unwrap_or(versions[next % versions.len()]);
         (versions.len() > 1 && versions.contains(&version)).then_some(version)
     }

@@ -55,10 +55,13 @@ impl Simulation {
 
     pub(super) fn restore(&mut self, node: NodeId, fault_id: FaultId) {
         self.discard_disk(node, fault_id);
-        let index = self.faults.injected[fault_id as usize].index;
+
+        let index = self.faults.schedule_index(fault_id);
         let backup = self.faults.backups.get_mut(&index).expect("the fault has waited for it");
-        let (made_at, copy) = (backup.made_at, backup.copies.remove(&node));
-        self.machines[node.index()].disk.restore(copy.expect("each possible target has a copy"));
+        let made_at = backup.made_at;
+        let copy = backup.copies.remove(&node).expect("each possible target has a copy");
+        self.machines[node.index()].disk.restore(copy);
+
         self.record(self.cause, Some(node), Fact::Restored(made_at));
         self.record(self.cause, Some(node), Fact::DiskSuspect);
     }
@@ -71,6 +74,7 @@ impl Simulation {
         stream: &mut Stream,
     ) {
         self.lose_power(node, fault_id);
+
         // The power failure may have taken the last matching file.
         if let Some(file) = self.machines[node.index()].disk.damage(damage, stream) {
             self.faults.mark_effective(fault_id);

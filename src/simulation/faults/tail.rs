@@ -21,12 +21,14 @@ use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::random::{Probability, Purpose, Stream};
 use elara_base::system::Assumption;
 use elara_base::trace::{Endpoint, Fact, LinkSet};
+use elara_checkers::STEADY;
 
 use crate::faults::{FaultState, ScheduleIndex};
-use crate::outcome::{FaultOrigin, FaultSpan};
+use crate::outcome::{Aftermath, FaultOrigin, FaultSpan};
 use crate::world::fault::{Fault, LinkHarm, PowerFailure, ProcessEffect, ScheduledFault, Target};
 use crate::world::nemesis::HealScope;
-use crate::{Simulation, SimulationPhase};
+use crate::world::network::effect::Impairment;
+use crate::{QueuedEvent, Simulation};
 
 /// The id of the random stream that picks the core. It cannot collide with the index of a
 /// generator.
@@ -45,31 +47,54 @@ impl Simulation {
             };
             machine.disk_has_failed |= machine.pending.iter().any(|pending| fails(&pending.effect));
         }
+
         if self.options.host.is_supervised {
             self.correct_clocks();
         }
-        let mut stream = Stream::new(self.options.seed, Purpose::Nemesis, CORE_STREAM, 0);
-        match self.pick_core(&mut stream) {
-            None => self.heal_everything(),
-            Some(core) => {
-                self.heal_core(&core);
-                self.record(self.cause, None, Fact::CoreHealed(core.as_slice().into()));
 
-                let mut outside = self.options.cluster.exposed();
-                outside.retain(|node| !core.contains(node) && stream.chance(SWITCH_OFF));
-                if self.options.tail == HealScope::Core {
-                    // A node behind a cut disturbs the others only while it runs.
-                    outside
-                        .retain(|node| !self.observer.outcome.health.is_cut_off_from_core(*node));
-                }
-                self.switch_off(&outside);
+        let mut stream = Stream::new(self.options.seed, Purpose::Nemesis, CORE_STREAM, 0);
+        let Some(core) = self.pick_core(&mut stream) else { return self.heal_everything() };
+        self.heal_core(&core);
+        self.record(self.cause, None, Fact::CoreHealed(core.as_slice().into()));
+
+        let mut outside = self.options.cluster.exposed();
+        outside.retain(|node| !core.contains(node) && stream.chance(SWITCH_OFF));
+        if self.options.tail == HealScope::Core {
+            // A node behind a cut disturbs the others only while it runs.
+            outside.retain(|node| !self.observer.outcome.health.is_cut_off_from_core(*node));
+        }
+        self.switch_off(&outside);
+    }
+
+    /// Delivers the messages that faults have delayed for long, as a stalled link does when it is
+    /// released. Work that has begun cannot be hurried, so the outcome only notes it.
+    pub(crate) fn end_backlog(&mut self) {
+        let effects = self.faults.injected.iter().filter_map(|fault| fault.effect.as_ref());
+        let slowing = effects.filter(|effect| {
+            matches!(effect.impairment, Impairment::Slowed(_) | Impairment::Changed(_))
+        });
+        self.queue.make_due(|at, event| {
+            let QueuedEvent::Arrive(key) = event else { return false };
+            let packet = &self.packets[key];
+            let may_be_delayed = !self.options.network.fates.is_empty()
+                || slowing.clone().any(|effect| effect.links.contains(packet.from, packet.to));
+            may_be_delayed && self.now + STEADY < at
+        });
+
+        let slowing = self.faults.spans.iter().filter(|span| span.fault.traits().leaves_backlog);
+        for &node in slowing.flat_map(|span| &span.nodes) {
+            let machine = &self.machines[node.index()];
+            if machine.is_up {
+                let lasts = machine.busy_until.max(machine.disk.free_at()).since(self.now);
+                let cause = "the work that a fault has slowed down";
+                self.observer.outcome.add_aftermath(Aftermath { node, cause, lasts });
             }
         }
     }
 
     /// Whether the faults that are still active stay so, whatever their schedule says.
-    pub(crate) fn do_faults_last(&self) -> bool {
-        self.phase == SimulationPhase::Recovery && self.options.tail == HealScope::Core
+    pub(crate) fn are_faults_permanent(&self) -> bool {
+        self.lifecycle.is_in_recovery() && self.options.tail == HealScope::Core
     }
 
     /// A random majority of the voters, with a node in each region that has clients, and the nodes
@@ -87,6 +112,7 @@ impl Simulation {
         if relies_on.contains(&Assumption::AllNodesReturn) {
             return None;
         }
+
         let mut nodes: Vec<NodeId> = match &self.options.budget {
             Some(assumptions) => assumptions.voters.iter().copied().collect(),
             None => self.options.cluster.nodes().collect(),
@@ -105,6 +131,7 @@ impl Simulation {
                 core.extend(stream.pick(region));
             }
         }
+
         // The program of a client decides for itself whether it asks other servers.
         if !self.options.host.has_client_programs {
             let cluster = &self.options.cluster;
@@ -114,6 +141,7 @@ impl Simulation {
         }
         core.sort_unstable();
         core.dedup();
+
         // A node that has lost its memory needs a majority of others to get it back.
         self.keeps_majority_without(|node| !core.contains(&node)).then_some(core)
     }
@@ -156,6 +184,7 @@ impl Simulation {
         if nodes.is_empty() {
             return;
         }
+
         let failure = PowerFailure::of(Target::of(nodes), Duration::ZERO);
         let fault = Fault::PowerFailure(PowerFailure { restart: None, ..failure });
         let index = self.options.faults.len() as ScheduleIndex;

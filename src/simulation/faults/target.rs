@@ -2,12 +2,12 @@
 
 use elara_base::claim::Role;
 use elara_base::primitives::ids::{GroupId, NodeId};
-use elara_base::primitives::random::{Purpose, Stream};
+use elara_base::primitives::random::Stream;
 use elara_base::primitives::sorted::SortedSet;
 use elara_base::system::deployment::ServerKind;
 
 use crate::Simulation;
-use crate::faults::ScheduleIndex;
+use crate::faults::{EFFECT_STREAM, ScheduleIndex, TARGET_STREAM};
 use crate::world::fault::{Fault, MachineFault, Target};
 use crate::world::network::shape::draw_shape;
 
@@ -15,14 +15,14 @@ impl Simulation {
     /// The fault with its targets resolved to nodes, and the affected nodes; `None` if a target
     /// does not exist now, or if the fault can affect none of its nodes.
     pub(crate) fn resolve_targets(&self, index: ScheduleIndex) -> Option<(Fault, Vec<NodeId>)> {
-        let id = self.stream_id(index);
         let mut fault = self.options.fault(index).fault.clone();
-        let mut stream = Stream::new(self.options.seed, Purpose::Fault, id, 1);
+        let mut stream = self.fault_stream(index, TARGET_STREAM);
         let cluster = &self.options.cluster;
         // A script that began again could repair what the fault has broken.
         if cluster.other_hosts > 0 {
             fault.spare(cluster);
         }
+
         let mut nodes = Vec::new();
         for target in fault.targets_mut() {
             let (resolved, found) = self.resolve_target(target, &[], &mut stream)?;
@@ -34,13 +34,16 @@ impl Simulation {
         }
         nodes.sort_unstable();
         nodes.dedup();
-        if let Fault::Partition(partition) = &mut fault {
-            let mut stream = Stream::new(self.options.seed, Purpose::Fault, id, 0);
-            partition.shape = draw_shape(&partition.shape, cluster, &mut stream);
-        }
+
         match &mut fault {
+            Fault::Partition(partition) => {
+                let mut stream = self.fault_stream(index, EFFECT_STREAM);
+                partition.shape = draw_shape(&partition.shape, cluster, &mut stream);
+            }
             Fault::Restore { age, .. } => *age = self.backup_age(index)?,
-            Fault::Upgrade(upgrade) => nodes.retain(|&it| self.new_version(it, upgrade).is_some()),
+            Fault::Upgrade(upgrade) => {
+                nodes.retain(|&node| self.new_version(node, upgrade).is_some());
+            }
             Fault::Damage(damage) => {
                 nodes.retain(|node| self.machines[node.index()].disk.can_suffer(damage));
             }
@@ -60,11 +63,6 @@ impl Simulation {
         (!nodes.is_empty()).then_some((fault, nodes))
     }
 
-    /// Selects the fault's random streams.
-    pub(crate) fn stream_id(&self, index: ScheduleIndex) -> u64 {
-        self.options.fault(index).stream_id.unwrap_or_else(|| u64::from(index))
-    }
-
     /// The target without roles, and its nodes; `None` if it has none now. No node is drawn that
     /// is `taken`.
     pub(super) fn resolve_target(
@@ -73,9 +71,11 @@ impl Simulation {
         taken: &[NodeId],
         stream: &mut Stream,
     ) -> Option<(Target, Vec<NodeId>)> {
-        if target.contains(&|it| matches!(it, Target::Role(_))) {
+        // A named role that is still in the target has not been bound yet.
+        if target.contains(&|part| matches!(part, Target::Role(_))) {
             return None;
         }
+
         let resolved = target.resolve_roles(&mut |role| self.resolve_role(role, taken, stream));
         let nodes = resolved.nodes(&self.options.cluster).expect("roles were replaced by nodes");
         (!nodes.is_empty()).then_some((resolved, nodes))
@@ -87,21 +87,25 @@ impl Simulation {
         let members = self.exposed_members();
         let size = members.len();
         let is_exposed = |node: &NodeId| !spared.contains(node);
+
         let mut one_of = |among: &Target, fits: &dyn Fn(NodeId) -> bool| {
-            let mut nodes = self.resolve_target(among, taken, stream).map_or(Vec::new(), |it| it.1);
+            let Some((_, mut nodes)) = self.resolve_target(among, taken, stream) else {
+                return Vec::new();
+            };
             nodes.retain(|node| fits(*node) && !taken.contains(node));
             stream.pick(&nodes).copied().into_iter().collect()
         };
         let is_up = |node: NodeId| self.machines[node.index()].is_up;
+
         match role {
             Target::OneOf(targets) => one_of(&Target::List(targets.clone()), &|_| true),
-            Target::Any => one_of(&Target::All, &|it| is_exposed(&it)),
+            Target::Any => one_of(&Target::All, &|node| is_exposed(&node)),
             Target::Leader => self.leader().into_iter().filter(is_exposed).collect(),
-            Target::Follower => one_of(&Target::All, &|it| {
-                members.contains(&it) && is_up(it) && self.may_follow(it)
+            Target::Follower => one_of(&Target::All, &|node| {
+                members.contains(&node) && is_up(node) && self.may_follow(node)
             }),
-            Target::LeaderOf(among) => one_of(among, &|it| self.leads(it)),
-            Target::FollowerOf(among) => one_of(among, &|it| is_up(it) && !self.leads(it)),
+            Target::LeaderOf(among) => one_of(among, &|node| self.leads(node)),
+            Target::FollowerOf(among) => one_of(among, &|node| is_up(node) && !self.leads(node)),
             Target::Majority => self.random_nodes(size / 2 + 1, taken, stream),
             Target::Minority => self.random_nodes((size - 1) / 2, taken, stream),
             Target::Most => {
@@ -122,26 +126,33 @@ impl Simulation {
         }
     }
 
+    /// The members of the cluster that faults may strike.
     fn exposed_members(&self) -> Vec<NodeId> {
         let cluster = &self.options.cluster;
         cluster.members().filter(|node| !cluster.spared.contains(node)).collect()
     }
 
-    /// There are none if too few are left.
+    /// Draws `count` exposed members that are not `taken`, or none if too few are left.
     fn random_nodes(&self, count: usize, taken: &[NodeId], stream: &mut Stream) -> Vec<NodeId> {
         let mut nodes = self.exposed_members();
-        nodes.retain(|it| !taken.contains(it));
+        nodes.retain(|node| !taken.contains(node));
         stream.shuffle(&mut nodes);
-        nodes.truncate(if count <= nodes.len() { count } else { 0 });
+        if nodes.len() < count {
+            return Vec::new();
+        }
+
+        nodes.truncate(count);
         nodes.sort_unstable();
         nodes
     }
 
     /// The running node that last claimed to lead the highest generation of a group.
     fn leader_of(&self, group: GroupId) -> Option<NodeId> {
-        let roles = self.machines.iter().filter_map(|it| Some((*it.roles.get(&group)?, it.id)));
-        let leaders = roles.filter(|((_, role), _)| *role == Role::Leader);
-        leaders.max_by_key(|&((generation, _), node)| (generation, node)).map(|(_, node)| node)
+        let leaders = self.machines.iter().filter_map(|machine| match machine.roles.get(&group) {
+            Some(&(generation, Role::Leader)) => Some((generation, machine.id)),
+            _ => None,
+        });
+        leaders.max().map(|(_, node)| node)
     }
 
     /// Whether a node is the leader of any group.
@@ -154,10 +165,11 @@ impl Simulation {
     pub(crate) fn leader(&self) -> Option<NodeId> {
         if self.options.host.is_black_box() {
             let mut leaders = self.observer.outcome.leaders.iter();
-            let last = leaders.rfind(|it| !self.options.cluster.spared.contains(&it.node))?;
+            let last = leaders.rfind(|span| !self.options.cluster.spared.contains(&span.node))?;
             return self.leader_of(last.group);
         }
-        let groups = self.machines.iter().flat_map(|it| it.roles.keys().copied());
+
+        let groups = self.machines.iter().flat_map(|machine| machine.roles.keys().copied());
         groups.collect::<SortedSet<_>>().iter().find_map(|&group| self.leader_of(group))
     }
 

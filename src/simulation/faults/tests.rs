@@ -296,7 +296,8 @@ impl Simulation {
                 machines.all(|machine| !machine.is_up).then_some(false)
             }
             _ if traits.process == ProcessEffect::Paused => Some(
-                machines.any(|machine| machine.paused_by.iter().any(|(id, _)| *id == fault_id)),
+                machines
+                    .any(|machine| machine.paused_by.iter().any(|pause| pause.fault == fault_id)),
             ),
             _ if traits.process == ProcessEffect::Stopped => Some(machines.any(|machine| {
                 let is_stopping = machine.stopping.is_some_and(|stop| stop.fault == fault_id);

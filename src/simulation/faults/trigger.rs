@@ -12,11 +12,11 @@ use elara_base::node::disk::{DiskAction, DiskFile};
 use elara_base::primitives::ids::NodeId;
 use regex_lite::Regex;
 
+use crate::Simulation;
 use crate::client::pace::Occasion;
 use crate::faults::ScheduleIndex;
 use crate::world::fault::{EventFilter, Target, Trigger};
 use crate::world::path_pattern::{self, known_path};
-use crate::{Simulation, SimulationPhase};
 
 /// A fault that waits for its trigger.
 #[derive(Clone, Copy, Debug)]
@@ -45,7 +45,7 @@ impl ArmedFault {
     }
 }
 
-/// Something that a node has just done, which a [`EventFilter`] may describe.
+/// Something that a node has just done, which an [`EventFilter`] may describe.
 #[derive(Clone, Copy)]
 pub(crate) enum NodeEvent<'a> {
     CoveragePoint(&'a str),
@@ -55,6 +55,7 @@ pub(crate) enum NodeEvent<'a> {
 }
 
 impl Simulation {
+    /// Makes a fault wait for its trigger.
     pub(super) fn arm(&mut self, index: ScheduleIndex, trigger: Trigger) {
         let pattern = match trigger {
             Trigger::Event { filter: EventFilter::Log(expression), .. } => {
@@ -79,13 +80,17 @@ impl Simulation {
         }
     }
 
+    /// Whether an event of the node `actor` matches the event filter of an armed fault.
     fn counts_event(&self, armed: &ArmedFault, actor: NodeId, seen: NodeEvent<'_>) -> bool {
         let Some(Trigger::Event { filter, node, .. }) = armed.trigger else { return false };
+        if node.is_some_and(|node| node.fixed() != Some(actor)) {
+            return false;
+        }
+
         let matches = |text: &str| {
             self.faults.patterns.get(&armed.index).expect("it was armed").is_match(text)
         };
         match (filter, seen) {
-            _ if node.is_some_and(|node| node.fixed() != Some(actor)) => false,
             (EventFilter::CoveragePoint(name), NodeEvent::CoveragePoint(seen))
             | (EventFilter::Message(name), NodeEvent::Message(seen)) => name == seen,
             (EventFilter::Log(_), NodeEvent::Log(line)) => matches(line),
@@ -117,6 +122,7 @@ impl Simulation {
             Claim::Recovering => Trigger::Recovery,
             _ => return,
         };
+
         if !self.faults.armed.is_empty() {
             self.begin_triggered(node, |_, armed| armed.trigger == Some(trigger));
         }
@@ -153,11 +159,13 @@ impl Simulation {
                 armed.operations_left = armed.operations_left.saturating_sub(1);
             }
         }
+
         self.begin_triggered(node, |simulation, armed| {
             armed.operations_left == 0 && counts(simulation, armed)
         });
     }
 
+    /// Whether the latest action of the node `actor` brings an armed fault nearer to its start.
     fn counts_actions_of(&self, armed: &ArmedFault, actor: NodeId) -> bool {
         match armed.trigger {
             Some(trigger) => matches!(trigger, Trigger::Action { node, .. } if node == actor),
@@ -172,6 +180,7 @@ impl Simulation {
         targets.first().is_none_or(|target| self.may_include(target, node))
     }
 
+    /// Whether a target could resolve to this node now.
     fn may_include(&self, target: &Target, node: NodeId) -> bool {
         match target {
             Target::Node(target_node) => *target_node == node,
@@ -198,10 +207,11 @@ impl Simulation {
     fn begin_triggered(&mut self, node: NodeId, is_due: impl Fn(&Self, &ArmedFault) -> bool) {
         let mut next = 0;
         while let Some(&armed) = self.faults.armed.get(next) {
-            if !is_due(self, &armed) || self.phase >= SimulationPhase::Recovery {
+            if !is_due(self, &armed) || self.lifecycle.is_in_recovery() {
                 next += 1;
                 continue;
             }
+
             // Disarm it first: its effects may be triggers too.
             self.faults.armed.remove(next);
             let outer_trigger_node = self.faults.trigger_node.replace(node);

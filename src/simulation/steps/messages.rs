@@ -9,7 +9,7 @@ use elara_base::trace::LossReason;
 
 use crate::QueuedEvent;
 use crate::client::step::{MessageName, Step};
-use crate::delivery::{Packet, PacketContent};
+use crate::packets::{Packet, PacketContent};
 use crate::panics::run_node_code;
 use crate::steps::stepper::Stepper;
 
@@ -21,6 +21,7 @@ pub(super) struct HeldMessage {
     pub to: NodeId,
     pub kind: &'static str,
     pub has_arrived: bool,
+    /// The number of the step that sent it.
     pub sent_in: u32,
     /// When the network would have delivered it.
     due: Instant,
@@ -58,7 +59,8 @@ impl HeldMessages {
         MessageName { skip: siblings.filter(|other| other.fits(&first)).count() as u32, ..first }
     }
 
-    /// The message that fits a name best.
+    /// The message that fits a name best: one of the named step, or else of the nearest earlier
+    /// step, or else the first later one.
     fn find(&self, delivery: &MessageName) -> Option<MessageId> {
         let fits = |id: &MessageId| self.all[*id].fits(delivery);
         let latest_step = delivery.sent_in.unwrap_or(u32::MAX);
@@ -71,6 +73,7 @@ impl HeldMessages {
 }
 
 impl Stepper<'_> {
+    /// Takes a packet out of the network, until a step delivers it.
     pub fn hold_message(&mut self, key: usize, due: Instant) {
         let mut packet = self.simulation.packets.remove(key);
         if matches!(packet.content, PacketContent::Hello) {
@@ -94,10 +97,12 @@ impl Stepper<'_> {
         self.messages.all.push(message);
     }
 
+    /// Delivers a message, and keeps a copy if it may arrive again. Returns false if the step
+    /// cannot happen.
     pub fn deliver(&mut self, delivery: MessageName) -> bool {
         let is_ordered = self.simulation.options.network.ordered;
         let found = if is_ordered {
-            let is_next = |packet| self.simulation.is_next_on_link(packet);
+            let is_next = |packet| self.simulation.packets.is_next_on_link(packet);
             self.messages.all.iter().rposition(|message| {
                 message.fits(&delivery) && message.packet.as_ref().is_some_and(is_next)
             })
@@ -128,7 +133,7 @@ impl Stepper<'_> {
 
     /// Delivers a hello that waits for no message. Returns whether there was one.
     pub fn release_hello(&mut self) -> bool {
-        let is_next = |hello| self.simulation.is_next_on_link(hello);
+        let is_next = |hello| self.simulation.packets.is_next_on_link(hello);
         let Some(position) = self.messages.hellos.iter().position(is_next) else { return false };
         if !self.count_event() {
             return false;
@@ -140,6 +145,7 @@ impl Stepper<'_> {
         true
     }
 
+    /// Breaks a connection, and opens a new one. Returns false if the step cannot happen.
     pub fn reconnect(&mut self, ends: [NodeId; 2]) -> bool {
         let [one, other] = ends;
         if !self.simulation.is_connected(one, other) || !self.record(Step::Reconnect(ends)) {

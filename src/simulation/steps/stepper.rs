@@ -14,7 +14,7 @@ use elara_base::primitives::time::Instant;
 
 use crate::client::Client;
 use crate::client::step::{PlayedStep, Step};
-use crate::delivery::PacketContent;
+use crate::packets::PacketContent;
 use crate::steps::messages::HeldMessages;
 use crate::steps::timers::HeldTimers;
 use crate::world::fault::{Fault, PowerFailure, Target};
@@ -80,8 +80,12 @@ impl<'a> Stepper<'a> {
         let mut waits = 0;
         let mut last = self.simulation.now;
         for pending in &self.simulation.machines[node.index()].pending {
-            waits += u32::from(pending.at > last);
-            waits += u32::from(matches!(pending.effect, Effect::Background(..)));
+            if pending.at > last {
+                waits += 1;
+            }
+            if matches!(pending.effect, Effect::Background(..)) {
+                waits += 1;
+            }
             last = pending.at;
         }
 
@@ -91,7 +95,8 @@ impl<'a> Stepper<'a> {
 
     /// Plays the steps that can happen, and counts the others.
     pub fn play_list(&mut self, steps: Vec<Step>) {
-        // For each number in the list: that of the last step that had happened by then.
+        // Skipped steps shift the numbers by which deliveries name their messages. This maps the
+        // number of each listed step to the number of the last step that had happened by then.
         let mut numbers = vec![0];
         for mut step in steps {
             if let Step::Deliver(delivery) = &mut step {
@@ -201,6 +206,7 @@ impl<'a> Stepper<'a> {
         self.taken = taken;
     }
 
+    /// The steps that have happened so far.
     pub fn played(&mut self) -> &mut Vec<PlayedStep> {
         self.simulation.observer.outcome.played.steps.as_mut().expect("the run is stepped")
     }
@@ -215,13 +221,16 @@ impl<'a> Stepper<'a> {
         true
     }
 
-    /// Returns false if the run must stop before this event.
+    /// Counts the next event. Returns false if the run must stop before it.
     pub fn count_event(&mut self) -> bool {
         if self.is_over() {
             return false;
         }
+
         self.is_stopped = (self.before_event)(self.simulation).is_break();
-        self.simulation.events += u64::from(!self.is_stopped);
+        if !self.is_stopped {
+            self.simulation.budget.count_event();
+        }
         !self.is_stopped
     }
 
@@ -240,10 +249,9 @@ impl<'a> Stepper<'a> {
         if self.simulation.queue.next_time().is_none() || !self.count_event() {
             return None;
         }
+
         let (at, event) = self.simulation.queue.pop()?;
-        assert!(self.simulation.now <= at, "time never goes back");
-        self.simulation.now = at;
-        self.simulation.dispatch(event);
+        self.simulation.dispatch(at, event);
         self.hold_choices();
         Some(event)
     }
@@ -253,12 +261,15 @@ impl<'a> Stepper<'a> {
         while waits > 0
             && let Some(event) = self.run_event()
         {
-            if let QueuedEvent::Effects(at) | QueuedEvent::Disk { node: at, .. } = event {
-                waits -= u32::from(at == node);
+            if let QueuedEvent::Effects(woken) | QueuedEvent::Disk { node: woken, .. } = event
+                && woken == node
+            {
+                waits -= 1;
             }
         }
     }
 
+    /// Stops a node for [`DOWNTIME`]. Returns false if the step cannot happen.
     fn restart(&mut self, step: Step, node: NodeId, loses_power: bool) -> bool {
         // Without the skipped steps, an earlier victim may not have recovered.
         let has_skipped = self.simulation.observer.outcome.played.skipped_steps > 0;
@@ -308,7 +319,7 @@ impl<'a> Stepper<'a> {
                 });
             }
             Step::Reconfigure { to, members } => {
-                let administrator = simulation.options.workload.groups().count();
+                let administrator = simulation.clients.administrators().start;
                 simulation.with_client(administrator, 0, Client::give_up);
                 simulation
                     .begin_fault_of_step(Fault::Reconfigure { members: Target::of(&members) });

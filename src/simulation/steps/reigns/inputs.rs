@@ -26,7 +26,14 @@ const RESTORE_MEMBERS: Percent = 25;
 /// The chance that a client repeats its request, if it can.
 const RETRY: Percent = 30;
 
+/// The chance that a change of the members leaves out some nodes.
+const REMOVE_MEMBERS: Percent = 90;
+
+/// The chance that the nodes outside the group are the first to be left out.
+const REMOVE_UNREACHABLE: Percent = 80;
+
 impl Scheduler<'_, '_> {
+    /// Fires the timer that seems to be the node's election timeout.
     pub(super) fn time_out(&mut self, node: NodeId) {
         match self.timers_of(node).max_by_key(|timer| timer.length) {
             Some(longest) => self.provoke(longest),
@@ -35,6 +42,7 @@ impl Scheduler<'_, '_> {
         }
     }
 
+    /// Fires the timer that seems to be the node's heartbeat.
     pub(super) fn heartbeat(&mut self, node: NodeId) {
         if let Some(shortest) = self.timers_of(node).min_by_key(|timer| timer.length) {
             self.provoke(shortest);
@@ -84,6 +92,7 @@ impl Scheduler<'_, '_> {
         self.step(timer.node, Step::Timer { node: timer.node, name, times: Firings::ONCE });
     }
 
+    /// The timers of a node that are short enough to fire out of turn.
     fn timers_of(&self, node: NodeId) -> impl Iterator<Item = HeldTimer> {
         let length_max = self.stepper.simulation.options.duration / LONG_TIMER_DIVISOR;
         self.stepper.timers_of(node).filter(move |timer| timer.length <= length_max)
@@ -95,7 +104,7 @@ impl Scheduler<'_, '_> {
             return self.reconfigure(node);
         }
 
-        let count = self.stepper.simulation.options.workload.groups().count() as u32;
+        let count = self.stepper.simulation.clients.of_workload().len() as u32;
         if count == 0 {
             return;
         }
@@ -144,12 +153,12 @@ impl Scheduler<'_, '_> {
     fn reconfigure(&mut self, to: NodeId) {
         let mut members = self.cast.clone();
         self.random.shuffle(&mut members);
-        if self.chance(80) {
+        if self.chance(REMOVE_UNREACHABLE) {
             members.sort_by_key(|node| !self.group.contains(node));
         }
 
         let majority = members.len() / 2 + 1;
-        if members.len() > majority && self.chance(90) {
+        if members.len() > majority && self.chance(REMOVE_MEMBERS) {
             let spare = (members.len() - majority) as u64;
             members.truncate(majority + self.random.below(spare) as usize);
         }
