@@ -199,6 +199,18 @@ impl Stream {
         items.get(index)
     }
 
+    /// Picks from a list that is not empty. An item that is listed twice is twice as likely.
+    #[doc(hidden)]
+    pub fn one_of<T: Copy>(&mut self, items: &[T]) -> T {
+        *self.pick(items).expect("there are items")
+    }
+
+    /// Returns true with a probability of 1 in `count`.
+    #[doc(hidden)]
+    pub fn one_in(&mut self, count: u64) -> bool {
+        self.below(count) == 0
+    }
+
     /// Shuffles the items uniformly (Fisher-Yates).
     pub fn shuffle<T>(&mut self, items: &mut [T]) {
         for last in (1..items.len()).rev() {

@@ -23,6 +23,8 @@ pub const FAULTS_PER_GENERATOR_MAX: u64 = 100_000;
 
 /// A random power failure waits at most this long for something unsynced.
 const AIM_MAX: Duration = Duration::from_secs(1);
+/// One random power failure in this many does not wait.
+const UNAIMED_ONE_IN: u64 = 4;
 
 /// The shortest duration that a schedule can express.
 const DURATION_MIN: Duration = Duration::from_nanos(1);
@@ -163,11 +165,13 @@ pub fn draw(
         } else {
             window.from + generator.every.draw(&mut gaps)
         };
+
         let mut count = 0;
         while at < window.to {
             if count == FAULTS_PER_GENERATOR_MAX {
                 return Err(TooManyFaults { generator: index });
             }
+
             count += 1;
             let mut stream = Stream::new(seed, Purpose::Nemesis, index as u64, count);
             let lasts = generator.lasts.map(|lasts| lasts.draw(&mut stream).max(DURATION_MIN));
@@ -180,21 +184,26 @@ pub fn draw(
                 stream_id: Some((index as u64 + 1) * STREAM_IDS_PER_GENERATOR + count),
                 can_be_held_back: true,
             });
-            at = at + lasts.filter(|_| generator.in_turn).unwrap_or_default() + gap;
+
+            if generator.in_turn {
+                at = at + lasts.unwrap_or_default();
+            }
+            at = at + gap;
         }
     }
+
     schedule.sort_by_key(|scheduled| (scheduled.at, scheduled.stream_id));
     Ok(schedule)
 }
 
-/// The generator's fault. Three of four power failures are *aimed*: they wait until the node has
-/// unsynced data, but for less than the `gap` before the next fault.
+/// The generator's fault. Most power failures are *aimed*: they wait until the node has unsynced
+/// data, but for less than the `gap` before the next fault.
 fn maybe_aimed(generator: &Generator, gap: Duration, stream: &mut Stream) -> Fault {
     let mut fault = generator.fault.clone();
     if let Fault::PowerFailure(failure) = &mut fault
         && generator.trigger.is_none()
         && failure.aim.is_zero()
-        && stream.below(4) > 0
+        && !stream.one_in(UNAIMED_ONE_IN)
     {
         failure.aim = (gap / 2).min(AIM_MAX);
     }

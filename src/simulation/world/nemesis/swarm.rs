@@ -77,6 +77,17 @@ pub const MAELSTROM_KINDS: &[&str] =
 /// The name for all kinds that the system must survive.
 pub const DEFAULT_KINDS: &str = "default";
 
+/// If there are kinds of servers, one seed in this many takes its victims from all of them. The
+/// other seeds target a single kind.
+const ALL_SERVER_KINDS_ONE_IN: u64 = 3;
+
+/// Of the seeds that target one kind of server, one in this many has a long outage of that kind.
+const OUTAGE_ONE_IN: u64 = 2;
+/// Replaces [`OUTAGE_ONE_IN`] if there is no other kind, so that the whole cluster is down.
+const TOTAL_OUTAGE_ONE_IN: u64 = 6;
+/// The possible lengths of a long outage.
+const OUTAGE_SECONDS: [u64; 5] = [8, 16, 32, 64, 128];
+
 /// A kind of server that elects a leader is chosen this many times as often as another.
 const REPLICAS_WEIGHT: usize = 6;
 
@@ -86,7 +97,7 @@ const NODE_REACTION: Duration = millis(400);
 const PROGRAM_REACTION: Duration = millis(1_500);
 
 /// One seed in this many has a link or a disk that is slow throughout the fault window.
-const PERMANENT_SLOWDOWN_EVERY: u64 = 6;
+const PERMANENT_SLOWDOWN_ONE_IN: u64 = 6;
 /// The largest factor by which a disk is slower throughout the fault window.
 const PERMANENT_SLOWDOWN_MAX: u32 = 16;
 
@@ -118,8 +129,8 @@ pub struct SwarmScope {
     pub window: FaultWindow,
     /// Whether the run may outlast its window, to wait for a failover.
     pub allows_overtime: bool,
-    /// Whether the run must be the one that the scenario states, for its own faults, its goals or
-    /// its coverage points. It then has only rounds.
+    /// Whether the run must keep the scenario's settings, because its faults, goals or coverage
+    /// points depend on them. The swarm then adds only ordinary rounds.
     pub is_as_stated: bool,
     /// The faults that the scenario states in full, such as commands.
     pub stated: Vec<Fault>,
@@ -150,6 +161,7 @@ impl SwarmScope {
         let exposed = self.cluster.exposed();
         let mut kinds = self.cluster.kinds.clone();
         kinds.retain(|kind| exposed.contains(&kind.nodes[0]));
+
         if self.cluster.kinds.len() > 1 {
             let mut replicas = kinds.clone();
             replicas.retain(|kind| self.group_of(kind.nodes[0]).is_some());
@@ -165,6 +177,7 @@ impl SwarmScope {
         usual.min(self.span() / 4).max(Duration::from_micros(1))
     }
 
+    /// The length of the fault window.
     fn span(&self) -> Duration {
         self.window.to.since(self.window.from)
     }
@@ -180,6 +193,25 @@ pub(crate) enum Pace {
     /// Nothing: most rounds are single faults at random times. So faults overlap, and logs drift
     /// further apart than any one round would let them.
     Independent,
+}
+
+impl Pace {
+    fn draw(scope: &SwarmScope, stream: &mut Stream) -> Self {
+        let weights = if scope.system.host.has_slow_events() {
+            [(Self::Patient, 14), (Self::Hasty, 1), (Self::Independent, 1)]
+        } else {
+            [(Self::Patient, 5), (Self::Hasty, 7), (Self::Independent, 4)]
+        };
+        choose(stream, &weights)
+    }
+
+    /// Draws the longest rest after a round, in quarters of the cluster's reaction time.
+    fn draw_rest(self, stream: &mut Stream) -> u32 {
+        stream.one_of(match self {
+            Self::Independent => &[2, 4, 8, 16],
+            Self::Patient | Self::Hasty => &[1, 1, 2, 2, 4, 4, 12],
+        })
+    }
 }
 
 /// The random faults of one seed.
@@ -222,60 +254,60 @@ impl Swarm {
         if choices.is_empty() {
             return None;
         }
+
         let stream = &mut stream_of(seed, "the pace");
         // Nodes outside the core may be switched off for good.
         let may_lose_nodes =
             choices.iter().any(|choice| choice.kind == SwarmKind::Crash || choice.cuts_power());
-        let tail = match stream.below(2) == 0 && may_lose_nodes {
+        let tail = match stream.one_in(2) && may_lose_nodes {
             false => HealScope::All,
             true if scope.system.survives_lasting_cuts => HealScope::Core,
             true => HealScope::Majority,
         };
 
-        // Two seeds in three take all victims from one kind of server, if there are kinds.
         let server_kinds = scope.weighted_server_kinds();
-        let kind = stream.pick(&server_kinds).filter(|_| stream.below(3) > 0);
+        let mut server_kind = stream.pick(&server_kinds);
+        if server_kind.is_some() && stream.one_in(ALL_SERVER_KINDS_ONE_IN) {
+            server_kind = None;
+        }
+
         let has_several_kinds = scope.cluster.kinds.len() > 1;
-        let has_outage = kind.is_some() && stream.below(if has_several_kinds { 2 } else { 6 }) == 0;
-        let outage = round::outage(&choices, stream).filter(|_| has_outage);
-        let outage = outage.map(|round| (round, Duration::from_secs(8 << stream.below(5))));
+        let outage_one_in = if has_several_kinds { OUTAGE_ONE_IN } else { TOTAL_OUTAGE_ONE_IN };
+        let has_outage = server_kind.is_some() && stream.one_in(outage_one_in);
+        let outage = match round::outage(&choices, stream) {
+            Some(round) if has_outage => {
+                Some((round, Duration::from_secs(stream.one_of(&OUTAGE_SECONDS))))
+            }
+            _ => None,
+        };
 
         // The other kinds of servers must keep running: a restart would hide that one hangs.
         let mut usable = choices.clone();
         if has_several_kinds
-            && kind.is_some()
+            && server_kind.is_some()
             && !choices.iter().all(FaultChoice::targets_whole_cluster)
         {
             usable.retain(|choice| !choice.targets_whole_cluster() || choice.stated().is_some());
         }
 
-        let [patient, hasty, independent] =
-            if scope.system.host.has_slow_events() { [14, 1, 1] } else { [5, 7, 4] };
-        let pace = choose(
-            stream,
-            &[(Pace::Patient, patient), (Pace::Hasty, hasty), (Pace::Independent, independent)],
-        );
-        let rests: &[_] = match pace {
-            Pace::Independent => &[(2, 1), (4, 1), (8, 1), (16, 1)],
-            Pace::Patient | Pace::Hasty => &[(1, 2), (2, 2), (4, 2), (12, 1)],
-        };
-
+        let pace = Pace::draw(&scope, stream);
         let mut rounds = round::draw_all(&scope, &usable, pace, &mut stream_of(seed, "the rounds"));
         let mut weather = Weather::draw(&scope, &usable, &mut stream_of(seed, "the network"));
         if let Some(reigns) = round::reigns(&scope, &usable, &mut stream_of(seed, "timed reigns")) {
             rounds = vec![reigns];
-            // Each reign begins with a heal, which would end it.
+            // Each reign begins with a heal, which would end the bad weather.
             weather = None;
         }
+
         assert!(!rounds.is_empty(), "a swarm has a round to run");
         Some(Self {
             seed,
             rounds,
             weather,
             outage,
-            pool: kind.map_or_else(|| scope.cluster.exposed(), |kind| kind.nodes.clone()),
+            pool: server_kind.map_or_else(|| scope.cluster.exposed(), |kind| kind.nodes.clone()),
             pace,
-            rest_quarters_max: choose(stream, rests),
+            rest_quarters_max: pace.draw_rest(stream),
             tail,
             scope,
             choices,
@@ -298,7 +330,7 @@ impl Swarm {
     /// The theme of this seed's stepped run. `None` if it has timed faults instead.
     #[must_use]
     pub fn theme(&self) -> Option<Theme> {
-        let is_chosen = stream_of(self.seed, "steps or times").below(2) == 0;
+        let is_chosen = stream_of(self.seed, "steps or times").one_in(2);
         if !is_chosen || self.scope.is_as_stated || !self.allows_steps() {
             return None;
         }
@@ -333,8 +365,9 @@ impl Swarm {
     /// one link or disk that is always slow.
     #[must_use]
     pub fn fixed_faults(&self) -> Vec<ScheduledFault> {
-        let (scope, stream) = (&self.scope, &mut stream_of(self.seed, "the fixed faults"));
-        let victim = [*stream.pick(&self.pool).expect("a fault can happen")];
+        let scope = &self.scope;
+        let stream = &mut stream_of(self.seed, "the fixed faults");
+        let victim = [stream.one_of(&self.pool)];
 
         let mut faults = Vec::new();
         let prescheduled = || self.steps().filter(|step| step.fault.must_be_prescheduled());
@@ -353,7 +386,7 @@ impl Swarm {
         let mut slowdowns = self.choices.clone();
         slowdowns.retain(|choice| matches!(choice.kind, SwarmKind::SlowLink | SwarmKind::Slower));
         if let Some(slow) = stream.pick(&slowdowns)
-            && stream.below(PERMANENT_SLOWDOWN_EVERY) == 0
+            && stream.one_in(PERMANENT_SLOWDOWN_ONE_IN)
         {
             let mut sampler =
                 FaultSampler::new(scope, stream.word(), &victim, scope.reaction() / 16);
@@ -361,9 +394,10 @@ impl Swarm {
             if let Fault::Machine { effect: MachineFault::Disk(disk), .. } = &mut fault {
                 disk.slower = disk.slower.min(Some(PERMANENT_SLOWDOWN_MAX));
             }
+
             // A disk fault must know its end when it begins, and overtime may move the recovery
             // phase.
-            let lasts = scope.span().checked_sub(millis(1)).filter(|_| self.may_probe());
+            let lasts = if self.may_probe() { scope.span().checked_sub(millis(1)) } else { None };
             faults.push(ScheduledFault::new(scope.window.from, fault).lasting(lasts));
         }
 
@@ -379,23 +413,22 @@ impl Swarm {
         }
 
         for (id, fault) in (STREAM_IDS_PER_GENERATOR..).zip(&mut faults) {
-            (fault.stream_id, fault.can_be_held_back) = (Some(id), true);
+            fault.stream_id = Some(id);
+            fault.can_be_held_back = true;
         }
         faults
     }
 
     /// Whether the swarm may prolong the run until it has seen a failover.
     fn may_probe(&self) -> bool {
+        let scope = &self.scope;
         let has_rival = |&node: &NodeId| {
-            let group = self.scope.group_of(node);
-            group.is_some()
-                && self
-                    .scope
-                    .cluster
-                    .nodes()
-                    .any(|other| other != node && self.scope.group_of(other) == group)
+            let group = scope.group_of(node);
+            let mut others = scope.cluster.nodes().filter(|other| *other != node);
+            group.is_some() && others.any(|other| scope.group_of(other) == group)
         };
-        self.scope.allows_overtime
+
+        scope.allows_overtime
             && self.pool.iter().any(has_rival)
             && self.choices.iter().any(|choice| round::weight_as_probe(choice) > 0)
     }
@@ -404,7 +437,7 @@ impl Swarm {
         self.rounds.iter().flat_map(|round| &round.steps)
     }
 
-    /// The triggers for which its faults wait.
+    /// The triggers for which the faults of the rounds wait.
     pub fn triggers(&self) -> impl Iterator<Item = Trigger> {
         self.steps().filter_map(|step| step.trigger)
     }
@@ -424,6 +457,7 @@ impl Swarm {
         }
         lines.extend(self.weather.map(|weather| format!("all links: {weather}")));
         lines.extend(self.outage.iter().map(|(round, _)| format!("once: {round}")));
+
         if self.pool != self.scope.cluster.exposed() {
             let names: Vec<_> =
                 self.pool.iter().map(|node| self.scope.cluster.name(*node)).collect();

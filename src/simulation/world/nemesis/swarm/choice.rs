@@ -1,6 +1,6 @@
 //! The kinds of faults that can happen in one scenario, with their weights and their traits.
 
-use elara_base::system::{Assumption, HostProfile};
+use elara_base::system::{Assumption, Description, HostProfile};
 use elara_base::trace::FaultKind;
 
 use crate::world::assumptions::exclusion_reason;
@@ -37,26 +37,29 @@ pub struct FaultChoice {
 ///
 /// This is the only filter of random faults, for sweeps and property tests alike.
 pub fn choices(scope: &SwarmScope, named: &[&str]) -> Vec<FaultChoice> {
-    let (relies_on, usual) = (scope.system.relies_on, scope.system.survives);
+    let Description { relies_on, survives, host, .. } = *scope.system;
     let has_defaults = named.contains(&DEFAULT_KINDS);
-    let allowed = [named, if has_defaults { usual } else { &[] }].concat();
+    let allowed = [named, if has_defaults { survives } else { &[] }].concat();
     let in_flight = IN_FLIGHT.iter().filter(|(name, _)| allowed.contains(name));
     let in_flight: Vec<bool> = in_flight.map(|(_, keeps)| *keeps).collect();
 
-    let fit = |(mut choice, example): (FaultChoice, Fault)| {
-        let is_implied = has_defaults && usual.is_empty() && choice.is_common_on(scope.system.host);
+    let mut choices = Vec::new();
+    for (mut choice, example) in FaultChoice::all(scope) {
+        let is_implied = has_defaults && survives.is_empty() && choice.is_common_on(host);
         let is_listed = is_implied || allowed.iter().any(|name| choice.is_called(name));
         if !is_listed && choice.stated().is_none() {
+            // The names in `IN_FLIGHT` allow partitions of every shape.
             choice.keeps_in_flight = match in_flight[..] {
                 [keeps] if choice.is_partition => Some(keeps),
                 [_, _] if choice.is_partition => None,
-                _ => return None,
+                _ => continue,
             };
         }
-        exclusion_reason(relies_on, &example).is_none().then_some(choice)
-    };
+        if exclusion_reason(relies_on, &example).is_none() {
+            choices.push(choice);
+        }
+    }
 
-    let mut choices: Vec<_> = FaultChoice::all(scope).filter_map(fit).collect();
     // The weights of this list are balanced already.
     if named != MAELSTROM_KINDS {
         share_fairly(&mut choices, named);
@@ -86,9 +89,11 @@ pub fn obstacle(scope: &SwarmScope, name: &str) -> Option<SwarmObstacle> {
     let mut obstacle = SwarmObstacle::SmallCluster;
     for (choice, example) in FaultChoice::all(scope) {
         if choice.is_called(name) || (means_partitions && choice.is_partition) {
-            let mut assumptions = scope.system.relies_on.iter().copied();
-            let broken = assumptions.find(|&it| exclusion_reason(&[it], &example).is_some());
-            obstacle = SwarmObstacle::Assumption(broken?);
+            let is_broken =
+                |assumption: &Assumption| exclusion_reason(&[*assumption], &example).is_some();
+            // If one matching kind breaks no assumption, there is no obstacle.
+            let broken = scope.system.relies_on.iter().copied().find(is_broken)?;
+            obstacle = SwarmObstacle::Assumption(broken);
         }
     }
     Some(obstacle)
@@ -99,10 +104,11 @@ fn share_fairly(choices: &mut [FaultChoice], named: &[&str]) {
     for name in named {
         let (own, others): (Vec<_>, Vec<_>) =
             choices.iter_mut().partition(|choice| choice.is_called(name));
-        let [total, rest]: [u64; 2] =
-            [&own, &others].map(|some| some.iter().map(|choice| choice.weight).sum());
+        let own_weight: u64 = own.iter().map(|choice| choice.weight).sum();
+        let other_weight: u64 = others.iter().map(|choice| choice.weight).sum();
+
         for choice in own {
-            choice.weight *= (rest.min(FAIR_WEIGHT) / total).max(1);
+            choice.weight *= (other_weight.min(FAIR_WEIGHT) / own_weight).max(1);
         }
     }
 }
@@ -135,9 +141,17 @@ impl FaultChoice {
 
         let nodes = scope.cluster.exposed();
         builtin.chain(points).chain(stated).filter_map(move |(kind, name, weight, count)| {
-            // Drawing an example does not depend on these, so the example can set them.
-            let (family, is_partition, keeps_in_flight) = (FaultKind::Heal, false, None);
-            let choice = Self { kind, name, family, weight, count, is_partition, keeps_in_flight };
+            let choice = Self {
+                kind,
+                name,
+                weight,
+                count,
+                keeps_in_flight: None,
+                // These two are placeholders, until the example sets them.
+                family: FaultKind::Heal,
+                is_partition: false,
+            };
+
             let mut sampler = FaultSampler::new(scope, 0, nodes.get(..1)?, millis(1));
             let example = choice.draw(&mut sampler).into_iter().next()?.fault;
             let is_partition = matches!(example, Fault::Partition(_));
@@ -160,7 +174,7 @@ impl FaultChoice {
         }
     }
 
-    /// Its index among the faults that the scenario states.
+    /// The index of the fault among those that the scenario states, if it is one of them.
     pub const fn stated(&self) -> Option<usize> {
         match self.kind {
             SwarmKind::Administer(index) | SwarmKind::Execute(index) | SwarmKind::Stated(index) => {
@@ -172,25 +186,26 @@ impl FaultChoice {
 
     /// Builds the faults of one step. The list is empty if the kind is impossible in this scenario.
     pub fn draw(&self, sampler: &mut FaultSampler<'_>) -> Vec<ScheduledFault> {
-        let mut faults = match (KINDS.iter().find(|(kind, ..)| *kind == self.kind), self.stated()) {
-            (Some((.., draw)), _) => draw(sampler),
-            (None, None) => sampler.lasting(MachineFault::Point(self.name).on(sampler.target())),
-            (None, Some(index)) => {
-                let mut fault = sampler.scope.stated[index].clone();
-                if self.count == VictimCount::One {
-                    *fault.targets_mut()[0] = sampler.target();
-                }
-                let is_pause = fault.traits().process == ProcessEffect::PartlyHalted;
-                if is_pause { sampler.lasting(fault) } else { instantaneous(fault) }
+        let mut faults = if let Some(index) = self.stated() {
+            let mut fault = sampler.scope.stated[index].clone();
+            if self.count == VictimCount::One {
+                *fault.targets_mut()[0] = sampler.target();
             }
+            let is_pause = fault.traits().process == ProcessEffect::PartlyHalted;
+            if is_pause { sampler.lasting(fault) } else { instantaneous(fault) }
+        } else if let Some((.., draw)) = KINDS.iter().find(|(kind, ..)| *kind == self.kind) {
+            draw(sampler)
+        } else {
+            sampler.lasting(MachineFault::Point(self.name).on(sampler.target()))
         };
-        self.fit(&mut faults);
+
+        self.restrict_in_flight(&mut faults);
         faults
     }
 
     /// Makes partitions keep or lose in-flight messages, if the scenario allows only one of the
     /// two.
-    pub fn fit(&self, faults: &mut [ScheduledFault]) {
+    pub fn restrict_in_flight(&self, faults: &mut [ScheduledFault]) {
         for ScheduledFault { fault, .. } in faults {
             if let (Fault::Partition(partition), Some(keeps)) = (fault, self.keeps_in_flight) {
                 partition.keeps_in_flight = keeps;

@@ -14,6 +14,7 @@ use crate::world::fault::{
     LinkFault, MachineFault, Partition, PartitionMode, PartitionShape, PowerFailure,
     ScheduledFault, Swizzle, Target, Upgrade,
 };
+use crate::world::nemesis::UNAIMED_ONE_IN;
 use crate::world::nemesis::swarm::kinds::VictimCount::{
     All, Any, Few, Majority, One, SelfSelected,
 };
@@ -28,6 +29,9 @@ const NANOS_PER_SECOND: u64 = 1_000_000_000;
 
 /// A real server's clock rarely steps forward by more than this. [`clock_step`] explains why.
 const LONG_CLOCK_STEP_NANOS: i64 = 4_000_000_000;
+
+/// One partition in this many comes and goes, if it lasts long enough for that.
+const FLAPPING_ONE_IN: u64 = 4;
 
 /// A row of [`KINDS`], or a fault that a system or a scenario brings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -114,7 +118,8 @@ pub const KINDS: &[(SwarmKind, &str, u64, VictimCount, Draw)] = &[
         partition(sampler, nodes, PartitionShape::Isolate(sampler.target()))
     }),
     (SwarmKind::OneWay, "one-way", 2, Few, |sampler| {
-        let (own, others) = (sampler.target(), Target::of(&sampler.others()));
+        let own = sampler.target();
+        let others = Target::of(&sampler.others());
         let (from, to) = if sampler.one_in(2) { (own, others) } else { (others, own) };
         partition(sampler, 2, PartitionShape::OneWay(from, to))
     }),
@@ -133,8 +138,8 @@ pub const KINDS: &[(SwarmKind, &str, u64, VictimCount, Draw)] = &[
     (SwarmKind::SlowLink, "slow-link", 1, Few, |sampler| lag(sampler, slow_link)),
     (SwarmKind::Link, "link", 4, Any, link),
     (SwarmKind::DropMessage, "drop-message", 1, Any, |sampler| {
-        let (from, nth) = (sampler.target(), sampler.up_to(16));
-        let drop = DropMessage { from, to: Target::All, kind: None, nth };
+        let nth = sampler.up_to(16);
+        let drop = DropMessage { from: sampler.target(), to: Target::All, kind: None, nth };
         only_if(sampler.has_nodes(2), instantaneous(Fault::DropMessage(drop)))
     }),
     (SwarmKind::ResetConnections, "reset-connections", 4, Any, |sampler| {
@@ -159,8 +164,8 @@ pub const KINDS: &[(SwarmKind, &str, u64, VictimCount, Draw)] = &[
         instantaneous(Fault::Wipe { target: sampler.target(), restart: Some(sampler.restart()) })
     }),
     (SwarmKind::Stop, "stop", 2, Any, |sampler| {
-        let (target, restart) = (sampler.target(), Some(sampler.restart()));
-        instantaneous(Fault::Stop { target, restart, grace: DEFAULT_GRACE })
+        let restart = Some(sampler.restart());
+        instantaneous(Fault::Stop { target: sampler.target(), restart, grace: DEFAULT_GRACE })
     }),
     (SwarmKind::Upgrade, "upgrade", 2, SelfSelected, upgrade),
     // The copy is made when the step begins.
@@ -233,13 +238,13 @@ pub const KINDS: &[(SwarmKind, &str, u64, VictimCount, Draw)] = &[
     }),
     (SwarmKind::ClockStep, "clock-step", 3, Any, clock_step),
     (SwarmKind::ClockDrift, "clock-drift", 1, Any, |sampler| {
-        let drift = 10_u64.pow(1 + sampler.up_to(4) as u32);
+        let drift = sampler.stream.one_of(&[100, 1_000, 10_000, 100_000]);
         let effect = ClockFault { drift_ppm: Some(sampler.signed(drift)), ..ClockFault::default() };
         machine(sampler, MachineFault::Clock(effect))
     }),
     (SwarmKind::ClockBound, "clock-bound", 1, Any, |sampler| {
-        let (bound, step) =
-            (Some(millis(sampler.below(10))), sampler.doubled(2 * NANOS_PER_MILLI, 8));
+        let bound = Some(millis(sampler.below(10)));
+        let step = sampler.doubled(2 * NANOS_PER_MILLI, 8);
         let effect =
             ClockFault { step: Some(sampler.signed(step)), bound, ..ClockFault::default() };
         machine(sampler, MachineFault::Clock(effect))
@@ -250,6 +255,7 @@ fn only_if(can_happen: bool, faults: Faults) -> Faults {
     if can_happen { faults } else { Vec::new() }
 }
 
+/// A fault of the victims' machines that lasts as long as the step.
 fn machine(sampler: &FaultSampler<'_>, effect: MachineFault) -> Faults {
     sampler.lasting(effect.on(sampler.target()))
 }
@@ -268,6 +274,7 @@ fn partition(sampler: &mut FaultSampler<'_>, nodes: usize, shape: PartitionShape
     let keeps_in_flight = sampler.one_in(2);
     let mut partition =
         Partition { shape, mode: PartitionMode::Cut, flapping: None, keeps_in_flight };
+
     if !sampler.host().is_black_box() {
         partition.mode = match sampler.below(8) {
             0 | 1 => PartitionMode::Stalled,
@@ -277,9 +284,10 @@ fn partition(sampler: &mut FaultSampler<'_>, nodes: usize, shape: PartitionShape
             )),
             _ => PartitionMode::Cut,
         };
-        let flapping = sampler.one_in(4).then(|| millis(sampler.doubled(25, 5)));
+        let flapping = sampler.one_in(FLAPPING_ONE_IN).then(|| millis(sampler.doubled(25, 5)));
         partition.flapping = flapping.filter(|period| *period < sampler.length);
     }
+
     only_if(sampler.has_nodes(nodes), sampler.lasting(Fault::Partition(partition)))
 }
 
@@ -290,6 +298,7 @@ fn pairs(sampler: &mut FaultSampler<'_>) -> Faults {
     for (index, &one) in nodes.iter().enumerate() {
         pairs.extend(nodes[..index].iter().map(|&other| (other, one)));
     }
+
     sampler.varying().shuffle(&mut pairs);
     pairs.truncate(sampler.up_to(pairs.len().max(1) as u64) as usize);
     pairs.sort_unstable();
@@ -305,6 +314,7 @@ fn regions(sampler: &mut FaultSampler<'_>) -> Faults {
     only_if(regions.len() == 2, partition(sampler, 2, PartitionShape::Sides(regions)))
 }
 
+/// Degrades the victims' links in one respect.
 fn link(sampler: &mut FaultSampler<'_>) -> Faults {
     let mut change = LinkChange::default();
     match sampler.below(5) {
@@ -317,11 +327,10 @@ fn link(sampler: &mut FaultSampler<'_>) -> Faults {
             change.delay = Some(Distribution::Pareto { minimum, alpha: 1_500 });
         }
     }
-    let (from, to, both_ways) = (sampler.target(), Target::All, sampler.one_in(2));
-    only_if(
-        sampler.has_nodes(2),
-        sampler.lasting(Fault::Link(LinkFault { from, to, both_ways, change })),
-    )
+
+    let both_ways = sampler.one_in(2);
+    let link = LinkFault { from: sampler.target(), to: Target::All, both_ways, change };
+    only_if(sampler.has_nodes(2), sampler.lasting(Fault::Link(link)))
 }
 
 /// A rolling upgrade. Real servers need a second version for it. For a simulated node that never
@@ -341,10 +350,12 @@ fn upgrade(sampler: &mut FaultSampler<'_>) -> Faults {
 fn power_failure(sampler: &mut FaultSampler<'_>) -> Faults {
     let mut failure = PowerFailure::of(sampler.target(), Duration::ZERO);
     failure.restart = Some(sampler.restart());
-    failure.within = millis(sampler.below(2) << sampler.varying().below(6));
-    if !sampler.one_in(4) {
+    let spread = millis(sampler.varying().one_of(&[1, 2, 4, 8, 16, 32]));
+    failure.within = sampler.stream.one_of(&[Duration::ZERO, spread]);
+    if !sampler.one_in(UNAIMED_ONE_IN) {
         failure.aim = sampler.scope.reaction() / 2;
     }
+
     // Power may fail again during recovery. That is rarer for real servers, which start slowly.
     if sampler.one_in(if sampler.host().has_slow_start() { 4 } else { 2 }) {
         failure.again = if sampler.one_in(2) { Probability::NEVER } else { sampler.probability() };
@@ -354,6 +365,7 @@ fn power_failure(sampler: &mut FaultSampler<'_>) -> Faults {
     instantaneous(Fault::PowerFailure(failure))
 }
 
+/// A disk fault with the one effect that `set` fills in.
 fn disk(sampler: &mut FaultSampler<'_>, set: fn(&mut DiskFault, &mut FaultSampler<'_>)) -> Faults {
     let mut effect = DiskFault::default();
     set(&mut effect, sampler);
@@ -370,6 +382,7 @@ fn clock_step(sampler: &mut FaultSampler<'_>) -> Faults {
         sampler.doubled(NANOS_PER_SECOND, 18)
     };
     let mut step = sampler.signed(step);
+
     // The recovery phase corrects a server's clock. After a long step forward, the correction
     // prolongs leases, which may make the verdict unknown. A step back and its correction also test
     // both directions, without that risk.

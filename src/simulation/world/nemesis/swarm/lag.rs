@@ -44,22 +44,27 @@ pub fn lag(sampler: &mut FaultSampler<'_>, delay: Delay) -> Vec<ScheduledFault> 
 
 /// Delays the links of half of the peers by less than the step's length, and the others by more.
 fn uneven(sampler: &FaultSampler<'_>, delay: Delay, is_inbound: bool) -> Vec<ScheduledFault> {
-    let (mut peers, mut stream, eighth) = (sampler.others(), sampler.varying(), sampler.length / 8);
+    let mut stream = sampler.varying();
+    let mut peers = sampler.others();
     stream.shuffle(&mut peers);
-    let spans =
-        [(6, 8), (9, 12)].map(|(least, most)| stream.duration(eighth * least, eighth * most));
 
+    let eighth = sampler.length / 8;
+    let shorter = stream.duration(eighth * 6, eighth * 8);
+    let longer = stream.duration(eighth * 9, eighth * 12);
     // If the faults ended sooner, TCP retransmissions would overtake the delayed messages.
-    let lasts = Some(sampler.length.max(spans[1] + eighth));
-    let size = peers.len().div_ceil(2).max(1);
-    let halves = peers.chunks_mut(size).zip(spans).map(|(half, span)| {
+    let lasts = Some(sampler.length.max(longer + eighth));
+
+    let half_size = peers.len().div_ceil(2).max(1);
+    let mut faults = Vec::new();
+    for (half, span) in peers.chunks_mut(half_size).zip([shorter, longer]) {
         half.sort_unstable();
-        let (victims, peer) = (sampler.target(), Target::of(half));
+        let half = Target::of(half);
+        let victims = sampler.target();
         let fault =
-            if is_inbound { delay(peer, victims, span) } else { delay(victims, peer, span) };
-        ScheduledFault::new(Instant::ZERO, fault).lasting(lasts)
-    });
-    halves.collect()
+            if is_inbound { delay(half, victims, span) } else { delay(victims, half, span) };
+        faults.push(ScheduledFault::new(Instant::ZERO, fault).lasting(lasts));
+    }
+    faults
 }
 
 /// Adds the delays of the module's diagram to the faults of a step. The start of a triggered fault
@@ -83,5 +88,6 @@ pub fn surround(
         let fault = delay(sampler.target(), Target::of(&sampler.others()), span);
         faults.push(ScheduledFault::new(Instant::ZERO, fault).lasting(Some(span)));
     }
-    choice.fit(&mut faults[first_added..]);
+
+    choice.restrict_in_flight(&mut faults[first_added..]);
 }

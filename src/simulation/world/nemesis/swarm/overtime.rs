@@ -20,7 +20,7 @@ use crate::world::nemesis::FaultWindow;
 use crate::world::nemesis::swarm::ClusterView;
 
 /// The lengths of the probes, in seconds. A cluster that outlasts them may have no failover at all.
-const PROBES: [u64; 3] = [6, 20, 64];
+const PROBE_SECONDS: [u64; 3] = [6, 20, 64];
 
 /// After a slow failover, rounds go on for this many times its length.
 const FAILOVERS: u32 = 5;
@@ -29,7 +29,9 @@ const FAILOVERS: u32 = 5;
 pub struct Overtime {
     /// The start of the planned window.
     start: Instant,
+    /// Whether the window has been moved beyond its planned end.
     has_begun: bool,
+    /// The number of probes that have been asked for.
     probes: usize,
     /// The start of the latest probe, and its planned length.
     probe: Option<(Instant, Duration)>,
@@ -52,31 +54,36 @@ impl Overtime {
 
     /// The length of the next probe, if that is due instead of a round.
     pub fn next_probe(&mut self) -> Option<Duration> {
-        self.probes += usize::from(self.has_begun);
-        PROBES.get(self.probes.checked_sub(1)?).copied().map(Duration::from_secs)
+        if !self.has_begun {
+            return None;
+        }
+        self.probes += 1;
+        PROBE_SECONDS.get(self.probes - 1).copied().map(Duration::from_secs)
     }
 
     pub const fn on_probe(&mut self, began: Instant, length: Duration) {
         self.probe = Some((began, length));
     }
 
-    /// Ends the search if the leader has changed, or if all probes are used up.
+    /// Ends the search if the leader has changed, or if all probes are used up. If a probe has
+    /// caused the failover, the window is extended to leave time for several more.
     pub fn review(&self, view: &ClusterView<'_>, window: &mut FaultWindow) -> FailoverSearch {
         let Some(changed) = view.failed_over.filter(|at| *at > self.start) else {
-            return if self.probes > PROBES.len() {
+            return if self.probes > PROBE_SECONDS.len() {
                 FailoverSearch::Over(None)
             } else {
                 FailoverSearch::Open
             };
         };
+
         let probe =
             self.probe.filter(|&(began, length)| (began..began + length).contains(&changed));
-        FailoverSearch::Over(probe.map(|(began, length)| {
-            let took = changed.since(began);
-            let from = view.now.max(began + length);
-            *window = FaultWindow { from: view.now, to: window.to.max(from + FAILOVERS * took) };
-            took
-        }))
+        let Some((began, length)) = probe else { return FailoverSearch::Over(None) };
+
+        let took = changed.since(began);
+        let probe_end = view.now.max(began + length);
+        *window = FaultWindow { from: view.now, to: window.to.max(probe_end + FAILOVERS * took) };
+        FailoverSearch::Over(Some(took))
     }
 
     /// Shifts the window so that it ends after the next poll, with a margin for these faults.

@@ -1,12 +1,10 @@
 //! Generates rounds: short sequences of faults that belong together. Each step has a kind of fault,
-//! its victims, a start and a length. Most rounds are generated step by step; `command`, `failover`
-//! and `stall` have templates for situations that random steps rarely reach.
+//! its victims, a start and a length. Most rounds are generated step by step; [`templates`] covers
+//! situations that random steps rarely reach.
 
-mod command;
-mod display;
-mod failover;
-mod stall;
+mod templates;
 
+use std::fmt;
 use std::time::Duration;
 
 use elara_base::node::disk::DiskAction;
@@ -20,9 +18,28 @@ use crate::world::nemesis::swarm::kinds::{SwarmKind, VictimCount};
 use crate::world::nemesis::swarm::sampler::choose;
 use crate::world::nemesis::swarm::{Pace, SwarmScope};
 
-/// One seed in this many plays [`reigns`], and lets the cluster recover after this many of them.
+/// One seed in this many plays [`reigns`].
 const REIGNS_ONE_IN: u64 = 4;
+/// The cluster may recover after this many reigns.
 const REIGNS_PER_ROUND: usize = 16;
+
+/// One seed in this many adds rounds around a failover.
+const FAILOVER_ONE_IN: u64 = 3;
+/// One round in this many begins with a fault that weakens a node.
+const WEAKNESS_ONE_IN: u64 = 3;
+
+/// Restarts weigh this many times as much where they matter most: on a single node, and during an
+/// operator's command.
+const RESTART_BOOST: u64 = 3;
+
+/// A rolling fault visits at most this many nodes.
+const ROLLING_NODES_MAX: usize = 5;
+/// A step that waits for an election or a commit runs at most this many times in a row.
+const REPETITIONS_MAX: u64 = 4;
+
+/// Fires at one of the next few replies.
+const UPON_REPLY: Trigger =
+    Trigger::Event { filter: EventFilter::Message("reply"), node: None, nth: 3 };
 
 /// The steps of a round, in order. There is at least one.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -97,6 +114,7 @@ pub enum StepLength {
 }
 
 impl RoundStep {
+    /// A step that starts at once, without a trigger or a lag.
     fn plain(fault: FaultChoice, victims: Victims, length: StepLength, variant: u64) -> Self {
         Self { fault, lag: None, variant, victims, start: StepStart::AtOnce, trigger: None, length }
     }
@@ -155,7 +173,7 @@ pub fn reigns(
     let cut = choices.iter().find(|choice| choice.kind == SwarmKind::Sides)?;
     let is_possible =
         scope.shows(Role::Leader) && scope.cluster.exposed().len() >= 3 && !scope.is_as_stated;
-    if !is_possible || stream.below(REIGNS_ONE_IN) > 0 {
+    if !is_possible || !stream.one_in(REIGNS_ONE_IN) {
         return None;
     }
 
@@ -183,20 +201,20 @@ pub fn draw_all(
 ) -> Vec<RoundPlan> {
     // A run of programs has time for only a few rounds, and repeats would waste them. Independent
     // faults need several kinds, so that these meet.
-    let counts = if scope.system.host.has_slow_events() || pace == Pace::Independent {
+    let weighted_counts = if scope.system.host.has_slow_events() || pace == Pace::Independent {
         [(1, 1), (2, 1), (4, 3), (8, 5)]
     } else {
         [(1, 2), (2, 3), (3, 2), (5, 1)]
     };
-    let count = choose(stream, &counts);
+    let kind_count = choose(stream, &weighted_counts);
 
-    // Restarts are the faults that matter most to a single node.
     let is_alone = scope.cluster.size() == 1;
-    let weight =
-        |choice: &FaultChoice| choice.weight * if is_alone && choice.restarts() { 3 } else { 1 };
-    let enabled = (0..count).filter_map(|_| pick(choices, weight, stream)).collect();
+    let weight = |choice: &FaultChoice| {
+        if is_alone && choice.restarts() { RESTART_BOOST * choice.weight } else { choice.weight }
+    };
+    let enabled = (0..kind_count).filter_map(|_| pick(choices, weight, stream)).collect();
 
-    let round_count = count + stream.below(2) as usize;
+    let round_count = kind_count + stream.below(2) as usize;
     let mut generator = RoundGenerator { scope, choices, enabled, stream };
     let generate = if pace == Pace::Independent {
         RoundGenerator::single_fault
@@ -204,22 +222,26 @@ pub fn draw_all(
         RoundGenerator::round
     };
     let mut rounds: Vec<_> =
-        (0..round_count).map(|index| generate(&mut generator, index % count)).collect();
+        (0..round_count).map(|index| generate(&mut generator, index % kind_count)).collect();
 
-    if pace != Pace::Independent && scope.shows(Role::Leader) && generator.one_in(3) {
+    if pace != Pace::Independent && scope.shows(Role::Leader) && generator.one_in(FAILOVER_ONE_IN) {
         // A run of programs has too few rounds to spend half of them on this.
         let times = if scope.system.host.has_slow_events() { 1 } else { rounds.len() };
         rounds.extend((0..times).filter_map(|_| generator.failover()));
     }
+
     if let Some(round) = generator.interrupted_stall() {
-        let times = choose(generator.stream, &[(0, 2), (1, 1), (rounds.len(), 1)]);
+        let times = generator.stream.one_of(&[0, 0, 1, rounds.len()]);
         for _ in 0..times {
             let position = generator.stream.below(rounds.len() as u64 + 1) as usize;
             rounds.insert(position, round.clone());
         }
     }
+
     for command in choices.iter().filter(|choice| choice.is_command()) {
-        for _ in 0..choose(generator.stream, &[(0, 1), (1 + count / 3, 2), (1 + count, 1)]) {
+        let few = 1 + kind_count / 3;
+        let many = 1 + kind_count;
+        for _ in 0..generator.stream.one_of(&[0, few, few, many]) {
             let position = generator.stream.below(rounds.len() as u64 + 1) as usize;
             rounds.insert(position, generator.interrupted_command(*command));
         }
@@ -238,7 +260,7 @@ struct RoundGenerator<'a> {
 
 impl RoundGenerator<'_> {
     fn one_in(&mut self, count: u64) -> bool {
-        self.stream.below(count) == 0
+        self.stream.one_in(count)
     }
 
     /// A step of this kind of fault, if the scenario allows it.
@@ -252,6 +274,7 @@ impl RoundGenerator<'_> {
         Some(RoundStep::plain(*choice, victims, length, self.stream.word()))
     }
 
+    /// A round that has only the fault `enabled[index]`.
     fn single_fault(&mut self, index: usize) -> RoundPlan {
         let fault = self.enabled[index];
         let victims = if self.one_in(2) { Victims::Any } else { self.victims(fault, false) };
@@ -263,27 +286,30 @@ impl RoundGenerator<'_> {
     /// to two kinds of follow-up faults.
     fn round(&mut self, index: usize) -> RoundPlan {
         let mut steps = Vec::new();
-        if self.one_in(3)
+        if self.one_in(WEAKNESS_ONE_IN)
             && let Some(weakness) = pick(self.choices, FaultChoice::weight_as_weakness, self.stream)
         {
-            let (victims, variant) = (self.victims(weakness, false), self.stream.word());
+            let victims = self.victims(weakness, false);
+            let variant = self.stream.word();
             let length = if self.one_in(3) { StepLength::Long } else { StepLength::Medium };
             steps.push(RoundStep::plain(weakness, victims, length, variant));
         }
+
         steps.push(self.step(self.enabled[index], steps.last()));
 
         let weight_of_two = if self.scope.system.host.has_slow_events() { 1 } else { 3 };
         let follow_ups = choose(self.stream, &[(0, 4), (1, 3), (2, weight_of_two)]);
         for _ in 0..follow_ups {
-            let fault = *self.stream.pick(&self.enabled).expect("a seed has a kind");
+            let fault = self.stream.one_of(&self.enabled);
             let step = self.step(fault, steps.last());
+
             // A rolling fault visits all nodes, and one that waits for a leader meets several.
             let times = match (step.victims, step.trigger) {
                 (Victims::Next, _) if step.start == StepStart::Afterwards => {
-                    self.scope.cluster.exposed().len().clamp(2, 5) - 1
+                    self.scope.cluster.exposed().len().clamp(2, ROLLING_NODES_MAX) - 1
                 }
                 (_, Some(Trigger::Leadership | Trigger::Election | Trigger::Commit)) => {
-                    1 + self.stream.below(4) as usize
+                    1 + self.stream.below(REPETITIONS_MAX) as usize
                 }
                 _ => 1,
             };
@@ -292,6 +318,7 @@ impl RoundGenerator<'_> {
         RoundPlan { steps }
     }
 
+    /// Draws a step for this kind of fault, with a start, victims and a trigger that fit together.
     fn step(&mut self, fault: FaultChoice, previous: Option<&RoundStep>) -> RoundStep {
         let victims = self.victims(fault, previous.is_some());
         let length = self.length(fault, victims);
@@ -302,6 +329,7 @@ impl RoundGenerator<'_> {
                 &[(StepStart::AtOnce, 1), (StepStart::Meanwhile, 4), (StepStart::Afterwards, 4)],
             );
         }
+
         // These kinds begin later than their step, so they cannot wait for a trigger.
         if ![SwarmKind::Swizzle, SwarmKind::Restore].contains(&fault.kind) {
             step.trigger = self.trigger(fault, previous);
@@ -342,97 +370,172 @@ impl RoundGenerator<'_> {
         let keeps_memory = [SwarmKind::Pause, SwarmKind::Freeze].contains(&fault.kind);
         let lag_chance_eighths = if keeps_memory { 6 } else { 1 };
         if has_few_victims && self.stream.below(8) < lag_chance_eighths {
-            step.lag = pick(self.choices, |choice| choice.delays().into(), self.stream);
+            step.lag = pick(self.choices, |choice| weight_if(choice.delays(), 1), self.stream);
             // The lag already puts messages in flight, so the fault need not wait for activity.
-            step.trigger = step.trigger.filter(|_| fires_on_any_node || step.lag.is_none());
+            if step.lag.is_some() && !fires_on_any_node {
+                step.trigger = None;
+            }
         }
         step
     }
 
+    /// Draws the victims of a step. Only a follow-up can refer to the victims of an earlier step.
     fn victims(&mut self, fault: FaultChoice, is_follow_up: bool) -> Victims {
-        let (few, many) = match fault.count {
+        let minority_weight = match fault.count {
             VictimCount::All | VictimCount::SelfSelected => return Victims::All,
             VictimCount::Majority => return Victims::Majority,
-            VictimCount::One => (0, 0),
-            VictimCount::Few if fault.kind == SwarmKind::Sides => (8, 0),
-            VictimCount::Few => (1, 0),
-            VictimCount::Any => (1, 1),
+            VictimCount::One => 0,
+            VictimCount::Few if fault.kind == SwarmKind::Sides => 8,
+            VictimCount::Few | VictimCount::Any => 1,
         };
-        let (roles, follow_up) =
-            (u64::from(self.scope.shows(Role::Leader)), u64::from(is_follow_up));
+        // Only a kill of all shows whether anything is on disk, and not just in other replicas.
+        let all_weight = if fault.kind == SwarmKind::Crash { 10 } else { 4 };
+        let allows_many = fault.count == VictimCount::Any;
+        let has_roles = self.scope.shows(Role::Leader);
+
         let weights = [
-            (Victims::Leader, 10 * roles),
-            (Victims::Follower, 2 * roles),
-            (Victims::FormerLeader, roles * follow_up),
-            (Victims::Any, 12 - 10 * roles),
-            (Victims::Same, 8 * follow_up),
-            (Victims::Next, 4 * follow_up),
-            (Victims::Minority, few),
-            (Victims::Majority, many),
-            // Only a kill of all shows whether anything is on disk, and not just in other replicas.
-            (Victims::All, many * if fault.kind == SwarmKind::Crash { 10 } else { 4 }),
+            (Victims::Leader, weight_if(has_roles, 10)),
+            (Victims::Follower, weight_if(has_roles, 2)),
+            (Victims::FormerLeader, weight_if(has_roles && is_follow_up, 1)),
+            (Victims::Any, if has_roles { 2 } else { 12 }),
+            (Victims::Same, weight_if(is_follow_up, 8)),
+            (Victims::Next, weight_if(is_follow_up, 4)),
+            (Victims::Minority, minority_weight),
+            (Victims::Majority, weight_if(allows_many, 1)),
+            (Victims::All, weight_if(allows_many, all_weight)),
         ];
         choose(self.stream, &weights)
     }
 
-    /// A restart matters at any length, and other faults mostly if they outlast the timeouts. While
-    /// most nodes are down, nothing happens.
+    /// Draws the length of a step.
     fn length(&mut self, fault: FaultChoice, victims: Victims) -> StepLength {
-        let is_total =
+        use StepLength::{Long, Medium, Moment, Short};
+
+        let hits_most_nodes =
             matches!(victims, Victims::All | Victims::Majority) || self.scope.cluster.size() == 1;
-        let [moment, below, near, above] = match (fault.restarts(), is_total) {
-            (true, true) => [4, 3, 1, 0],
-            (true, false) => [3, 2, 3, 1],
-            (false, _) => [0, 1, 6, 2],
+        let weights: &[_] = if !fault.restarts() {
+            // Such a fault matters mostly if it outlasts the timeouts.
+            &[(Short, 1), (Medium, 6), (Long, 2)]
+        } else if hits_most_nodes {
+            // While most nodes are down, nothing happens.
+            &[(Moment, 4), (Short, 3), (Medium, 1)]
+        } else {
+            // A restart matters at any length.
+            &[(Moment, 3), (Short, 2), (Medium, 3), (Long, 1)]
         };
-        let weights = [
-            (StepLength::Moment, moment),
-            (StepLength::Short, below),
-            (StepLength::Medium, near),
-            (StepLength::Long, above),
-        ];
-        choose(self.stream, &weights)
+        choose(self.stream, weights)
     }
 
-    /// A step waits for an election or a recovery only if the step before it may cause one.
+    /// Draws the event that a step waits for, if any.
     fn trigger(&mut self, fault: FaultChoice, previous: Option<&RoundStep>) -> Option<Trigger> {
         let scope = self.scope;
-        let deposes = previous.is_some_and(|previous| {
+        let is_black_box = scope.system.host.is_black_box();
+        let has_claims = scope.system.host.has_claims();
+        let restarts = fault.restarts();
+
+        // A step waits for an election or a recovery only if the step before it may cause one.
+        let may_depose = previous.is_some_and(|previous| {
             (previous.fault.silences() || previous.fault.is_partition)
                 && previous.victims != Victims::Follower
         });
-
-        // These factors are 0 or 1. They switch parts of the weights below on and off.
-        let after_loss_of = |role| u64::from(deposes && scope.shows(role));
-        let black_box = u64::from(scope.system.host.is_black_box());
-        let claims = u64::from(scope.system.host.has_claims());
-        let restarts = u64::from(fault.restarts());
-        let restarted = u64::from(previous.is_some_and(|previous| previous.fault.restarts()));
+        let expects_leader = may_depose && scope.shows(Role::Leader);
+        let expects_candidate = may_depose && scope.shows(Role::Candidate);
+        let expects_recovery = previous.is_some_and(|previous| previous.fault.restarts());
 
         let upon = |filter, nth| Some(Trigger::Event { filter, node: None, nth });
         let file = |action| upon(EventFilter::File("*", Some(action)), 2);
-        let coverage_points: Vec<_> =
-            scope.system.coverage_points.iter().copied().flatten().copied().collect();
-        let point = self
-            .stream
-            .pick(&coverage_points)
-            .and_then(|point| upon(EventFilter::CoveragePoint(point), 2));
+        let points = scope.system.coverage_points.concat();
+        let point = self.stream.pick(&points);
+        let coverage_point = point.and_then(|point| upon(EventFilter::CoveragePoint(point), 2));
 
         let weights = [
-            (None, 10 - 7 * black_box),
-            (Some(Trigger::Leadership), 12 * after_loss_of(Role::Leader)),
-            (Some(Trigger::Election), 4 * after_loss_of(Role::Candidate)),
-            (Some(Trigger::Recovery), 6 * claims * restarted),
-            (Some(Trigger::Commit), claims * (3 + 6 * after_loss_of(Role::Leader))),
-            (point, 3 * claims),
-            (upon(EventFilter::Message("reply"), 3), 3),
-            (upon(EventFilter::Message(TCP_DATA), 12), 12 * black_box),
-            (Some(Trigger::DiskOperation(32)), 1 + 5 * restarts),
+            (None, if is_black_box { 3 } else { 10 }),
+            (Some(Trigger::Leadership), weight_if(expects_leader, 12)),
+            (Some(Trigger::Election), weight_if(expects_candidate, 4)),
+            (Some(Trigger::Recovery), weight_if(has_claims && expects_recovery, 6)),
+            (Some(Trigger::Commit), weight_if(has_claims, if expects_leader { 9 } else { 3 })),
+            (coverage_point, weight_if(has_claims, 3)),
+            (Some(UPON_REPLY), 3),
+            (upon(EventFilter::Message(TCP_DATA), 12), weight_if(is_black_box, 12)),
+            (Some(Trigger::DiskOperation(32)), if restarts { 6 } else { 1 }),
             // File triggers are rarer for simulated nodes, where matching every path is expensive.
-            (file(DiskAction::Sync), restarts),
-            (file(DiskAction::Rename), restarts * (1 + 5 * black_box)),
-            (file(DiskAction::Remove), restarts * (1 + 3 * black_box)),
+            (file(DiskAction::Sync), weight_if(restarts, 1)),
+            (file(DiskAction::Rename), weight_if(restarts, if is_black_box { 6 } else { 1 })),
+            (file(DiskAction::Remove), weight_if(restarts, if is_black_box { 4 } else { 1 })),
         ];
         choose(self.stream, &weights)
+    }
+}
+
+/// The weight of an alternative that is possible only under a condition.
+const fn weight_if(is_possible: bool, weight: u64) -> u64 {
+    if is_possible { weight } else { 0 }
+}
+
+impl fmt::Display for RoundPlan {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for (index, same) in self.steps.chunk_by(PartialEq::eq).enumerate() {
+            f.write_str(match same[0].start {
+                _ if index == 0 => "",
+                StepStart::AtOnce => "; then ",
+                StepStart::Meanwhile => "; meanwhile ",
+                StepStart::Afterwards => "; afterwards ",
+            })?;
+            if same.len() > 1 {
+                write!(f, "{} times ", same.len())?;
+            }
+            write!(f, "{}", same[0])?;
+        }
+        Ok(())
+    }
+}
+
+impl fmt::Display for RoundStep {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let victims = match self.victims {
+            _ if self.fault.count == VictimCount::SelfSelected && self.fault.stated().is_some() => {
+                "as stated"
+            }
+            _ if self.fault.count == VictimCount::SelfSelected => "random nodes",
+            Victims::Leader => "the leader",
+            Victims::Follower => "a follower",
+            Victims::FormerLeader => "the former leader",
+            Victims::Any => "any node",
+            Victims::Same => "the last victim",
+            Victims::Next => "the next node",
+            Victims::TriggerNode => "the node of the trigger",
+            Victims::Minority => "a minority",
+            Victims::NextReign => "another minority",
+            Victims::Majority => "a majority",
+            Victims::All => "all",
+            Victims::Each => "each node",
+        };
+        let length = match self.length {
+            StepLength::Moment => "for a moment",
+            StepLength::Short => "short",
+            StepLength::Medium => "medium",
+            StepLength::Long => "long",
+            StepLength::Outage | StepLength::Probe(_) => "very long",
+        };
+        let lag = self.lag.map(|lag| format!(" and {}", lag.name)).unwrap_or_default();
+        write!(f, "{}{lag} ({victims}, {length}", self.fault.name)?;
+
+        let upon = match self.trigger {
+            None => return f.write_str(")"),
+            Some(Trigger::Commit) => "a commit",
+            Some(Trigger::Election) => "an election",
+            Some(Trigger::Leadership) => "a new leader",
+            Some(Trigger::Recovery) => "a recovery",
+            Some(Trigger::Event { filter, .. }) => match filter {
+                EventFilter::CoveragePoint(text)
+                | EventFilter::Message(text)
+                | EventFilter::Log(text) => text,
+                EventFilter::File(_, Some(DiskAction::Sync)) => "a sync",
+                EventFilter::File(_, Some(DiskAction::Rename)) => "a rename",
+                EventFilter::File(..) => "the removal of a file",
+            },
+            Some(Trigger::DiskOperation(_) | Trigger::Action { .. }) => "a disk operation",
+        };
+        write!(f, ", upon {upon})")
     }
 }

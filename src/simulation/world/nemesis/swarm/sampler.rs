@@ -25,7 +25,7 @@ pub const fn millis(count: u64) -> Duration {
     Duration::from_millis(count)
 }
 
-/// Picks an item with a probability proportional to its weight.
+/// Picks from pairs of an item and its weight, with a probability proportional to the weight.
 pub fn choose<T: Clone>(stream: &mut Stream, items: &[(T, u64)]) -> T {
     let total = items.iter().map(|(_, weight)| weight).sum();
     assert!(total > 0, "at least one item has a weight");
@@ -64,7 +64,7 @@ impl<'a> FaultSampler<'a> {
     }
 
     pub fn one_in(&mut self, count: u64) -> bool {
-        self.below(count) == 0
+        self.stream.one_in(count)
     }
 
     /// A number from 1 to `max`.
@@ -77,6 +77,7 @@ impl<'a> FaultSampler<'a> {
         least << self.below(doublings + 1)
     }
 
+    /// `magnitude` with a random sign.
     pub fn signed(&mut self, magnitude: u64) -> i64 {
         if self.one_in(2) { magnitude as i64 } else { -(magnitude as i64) }
     }
@@ -95,6 +96,7 @@ impl<'a> FaultSampler<'a> {
         self.scope.cluster.exposed().len() >= count
     }
 
+    /// The victims, as the target of a fault.
     pub fn target(&self) -> Target {
         match self.victims.len() {
             0 => Target::TriggerNode,
@@ -118,6 +120,7 @@ impl<'a> FaultSampler<'a> {
         Distribution::Constant(self.length)
     }
 
+    /// A fault that begins with the step, and lasts for its length.
     pub fn lasting(&self, fault: Fault) -> Vec<ScheduledFault> {
         vec![ScheduledFault::new(Instant::ZERO, fault).lasting(Some(self.length))]
     }

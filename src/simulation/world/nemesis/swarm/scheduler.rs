@@ -7,8 +7,6 @@
 //! Every poll is offset by random nanoseconds, so that faults do not tie with other events. Then it
 //! does not matter whether a fault was queued during the run or, in a replay, before it.
 
-mod step;
-
 use std::collections::VecDeque;
 use std::time::Duration;
 
@@ -16,9 +14,13 @@ use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::random::Stream;
 use elara_base::primitives::time::Instant;
 
-use crate::world::fault::{Fault, ScheduledFault, Target, Trigger};
+use crate::world::cluster::NodeName;
+use crate::world::fault::{EventFilter, Fault, MachineFault, ScheduledFault, Target, Trigger};
+use crate::world::nemesis::swarm::kinds::VictimCount;
+use crate::world::nemesis::swarm::lag;
 use crate::world::nemesis::swarm::overtime::{FailoverSearch, Overtime};
 use crate::world::nemesis::swarm::round::{self, RoundStep, StepLength, StepStart, Victims};
+use crate::world::nemesis::swarm::sampler::FaultSampler;
 use crate::world::nemesis::swarm::{Pace, Swarm, stream_of};
 use crate::world::nemesis::{STREAM_IDS_PER_GENERATOR, swizzle};
 
@@ -37,6 +39,9 @@ const POLL_JITTER_NANOS: u64 = 10_000;
 
 /// The measured reaction time exceeds its prior estimate by at most this factor.
 const REACTION_GROWTH_MAX: u32 = 8;
+
+/// One minority in this many consists of random nodes. The others include the leader.
+const RANDOM_MINORITY_ONE_IN: u64 = 3;
 
 /// The state of the run that the scheduler can observe.
 #[derive(Clone, Copy, Debug, Default)]
@@ -147,7 +152,8 @@ impl RoundScheduler {
         {
             self.overtime = None;
             if let Some(took) = took.filter(|took| *took > self.reaction_prior) {
-                (self.reaction_prior, self.reaction) = (took, took);
+                self.reaction_prior = took;
+                self.reaction = took;
             }
         }
 
@@ -165,24 +171,34 @@ impl RoundScheduler {
         let scope = &self.swarm.scope;
         for scheduled in &mut faults {
             scheduled.at = view.now + scheduled.at.since(Instant::ZERO) + Duration::from_nanos(1);
-            (scheduled.stream_id, scheduled.can_be_held_back) = (Some(self.next_stream_id), true);
+            scheduled.stream_id = Some(self.next_stream_id);
+            scheduled.can_be_held_back = true;
             scheduled.fault.spare(&scope.cluster);
             self.next_stream_id += 1;
         }
         swizzle::expand(&mut faults, self.swarm.seed, &scope.cluster, scope.window.to);
 
-        let due = self.wait.due();
-        let delay = match due.since(view.now) {
-            _ if due < view.now => self.reaction / POLLS_PER_REACTION,
-            left if self.measuring.is_some() => left.min(self.reaction / POLLS_PER_REACTION),
-            left => left,
-        };
-        let delay = delay + Duration::from_nanos(2 + self.stream.below(POLL_JITTER_NANOS));
+        let delay = self.poll_delay(view.now);
         if let Some(overtime) = &mut self.overtime {
             overtime.keep_open(&mut self.swarm.scope.window, &faults, view.now + delay);
         }
         faults.retain(|fault| fault.at < self.end());
         (faults, delay)
+    }
+
+    /// The time until the next poll. The scheduler sleeps until its next deadline, unless it is
+    /// watching the cluster.
+    fn poll_delay(&mut self, now: Instant) -> Duration {
+        let due = self.wait.due();
+        let interval = self.reaction / POLLS_PER_REACTION;
+        let delay = if due < now {
+            interval
+        } else if self.measuring.is_some() {
+            due.since(now).min(interval)
+        } else {
+            due.since(now)
+        };
+        delay + Duration::from_nanos(2 + self.stream.below(POLL_JITTER_NANOS))
     }
 
     /// The start of the recovery phase. A poll may postpone it.
@@ -205,14 +221,16 @@ impl RoundScheduler {
     /// Updates the estimated reaction time. A cluster has reacted when it has a new leader or, if
     /// it reports no leaders, when it accepts updates again.
     fn measure_reaction(&mut self, view: &ClusterView<'_>) {
-        // Faults that overlap leave nothing to measure. The first election takes about as long.
+        let reaction_max = self.reaction_prior * REACTION_GROWTH_MAX;
         if let Some(elected) = view.elected
-            && !std::mem::replace(&mut self.has_seen_leader, true)
-            && self.swarm.pace == Pace::Independent
+            && !self.has_seen_leader
         {
-            self.reaction = elected
-                .since(Instant::ZERO)
-                .clamp(self.reaction_prior, self.reaction_prior * REACTION_GROWTH_MAX);
+            self.has_seen_leader = true;
+            // Faults that overlap leave nothing to measure. The first election takes about as long.
+            if self.swarm.pace == Pace::Independent {
+                self.reaction =
+                    elected.since(Instant::ZERO).clamp(self.reaction_prior, reaction_max);
+            }
         }
 
         let Some((from, to)) = self.measuring else { return };
@@ -223,8 +241,8 @@ impl RoundScheduler {
         } else {
             return;
         };
-        self.reaction = ((self.reaction + took) / 2)
-            .clamp(self.reaction_prior / 2, self.reaction_prior * REACTION_GROWTH_MAX);
+
+        self.reaction = ((self.reaction + took) / 2).clamp(self.reaction_prior / 2, reaction_max);
         self.measuring = None;
     }
 
@@ -237,13 +255,15 @@ impl RoundScheduler {
             )];
         }
 
-        let (span, waited) = (self.swarm.scope.span(), view.now.since(since));
+        let span = self.swarm.scope.span();
+        let waited = view.now.since(since);
         let timeout = match view.served {
             _ if self.rounds_begun > 0 && self.swarm.pace != Pace::Patient => Duration::ZERO,
             Some(served) if since <= served => Duration::ZERO,
             Some(_) => self.reaction * RECOVERY_TIMEOUT_REACTIONS,
             None => self.reaction / 2,
         };
+
         if waited >= timeout.min(span / 4) {
             let longest = (self.reaction * self.swarm.rest_quarters_max / 4).min(span / 8);
             let rest = self.stream.duration(Duration::ZERO, longest);
@@ -254,6 +274,8 @@ impl RoundScheduler {
         Vec::new()
     }
 
+    /// Queues the steps of the next round. A probe, the outage or a fallback takes precedence over
+    /// the seed's own rounds.
     fn begin_round(&mut self, view: &ClusterView<'_>) {
         let Swarm { rounds, outage, choices, .. } = &self.swarm;
         let probe = self.overtime.as_mut().and_then(Overtime::next_probe);
@@ -263,6 +285,7 @@ impl RoundScheduler {
             _ if view.has_taken_effect => None,
             _ => round::fallback(choices, &mut self.stream),
         };
+
         let turn = match self.swarm.pace {
             Pace::Independent => self.stream.below(rounds.len() as u64) as usize,
             Pace::Patient | Pace::Hasty => self.rounds_begun as usize % rounds.len(),
@@ -294,7 +317,9 @@ impl RoundScheduler {
 
         // Nobody replaces a leader that has a majority, so it is cut off without a wait.
         let is_cut_off = |leader| self.victims.contains(&leader) && view.now < self.busy_until;
-        if step.victims == Victims::NextReign && view.leader.is_some_and(|it| !is_cut_off(it)) {
+        if step.victims == Victims::NextReign
+            && view.leader.is_some_and(|leader| !is_cut_off(leader))
+        {
             step.trigger = None;
         }
 
@@ -317,24 +342,14 @@ impl RoundScheduler {
         faults
     }
 
-    /// Plans the next step as soon as this step's fault has begun. If the trigger does not fire in
-    /// time, the fault stays armed, and the step runs again without a trigger.
+    /// Plans the next step as soon as this step's fault has begun.
     fn await_fault_start(&mut self, due: Instant, step: RoundStep, view: &ClusterView<'_>) {
         assert!(due <= view.now, "a fault is awaited only once it is due");
         let length = self.fault_length;
         let Some((began, nodes)) = view.last_fault else {
             let may_wait = step.trigger.is_some() || step.fault.cuts_power();
             if !may_wait || due + self.step_timeout() <= view.now {
-                self.wait = match step.trigger {
-                    Some(trigger) if view.is_armed => {
-                        self.overdue.push(trigger);
-                        // Without the trigger, the step's repetitions would all begin together.
-                        self.steps.retain(|later| *later != step);
-                        self.steps.push_front(step);
-                        Wait::Step(view.now)
-                    }
-                    _ => Wait::Recovery(self.next_round_from(step, due)),
-                };
+                self.stop_waiting(due, step, view);
             }
             return;
         };
@@ -357,12 +372,30 @@ impl RoundScheduler {
 
         let soon = self.reaction / (1 << self.stream.below(8));
         let (least, most) = match self.steps.front().map(|next| next.start) {
-            None => return self.wait = Wait::Recovery(self.next_round_from(step, began)),
+            None => {
+                self.wait = Wait::Recovery(self.next_round_from(step, began));
+                return;
+            }
             Some(StepStart::AtOnce) => (Duration::ZERO, soon / 16),
             Some(StepStart::Meanwhile) => (Duration::ZERO, length),
             Some(StepStart::Afterwards) => (length, length + soon),
         };
         self.wait = Wait::Step(view.now.max(began + self.stream.duration(least, most)));
+    }
+
+    /// Handles a fault that has not begun in time. If it still waits for its trigger, it stays
+    /// armed, and the step runs again without a trigger. Otherwise the round ends.
+    fn stop_waiting(&mut self, due: Instant, step: RoundStep, view: &ClusterView<'_>) {
+        self.wait = match step.trigger {
+            Some(trigger) if view.is_armed => {
+                self.overdue.push(trigger);
+                // Without the trigger, the step's repetitions would all begin together.
+                self.steps.retain(|later| *later != step);
+                self.steps.push_front(step);
+                Wait::Step(view.now)
+            }
+            _ => Wait::Recovery(self.next_round_from(step, due)),
+        };
     }
 
     /// The earliest time of the next round, if the last step of this one was due at `began`.
@@ -375,5 +408,116 @@ impl RoundScheduler {
         } else {
             self.busy_until.max(began)
         }
+    }
+
+    /// Builds the faults of a step, main fault first. Their times count from the step's start.
+    fn build_faults(
+        &mut self,
+        step: &RoundStep,
+        victims: &[NodeId],
+        length: Duration,
+    ) -> Vec<ScheduledFault> {
+        let trigger = step.trigger.map(|trigger| self.resolve_trigger(trigger, victims));
+        let mut sampler = FaultSampler::new(&self.swarm.scope, step.variant, victims, length);
+        let mut faults = step.fault.draw(&mut sampler);
+        if let Some(kind) = step.lag {
+            lag::surround(&mut faults, kind, &sampler, trigger.is_some());
+        }
+
+        if step.victims == Victims::NextReign {
+            // The old partition ends first.
+            faults[0].at = faults[0].at + Duration::from_nanos(1);
+            faults.push(ScheduledFault::new(Instant::ZERO, Fault::Heal { target: Target::All }));
+        }
+
+        for scheduled in &mut faults {
+            scheduled.trigger = trigger;
+            match &mut scheduled.fault {
+                Fault::PowerFailure(failure) if trigger.is_some() => failure.aim = Duration::ZERO,
+                Fault::Machine { effect: MachineFault::Disk(disk), .. } => {
+                    self.needs_repair |= disk.reports_errors();
+                }
+                _ => {}
+            }
+        }
+        faults
+    }
+
+    /// Selects the victims of a step. An empty list stands for the node on which the trigger fires.
+    /// If no node has the requested role, a random node is selected.
+    fn find_victims(&mut self, step: &RoundStep, view: &ClusterView<'_>) -> Vec<NodeId> {
+        let exposed = || self.swarm.scope.cluster.exposed();
+        let (mut nodes, victims) = match step.fault.count {
+            VictimCount::All | VictimCount::SelfSelected => return exposed(),
+            VictimCount::Majority => (exposed(), Victims::Majority),
+            _ if matches!(step.length, StepLength::Probe(_)) => (exposed(), step.victims),
+            _ => (self.swarm.pool.clone(), step.victims),
+        };
+        let last = self.victims.last();
+        let next = *nodes.iter().find(|node| Some(*node) > last).unwrap_or(&nodes[0]);
+        let includes_leader = !self.stream.one_in(RANDOM_MINORITY_ONE_IN);
+
+        // The stable sort moves the preferred nodes to the front, and keeps the others shuffled.
+        self.stream.shuffle(&mut nodes);
+        let is_leader = |node| view.leader == Some(node);
+        let is_preferred = |node| match victims {
+            Victims::Follower => !is_leader(node),
+            Victims::FormerLeader => view.former_leader == Some(node),
+            Victims::Same => self.victims.contains(&node),
+            Victims::Next => node == next,
+            Victims::Minority if includes_leader => is_leader(node),
+            // The next leader comes from the other side of the current partition.
+            Victims::NextReign if step.trigger.is_some() => !self.victims.contains(&node),
+            Victims::Leader | Victims::NextReign => is_leader(node),
+            _ => true,
+        };
+        nodes.sort_by_key(|&node| !is_preferred(node));
+
+        nodes.truncate(match victims {
+            Victims::TriggerNode if step.trigger.is_some() => 0,
+            Victims::Minority | Victims::NextReign => ((nodes.len() - 1) / 2).max(1),
+            Victims::Majority => nodes.len() / 2 + 1,
+            Victims::All | Victims::Each => nodes.len(),
+            _ => 1,
+        });
+        nodes.sort_unstable();
+        nodes
+    }
+
+    /// Turns a relative length into a duration, by the current estimate of the reaction time.
+    fn draw_length(&mut self, length: StepLength, now: Instant) -> Duration {
+        let reaction = self.reaction;
+        let scope = &self.swarm.scope;
+        let (least, most) = match length {
+            StepLength::Moment => (reaction / 1_000, reaction / (16 << self.stream.below(4))),
+            StepLength::Short => (reaction / 8, reaction),
+            StepLength::Medium => (reaction, reaction * 5 / 2),
+            StepLength::Long => (reaction * 5 / 2, reaction * 8),
+            StepLength::Probe(length) => return self.stream.duration(length, length * 9 / 8),
+            StepLength::Outage => {
+                let (_, whole) = self.swarm.outage.as_ref().expect("the round is its outage");
+                let left = scope.window.to.since(now);
+                let length = if *whole < left { *whole } else { scope.span() / 2 };
+                return self.stream.duration(length * 7 / 8, length).max(reaction);
+            }
+        };
+
+        let most = most.min(scope.span() / 2).max(Duration::from_nanos(2));
+        self.stream.duration(least.min(most / 2), most).max(Duration::from_nanos(1))
+    }
+
+    /// Picks the trigger's count for this execution of its step. If there is a single victim, only
+    /// that node's messages and files fire the trigger.
+    fn resolve_trigger(&mut self, mut trigger: Trigger, victims: &[NodeId]) -> Trigger {
+        if let Trigger::DiskOperation(nth) | Trigger::Event { nth, .. } = &mut trigger {
+            assert!(*nth > 0, "triggers count from 1");
+            *nth = 1 + self.stream.below(*nth);
+        }
+        if let (Trigger::Event { filter, node, .. }, [victim]) = (&mut trigger, victims)
+            && !matches!(filter, EventFilter::CoveragePoint(_))
+        {
+            *node = Some(NodeName::Fixed(*victim));
+        }
+        trigger
     }
 }

@@ -1,4 +1,4 @@
-//! The habits of the scheduler in one run.
+//! The *theme* of a stepped run: the probabilities with which its scheduler makes each choice.
 //!
 //! A run with one theme finds more than a run with a little of everything: a restart wipes out the
 //! stale state that one bug needs, and an old message repairs the log that another needs. So each
@@ -7,9 +7,10 @@
 
 use std::fmt;
 
-use elara_base::primitives::random::Stream;
-
 use crate::world::nemesis::swarm::stream_of;
+
+/// Each twist (old messages, cuts at any moment, restarts) is in one of this many runs.
+const TWIST_ONE_IN: u64 = 3;
 
 /// A chance, from 0 to 100.
 pub(crate) type Percent = u64;
@@ -24,14 +25,15 @@ pub(crate) struct AllowedFaults {
     pub reconfigurations: bool,
 }
 
-/// The chances with which the scheduler makes its choices.
+/// The chances with which the scheduler makes its choices. Each percentage is the chance of the
+/// event that its comment describes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Theme {
     pub(crate) allowed: AllowedFaults,
 
     /// The candidate is the last leader but one.
     pub(crate) comeback: Percent,
-    /// Its voters are those that have not heard a leader for the longest time.
+    /// The candidate's voters are the nodes that have not heard a leader for the longest time.
     pub(crate) stale_voters: Percent,
     /// Whether a whole timeout passes before each election.
     pub(crate) lets_leases_expire: bool,
@@ -46,7 +48,7 @@ pub struct Theme {
 
     /// The mean number of requests and heartbeats in a reign.
     pub(crate) reign_length: u64,
-    /// The next one follows before any message has arrived.
+    /// The next request or heartbeat follows before any message has arrived.
     pub(crate) pipeline: Percent,
     /// The next message is any within the group, and not the oldest.
     pub(crate) reorder: Percent,
@@ -69,11 +71,11 @@ pub struct Theme {
 
     /// A node restarts inside a rare handler.
     pub(crate) interrupt: Percent,
-    /// It restarts after a handler that has changed its role.
+    /// A node restarts after a handler that has changed its role.
     pub(crate) restart_at_new_role: Percent,
-    /// It restarts after another handler.
+    /// A node restarts after any other handler.
     pub(crate) restart: Percent,
-    /// It then stands for election at once.
+    /// A restarted node stands for election at once.
     pub(crate) restart_ends_reign: Percent,
 
     /// A request is a change of the members.
@@ -82,32 +84,29 @@ pub struct Theme {
     pub(crate) has_even_members: bool,
 }
 
-fn one_of(stream: &mut Stream, values: &[u64]) -> u64 {
-    *stream.pick(values).expect("there are values")
-}
-
 impl Theme {
     pub(crate) fn draw(seed: u64, allowed: AllowedFaults) -> Self {
         let random = &mut stream_of(seed, "the theme");
         let mut theme = Self {
             allowed,
-            comeback: one_of(random, &[30, 90, 90]),
-            stale_voters: one_of(random, &[50, 100, 100]),
-            lets_leases_expire: random.below(2) == 0,
-            cut_at_victory: one_of(random, &[50, 100, 100]),
-            cut_at_commit: one_of(random, &[0, 50]),
-            minority: one_of(random, &[50, 80, 90]),
-            everybody: one_of(random, &[5, 5, 20, 20, 50]),
-            reign_length: one_of(random, &[1, 2, 2, 4, 4, 12]),
-            pipeline: one_of(random, &[0, 0, 50]),
-            reorder: one_of(random, &[0, 30, 100]),
-            resume: one_of(random, &[0, 0, 25, 50]),
+            comeback: random.one_of(&[30, 90, 90]),
+            stale_voters: random.one_of(&[50, 100, 100]),
+            lets_leases_expire: random.one_in(2),
+            cut_at_victory: random.one_of(&[50, 100, 100]),
+            cut_at_commit: random.one_of(&[0, 50]),
+            minority: random.one_of(&[50, 80, 90]),
+            everybody: random.one_of(&[5, 5, 20, 20, 50]),
+            reign_length: random.one_of(&[1, 2, 2, 4, 4, 12]),
+            pipeline: random.one_of(&[0, 0, 50]),
+            reorder: random.one_of(&[0, 30, 100]),
+            resume: random.one_of(&[0, 0, 25, 50]),
             ..Self::default()
         };
 
-        if allowed.reconfigurations && random.below(3) > 0 {
-            theme.reconfigure = one_of(random, &[50, 90]);
-            theme.has_even_members = random.below(4) > 0;
+        if allowed.reconfigurations && !random.one_in(3) {
+            theme.reconfigure = random.one_of(&[50, 90]);
+            theme.has_even_members = !random.one_in(4);
+
             // Changes compete only while they are uncommitted.
             theme.comeback = 90;
             theme.stale_voters = 100;
@@ -116,29 +115,30 @@ impl Theme {
             theme.everybody = 5;
             theme.cut_at_commit = 0;
             theme.reign_length = 4;
-            if random.below(3) > 0 {
+
+            let allows_twists = random.one_in(3);
+            if !allows_twists {
                 return theme;
             }
         }
 
-        // Each further twist is in a third of the runs.
-        if random.below(3) == 0 {
-            theme.duplicate = one_of(random, &[0, 30]);
-            theme.ghosts = one_of(random, &[0, 50, 100]);
-            theme.old_message = one_of(random, &[3, 10, 30]);
+        if random.one_in(TWIST_ONE_IN) {
+            theme.duplicate = random.one_of(&[0, 30]);
+            theme.ghosts = random.one_of(&[0, 50, 100]);
+            theme.old_message = random.one_of(&[3, 10, 30]);
         }
-        if random.below(3) == 0 {
-            theme.cut_at_any_step = one_of(random, &[2, 5, 15]);
-            theme.bypass_leader = one_of(random, &[5, 20, 50]);
-            theme.rival = one_of(random, &[0, 40]);
+        if random.one_in(TWIST_ONE_IN) {
+            theme.cut_at_any_step = random.one_of(&[2, 5, 15]);
+            theme.bypass_leader = random.one_of(&[5, 20, 50]);
+            theme.rival = random.one_of(&[0, 40]);
         }
-        if (allowed.crashes || allowed.power_failures) && random.below(3) == 0 {
-            theme.interrupt = one_of(random, &[0, 30, 60, 90]);
-            theme.restart_at_new_role = one_of(random, &[0, 10, 30]);
-            theme.restart = one_of(random, &[0, 1, 3]);
-            theme.restart_ends_reign = one_of(random, &[0, 50, 100]);
+        if (allowed.crashes || allowed.power_failures) && random.one_in(TWIST_ONE_IN) {
+            theme.interrupt = random.one_of(&[0, 30, 60, 90]);
+            theme.restart_at_new_role = random.one_of(&[0, 10, 30]);
+            theme.restart = random.one_of(&[0, 1, 3]);
+            theme.restart_ends_reign = random.one_of(&[0, 50, 100]);
             // Followers must get far enough to write something.
-            theme.cut_at_victory = one_of(random, &[0, 50, 100]);
+            theme.cut_at_victory = random.one_of(&[0, 50, 100]);
         }
         theme
     }

@@ -22,6 +22,7 @@ const BAD_ONE_IN: u64 = 4;
 /// The spread of delays, in thousandths: one in twenty is over ten times the median.
 const DELAY_SIGMA: u32 = 1_500;
 
+/// The loss, duplication and delay on all links between nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Weather {
     loss_percent: u64,
@@ -36,15 +37,14 @@ impl Weather {
         let is_legal = !scope.is_as_stated
             && choices.iter().any(|choice| choice.kind == SwarmKind::Link)
             && !scope.system.relies_on.contains(&Assumption::BoundedDelays);
-        if !is_legal || stream.below(BAD_ONE_IN) > 0 {
+        if !is_legal || !stream.one_in(BAD_ONE_IN) {
             return None;
         }
 
-        let mut one_of = |values: &[u64]| *stream.pick(values).expect("there are values");
         Some(Self {
-            loss_percent: one_of(&[0, 3, 10, 30]),
-            duplication_percent: one_of(&[0, 10, 50]),
-            delay_divisor: one_of(&[16, 64, 256]) as u32,
+            loss_percent: stream.one_of(&[0, 3, 10, 30]),
+            duplication_percent: stream.one_of(&[0, 10, 50]),
+            delay_divisor: stream.one_of(&[16, 64, 256]),
         })
     }
 

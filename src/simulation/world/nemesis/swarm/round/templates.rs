@@ -1,0 +1,115 @@
+//! Hand-written rounds, for situations that random steps rarely reach. A template returns `None` if
+//! the scenario does not allow the faults that it needs.
+
+use crate::world::fault::Trigger;
+use crate::world::nemesis::swarm::choice::FaultChoice;
+use crate::world::nemesis::swarm::kinds::{SwarmKind, VictimCount};
+use crate::world::nemesis::swarm::round::{
+    RESTART_BOOST, RoundGenerator, RoundPlan, RoundStep, StepLength, StepStart, UPON_REPLY,
+    Victims, pick, weight_if,
+};
+
+/// One failover in this many is contested. The others are interrupted.
+const CONTESTED_ONE_IN: u64 = 3;
+
+impl RoundGenerator<'_> {
+    /// Injects a fault while two nodes compete for leadership. Many consensus rules matter only
+    /// then.
+    ///
+    /// ```text
+    ///   interrupted                          contested
+    ///
+    ///   old leader | voter | new leader      leader -- voter -- candidate
+    ///   both are cut off                     they share only a voter, and disks are slow
+    /// ```
+    ///
+    /// Source: Ongaro and Ousterhout 2014, figure 8; Lamport 2001, section 2.4.
+    pub(super) fn failover(&mut self) -> Option<RoundPlan> {
+        let weight = |choice: &FaultChoice| match choice.kind {
+            SwarmKind::PowerFailureOfOne => 4,
+            SwarmKind::Reconfigure | SwarmKind::Sides => 2,
+            SwarmKind::Crash | SwarmKind::Pause => 1,
+            _ => 0,
+        };
+        let fault = pick(self.choices, weight, self.stream)?;
+        let last = RoundStep::plain(fault, Victims::Same, StepLength::Medium, self.stream.word());
+
+        let steps = match last.fault.count {
+            // The request reaches a leader that does not know yet that it is in a minority.
+            VictimCount::SelfSelected => {
+                vec![self.of_kind(SwarmKind::Sides, Victims::Minority, StepLength::Medium)?, last]
+            }
+            _ if self.one_in(CONTESTED_ONE_IN) => self.contested_failover(last)?,
+            _ => self.interrupted_failover(last)?,
+        };
+        Some(RoundPlan { steps })
+    }
+
+    /// Partitions the new leader before it has replicated anything. Then `last` restarts a node
+    /// that may have voted for it, or targets the next node to lead or commit.
+    fn interrupted_failover(&mut self, last: RoundStep) -> Option<Vec<RoundStep>> {
+        let side = if self.one_in(4) { Victims::Minority } else { Victims::Leader };
+        let cut = self.of_kind(SwarmKind::Sides, side, StepLength::Medium)?;
+
+        let upon = |trigger, step| RoundStep {
+            victims: Victims::TriggerNode,
+            trigger: Some(trigger),
+            ..step
+        };
+        let last = if last.fault.restarts() && !self.one_in(4) {
+            RoundStep { victims: Victims::Next, length: StepLength::Moment, ..last }
+        } else if self.scope.system.host.has_claims() {
+            upon(Trigger::Commit, last)
+        } else {
+            upon(Trigger::Leadership, last)
+        };
+        Some(vec![cut, upon(Trigger::Leadership, cut), last])
+    }
+
+    /// Lets two rivals share one voter. `last` targets that voter, which comes back to requests
+    /// from both sides.
+    fn contested_failover(&mut self, last: RoundStep) -> Option<Vec<RoundStep>> {
+        let slow = self.of_kind(SwarmKind::Slower, Victims::All, StepLength::Long);
+        let bridge = self.of_kind(SwarmKind::Bridge, Victims::Follower, StepLength::Long)?;
+        Some(slow.into_iter().chain([bridge, last]).collect())
+    }
+
+    /// Kills a server while one of its threads is stalled. If the other threads acknowledge work
+    /// that the stalled thread has not done yet, the restart loses that work.
+    pub(super) fn interrupted_stall(&mut self) -> Option<RoundPlan> {
+        let stall = self.of_kind(SwarmKind::PauseThread, Victims::Leader, StepLength::Short)?;
+
+        let weight = |choice: &FaultChoice| {
+            weight_if(choice.restarts() && !choice.targets_whole_cluster(), choice.weight)
+        };
+        let fault = pick(self.choices, weight, self.stream)?;
+        let kill = RoundStep::plain(fault, Victims::Same, StepLength::Moment, self.stream.word());
+        Some(RoundPlan { steps: vec![stall, RoundStep { trigger: Some(UPON_REPLY), ..kill }] })
+    }
+
+    /// Runs an operator's command, and injects a fault while it is in progress. A compaction or a
+    /// defragmentation rewrites files in many steps, and a server must recover from a crash between
+    /// any two of them.
+    pub(super) fn interrupted_command(&mut self, command: FaultChoice) -> RoundPlan {
+        let first = RoundStep::plain(command, self.victims(command, false), StepLength::Moment, 0);
+
+        let weight = |choice: &FaultChoice| {
+            let boost = if choice.restarts() { RESTART_BOOST } else { 1 };
+            weight_if(!choice.is_command(), boost * choice.weight)
+        };
+        let Some(fault) = pick(self.choices, weight, self.stream) else {
+            return RoundPlan { steps: vec![first] };
+        };
+
+        let mut second = RoundStep { start: StepStart::AtOnce, ..self.step(fault, Some(&first)) };
+        if fault.restarts() {
+            second.trigger = Some(Trigger::DiskOperation(self.stream.one_of(&[8, 16, 32, 64])));
+        }
+        if !fault.targets_whole_cluster()
+            && (second.victims == Victims::TriggerNode || self.one_in(2))
+        {
+            second.victims = Victims::Same;
+        }
+        RoundPlan { steps: vec![first, second] }
+    }
+}
