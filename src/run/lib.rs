@@ -4,7 +4,6 @@
 //!
 //! **This crate is internal to elara.** Any release may change it; depend on `elara` instead.
 
-mod display;
 mod exposure;
 mod checker_selection;
 pub mod inputs;
@@ -22,7 +21,6 @@ pub mod options;
     path = "no_programs.rs"
 )]
 pub mod programs;
-mod recording;
 pub mod repeat;
 pub mod report;
 mod overview;
@@ -31,10 +29,8 @@ pub mod shard;
 pub mod state;
 mod stop;
 pub mod systems;
-mod usage;
 pub mod variations;
 mod verdict;
-mod violation;
 pub mod warnings;
 
 use std::fmt;
@@ -142,11 +138,13 @@ pub fn run_until(
     options: &RunOptions,
     stop: &(dyn Fn() -> bool + Sync),
 ) -> Result<RunReport, RunError> {
-    let (expected, given) = (scenario.system.name(), system.description().name);
+    let expected = scenario.system.name();
+    let given = system.description().name;
     if expected != given {
         let message = format!("the scenario is for the system {expected}, not for {given}");
         return Err(RunError::new(message));
     }
+
     scenario.validate()?;
     checker_selection::validate_names(system, scenario)?;
     run_valid(system, scenario, options, stop)
@@ -194,6 +192,7 @@ pub fn run_valid(
     run_once(system, scenario, options, stop)
 }
 
+/// Simulates a valid scenario to its end, and builds the report.
 fn run_once(
     system: &dyn System,
     scenario: &Scenario,
@@ -224,7 +223,7 @@ fn run_once(
     Ok(RunReport { inputs, ..report })
 }
 
-/// `None` if the checker `durability` has no verdict.
+/// The number of writes that the checker `durability` found lost; `None` if it has no verdict.
 fn lost_writes(run: &RunReport) -> Option<u64> {
     match run.violations.iter().find(|found| found.checker == DURABILITY.name) {
         Some(loss) => Some(loss.found.requests.len() as u64),
@@ -281,6 +280,7 @@ pub fn disks_of(
     let end = Instant::from_nanos(run.virtual_ns);
     let first = run.conclusive_violations().next().or(run.violations.first());
     let violation = first.map_or(end, |violation| violation.found.at);
+
     with_enclosed_simulation(system, scenario, &options, |simulation, _| {
         simulation.disks(violation, end)
     })
@@ -321,9 +321,9 @@ fn with_simulation<T>(
         (_, Some(error)) => Err(RunError::of_machine(error)),
         (Ok(result), None) => Ok((result, Some(seen))),
         (Err(mut error), None) => {
-            error
-                .message
-                .extend(inputs::describe_changes(&seen).map(|changes| format!("\n{changes}")));
+            if let Some(changes) = inputs::describe_changes(&seen) {
+                error.message = format!("{}\n{changes}", error.message);
+            }
             Err(error)
         }
     }
@@ -363,15 +363,21 @@ fn simulate<T>(
     for (_, command) in commands.iter().filter(|(kind, _)| *kind == FaultKind::Administer) {
         system.check_command(command).map_err(RunError::of_machine)?;
     }
-    let first_disks = scenario.system.deployment.as_ref().map(programs::first_disks);
-    let first_disks = first_disks.transpose().map_err(RunError::new)?.unwrap_or_default();
+
+    let first_disks = match &scenario.system.deployment {
+        Some(deployment) => programs::first_disks(deployment).map_err(RunError::new)?,
+        None => [].into(),
+    };
 
     let checker_options = checker_selection::options(scenario, &config, steps.as_ref());
     let mut checkers =
         checker_selection::select(scenario, &config, system, checker_options.clone())?;
     checkers.triage = Box::new(verdict::triage(scenario));
-    let is_off = |name: &&String| checkers.names().chain([PANIC.name]).all(|on| on != **name);
-    if let Some(name) = options.stop_at.as_ref().filter(is_off) {
+
+    if let Some(name) = &options.stop_at
+        && name != PANIC.name
+        && !checkers.names().any(|running| running == name)
+    {
         let message =
             format!("the run cannot stop at a violation of {name}: this checker does not run");
         return Err(RunError::new(message));
@@ -409,6 +415,7 @@ fn simulate<T>(
     Ok(then(simulation.with_first_disks(&first_disks), context))
 }
 
+/// Translates a scenario for the simulator, and decides how much of the run it records.
 fn simulation_options(
     system: &dyn System,
     scenario: &Scenario,
@@ -424,24 +431,28 @@ fn simulation_options(
     } else {
         options.states_from
     };
+
     let description = scenario.system.description;
     let explains_messages = description.has_wrapped_messages()
         || description.host.can_be_stepped() && !is_built_in(description);
-    let recording = match options {
-        _ if explains_steps => RecordingLevel::Snapshots,
-        RunOptions { keep_trace: true, .. } if states_from.is_some() => RecordingLevel::Snapshots,
-        RunOptions { keep_trace: true, .. } => RecordingLevel::Trace,
-        RunOptions { keep_events: true, .. } if explains_messages => RecordingLevel::Trace,
-        RunOptions { keep_events: true, .. } => RecordingLevel::Events,
-        RunOptions { keep_history: true, .. } => RecordingLevel::History,
-        _ => RecordingLevel::Digest,
+    let recording = if explains_steps || (options.keep_trace && states_from.is_some()) {
+        RecordingLevel::Snapshots
+    } else if options.keep_trace || (options.keep_events && explains_messages) {
+        RecordingLevel::Trace
+    } else if options.keep_events {
+        RecordingLevel::Events
+    } else if options.keep_history {
+        RecordingLevel::History
+    } else {
+        RecordingLevel::Digest
     };
 
     let mut workload = scenario.workload.clone();
     // Clients use the first argument range listed for a function, so the defaults go last.
-    let defaults = scenario.system.description.arguments.iter();
+    let defaults = description.arguments.iter();
     workload.arguments.extend(defaults.map(|&(function, range)| (function.to_owned(), range)));
-    workload.keys = workload.keys.min(scenario.system.description.keys_max);
+    workload.keys = workload.keys.min(description.keys_max);
+
     SimulationOptions {
         seed: options.seed.unwrap_or(scenario.seed),
         cluster: scenario.cluster.clone(),
@@ -456,7 +467,7 @@ fn simulation_options(
         faults: scenario.faults.clone(),
         duration: scenario.duration,
         recovery: scenario.recovery,
-        sessions: scenario.system.description.sessions,
+        sessions: description.sessions,
         tail: scenario.tail.unwrap_or_default(),
         recording,
         states_from,

@@ -6,8 +6,7 @@
 //!
 //! Types of other modules are re-exported because reports import run data from here only.
 
-mod naming;
-
+use std::fmt;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -26,13 +25,12 @@ pub use elara_base::node::note::{Note, NoteKind};
 pub use elara_base::node::state::{ShownState, StoredKey, StoredVersion};
 pub use elara_base::node::unsynced::{ChangeKind, LostPart};
 pub use elara_base::node::{Reply, StackFrame, Symptoms, ThreadPlace};
-use elara_base::primitives::ids::LogIndex;
-use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::ids::{ClientId, LogIndex, NodeId};
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::Instant;
 pub use elara_base::primitives::traced::Traced;
-use elara_base::system::Description;
 pub use elara_base::system::deployment::HALF_OPEN;
+use elara_base::system::{DEFAULT_DESCRIPTION, Description, HostProfile};
 pub use elara_base::trace::index::{EntryOrigin, TraceIndex, TracedOperation};
 pub use elara_base::trace::latest::latest_claims;
 pub use elara_base::trace::{
@@ -65,12 +63,9 @@ use serde::{Deserialize, Serialize};
 pub use crate::exposure::Exposure;
 pub use crate::notices::NoticeReport;
 use crate::programs::RunInputs;
-pub use crate::recording::RunRecording;
 pub use crate::stop::{Busy, Deed, EarlyStop, StopCause};
-pub use crate::usage::ProcessorUsage;
 use crate::variations::VariationReport;
 pub use crate::verdict::{NO_UPDATE, NOTHING_CHECKED};
-pub use crate::violation::{ViolationReport, ViolationStatus};
 
 /// The result of one run.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
@@ -149,7 +144,7 @@ pub struct RunReport {
     pub faults: SortedMap<String, u64>,
     /// Faults that the nemesis held back to keep the system's assumptions, by kind.
     pub held_back: SortedMap<String, u64>,
-    /// All that the system has been through.
+    /// The faults that the system was exposed to, and how much they mattered.
     #[doc(hidden)]
     pub exposure: Exposure,
     /// Operations of the clients, by outcome.
@@ -165,7 +160,7 @@ pub struct RunReport {
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[doc(hidden)]
     pub symptoms: Vec<NodeSymptoms>,
-    /// With real servers: all that elara did or saw, and that may hide a bug.
+    /// With real servers: elara's interventions and observations that may hide a bug.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     #[doc(hidden)]
     pub notices: Vec<NoticeReport>,
@@ -186,164 +181,10 @@ pub struct RunReport {
     /// The trace and the history, if they were kept.
     #[serde(skip)]
     pub recording: RunRecording,
-    /// All that its programs have seen of the real machine, if it has run any.
+    /// The inputs that the run's programs have read from the real machine, if it has programs.
     #[serde(skip)]
     #[doc(hidden)]
     pub inputs: Option<RunInputs>,
-}
-
-/// The verdict on a run.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum RunVerdict {
-    /// All checks passed.
-    Ok,
-    /// A checker found a violation.
-    Violation,
-    /// No violation was found, but the run does not prove that there is none.
-    #[default]
-    Unknown,
-}
-
-/// How many runs that are unknown for one reason a sweep or a property test accepts.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Tolerance {
-    /// Not even one.
-    #[default]
-    None,
-    /// Fewer than those with a verdict. By chance, faults may leave no time for any update.
-    Minority,
-    /// Any number, if some run has a verdict. By chance the nemesis misses, or a known failure
-    /// leaves a run partly unchecked.
-    Any,
-}
-
-impl Tolerance {
-    /// Whether it accepts this many `unknown` runs, beside this many that are `decided`.
-    #[must_use]
-    pub const fn accepts(self, unknown: u64, decided: u64) -> bool {
-        match self {
-            Self::None => false,
-            Self::Minority => unknown < decided,
-            Self::Any => decided > 0,
-        }
-    }
-}
-
-/// A node that stopped itself or no longer answers.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-pub struct NodeSymptoms {
-    /// Its name.
-    pub node: String,
-    /// Its own description.
-    #[serde(flatten)]
-    pub symptoms: Symptoms,
-}
-
-/// Messages, by outcome.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
-pub struct MessageCounts {
-    /// Sent.
-    pub sent: u64,
-    /// Delivered.
-    pub delivered: u64,
-    /// Lost for any other reason than a cut link.
-    pub lost: u64,
-    /// Duplicated by the network.
-    pub duplicated: u64,
-    /// Lost because a link was cut.
-    pub cut: u64,
-}
-
-/// Data of the text report that is not in the JSON document.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Overview {
-    /// The scenario's description.
-    pub about: String,
-    /// The verdict that the scenario expects.
-    pub expect: Expectation,
-    /// The checker at whose first violation the run had to end, if there is one.
-    pub stop_at: Option<String>,
-    /// Whether it had the option of the same name, which its repetitions need too.
-    pub stops_at_wrong_answer: bool,
-    /// The nodes and the regions.
-    pub cluster: Cluster,
-    /// The system that ran.
-    pub system: Option<&'static Description>,
-    /// The condition that each running node waits for at the end.
-    pub waiting: Vec<(NodeId, String)>,
-    /// Whether programs have declared coverage points during the run.
-    pub has_declared_coverage_points: bool,
-    /// When the set-up of real servers ended, and clients and faults began.
-    pub setup_end: Option<Instant>,
-    /// The named roles that were bound.
-    pub roles: Vec<BoundRole>,
-    /// The voters at the beginning of the run.
-    pub voters: Vec<NodeId>,
-    /// The phases of the run, in order.
-    pub phases: Vec<RunPhase>,
-    /// The faults, in the order in which they began.
-    pub faults: Vec<FaultSpan>,
-    /// The sides of each partition, by the fault's position in the schedule.
-    pub sides: SortedMap<u32, String>,
-    /// The rounds and the settings that a swarm drew, in lines.
-    pub drawn: Vec<String>,
-    /// All that it decided during the run.
-    pub played: PlayedSchedule,
-    /// The faults that were held back, in order.
-    pub held_back: Vec<HeldBackFault>,
-    /// The outcome of each power failure for each disk, in order.
-    pub power_losses: Vec<NodePowerLoss>,
-    /// The condition of the cluster over time: downtimes, cuts, and the periods of faults.
-    pub health: Health,
-    /// The nodes that started with a log on their disk, and when they last finished replaying it.
-    /// Beside the time is the last index of that log.
-    pub replayed: SortedMap<NodeId, (Instant, LogIndex)>,
-    /// The leaders over time.
-    pub leaders: Vec<LeaderSpan>,
-    /// The names of the client groups: a region, or `clients`.
-    pub groups: Vec<String>,
-    /// The group of each client. The administrators have the next ids, and no group.
-    pub clients: Vec<usize>,
-    /// For each group, the operations that ended in each step.
-    pub timeline: Vec<Vec<TimelineStep>>,
-    /// The length of a step.
-    pub step: Duration,
-    /// The workload that the scenario names.
-    pub workload: Option<Workload>,
-    /// Its levels that were checked.
-    pub levels: Vec<Level>,
-    /// When the first round of final reads began.
-    pub final_reads_from: Option<Instant>,
-    /// When the limit `recovery` last passed for a client or a checker.
-    pub limit_passed: Option<Instant>,
-    /// Whether the faults have broken an assumption of the system.
-    pub has_broken_assumption: bool,
-    /// The options of the built-in checkers.
-    pub checker_options: Option<CheckerOptions>,
-    /// The maximal staleness of a bounded read.
-    pub staleness: Duration,
-    /// The time within which the scenario's service level promises an answer.
-    pub answer_within: Option<Duration>,
-    /// The size of each disk in bytes, if it is limited.
-    pub disk_capacity: Option<u64>,
-    /// The views that show the patterns that were off.
-    pub views: Vec<StateView>,
-    /// The lesson of the scenario, with its captions if they were written for this run.
-    pub lesson: Option<Lesson>,
-    /// For each action in the playground, the time from it to the next one or to the recovery
-    /// phase.
-    pub branches: Vec<Range<Instant>>,
-    /// The checkers that could not decide.
-    pub undecided: Vec<&'static str>,
-    /// The built-in checkers that the system does not declare. Most are about other kinds of
-    /// systems.
-    pub undeclared: Vec<&'static str>,
-    /// The number of failed operations, by reason.
-    pub failed: SortedMap<&'static str, u64>,
-    /// The coverage points that the scenario requires and the run did not reach.
-    pub required_but_not_reached: Vec<String>,
 }
 
 impl RunReport {
@@ -408,7 +249,8 @@ impl RunReport {
     /// The operations that clients invoked before the final reads, with their positions in the
     /// history. Excludes the administrators', which are in the fault schedule.
     pub fn invoked(&self) -> impl Iterator<Item = (usize, &HistoryEvent)> {
-        let (clients, until) = (self.overview.clients.len(), self.final_reads_from());
+        let clients = self.overview.clients.len();
+        let until = self.final_reads_from();
         self.recording.history.iter().enumerate().filter(move |(_, event)| {
             event.phase == Phase::Invoke && event.client.index() < clients && event.at < until
         })
@@ -436,5 +278,376 @@ impl RunReport {
     #[must_use]
     pub fn with_names(&self, text: &str) -> String {
         self.overview.with_names(text)
+    }
+}
+
+/// The short form of a report shows this many lines of evidence for each violation.
+const EVIDENCE_MAX: usize = 5;
+
+/// The short form of a report, for assertions. It has the checkers' own words, because a report
+/// without a trace has no explanation.
+impl fmt::Display for RunReport {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} seed {}", self.scenario, self.seed)?;
+        if !self.without.is_empty() {
+            write!(f, " without {}", self.without.join(", "))?;
+        }
+        f.write_str(match self.verdict {
+            RunVerdict::Ok => ": ok",
+            RunVerdict::Violation => ": violation",
+            RunVerdict::Unknown => ": unknown",
+        })?;
+
+        for violation in &self.violations {
+            let at = Instant::from_nanos(violation.at_ns);
+            write!(f, "\n  {} at {at}: {}", violation.checker, violation.message)?;
+            for fact in violation.evidence.iter().take(EVIDENCE_MAX) {
+                write!(f, "\n    {fact}")?;
+            }
+            if violation.evidence.len() > EVIDENCE_MAX {
+                write!(f, "\n    and {} more", violation.evidence.len() - EVIDENCE_MAX)?;
+            }
+        }
+
+        for reason in &self.unknown_because {
+            write!(f, "\n  unknown: {reason}")?;
+        }
+        if !self.replay.is_empty() {
+            write!(f, "\n  replay: {}", self.replay)?;
+        }
+        Ok(())
+    }
+}
+
+/// The verdict on a run.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum RunVerdict {
+    /// All checks passed.
+    Ok,
+    /// A checker found a violation.
+    Violation,
+    /// No violation was found, but the run does not prove that there is none.
+    #[default]
+    Unknown,
+}
+
+/// How many runs that are unknown for one reason a sweep or a property test accepts.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Tolerance {
+    /// Not even one.
+    #[default]
+    None,
+    /// Fewer than those with a verdict. By chance, faults may leave no time for any update.
+    Minority,
+    /// Any number, if some run has a verdict. By chance the nemesis misses, or a known failure
+    /// leaves a run partly unchecked.
+    Any,
+}
+
+impl Tolerance {
+    /// Whether it accepts this many `unknown` runs, beside this many that are `decided`.
+    #[must_use]
+    pub const fn accepts(self, unknown: u64, decided: u64) -> bool {
+        match self {
+            Self::None => false,
+            Self::Minority => unknown < decided,
+            Self::Any => decided > 0,
+        }
+    }
+}
+
+/// A violation that a checker found.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub struct ViolationReport {
+    /// The checker's name.
+    pub checker: String,
+    /// The virtual time of the violation, in nanoseconds.
+    pub at_ns: u64,
+    /// The problem.
+    pub message: String,
+    /// The evidence, in order.
+    pub evidence: Vec<String>,
+    /// For an invariant or a panic: lines with the state of the nodes, the changes and the notes of
+    /// the last handler, and the backtrace. Only a run that is explained has them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub state: Vec<String>,
+    /// Whether it counts against the system.
+    pub status: ViolationStatus,
+    /// The violated property.
+    #[serde(skip)]
+    pub property: Property,
+    /// The checker's own data, with the events and requests that it refers to.
+    #[serde(skip)]
+    #[doc(hidden)]
+    pub found: Violation,
+}
+
+/// The weight of a violation in the verdict.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum ViolationStatus {
+    /// It counts against the system.
+    #[default]
+    Counts,
+    /// The scenario lists it in `known`, under this name.
+    Known(String),
+    /// It proves nothing about the system, for this reason.
+    Excused(String),
+}
+
+impl ViolationReport {
+    /// How much harm the violation does.
+    #[must_use]
+    #[doc(hidden)]
+    pub const fn severity(&self) -> Severity {
+        self.property.severity
+    }
+
+    /// Whether it proves nothing about the system.
+    #[must_use]
+    pub const fn is_excused(&self) -> bool {
+        matches!(self.status, ViolationStatus::Excused(_))
+    }
+
+    /// Its identity, which it shares with the violations of the same failure in other runs.
+    #[must_use]
+    pub fn failure_id(&self) -> FailureId {
+        FailureId { checker: self.checker.clone(), signature: self.found.signature.clone() }
+    }
+}
+
+/// A node that stopped itself or no longer answers.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct NodeSymptoms {
+    /// Its name.
+    pub node: String,
+    /// Its own description.
+    #[serde(flatten)]
+    pub symptoms: Symptoms,
+}
+
+/// Messages, by outcome.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct MessageCounts {
+    /// Sent.
+    pub sent: u64,
+    /// Delivered.
+    pub delivered: u64,
+    /// Lost for any other reason than a cut link.
+    pub lost: u64,
+    /// Duplicated by the network.
+    pub duplicated: u64,
+    /// Lost because a link was cut.
+    pub cut: u64,
+}
+
+/// The real cost of a run of programs. It differs between identical runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ProcessorUsage {
+    /// The processor time, by purpose.
+    pub times: [(&'static str, Duration); 4],
+    /// How often a thread of a program has stopped for elara.
+    pub stops: u64,
+    /// The stops that were single steps, in the search for spin loops.
+    pub single_steps: u64,
+}
+
+impl std::ops::Add for ProcessorUsage {
+    type Output = Self;
+
+    fn add(mut self, other: Self) -> Self {
+        for ((_, total), (_, time)) in self.times.iter_mut().zip(other.times) {
+            *total += time;
+        }
+        self.stops += other.stops;
+        self.single_steps += other.single_steps;
+        self
+    }
+}
+
+/// The trace and the history, if requested.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct RunRecording {
+    /// Every event.
+    pub trace: Vec<Event>,
+    /// Texts for some events, by event number, such as the content of a message or the name of a
+    /// timer.
+    #[doc(hidden)]
+    pub texts: SortedMap<u64, String>,
+    /// The memory of nodes after each handler, for a lesson or a page.
+    #[doc(hidden)]
+    pub snapshots: Vec<NodeSnapshot>,
+    /// The times without snapshots, after the first one.
+    #[doc(hidden)]
+    pub snapshot_gaps: Vec<Range<Instant>>,
+    /// The history of the clients.
+    pub history: Vec<HistoryEvent>,
+}
+
+impl RunRecording {
+    /// The events before the one with this number.
+    #[must_use]
+    pub fn events_before(&self, number: u64) -> &[Event] {
+        &self.trace[..self.trace.partition_point(|event| event.number < number)]
+    }
+
+    /// The event with this number, and all later ones.
+    #[must_use]
+    pub fn events_from(&self, number: u64) -> &[Event] {
+        &self.trace[self.events_before(number).len()..]
+    }
+
+    /// Finds an event by its number.
+    #[must_use]
+    pub fn event(&self, number: u64) -> Option<&Event> {
+        let index = self.trace.binary_search_by_key(&number, |event| event.number);
+        index.ok().map(|index| &self.trace[index])
+    }
+}
+
+/// Data of the text report that is not in the JSON document.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Overview {
+    /// The scenario's description.
+    pub about: String,
+    /// The verdict that the scenario expects.
+    pub expect: Expectation,
+    /// The checker at whose first violation the run had to end, if there is one.
+    pub stop_at: Option<String>,
+    /// Whether the run had the option of the same name, which its repetitions need too.
+    pub stops_at_wrong_answer: bool,
+    /// The nodes and the regions.
+    pub cluster: Cluster,
+    /// The system that ran.
+    pub system: Option<&'static Description>,
+    /// The condition that each running node waits for at the end.
+    pub waiting: Vec<(NodeId, String)>,
+    /// Whether programs have declared coverage points during the run.
+    pub has_declared_coverage_points: bool,
+    /// When the set-up of real servers ended, and clients and faults began.
+    pub setup_end: Option<Instant>,
+    /// The named roles that were bound.
+    pub roles: Vec<BoundRole>,
+    /// The voters at the beginning of the run.
+    pub voters: Vec<NodeId>,
+    /// The phases of the run, in order.
+    pub phases: Vec<RunPhase>,
+    /// The faults, in the order in which they began.
+    pub faults: Vec<FaultSpan>,
+    /// The sides of each partition, by the fault's position in the schedule.
+    pub sides: SortedMap<u32, String>,
+    /// The rounds and the settings that a swarm drew, in lines.
+    pub drawn: Vec<String>,
+    /// The faults and the steps that were chosen during the run.
+    pub played: PlayedSchedule,
+    /// The faults that were held back, in order.
+    pub held_back: Vec<HeldBackFault>,
+    /// The outcome of each power failure for each disk, in order.
+    pub power_losses: Vec<NodePowerLoss>,
+    /// The condition of the cluster over time: downtimes, cuts, and the periods of faults.
+    pub health: Health,
+    /// The nodes that started with a log on their disk, and when they last finished replaying it.
+    /// Beside the time is the last index of that log.
+    pub replayed: SortedMap<NodeId, (Instant, LogIndex)>,
+    /// The leaders over time.
+    pub leaders: Vec<LeaderSpan>,
+    /// The names of the client groups: a region, or `clients`.
+    pub groups: Vec<String>,
+    /// The group of each client. The administrators have the next ids, and no group.
+    pub clients: Vec<usize>,
+    /// For each group, the operations that ended in each step.
+    pub timeline: Vec<Vec<TimelineStep>>,
+    /// The length of a step.
+    pub step: Duration,
+    /// The workload that the scenario names.
+    pub workload: Option<Workload>,
+    /// The workload's consistency levels that were checked.
+    pub levels: Vec<Level>,
+    /// When the first round of final reads began.
+    pub final_reads_from: Option<Instant>,
+    /// When the limit `recovery` last passed for a client or a checker.
+    pub limit_passed: Option<Instant>,
+    /// Whether the faults have broken an assumption of the system.
+    pub has_broken_assumption: bool,
+    /// The options of the built-in checkers.
+    pub checker_options: Option<CheckerOptions>,
+    /// The maximal staleness of a bounded read.
+    pub staleness: Duration,
+    /// The time within which the scenario's service level promises an answer.
+    pub answer_within: Option<Duration>,
+    /// The size of each disk in bytes, if it is limited.
+    pub disk_capacity: Option<u64>,
+    /// The views that show the patterns that were off.
+    pub views: Vec<StateView>,
+    /// The lesson of the scenario, with its captions if they were written for this run.
+    pub lesson: Option<Lesson>,
+    /// For each action in the playground, the time from it to the next one or to the recovery
+    /// phase.
+    pub branches: Vec<Range<Instant>>,
+    /// The checkers that could not decide.
+    pub undecided: Vec<&'static str>,
+    /// The built-in checkers that the system does not declare. Most are about other kinds of
+    /// systems.
+    pub undeclared: Vec<&'static str>,
+    /// The number of failed operations, by reason.
+    pub failed: SortedMap<&'static str, u64>,
+    /// The coverage points that the scenario requires and the run did not reach.
+    pub required_but_not_reached: Vec<String>,
+}
+
+impl Overview {
+    /// The kind of host that has run the nodes.
+    #[must_use]
+    pub fn host(&self) -> HostProfile {
+        self.system.unwrap_or(&DEFAULT_DESCRIPTION).host
+    }
+
+    /// A time of this run, as its scenario would state it. All of the set-up is at 0.
+    #[must_use]
+    pub fn scenario_time(&self, at: Instant) -> Instant {
+        Instant::ZERO + at.since(self.setup_end.unwrap_or(Instant::ZERO))
+    }
+
+    /// The name of a role, and those of its nodes.
+    #[must_use]
+    pub fn role_names(&self, role: &BoundRole) -> (String, Vec<String>) {
+        let nodes = role.nodes.iter().map(|&node| self.name(node)).collect();
+        (self.cluster.roles[role.index as usize].name.clone(), nodes)
+    }
+
+    /// The words for the nodes and clients of this run, without its trace.
+    #[must_use]
+    pub fn words(&self) -> Words<'_> {
+        let system = self.system.unwrap_or(&DEFAULT_DESCRIPTION);
+        Words::of_cluster(&self.cluster.names, self.clients.len())
+            .with_protocol(system.generation_name, system.presentation.message_names)
+    }
+
+    /// Replaces each `node#0` in a text by the node's name. Unknown numbers stay.
+    #[must_use]
+    pub fn with_names(&self, text: &str) -> String {
+        self.words().resolve(&text.into())
+    }
+
+    /// The endpoint of a client: clients are numbered after the nodes.
+    #[must_use]
+    pub fn client(&self, client: ClientId) -> Endpoint {
+        Endpoint(self.cluster.size() as u32 + client.0)
+    }
+
+    /// The name of an endpoint: a node's name, `c0`, `c1` ..., or `administrator`,
+    /// `administrator-2` ...
+    #[must_use]
+    pub fn endpoint_name(&self, endpoint: Endpoint) -> String {
+        self.words().endpoint(endpoint)
+    }
+
+    /// The name of a node.
+    #[must_use]
+    pub fn name(&self, node: NodeId) -> String {
+        self.words().node(node)
     }
 }
