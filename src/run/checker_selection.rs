@@ -46,6 +46,7 @@ pub(super) fn select(
         checks.extend(built_in(entry, scenario, &options)?);
     }
     checks.extend(system.invariants().iter().map(Check::from));
+
     let is_missing = |name: &&String| checks.iter().all(|check| check.property.name != **name);
     if let Some(name) = scenario.checks.listed().iter().find(is_missing) {
         let problem = format!("the checker `{name}` does not apply to this scenario");
@@ -53,6 +54,7 @@ pub(super) fn select(
             "{problem}; `elara explain {name}` says what it checks"
         )));
     }
+
     checks.retain_mut(|Check { property, .. }| {
         property.is_required |= scenario.checks.lists(property) && property.when != When::Sometimes;
         !scenario.checks.removes(property)
@@ -70,24 +72,28 @@ pub fn broken_rules(scenario: &Scenario, run: &RunReport) -> Vec<(Property, Viol
     let own =
         run.conclusive_violations().filter(|found| found.severity() == Severity::InternalRule);
     let mut broken: Vec<_> = own.map(|own| (own.property, own.found.clone())).collect();
+
     // After a broken assumption, a node may break a rule without being to blame.
-    let Some(options) =
-        run.overview.checker_options.as_ref().filter(|_| !run.overview.has_broken_assumption)
-    else {
-        return broken;
+    let options = match &run.overview.checker_options {
+        Some(options) if !run.overview.has_broken_assumption => options,
+        _ => return broken,
     };
-    let is_open = |entry: &&RegistryEntry| {
+
+    let may_be_broken = |entry: &&RegistryEntry| {
         let Property { name, when, severity, .. } = entry.property;
         let has_held =
             run.held.iter().chain(run.nothing_to_check.keys()).any(|checker| checker == name);
-        (when, severity, entry.key()) == (When::Always, Severity::InternalRule, None)
+        when == When::Always
+            && severity == Severity::InternalRule
+            && entry.key().is_none()
             && !is_disclaimed(scenario, name)
             && !has_held
     };
-    let open = registry::checkers().filter(is_open);
-    let checks = open.filter_map(|entry| built_in(entry, scenario, options).ok().flatten());
+    let rules = registry::checkers().filter(may_be_broken);
+    let checks = rules.filter_map(|entry| built_in(entry, scenario, options).ok().flatten());
     let mut checkers = checks.fold(Checkers::new(options.clone()), Checkers::with);
     checkers.triage = Box::new(|_, _| Novelty::Tolerated);
+
     for event in &run.recording.trace {
         checkers.observe(event, event.fact.class(), |property, found, _| {
             let is_reported = run.violations.iter().any(|own| own.found == found);
@@ -96,6 +102,7 @@ pub fn broken_rules(scenario: &Scenario, run: &RunReport) -> Vec<(Property, Viol
             }
         });
     }
+
     broken.sort_by_key(|(_, found)| found.at);
     broken
 }
@@ -119,10 +126,12 @@ fn built_in(
     scenario: &Scenario,
     options: &CheckerOptions,
 ) -> Result<Option<Check>, RunError> {
-    let (system, workload) = (scenario.system.description, &scenario.workload);
+    let system = scenario.system.description;
+    let workload = &scenario.workload;
     let property @ Property { name, .. } = entry.property;
     let is_listed = scenario.checks.lists(&property);
     let is_promised = system.promises.unwrap_or_default().contains(&name);
+
     let needs = |what: &str| Err(RunError::new(format!("{name} needs {what}")));
     let fits = match entry.applies_to {
         // Only the user can know that the terms in the logs of servers are those of one election.
@@ -164,11 +173,18 @@ fn built_in(
             is_promised || system.invariants.contains(&name)
         }
     };
+
+    if !is_listed && !fits {
+        return Ok(None);
+    }
     // The levels of a named workload bring their checkers, with the right model.
-    let is_replaced = || workload.kind.is_some() && assumes_a_model(name);
+    if workload.kind.is_some() && assumes_a_model(name) {
+        return Ok(None);
+    }
+
     let mut check = Check::from(entry);
     check.property.is_required |= is_promised || entry.key().is_some();
-    Ok(((is_listed || fits) && !is_replaced()).then_some(check))
+    Ok(Some(check))
 }
 
 /// Rejects a name that stands for no checker, or for two.
@@ -183,6 +199,7 @@ pub(super) fn validate_names(system: &dyn System, scenario: &Scenario) -> Result
         }
         names.push(name);
     }
+
     let mut used: Vec<&String> = scenario.known.iter().map(|known| &known.checker).collect();
     used.extend(scenario.ablations.iter().flat_map(|pair| &pair.violates));
     if let Checks::Also(listed) | Checks::Only(listed) | Checks::AllBut(listed) = &scenario.checks {
@@ -191,6 +208,7 @@ pub(super) fn validate_names(system: &dyn System, scenario: &Scenario) -> Result
     if let Expectation::Violation(name) = &scenario.expect {
         used.push(name);
     }
+
     let promised = system.description().promises.unwrap_or_default().iter().copied();
     let mut used = used.into_iter().map(String::as_str).chain(promised);
     let Some(name) = used.find(|name| !names.contains(name)) else { return Ok(()) };
@@ -203,7 +221,8 @@ pub(super) fn checks_liveness(scenario: &Scenario) -> bool {
     scenario.budget == Budget::Assumptions && scenario.checks != Checks::Safety
 }
 
-/// A goal that the scenario has set for itself holds whatever its faults are.
+/// Whether this liveness property is checked. A performance goal that the scenario has set for
+/// itself must hold whatever its faults are.
 pub(super) fn checks_liveness_of(scenario: &Scenario, property: &Property) -> bool {
     checks_liveness(scenario) || property.category == Category::Performance
 }
@@ -230,6 +249,7 @@ pub(super) fn options(
             .faults
             .iter()
             .any(|fault| fault.fault.traits().role == FaultRole::MembershipChange);
+
     CheckerOptions {
         nodes: cluster.size(),
         voters: (!reconfigured).then(|| voters(scenario, config).len()),
@@ -277,6 +297,7 @@ fn is_lossless(scenario: &Scenario) -> bool {
     let link = &network.link;
     let changes = network.regions.iter().map(|region| region.change);
     let probabilities = changes.flat_map(|change| [change.loss, change.corruption]).flatten();
+
     scenario.steps.is_none()
         && network.fates.is_empty()
         && link.queue_bytes.is_none()
@@ -295,7 +316,7 @@ pub(super) fn voters(scenario: &Scenario, config: &SystemConfig) -> SortedSet<No
     }
 }
 
-/// The system's staleness on these machines.
+/// The system's bound on the staleness of reads, given the scenario's worst latencies.
 fn staleness(scenario: &Scenario, config: &SystemConfig) -> Duration {
     let delays = scenario.network.regions.iter().filter_map(|region| region.change.delay);
     let delays = delays.chain(scenario.network.client_delay);
@@ -305,8 +326,10 @@ fn staleness(scenario: &Scenario, config: &SystemConfig) -> Duration {
     if scenario.network.ordered && !is_lossless(scenario) {
         delay += RETRANSMISSION;
     }
+
     let write = scenario.disk.sync.upper_bound() + scenario.disk.access.upper_bound();
-    let (nodes, handler) = (scenario.cluster.size(), scenario.cpu.handler);
+    let nodes = scenario.cluster.size();
+    let handler = scenario.cpu.handler;
     let latencies = LatencyBounds { nodes, round_trip: 2 * (delay + handler), write, handler };
     (scenario.system.description.staleness)(config, latencies)
 }

@@ -1,4 +1,4 @@
-//! All that a system has been through in some runs. An *ok* is worth only as much as that.
+//! The faults that a system was exposed to in some runs. An *ok* is worth only as much as they are.
 
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::trace::FaultKind;
@@ -38,14 +38,20 @@ impl Exposure {
                 *faults.entry(kind.to_string()).or_default() += count;
             }
         }
+
         let mut leaders = SortedMap::new();
-        let changes = overview.leaders.iter().filter(|span| {
-            leaders.insert(span.group, span.node).is_some_and(|former| former != span.node)
-        });
+        let mut leader_changes = 0;
+        for span in &overview.leaders {
+            let former = leaders.insert(span.group, span.node);
+            if former.is_some_and(|former| former != span.node) {
+                leader_changes += 1;
+            }
+        }
+        let can_fail_over = !overview.leaders.is_empty() && overview.cluster.size() > 1;
+
         Self {
             faults,
-            leader_changes: (!overview.leaders.is_empty() && overview.cluster.size() > 1)
-                .then(|| changes.count() as u64),
+            leader_changes: can_fail_over.then_some(leader_changes),
             operations_in_faults: outcome.operations_in_faults,
             command_successes: outcome.command_successes.clone(),
             lossy_power_failures: outcome.lossy_power_failures,
@@ -73,7 +79,7 @@ impl Exposure {
         self.command_successes.iter().filter(|(_, count)| **count == 0).map(|(command, _)| command)
     }
 
-    /// Adds that of other runs.
+    /// Adds the exposure of other runs.
     pub fn add(&mut self, other: &Self) {
         for (kind, count) in &other.faults {
             *self.faults.entry(kind.clone()).or_default() += count;
@@ -81,6 +87,7 @@ impl Exposure {
         for (command, count) in &other.command_successes {
             *self.command_successes.entry(command.clone()).or_default() += count;
         }
+
         if let Some(changes) = other.leader_changes {
             *self.leader_changes.get_or_insert(0) += changes;
         }

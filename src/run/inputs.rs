@@ -28,10 +28,13 @@ pub fn changed_inputs(replay: &RunReport) -> Option<String> {
 
 pub(crate) fn describe_changes(inputs: &RunInputs) -> Option<String> {
     let mut lines = inputs.changes();
+    if lines.is_empty() {
+        return None;
+    }
+
     if lines.len() > NAMED_MAX + 1 {
         let rest = lines.split_off(NAMED_MAX).len();
         lines.push(format!("and {rest} more"));
     }
-    (!lines.is_empty())
-        .then(|| format!("these files differ from the recording:\n  {}", lines.join("\n  ")))
+    Some(format!("these files differ from the recording:\n  {}", lines.join("\n  ")))
 }

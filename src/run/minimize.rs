@@ -28,6 +28,7 @@ pub fn minimize(len: usize, find_first: FindFirst<'_>) -> Vec<usize> {
         size = size.min(kept.len());
         let before = kept.len();
         remove_pieces(&mut kept, size, find_first);
+
         // An item may become removable after an earlier one is gone, so single items are tried
         // until none can be removed.
         if size > 1 || kept.len() == before {
@@ -50,6 +51,7 @@ fn remove_pieces(kept: &mut Vec<usize>, size: usize, find_first: FindFirst<'_>) 
             let piece = piece(index);
             [&kept[..piece.start], &kept[piece.end..]].concat()
         };
+
         let Some(index) = find_first(end.div_ceil(size), &without) else { return };
         let piece = piece(index);
         end = piece.start;

@@ -22,16 +22,16 @@ use crate::RunError;
 use crate::notices::has_patient_clients;
 use crate::report::RunReport;
 
-/// A scheduler may use this multiple of `duration`, within these limits. That costs
-/// nothing, because only steps are events.
+/// A stepped run may last this multiple of `duration`, within the limits below. That costs nothing,
+/// because only steps are events.
 const STEPPED_DURATION_FACTOR: u32 = 4;
 const STEPPED_DURATION_MIN: Duration = Duration::from_secs(240);
 const STEPPED_DURATION_MAX: Duration = Duration::from_secs(3_600);
 
-/// The keys that a bad network replaces, and so do steps.
+/// The scenario keys that bad weather and stepped runs override.
 const LINK_KEYS: [&str; 5] =
     ["network.delay", "network.loss", "network.duplication", "network.corruption", "network.links"];
-/// The other keys whose values have no effect among steps.
+/// The other keys that have no effect in a stepped run.
 const TIMED_KEYS: [&str; 4] =
     ["workload.think", "workload.eager", "workload.timeout", "network.client-delay"];
 
@@ -56,7 +56,7 @@ fn scope_of(scenario: &Scenario) -> SwarmScope {
         servers: scenario.system.deployment.clone(),
         window: scenario.chaos(),
         // The timeout of patient clients depends on the duration.
-        allows_overtime: environment::is_open(scenario, "duration")
+        allows_overtime: environment::may_randomize(scenario, "duration")
             && !has_patient_clients(scenario),
         is_as_stated: true,
         stated: Vec::new(),
@@ -80,16 +80,19 @@ impl Experiment {
             Nemesis::Swarm(kinds) => experiment.draw_swarm(&kinds, seed)?,
         }
 
-        let (end, scenario) = (experiment.scenario.chaos().to, &mut experiment.scenario);
+        let scenario = &mut experiment.scenario;
+        let end = scenario.chaos().to;
         swizzle::expand(&mut scenario.faults, seed, &scenario.cluster, end);
         if let Some(deployment) = &mut scenario.system.deployment {
             deployment.drawn.clear();
         }
         scenario.fixed.clear();
+
         assert!(scenario.nemesis.is_none(), "a replay must not generate the faults again");
         Ok(experiment)
     }
 
+    /// Appends the faults of these generators to the scenario.
     fn draw_generated(
         &mut self,
         mut generators: Vec<Generator>,
@@ -100,8 +103,10 @@ impl Experiment {
             generator.fault.spare(&scenario.cluster);
             self.possible_kinds.push(generator.fault.kind());
         }
+
         let faults = nemesis::draw(seed, &generators, scenario.chaos());
         let mut faults = faults.map_err(|error| RunError::new(error.to_string()))?;
+
         // Faults that are due before their role is bound would wait, and then all begin at once.
         for (index, role) in (0..).zip(&scenario.cluster.roles) {
             faults.retain(|fault| role.at <= fault.at || !fault.names_role(index));
@@ -110,6 +115,7 @@ impl Experiment {
         Ok(())
     }
 
+    /// Draws the seed's settings, and either its rounds of faults or the theme of its steps.
     fn draw_swarm(&mut self, kinds: &[SwarmEntry], seed: u64) -> Result<(), RunError> {
         check_assumptions(&self.scenario, kinds)?;
 
@@ -123,6 +129,7 @@ impl Experiment {
             Some(_) => environment::draw(&mut scenario, seed),
             None => size::draw(&mut scenario, seed, theme.as_ref()),
         };
+
         // A smaller cluster may have room for none of the kinds.
         match swarm_of(&scenario, kinds, seed) {
             Ok(fitting) if fitting.theme().is_some() || theme.is_none() => {
@@ -136,10 +143,11 @@ impl Experiment {
         }
 
         let scenario = &mut self.scenario;
-        if environment::is_open(scenario, "duration") {
+        if environment::may_randomize(scenario, "duration") {
             scenario.duration += swarm.make_room_for_outage();
             changes.push(format!("faults for {}", duration_text(scenario.duration)));
         }
+
         // Only liveness checkers need a recovery phase that leaves nodes faulty.
         if scenario.tail.is_none() && scenario.checks != Checks::Safety {
             scenario.tail = Some(swarm.tail);
@@ -229,10 +237,11 @@ fn check_assumptions(scenario: &Scenario, entries: &[SwarmEntry]) -> Result<(), 
     Ok(())
 }
 
-/// Rejects a swarm if none of its kinds of faults can happen here: its runs would test nothing.
+/// Draws a swarm. Fails if none of its kinds of faults can happen: its runs would test nothing.
 fn swarm_of(scenario: &Scenario, entries: &[SwarmEntry], seed: u64) -> Result<Swarm, RunError> {
     let system = scenario.system.description;
-    let (name, known) = (system.name, [&swarm_kinds(), system.fault_points].concat());
+    let name = system.name;
+    let known = [&swarm_kinds(), system.fault_points].concat();
     if let Some(kind) = system.survives.iter().find(|kind| !known.contains(kind)) {
         let hint = name_hint(kind, known);
         return Err(RunError::new(format!(
@@ -241,15 +250,16 @@ fn swarm_of(scenario: &Scenario, entries: &[SwarmEntry], seed: u64) -> Result<Sw
         )));
     }
 
-    let (mut scope, mut kinds) = (scope_of(scenario), Vec::new());
+    let mut scope = scope_of(scenario);
     scope.is_as_stated = size::is_whole(scenario, seed);
-    kinds.extend(entries.is_empty().then_some(DEFAULT_KINDS));
+    let mut kinds = if entries.is_empty() { vec![DEFAULT_KINDS] } else { Vec::new() };
     for entry in entries {
         match entry {
             SwarmEntry::Named(kind) => kinds.push(kind),
             SwarmEntry::Stated(fault) => scope.stated.push(fault.clone()),
         }
     }
+
     Swarm::draw(seed, scope, &kinds).ok_or_else(|| {
         let kinds = if kinds == [DEFAULT_KINDS] { system.survives } else { &kinds }.join(", ");
         RunError::new(format!(
@@ -267,12 +277,15 @@ fn swarm_of(scenario: &Scenario, entries: &[SwarmEntry], seed: u64) -> Result<Sw
 #[must_use]
 pub fn expand(scenario: &Scenario, run: &RunReport) -> Scenario {
     let drawn = Experiment::draw(scenario, run.seed).expect("the run has drawn it before");
-    let (mut expanded, played) = (drawn.scenario, &run.overview.played);
+    let played = &run.overview.played;
+
+    let mut expanded = drawn.scenario;
     expanded.faults.extend(played.faults.iter().cloned());
     if let Some(Steps::Scheduled(_)) = drawn.steps {
         let steps = played.steps.iter().flatten();
         expanded.steps = Some(steps.map(|played| played.step.clone()).collect());
     }
+
     // The lesson keeps its captions only if they were written for this run.
     expanded.lesson.clone_from(&run.overview.lesson);
     expanded.duration = played.duration.unwrap_or(expanded.duration);

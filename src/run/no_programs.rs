@@ -19,7 +19,7 @@ pub fn programs() -> Vec<&'static dyn System> {
     Vec::new()
 }
 
-/// The same, with workloads of your own.
+/// The systems that run programs with workloads of your own: none on this platform.
 #[must_use]
 pub fn programs_with(_: &'static [&'static dyn OwnWorkload]) -> Vec<&'static dyn System> {
     Vec::new()
@@ -66,7 +66,7 @@ pub(crate) const fn has_host_error() -> bool {
     false
 }
 
-/// All that programs have seen of the real machine: nothing on this platform.
+/// The inputs that programs have read from the real machine: none on this platform.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NoInputs;
 
@@ -79,7 +79,7 @@ impl NoInputs {
         None
     }
 
-    /// It is empty.
+    /// The fingerprint is empty.
     #[must_use]
     pub fn fingerprint(&self) -> Fingerprint {
         Fingerprint::default()

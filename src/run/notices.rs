@@ -1,4 +1,5 @@
-//! The notices of a run with real servers: all that elara did or saw, and that may hide a bug.
+//! The notices of a run with real servers: elara's interventions and observations that may hide a
+//! bug.
 
 use std::cmp::Reverse;
 
@@ -28,17 +29,19 @@ pub struct NoticeReport {
 /// The notices of a run by kind, the commonest reason first.
 pub(crate) fn reports(outcome: &Outcome, overview: &Overview) -> Vec<NoticeReport> {
     let mut notices: Vec<_> = outcome.notices.iter().collect();
-    notices.sort_by_key(|((kind, _), it)| (*kind, Reverse(it.count), it.first));
-    let reports = notices.into_iter().map(|((kind, reason), it)| NoticeReport {
+    notices.sort_by_key(|((kind, _), tally)| (*kind, Reverse(tally.count), tally.first));
+
+    let reports = notices.into_iter().map(|((kind, reason), tally)| NoticeReport {
         kind: kind.name(),
         reason: reason.clone(),
-        count: it.count,
-        machines: it.machines.iter().map(|machine| overview.endpoint_name(*machine)).collect(),
-        first_ns: it.first.as_nanos(),
+        count: tally.count,
+        machines: tally.machines.iter().map(|machine| overview.endpoint_name(*machine)).collect(),
+        first_ns: tally.first.as_nanos(),
     });
     reports.collect()
 }
 
+/// Whether the scenario forbids killing a client that takes too long.
 pub(crate) fn has_patient_clients(scenario: &Scenario) -> bool {
     let servers = scenario.system.deployment.as_ref();
     servers.is_some_and(|servers| servers.forbid.contains(&NoticeKind::KilledClient))

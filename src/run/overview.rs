@@ -42,11 +42,13 @@ pub(super) struct RunContext<'a> {
     pub cannot_work: Option<Warning>,
 }
 
+/// Judges a finished simulation, and gathers all its data in a report.
 pub(super) fn report(context: RunContext<'_>, mut outcome: Outcome) -> RunReport {
     let scenario = context.scenario;
     let mut overview = overview(&context, &mut outcome);
     let broken = broken_assumption(&context.assumptions, &overview, &outcome);
     overview.has_broken_assumption = broken.is_some();
+
     let circumstances = Circumstances {
         scenario,
         outcome: &outcome,
@@ -56,10 +58,12 @@ pub(super) fn report(context: RunContext<'_>, mut outcome: Outcome) -> RunReport
         has_nemesis: !context.possible_kinds.is_empty(),
     };
     let judged = judge(&circumstances, violations(&outcome, &overview));
+
     let coverage = outcome.coverage.iter().map(|(point, count)| ((*point).to_owned(), *count));
     let coverage_points = scenario.system.description.reachable_coverage_points();
     let coverage_points = coverage_points.chain(outcome.declared_coverage_points.iter().copied());
     let never_reached = coverage_points.filter(|point| !outcome.coverage.contains_key(point));
+
     RunReport {
         elara: env!("CARGO_PKG_VERSION").to_owned(),
         scenario: scenario.name.clone(),
@@ -68,11 +72,9 @@ pub(super) fn report(context: RunContext<'_>, mut outcome: Outcome) -> RunReport
         without: context.without,
         exposure: Exposure::of(&overview, &context.possible_kinds, &outcome),
         setup_ns: overview.setup_end.map(Instant::as_nanos),
-        roles: overview.roles.iter().map(|it| overview.role_names(it)).collect(),
+        roles: overview.roles.iter().map(|role| overview.role_names(role)).collect(),
         digest: format!("{:016x}", outcome.digest),
         virtual_ns: outcome.end.as_nanos(),
-        wall_ns: 0,
-        usage: None,
         events: outcome.events,
         messages: message_counts(&outcome),
         disk: outcome.disk,
@@ -80,7 +82,11 @@ pub(super) fn report(context: RunContext<'_>, mut outcome: Outcome) -> RunReport
         held_back: count_by_name(overview.held_back.iter().map(|fault| fault.kind)),
         operations: outcome.operations,
         metrics: take(&mut outcome.metrics),
-        figures: outcome.figures.iter().map(|it| (it.name.to_owned(), it.value)).collect(),
+        figures: outcome
+            .figures
+            .iter()
+            .map(|figure| (figure.name.to_owned(), figure.value))
+            .collect(),
         symptoms: symptoms(&outcome, &overview),
         notices: crate::notices::reports(&outcome, &overview),
         coverage: coverage.collect(),
@@ -144,16 +150,19 @@ fn violations(outcome: &Outcome, overview: &Overview) -> Vec<ViolationReport> {
     if !outcome.violations.is_empty() && !outcome.trace.is_empty() {
         words = words.with_trace(&outcome.trace, &outcome.texts);
     }
+
     let to_report = |(property, mut found): (Property, Violation)| {
         if property == PROGRESS {
             found.evidence.extend(waiting_evidence(outcome, overview));
         }
+
         // A list of steps shows what each one has changed.
         let is_listed = overview.played.short_list().is_some()
             && overview.health.recovery_since().is_none_or(|since| found.at <= since);
         if is_listed && property != PANIC {
             found.dump = None;
         }
+
         ViolationReport {
             checker: property.name.to_owned(),
             at_ns: found.at.as_nanos(),
@@ -190,7 +199,7 @@ fn waiting_evidence<'a>(
 ) -> impl Iterator<Item = Evidence> {
     let end = outcome.end;
     overview.cluster.nodes().filter_map(move |node| {
-        let waits = overview.waiting.iter().find(|(it, _)| *it == node);
+        let waits = overview.waiting.iter().find(|(waiter, _)| *waiter == node);
         let observation = match (overview.health.absence(node, end), waits) {
             (Some(absence), _) => {
                 let reason = absence.exit_reason().unwrap_or(absence.name());
@@ -212,15 +221,16 @@ fn lesson(context: &RunContext<'_>) -> Option<Lesson> {
     if context.seed != scenario.seed || context.without != scenario.without {
         lesson.drop_captions();
     }
+
     if lesson.with.is_empty() && lesson.without.is_empty() {
         // The user may have moved a fault. Those at time 0 only set the scene.
-        let faults = scenario.faults.iter().map(|it| it.at.since(Instant::ZERO));
+        let faults = scenario.faults.iter().map(|fault| fault.at.since(Instant::ZERO));
         lesson.from = faults.filter(|at| !at.is_zero()).fold(lesson.from, Ord::min);
     }
     Some(lesson)
 }
 
-/// Moves large data out of the outcome instead of copying it.
+/// Builds the overview. Large data is moved out of the outcome instead of being copied.
 fn overview(context: &RunContext<'_>, outcome: &mut Outcome) -> Overview {
     let scenario = context.scenario;
     let unreached =
@@ -228,19 +238,23 @@ fn overview(context: &RunContext<'_>, outcome: &mut Outcome) -> Overview {
     let sides = |fault: &FaultSpan| Some((fault.index, sides(scenario, fault)?));
     let off =
         PATTERNS.iter().filter(|pattern| context.without.iter().any(|name| name == pattern.name));
+
     let undecided =
         outcome.verdicts.iter().filter(|(_, verdict)| matches!(verdict, Verdict::Unknown(_)));
     let undeclared = outcome.verdicts.iter().filter(|(property, _)| !property.is_required);
     let undeclared = undeclared.map(|(property, _)| property.name).filter(|name| {
         registry::entry(name).is_some() && !scenario.system.description.invariants.contains(name)
     });
+
     let mut levels = scenario.levels();
     levels.retain(|level| !scenario.checks.removes(&level.property));
+
     // The last action is shown until the healing, unless it has come after that.
     let healing = scenario.chaos().to;
     let has_later_action = scenario.branches.iter().any(|at| *at >= healing);
     let end = if has_later_action { outcome.end } else { outcome.end.min(healing) };
     let actions = || scenario.branches.iter().copied().filter(|at| *at < end);
+
     Overview {
         lesson: lesson(context),
         branches: actions().zip(actions().skip(1).chain([end])).map(|(at, to)| at..to).collect(),

@@ -53,20 +53,26 @@ impl Pool {
         work: impl Fn(u64) -> ControlFlow<B, T> + Sync,
         mut consume: impl FnMut(u64, T) -> ControlFlow<B>,
     ) -> ControlFlow<B> {
-        let queue = WorkQueue { next: AtomicU64::new(0), end: AtomicU64::new(count) };
+        let queue = &WorkQueue { next: AtomicU64::new(0), end: AtomicU64::new(count) };
+        let work = &work;
         let (results, receiver) = channel();
+
         thread::scope(|scope| {
             let start_worker = |_: &u64| {
-                let (queue, work, results) = (&queue, &work, results.clone());
+                let results = results.clone();
                 thread::Builder::new()
                     .stack_size(STACK_BYTES)
                     .spawn_scoped(scope, move || queue.run_worker(work, &results))
                     .is_ok()
             };
+
             // A machine at its limit of threads does the work with fewer, or on this one.
-            if (0..count.min(self.jobs.get() as u64)).take_while(start_worker).count() == 0 {
+            let wanted = count.min(self.jobs.get() as u64);
+            let started = (0..wanted).take_while(start_worker).count();
+            if started == 0 {
                 return (0..count).try_for_each(|item| consume(item, work(item)?));
             }
+
             drop(results);
             // The threads end when the receiver is dropped.
             consume_in_order(receiver, consume)
@@ -96,6 +102,7 @@ impl WorkQueue {
             if item >= self.end.load(Ordering::Relaxed) {
                 return;
             }
+
             // The receiving thread resumes the panic.
             let result = catch_unwind(AssertUnwindSafe(|| work(item)));
             if !matches!(result, Ok(ControlFlow::Continue(_))) {

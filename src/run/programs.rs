@@ -61,7 +61,7 @@ pub fn programs() -> Vec<&'static dyn System> {
 #[must_use]
 pub fn programs_with(workloads: &'static [&'static dyn OwnWorkload]) -> Vec<&'static dyn System> {
     let host = |host| ProgramHost(Box::leak(Box::new(Description { workloads, ..host })));
-    [MAELSTROM, SERVERS].map(|it| Box::leak(Box::new(host(it))) as &dyn System).into()
+    [MAELSTROM, SERVERS].map(|base| Box::leak(Box::new(host(base))) as &dyn System).into()
 }
 
 /// Executes `run`. Also returns its real cost, if it has run programs.
@@ -69,15 +69,16 @@ pub fn measure_usage<T>(run: impl FnOnce() -> T) -> (T, Option<ProcessorUsage>) 
     let (result, usage) = elara_process::measure_usage(run);
     let [starts, clients, servers, elara] = usage.times;
     let times = [("starts", starts), ("clients", clients), ("servers", servers), ("elara", elara)];
-    let (stops, single_steps) = (usage.stops, usage.single_steps);
-    (result, (stops > 0).then_some(ProcessorUsage { times, stops, single_steps }))
+    let usage = ProcessorUsage { times, stops: usage.stops, single_steps: usage.single_steps };
+    (result, (usage.stops > 0).then_some(usage))
 }
 
 /// The system calls at which two runs of a program diverge. `runs` has the trace of each run, and
 /// the first event that differs.
 pub(crate) fn diverging_calls<'a>(runs: [(&'a [Event], &Event); 2]) -> Option<[&'a Event; 2]> {
     let [one, other] = runs.map(|(trace, event)| calls_before(trace, event));
-    let (one, other) = one.iter().zip(&other).find(|(one, other)| text(one) != text(other))?;
+    let (one, other) =
+        one.iter().zip(&other).find(|(one, other)| note_text(one) != note_text(other))?;
     Some([one, other])
 }
 
@@ -86,17 +87,22 @@ fn calls_before<'a>(trace: &'a [Event], last: &Event) -> Vec<&'a Event> {
     let before = trace.iter().rev().skip_while(|event| event.number >= last.number);
     let before = before.filter(|event| event.node == last.node);
     let is_input = |event: &&Event| {
-        let input = &event.fact;
-        matches!(input, Fact::Started { .. } | Fact::Delivered { .. } | Fact::Requested(_))
-            || matches!(input, Fact::TimerFired { .. })
+        matches!(
+            event.fact,
+            Fact::Started { .. }
+                | Fact::Delivered { .. }
+                | Fact::Requested(_)
+                | Fact::TimerFired { .. }
+        )
     };
+
     let notes = before.take_while(|event| !is_input(event));
-    let mut calls: Vec<&Event> = notes.filter(|event| text(event).is_some()).collect();
+    let mut calls: Vec<&Event> = notes.filter(|event| note_text(event).is_some()).collect();
     calls.reverse();
     calls
 }
 
-fn text(event: &Event) -> Option<&str> {
+fn note_text(event: &Event) -> Option<&str> {
     match &event.fact {
         Fact::Note(note) => Some(&note.text),
         _ => None,

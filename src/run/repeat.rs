@@ -6,7 +6,6 @@
 //! found stays in the report, and a difference is recorded there.
 
 use std::fmt;
-use std::mem::take;
 
 use elara_base::trace::{Event, Fact};
 use elara_scenario::Scenario;
@@ -92,13 +91,12 @@ impl<'a> Repeater<'a> {
             self.record_difference(run)?;
             return Ok(Repetition::Different);
         }
+
         if run.is_partial() {
             second.stopped.clone_from(&run.stopped);
             second.unknown_because.clone_from(&run.unknown_because);
         }
-        let (wall_ns, usage) = (run.wall_ns, run.usage);
-        let (replay, difference) = (run.replay.clone(), run.difference.clone());
-        Ok(Repetition::Same(RunReport { difference, wall_ns, usage, replay, ..second }))
+        Ok(Repetition::Same(with_annotations_of(run, second)))
     }
 
     /// Records in `run` that a repetition has differed from it, with the first event that differs
@@ -107,11 +105,13 @@ impl<'a> Repeater<'a> {
         if run.difference.is_some() {
             return Ok(());
         }
+
         let (found, sources) = if self.system.description().host.has_processes {
             uncontrolled_sources(|| self.find_difference(run))
         } else {
             (self.find_difference(run), self.system.leaks().into_iter().map(String::from).collect())
         };
+
         let rare = || format!("the difference is intermittent: {RUNS} more runs were identical");
         let mut difference = found?.unwrap_or_else(rare);
         if !sources.is_empty() {
@@ -134,13 +134,16 @@ impl<'a> Repeater<'a> {
         if replay.digest == recorded.digest || replay.is_partial() {
             return Ok(None);
         }
+
         let change = self.change_since(replay, recorded);
-        for _ in 0..if change.is_some() { 1 } else { RUNS } {
+        let repetitions = if change.is_some() { 1 } else { RUNS };
+        for _ in 0..repetitions {
             self.repeat(replay, &RunOptions::default())?;
             if replay.difference.is_some() {
                 return Ok(Some(ReplayMismatch::NotDeterministic));
             }
         }
+
         let knows_code = self.scenario.inputs.is_some()
             || (is_built_in(self.system.description())
                 && !self.system.description().host.has_processes);
@@ -153,26 +156,31 @@ impl<'a> Repeater<'a> {
         }))
     }
 
+    /// A clause about a known change since the recording: of the inputs, the scenario or elara.
     fn change_since(self, replay: &RunReport, recorded: &RecordedFailure) -> Option<String> {
-        let (then, now) = (&recorded.elara, &replay.elara);
-        let is_edited = recorded
-            .settings
-            .as_ref()
-            .is_some_and(|digest| *digest != self.scenario.settings_digest());
-        changed_inputs(replay)
-            .or_else(|| is_edited.then(|| "the file has been edited".to_owned()))
-            .or_else(|| {
-                (then != now).then(|| format!("it was recorded by elara {then}, and this is {now}"))
-            })
+        if let Some(changes) = changed_inputs(replay) {
+            return Some(changes);
+        }
+        if let Some(digest) = &recorded.settings
+            && *digest != self.scenario.settings_digest()
+        {
+            return Some("the file has been edited".to_owned());
+        }
+
+        let old = &recorded.elara;
+        let new = &replay.elara;
+        (old != new).then(|| format!("it was recorded by elara {old}, and this is {new}"))
     }
 
     fn run_again(self, run: &RunReport, options: &RunOptions) -> Result<RunReport, RunError> {
-        // A run that was interrupted must end at the same event again.
-        let events_max = run.is_partial().then_some(run.events).or(options.events_max);
-        let (seed, without) = (Some(run.seed), run.without.clone());
-        let stops_at_wrong_answer = run.overview.stops_at_wrong_answer;
-        let options =
-            RunOptions { seed, without, stops_at_wrong_answer, events_max, ..options.clone() };
+        let options = RunOptions {
+            seed: Some(run.seed),
+            without: run.without.clone(),
+            stops_at_wrong_answer: run.overview.stops_at_wrong_answer,
+            // A run that was interrupted must end at the same event again.
+            events_max: if run.is_partial() { Some(run.events) } else { options.events_max },
+            ..options.clone()
+        };
         run_valid(self.system, self.scenario, &options, self.stop)
     }
 
@@ -180,6 +188,7 @@ impl<'a> Repeater<'a> {
     fn find_difference(self, run: &mut RunReport) -> Result<Option<String>, RunError> {
         let traced = RunOptions { keep_trace: true, ..RunOptions::default() };
         let first = with_call_notes(|| self.run_again(run, &traced))?;
+
         let mut difference = None;
         for _ in 1..RUNS {
             let other = with_call_notes(|| self.run_again(run, &traced))?;
@@ -189,6 +198,7 @@ impl<'a> Repeater<'a> {
                 break;
             }
         }
+
         keep_violation(run, first);
         Ok(difference)
     }
@@ -200,7 +210,8 @@ pub fn difference_notice(seed: u64, difference: &str) -> String {
     format!("2 runs differ with seed {seed}, so the nodes are not deterministic; {difference}")
 }
 
-/// Violations are compared too, because a panic or the memory of a node is not in the digest.
+/// Whether two runs have the same digest and the same violations. The digest alone would miss a
+/// panic, or a difference in the memory of a node.
 fn is_same_run(one: &RunReport, other: &RunReport) -> bool {
     let stops = (&one.overview.stop_at, &other.overview.stop_at);
     // One run has ended at the violation of a checker, so they have only that in common.
@@ -212,6 +223,7 @@ fn is_same_run(one: &RunReport, other: &RunReport) -> bool {
         };
         return found(one) == found(other);
     }
+
     let key = |found: &ViolationReport| (found.checker.clone(), found.at_ns);
     one.digest == other.digest
         && one.violations.iter().map(key).eq(other.violations.iter().map(key))
@@ -220,9 +232,18 @@ fn is_same_run(one: &RunReport, other: &RunReport) -> bool {
 /// Replaces `run` by its repetition, if only that one has a violation.
 fn keep_violation(run: &mut RunReport, repetition: RunReport) {
     if run.verdict != RunVerdict::Violation && repetition.verdict == RunVerdict::Violation {
-        let (wall_ns, usage) = (run.wall_ns, run.usage);
-        let (replay, difference) = (take(&mut run.replay), run.difference.take());
-        *run = RunReport { difference, wall_ns, usage, replay, ..repetition };
+        *run = with_annotations_of(run, repetition);
+    }
+}
+
+/// Copies into a repetition the fields that were filled in after the first run had ended.
+fn with_annotations_of(first: &RunReport, repetition: RunReport) -> RunReport {
+    RunReport {
+        difference: first.difference.clone(),
+        wall_ns: first.wall_ns,
+        usage: first.usage,
+        replay: first.replay.clone(),
+        ..repetition
     }
 }
 
@@ -230,8 +251,11 @@ fn keep_violation(run: &mut RunReport, repetition: RunReport) {
 fn describe_difference(runs: [&RunReport; 2]) -> Option<String> {
     let traces = runs.map(|run| &run.recording.trace[..]);
     let difference = first_difference(traces);
-    let partial = runs.iter().find_map(|run| run.stopped.as_ref().filter(|_| run.is_partial()));
-    if let Some(stop) = partial.filter(|_| !matches!(difference, Some((Some(_), Some(_))))) {
+    let has_both_events = matches!(difference, Some((Some(_), Some(_))));
+    if !has_both_events
+        && let Some(partial) = runs.iter().find(|run| run.is_partial())
+        && let Some(stop) = &partial.stopped
+    {
         return Some(format!("the first event that differs was not found, because {stop}"));
     }
     let Some((one, other)) = difference else {
@@ -244,27 +268,30 @@ fn describe_difference(runs: [&RunReport; 2]) -> Option<String> {
         let content = run.recording.texts.get(&event.number).map(|text| format!(": {text}"));
         run.overview.words().line(event) + &content.unwrap_or_default()
     };
+
     let both = one.zip(other).map(|(one, other)| [(traces[0], one), (traces[1], other)]);
     let calls = both.and_then(diverging_calls).map_or_else(String::new, |calls| {
         let [one, other] = calls.map(|call| runs[0].overview.words().line(call));
         format!("\nbecause of these system calls:\n  {one}\n  {other}")
     });
+
     let mut lines = [describe(one, runs[0]), describe(other, runs[1])];
     // The number of an event, its first word, also counts notes.
     let reads_alike = lines[0].split(' ').skip(1).eq(lines[1].split(' ').skip(1));
-    if let Some(both) = both.filter(|_| reads_alike) {
-        for (line, detail) in lines.iter_mut().zip(differing_field(both.map(|it| it.1))) {
+    if reads_alike && let (Some(one), Some(other)) = (one, other) {
+        for (line, detail) in lines.iter_mut().zip(differing_field([one, other])) {
             *line = format!("{line} ({detail})");
         }
     }
+
     let [one, other] = lines;
     Some(format!("the first event that differs is\n  {one}\n  {other}{calls}"))
 }
 
 /// The first field in which two events differ. A sentence rounds the time, and leaves out digests.
 fn differing_field(events: [&Event; 2]) -> [String; 2] {
-    let [one, other] = events.map(|it| {
-        format!("at {} ns\n{:?}\n{:?}\n{:#?}", it.at.as_nanos(), it.node, it.group, it.fact)
+    let [one, other] = events.map(|Event { at, node, group, fact, .. }| {
+        format!("at {} ns\n{node:?}\n{group:?}\n{fact:#?}", at.as_nanos())
     });
     let fields = one.lines().zip(other.lines()).find(|(one, other)| one != other);
     let (one, other) = fields.unwrap_or(("with one content", "with another"));
@@ -275,7 +302,9 @@ fn differing_field(events: [&Event; 2]) -> [String; 2] {
 fn first_difference([one, other]: [&[Event]; 2]) -> Option<(Option<&Event>, Option<&Event>)> {
     let is_fact = |event: &&Event| !matches!(event.fact, Fact::Note(_));
     let key = |event: &Event| (event.at, event.node, event.group);
-    let (mut one, mut other) = (one.iter().filter(is_fact), other.iter().filter(is_fact));
+
+    let mut one = one.iter().filter(is_fact);
+    let mut other = other.iter().filter(is_fact);
     loop {
         match (one.next(), other.next()) {
             (None, None) => return None,

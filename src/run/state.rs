@@ -16,22 +16,25 @@ use crate::state::tree::{Difference, SHORT, differences};
 
 /// A state or a value is shown whole if it has at most this many characters.
 const WHOLE_MAX: usize = 120;
-/// The number of rows of each list, and of those about the items of one collection.
+/// The most rows in a list.
 const ROWS_MAX: usize = 10;
+/// The most rows about the items of one collection.
 const ITEM_ROWS_MAX: usize = 3;
 
-/// Headings, each followed by indented rows.
+/// Formats a dump as headings, each followed by indented rows.
 pub(crate) fn lines(dump: &StateDump, words: &Words<'_>) -> Vec<String> {
     let mut dump = dump.clone();
     for state in dump.states.iter_mut().map(|(_, state)| state).chain(&mut dump.before) {
         *state = readable(state, words);
     }
+
     let mut sections = vec![("Backtrace".to_owned(), dump.backtrace.clone())];
     if let Some(node) = dump.handled_by {
         let name = words.node(node);
         let last_notes = &dump.notes[dump.notes.len().saturating_sub(ROWS_MAX)..];
         let notes = last_notes.iter().map(|note| words.resolve(note));
         sections.push((format!("In its last step, {name} noted"), notes.collect()));
+
         let after = dump.states.iter().find(|(other, _)| *other == node);
         if dump.is_late {
             let hint = "the run was too long to keep the state before it; `run` in place of \
@@ -48,11 +51,15 @@ pub(crate) fn lines(dump: &StateDump, words: &Words<'_>) -> Vec<String> {
         }
     }
     sections.push(states(&dump, words));
-    let section = |(heading, rows): (String, Vec<String>)| {
-        let heading = (!rows.is_empty()).then(|| heading + ":");
-        heading.into_iter().chain(rows.into_iter().map(|row| format!("  {row}")))
-    };
-    sections.into_iter().flat_map(section).collect()
+
+    let mut lines = Vec::new();
+    for (heading, rows) in sections {
+        if !rows.is_empty() {
+            lines.push(heading + ":");
+            lines.extend(rows.iter().map(|row| format!("  {row}")));
+        }
+    }
+    lines
 }
 
 /// The fields that differ between two states of a node, each with its old and its new value.
@@ -83,22 +90,26 @@ pub fn changes(before: &str, after: &str, words: &Words<'_>) -> Vec<String> {
     selected(rows)
 }
 
+/// The heading and the rows about the states of all nodes. Short states are shown whole.
 fn states(dump: &StateDump, words: &Words<'_>) -> (String, Vec<String>) {
     let names: Vec<String> = dump.states.iter().map(|(node, _)| words.node(*node)).collect();
     let states: Vec<&str> = dump.states.iter().map(|(_, state)| state.as_str()).collect();
     let is_cut = states.iter().any(|state| state.ends_with("..."));
     let at = format_duration(dump.at.since(Instant::ZERO))
         + if is_cut { " (only its first MiB)" } else { "" };
+
     if states.len() <= ROWS_MAX && states.iter().all(|state| state.len() <= WHOLE_MAX) {
         let rows =
             names.iter().zip(states).map(|(name, state)| format!("{name}: {}", shown(Some(state))));
         return (format!("State at {at}"), rows.collect());
     }
+
     let mut differing = differences(&states);
     if differing.is_empty() {
         let rows = fields(states[0]).into_iter().map(|(path, value)| (path, shown(Some(&value))));
         return (format!("State of {} at {at}", names.join(", ")), selected(rows.collect()));
     }
+
     // A replica that lags is normal. Two that disagree are the likelier cause.
     differing
         .sort_by_key(|(_, values)| values.iter().flatten().min() == values.iter().flatten().max());
@@ -115,6 +126,7 @@ fn by_node((path, values): Difference<'_>, names: &[String]) -> (String, String)
             None => groups.push((value, vec![name])),
         }
     }
+
     let groups =
         groups.iter().map(|(value, nodes)| format!("{} on {}", shown(*value), nodes.join(", ")));
     (path, printable_line(&groups.collect::<Vec<_>>().join("; "), 3 * WHOLE_MAX))
@@ -124,9 +136,12 @@ fn shown(value: Option<&str>) -> String {
     printable_line(value.unwrap_or("absent"), WHOLE_MAX)
 }
 
-/// The first rows. One long collection must not push out the fields after it.
+/// Formats the first few pairs of a path and a text. One long collection must not push out the
+/// fields after it.
 fn selected(rows: Vec<(String, String)>) -> Vec<String> {
-    let (total, mut collections, mut lines) = (rows.len(), Vec::new(), Vec::new());
+    let total = rows.len();
+    let mut collections = Vec::new();
+    let mut lines = Vec::new();
     for (path, text) in rows {
         let collection = path.split('[').next().unwrap_or_default().to_owned();
         let siblings = collections.iter().filter(|other| **other == collection).count();
@@ -135,11 +150,11 @@ fn selected(rows: Vec<(String, String)>) -> Vec<String> {
             lines.push(format!("{}: {text}", printable_line(&path, SHORT)));
         }
     }
+
     let rest = total - lines.len();
-    lines.extend(
-        (rest > 0).then(|| {
-            format!("and {rest} more; `--report` writes a page with the state at each step")
-        }),
-    );
+    if rest > 0 {
+        lines
+            .push(format!("and {rest} more; `--report` writes a page with the state at each step"));
+    }
     lines
 }

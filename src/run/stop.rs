@@ -68,6 +68,7 @@ impl EarlyStop {
             };
             Busy { who: overview.endpoint_name(who), did, times: *times }
         };
+
         Some(Self {
             cause: cutoff.cause,
             events: outcome.events,
@@ -91,12 +92,13 @@ impl fmt::Display for EarlyStop {
             StopCause::Trace => "its trace is full (for a longer one, `--set limits.trace=N`)",
             StopCause::Interrupted => "it was interrupted, or the time was up",
         };
-        let (events, at) =
-            (with_thousands_separators(self.events), Instant::from_nanos(self.at_ns));
+        let events = with_thousands_separators(self.events);
+        let at = Instant::from_nanos(self.at_ns);
         write!(f, "the run was stopped after {events} events, at {at}: {reason}")?;
         if self.busiest.is_empty() {
             return Ok(());
         }
+
         let busiest: Vec<String> = self.busiest.iter().map(Busy::to_string).collect();
         let counted = with_thousands_separators(self.counted_events);
         write!(f, "; in the last {counted} events, {}", busiest.join(", "))

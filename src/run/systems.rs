@@ -26,7 +26,7 @@ use crate::RunError;
 ///
 /// Build one with [`OwnSystem`]. Only elara implements this trait.
 pub trait System: Sync {
-    /// Its description.
+    /// The description of the system.
     fn description(&self) -> &'static Description;
 
     /// Creates the nodes of one run. They are not started yet.

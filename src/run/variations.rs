@@ -32,7 +32,7 @@ pub enum Recurrence {
 }
 
 impl Recurrence {
-    /// That of the violation of a run that is most like the recorded failure. `None` if the run has
+    /// Compares the recorded failure with the run's most similar violation. `None` if the run has
     /// no conclusive violation.
     #[must_use]
     pub fn in_run(run: &RunReport, recorded: &FailureId) -> Option<Self> {
@@ -86,9 +86,9 @@ fn without_positions(failure: &FailureId) -> FailureId {
 pub struct VariationReport {
     /// The number of variations that were run.
     pub runs: u64,
-    /// Those that fail as [`recurrence`](Self::recurrence) says.
+    /// The number of variations that fail as [`recurrence`](Self::recurrence) says.
     pub failed: u64,
-    /// Those in which the recorded property was not checked.
+    /// The number of variations in which the recorded property was not checked.
     pub unknown: u64,
     /// Whether the search was stopped before its end.
     pub interrupted: bool,
@@ -113,11 +113,13 @@ impl VariationReport {
     /// The verdict on the fix.
     #[must_use]
     pub const fn verdict(&self) -> RunVerdict {
-        match self {
-            Self { failed: 1.., .. } => RunVerdict::Violation,
-            Self { replay_doubt: Some(_), .. } => RunVerdict::Unknown,
-            _ if self.interrupted || self.runs - self.unknown < CHECKED_MIN => RunVerdict::Unknown,
-            _ => RunVerdict::Ok,
+        let is_incomplete = self.interrupted || self.replay_doubt.is_some();
+        if self.failed > 0 {
+            RunVerdict::Violation
+        } else if is_incomplete || self.runs - self.unknown < CHECKED_MIN {
+            RunVerdict::Unknown
+        } else {
+            RunVerdict::Ok
         }
     }
 
@@ -135,25 +137,28 @@ impl VariationReport {
         (self.verdict() == RunVerdict::Unknown).then_some(reason)
     }
 
-    /// The verdict and the worth of a pass, in sentences.
+    /// The verdict and, for a pass, how far it can be trusted, in sentences.
     #[must_use]
     pub fn lines(&self) -> Vec<String> {
-        let (failed, all) = (self.failed, count_of(self.runs, "variation"));
+        let all = count_of(self.runs, "variation");
         if let Some(recurrence) = self.recurrence {
             let still = if recurrence == Recurrence::Other { "" } else { " still" };
-            let fails = format!("it{still} fails in {failed} of {all}");
+            let fails = format!("it{still} fails in {} of {all}", self.failed);
             return vec![recurrence.verdict(&fails, &self.failure) + "."];
         }
         if let Some(doubt) = self.doubt() {
             return vec![format!("Unknown: {doubt}.")];
         }
 
-        let unknown =
-            (self.unknown > 0).then(|| format!(", of which {} could not be checked", self.unknown));
-        vec![format!("Ok: not reproduced in {all}{}.", unknown.unwrap_or_default()), self.worth()]
+        let unknown = match self.unknown {
+            0 => String::new(),
+            count => format!(", of which {count} could not be checked"),
+        };
+        vec![format!("Ok: not reproduced in {all}{unknown}."), self.confidence()]
     }
 
-    fn worth(&self) -> String {
+    /// Says whether a pass may be luck, given how often the recorded code failed.
+    fn confidence(&self) -> String {
         if self.skipped_steps > 0 {
             return format!(
                 "{} can no longer happen. Unless the fix explains that, sweep the original \
@@ -166,6 +171,7 @@ impl VariationReport {
                 `shrink` measures that."
                 .into();
         };
+
         let is_convincing = failed.saturating_mul(self.runs - self.unknown)
             >= runs.max(1).saturating_mul(CONVINCING_FAILURES);
         let doubt = if is_convincing {

@@ -30,7 +30,7 @@ pub use crate::verdict::gaps::NO_UPDATE;
 pub(super) use crate::verdict::known::triage;
 use crate::warnings::Warning;
 
-/// The reason why a run is unknown whose checkers were all vacuous.
+/// The reason for the verdict *unknown* if all checkers were vacuous.
 pub const NOTHING_CHECKED: &str = "no checker had anything to check";
 
 /// The facts about a run that decide whether the checkers' results can be trusted.
@@ -53,22 +53,25 @@ pub(super) fn judge(run: &Circumstances<'_>, violations: Vec<ViolationReport>) -
         RunReport { stopped: EarlyStop::of(outcome, overview), ..RunReport::default() };
     let early_end = run.early_end();
     report.unknown_because.extend(run.broken_assumption().into_iter().chain(early_end.clone()));
+
     for (position, violation) in violations.into_iter().enumerate() {
         add_violation(&mut report, run, violation, position >= outcome.found_under_way);
     }
     report.violations.sort_by_key(|violation| violation.at_ns);
+
     // A run that stopped early proves nothing about the properties that it has not violated yet.
     if early_end.is_none() {
         add_other_results(&mut report, run);
     }
 
-    let statuses = report.violations.iter().map(|violation| &violation.status);
-    let has_new = statuses.clone().any(|status| *status == ViolationStatus::Counts);
-    let known = statuses.filter_map(|status| match status {
-        ViolationStatus::Known(name) if !has_new => Some(name.clone()),
-        _ => None,
-    });
-    report.known = known.collect::<SortedSet<_>>().into_iter().collect();
+    let has_new = report.violations.iter().any(|found| found.status == ViolationStatus::Counts);
+    if !has_new {
+        let known = report.violations.iter().filter_map(|found| match &found.status {
+            ViolationStatus::Known(name) => Some(name.clone()),
+            _ => None,
+        });
+        report.known = known.collect::<SortedSet<_>>().into_iter().collect();
+    }
     if !report.known.is_empty() {
         account_for_known_failures(&mut report, run);
     }
@@ -87,6 +90,7 @@ pub(super) fn judge(run: &Circumstances<'_>, violations: Vec<ViolationReport>) -
     } else {
         RunVerdict::Ok
     };
+
     assert!(!has_new || report.verdict == RunVerdict::Violation, "no doubt hides a violation");
     report
 }
@@ -94,6 +98,7 @@ pub(super) fn judge(run: &Circumstances<'_>, violations: Vec<ViolationReport>) -
 /// Decides whether a run with only known failures is tolerated, and names them in its doubts.
 fn account_for_known_failures(report: &mut RunReport, run: &Circumstances<'_>) {
     let Circumstances { outcome, overview, .. } = run;
+
     // A known failure often leaves parts of a run unchecked, which is tolerated. It does not
     // explain an exceeded limit, a broken assumption, or another node that cannot start.
     let has_failed =
@@ -180,10 +185,11 @@ fn add_other_results(report: &mut RunReport, run: &Circumstances<'_>) {
     }
 
     let first_level = scenario.levels().into_iter().next();
-    let off = first_level.filter(|level| scenario.checks.removes(&level.property));
-    report.caveats.extend(
-        off.map(|level| format!("`checks` switches off the workload's level `{}`", level.name)),
-    );
+    if let Some(level) = first_level
+        && scenario.checks.removes(&level.property)
+    {
+        report.caveats.push(format!("`checks` switches off the workload's level `{}`", level.name));
+    }
 
     if overview.played.skipped_steps > 0 {
         let skipped = count_of(overview.played.skipped_steps, "listed step");
@@ -192,9 +198,15 @@ fn add_other_results(report: &mut RunReport, run: &Circumstances<'_>) {
 
     report.unknown_because.append(&mut gaps::of(scenario, outcome, overview));
 
-    if !report.violations.is_empty() {
-        return;
+    if report.violations.is_empty() {
+        doubt_vacuous_run(report, run, has_checked);
     }
+}
+
+/// Makes a run *unknown* if it has passed without an update, a check or a fault.
+fn doubt_vacuous_run(report: &mut RunReport, run: &Circumstances<'_>, has_checked: bool) {
+    let Circumstances { scenario, outcome, overview, .. } = run;
+
     // Like a script, a list of steps may be about something else than updates.
     let has_listed_steps = scenario.steps.is_some() && !run.has_nemesis;
     if !has_listed_steps && let Some(reason) = gaps::why_no_update(scenario, outcome, overview) {
@@ -206,6 +218,7 @@ fn add_other_results(report: &mut RunReport, run: &Circumstances<'_>) {
     if !report.unknown_because.is_empty() {
         return;
     }
+
     if !has_checked {
         report.unknown_because.push(NOTHING_CHECKED.to_owned());
     } else if run.has_nemesis && !outcome.nemesis_took_effect {
@@ -217,13 +230,15 @@ fn add_other_results(report: &mut RunReport, run: &Circumstances<'_>) {
 impl Circumstances<'_> {
     /// Why the run has not reached its end, if it has not.
     fn early_end(&self) -> Option<String> {
-        let Outcome { untested, ended_by, .. } = self.outcome;
-        let stop = EarlyStop::of(self.outcome, self.overview).map(|stop| stop.to_string());
-        stop.or_else(|| Some(format!("nothing was tested, because {}", untested.as_ref()?)))
-            .or_else(|| {
-                let name = ended_by.as_ref()?.name;
-                Some(format!("the run ended at a violation of {name}; others have no verdict"))
-            })
+        if let Some(stop) = EarlyStop::of(self.outcome, self.overview) {
+            return Some(stop.to_string());
+        }
+        if let Some(reason) = &self.outcome.untested {
+            return Some(format!("nothing was tested, because {reason}"));
+        }
+
+        let name = self.outcome.ended_by.as_ref()?.name;
+        Some(format!("the run ended at a violation of {name}; others have no verdict"))
     }
 
     /// The message of a violation, in a wording that does not depend on whether the trace was kept.

@@ -36,8 +36,11 @@ pub struct Warning {
 /// The warnings about a valid scenario. A recorded failure has none, because elara wrote it.
 #[must_use]
 pub fn warnings(scenario: &Scenario) -> Vec<Warning> {
-    let config = scenario.system.config(&scenario.without);
-    let (Ok(config), None) = (config, &scenario.failure) else { return Vec::new() };
+    let Ok(config) = scenario.system.config(&scenario.without) else { return Vec::new() };
+    if scenario.failure.is_some() {
+        return Vec::new();
+    }
+
     let mut warnings = Warnings::about_times(scenario, &config);
     if !scenario.workload.clients.is_empty() {
         warnings.check_clients(scenario);
@@ -81,8 +84,9 @@ impl Warnings {
     /// The settings that leave the system no way to answer in time.
     fn about_times(scenario: &Scenario, config: &SystemConfig) -> Self {
         let mut warnings = Self(Vec::new());
-        let latencies = fast_latencies(scenario);
-        config.too_low(latencies).iter().for_each(|option| warnings.check_option(option));
+        for option in &config.too_low(fast_latencies(scenario)) {
+            warnings.check_option(option);
+        }
         if !scenario.workload.clients.is_empty() {
             warnings.check_routing(scenario);
             warnings.check_attempts_fit(scenario);
@@ -96,10 +100,10 @@ impl Warnings {
         self.0.push(Warning { paths, message });
     }
 
+    /// Warns about an option of the system that does not exceed its lower bound.
     fn check_option(&mut self, too_low: &TooLow) {
         let TooLow { option, value, bound, threshold } = *too_low;
         let path = |name| format!("system.options.{name}");
-        let (value, threshold) = (duration_text(value), rounded_text(threshold));
         let times = |count, what| match count {
             1 => format!("a {what}"),
             count => format!("{count} {what}s"),
@@ -114,13 +118,17 @@ impl Warnings {
                 ("cpu.handler".into(), times(count, "handler"), effect)
             }
         };
+
+        let value = duration_text(value);
+        let threshold = rounded_text(threshold);
         let message =
             format!("`{option}` ({value}) is not longer than {name} ({threshold}): {effect}");
         self.add(&[&path(option), &other_path, "system"], message);
     }
 
     fn check_routing(&mut self, scenario: &Scenario) {
-        let (system, size) = (scenario.system.description, scenario.cluster.size());
+        let system = scenario.system.description;
+        let size = scenario.cluster.size();
         let has_fixed_clients = !scenario.workload.fixed_nodes(size).is_empty();
         if has_fixed_clients && size > 1 && system.served_by != ServedBy::AnyNode {
             let message = format!(
@@ -167,6 +175,7 @@ impl Warnings {
         }
     }
 
+    /// Warns if `count` waits of this length do not fit into the recovery phase.
     fn check_fit(&mut self, path: &str, wait: Duration, count: u32, recovery: Duration) {
         if count * wait > recovery {
             let [wait, needed, recovery] = [wait, count * wait, recovery].map(duration_text);
@@ -178,6 +187,7 @@ impl Warnings {
         }
     }
 
+    /// Warns if the network is too slow or too lossy for clients to get their answers.
     fn check_clients(&mut self, scenario: &Scenario) {
         let (round_trip, delay_path) = client_round_trip(scenario);
         let Scenario { workload, service_level, network, .. } = scenario;
@@ -195,14 +205,17 @@ impl Warnings {
             ),
             ("service-level.within", within, "no operation is answered in time"),
         ];
+
         for (path, time, effect) in times {
             if let Some(time) = time.filter(|time| *time <= round_trip) {
-                let (time, round_trip_text) = (duration_text(time), rounded_text(round_trip));
+                let time = duration_text(time);
+                let round_trip_text = rounded_text(round_trip);
                 let message =
                     format!("{time} is not longer than a round trip ({round_trip_text}): {effect}");
                 self.add(&[path, delay_path], message);
             }
         }
+
         if network.link.loss == Probability::ALWAYS && network.regions.is_empty() {
             let message = "every message is lost: no client is ever answered".to_owned();
             self.add(&["network.loss"], message);
@@ -250,11 +263,13 @@ impl Warnings {
     }
 
     fn check_scheduled_faults(&mut self, scenario: &Scenario) {
-        let (end, cluster) = (scenario.chaos().to, &scenario.cluster);
+        let end = scenario.chaos().to;
+        let cluster = &scenario.cluster;
         // A region includes its clients.
         let is_alone = cluster.size() == 1
             && cluster.regions.is_empty()
             && !scenario.host().has_client_programs;
+
         for (index, scheduled) in scenario.faults.iter().enumerate() {
             let needs_peers = match &scheduled.fault {
                 Fault::Partition(cut) => !matches!(cut.shape, PartitionShape::Isolate(_)),
@@ -265,6 +280,7 @@ impl Warnings {
                     "one node has no link to another: this fault has no effect".to_owned();
                 self.add(&[&format!("faults[{index}]"), "cluster.nodes"], message);
             }
+
             let Some(lasts) = scheduled.lasts else { continue };
             if scheduled.at >= end {
                 let end = duration_text(scenario.duration);
@@ -272,9 +288,11 @@ impl Warnings {
                     format!("all faults end after {end} (`duration`): this one has no effect");
                 self.add(&[&format!("faults[{index}].at"), "duration"], message);
             }
+
             let Fault::Partition(partition) = &scheduled.fault else { continue };
             if let Some(on) = partition.flapping.filter(|on| *on >= lasts) {
-                let (on, lasts) = (duration_text(on), duration_text(lasts));
+                let on = duration_text(on);
+                let lasts = duration_text(lasts);
                 let message =
                     format!("it would pause after {on}, and ends after {lasts}: it does not flap");
                 self.add(&[&format!("faults[{index}].flapping")], message);
@@ -288,6 +306,7 @@ impl Warnings {
             let message = "the whole run is calm: there are no random faults".to_owned();
             return self.add(&["calm", "duration"], message);
         }
+
         let generators = match &scenario.nemesis {
             Nemesis::Generators(generators) => generators,
             Nemesis::Swarm(entries) => return self.check_swarm(scenario, entries),
@@ -295,7 +314,8 @@ impl Warnings {
         for (index, generator) in generators.iter().enumerate() {
             let every = generator.every.tenth_percentile();
             if every > window && !generator.in_turn {
-                let (every, window) = (rounded_text(every), duration_text(window));
+                let every = rounded_text(every);
+                let window = duration_text(window);
                 let message = format!(
                     "the first one comes after {every}, and the time for random faults is \
                      {window}: most runs have none"
@@ -305,12 +325,14 @@ impl Warnings {
         }
     }
 
-    /// This is no error, so that one list of kinds serves clusters of several sizes.
+    /// Warns about kinds of faults for which the cluster is too small. They are no error, so that
+    /// one list of kinds serves clusters of several sizes.
     fn check_swarm(&mut self, scenario: &Scenario, entries: &[SwarmEntry]) {
         // The command line writes this list for any number of nodes. The user has not named it.
         if entries.iter().cloned().eq(MAELSTROM_KINDS.iter().map(|&kind| SwarmEntry::from(kind))) {
             return;
         }
+
         for (index, kind, obstacle) in undrawn_kinds(scenario, entries) {
             if obstacle == SwarmObstacle::SmallCluster {
                 let message = format!(
@@ -333,6 +355,7 @@ impl Warnings {
     }
 }
 
+/// A duration as text. A long one is rounded down to whole milliseconds.
 fn rounded_text(span: Duration) -> String {
     let is_long = span >= Duration::from_millis(10);
     duration_text(if is_long { Duration::from_millis(span.as_millis() as u64) } else { span })

@@ -9,16 +9,20 @@ use elara_workloads::transactions::data_type;
 
 use crate::report::Overview;
 
-/// A checker that looks up the write behind each read cannot judge a value that is written twice.
-/// So its clients repeat no update, however the scenario has come by that checker.
+/// Forbids clients to repeat an update if any checker looks up the write behind each read. Such a
+/// checker cannot judge a value that is written twice.
 pub(crate) fn with_unique_writes(mut scenario: Scenario) -> Scenario {
-    let (workload, system) = (&scenario.workload, scenario.system.description);
+    let workload = &scenario.workload;
+    let system = scenario.system.description;
+
     let is_transaction = |name| data_type(&resolve(workload.kind.as_ref(), name).0).is_some();
     let mut functions = workload.called_functions();
     functions.sort_unstable();
     functions.dedup();
+
     let promised = system.promises.into_iter().flatten().chain(system.invariants).copied();
     let mut checkers = promised.chain(scenario.checks.listed().iter().map(String::as_str));
+
     scenario.workload.once |= functions.into_iter().any(is_transaction)
         || scenario.levels().iter().any(Level::looks_up_writers)
         || checkers.any(|name| name == causal_consistency::NAME);

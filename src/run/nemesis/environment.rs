@@ -25,6 +25,16 @@ const SMALL_GROUP_MAX: u32 = 5;
 /// The request rate is low if operations, of all clients together, are at least this far apart.
 const LOW_RATE_GAP: Duration = Duration::from_millis(50);
 
+/// The spread of a log-normal delay with a long tail, in thousandths.
+const LONG_TAIL_SIGMA: u32 = 1_500;
+
+/// One seed in this many leaves the files of the set-up unsynced.
+const UNSYNCED_SETUP_ONE_IN: u64 = 8;
+/// One seed in this many has no [`eager_clients`].
+const STEADY_CLIENTS_ONE_IN: u64 = 8;
+/// One seed in this many has no [`patient_clients`].
+const SHORT_TIMEOUT_ONE_IN: u64 = 4;
+
 /// The changes to the machines, each with the scenario key that it sets.
 const MACHINE_CHANGES: [(&str, Change); 4] = [
     ("setup-synced", synced_setup),
@@ -44,11 +54,12 @@ const WORKLOAD_CHANGES: [(&str, Change); 7] = [
 ];
 
 /// Whether the swarm may randomize this scenario key.
-pub(super) fn is_open(scenario: &Scenario, key: &str) -> bool {
+pub(super) fn may_randomize(scenario: &Scenario, key: &str) -> bool {
     let has_operations = scenario.workload.kind != Some(COMMANDS)
         && scenario.workload.limit.is_none()
         && !depends_on_its_size(scenario);
     let is_measured = scenario.service_level.is_some() || !scenario.network.fates.is_empty();
+
     scenario.system.deployment.as_ref().is_some_and(|deployment| deployment.drawn.contains(&key))
         && !is_measured
         && !scenario.is_fixed(key)
@@ -57,20 +68,19 @@ pub(super) fn is_open(scenario: &Scenario, key: &str) -> bool {
 
 /// Randomizes the unset keys. Returns a description of each change, for the report.
 pub(super) fn draw(scenario: &mut Scenario, seed: u64) -> Vec<String> {
-    let change = |(key, change): &(&str, Change)| {
-        is_open(scenario, key).then(|| change(scenario, &mut stream_of(seed, key)))?
-    };
-    MACHINE_CHANGES.iter().chain(&WORKLOAD_CHANGES).filter_map(change).collect()
-}
-
-fn one_of<T: Copy>(stream: &mut Stream, items: &[T]) -> T {
-    *stream.pick(items).expect("there are items")
+    let mut changes = Vec::new();
+    for (key, change) in MACHINE_CHANGES.iter().chain(&WORKLOAD_CHANGES) {
+        if may_randomize(scenario, key) {
+            changes.extend(change(scenario, &mut stream_of(seed, key)));
+        }
+    }
+    changes
 }
 
 /// Many servers do not sync the files of their first start. That is worth one report, but would end
 /// most runs at their first power failure.
 fn synced_setup(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
-    let is_synced = stream.below(8) > 0;
+    let is_synced = !stream.one_in(UNSYNCED_SETUP_ONE_IN);
     scenario.system.deployment.as_mut()?.is_setup_synced = is_synced;
     (!is_synced).then(|| "no sync after the set-up".to_owned())
 }
@@ -79,45 +89,51 @@ fn has_replicas(scenario: &Scenario) -> bool {
     scenario.cluster.served().count() > 1
 }
 
+/// Picks the delay of the links: the default, long and even, or short with a long tail.
 fn network(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
     // Replicas may be in different cities, but an application is near its database.
     let may_be_far = has_replicas(scenario) && scenario.cluster.kinds.len() == 1;
     let (micros, sigma) = match stream.below(5) {
         0 => return None,
-        1 | 2 if may_be_far => (one_of(stream, &[10_000, 20_000, 40_000]), 200),
-        _ => (one_of(stream, &[200, 500]), 1_500),
+        1 | 2 if may_be_far => (stream.one_of(&[10_000, 20_000, 40_000]), 200),
+        _ => (stream.one_of(&[200, 500]), LONG_TAIL_SIGMA),
     };
+
     let median = Duration::from_micros(micros);
     scenario.network.link.delay = Distribution::LogNormal { median, sigma };
-    let tail = if sigma > 1_000 { " with a long tail" } else { "" };
+    let tail = if sigma == LONG_TAIL_SIGMA { " with a long tail" } else { "" };
     Some(format!("delays of about {}{tail}", duration_text(median)))
 }
 
+/// Puts the clients next to the servers in most seeds, and whenever the servers are far apart.
 fn near_clients(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
     let is_far = mean(scenario.network.link.delay) >= Duration::from_millis(10);
-    (is_open(scenario, "network.delay") && (stream.below(3) > 0 || is_far)).then(|| {
-        scenario.network.client_delay = Some(Distribution::Constant(Duration::from_micros(50)));
-        "clients next to the servers".to_owned()
-    })
+    if !may_randomize(scenario, "network.delay") || (stream.one_in(3) && !is_far) {
+        return None;
+    }
+
+    scenario.network.client_delay = Some(Distribution::Constant(Duration::from_micros(50)));
+    Some("clients next to the servers".to_owned())
 }
 
+/// Picks the duration of a sync.
 fn disks(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
-    let (millis, sigma) = one_of(stream, &[None, Some((1, 1_500)), Some((5, 700))])?;
+    let (millis, sigma) = stream.one_of(&[None, Some((1, LONG_TAIL_SIGMA)), Some((5, 700))])?;
     scenario.disk.sync = Distribution::LogNormal { median: Duration::from_millis(millis), sigma };
     Some(format!("syncs of about {millis}ms with a long tail"))
 }
 
 /// With several clients per replica, each replica handles concurrent requests.
 fn more_clients(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
-    let factor = one_of(stream, &[1, 2, 3]);
+    let factor = stream.one_of(&[1, 2, 3]);
     // If the command uses the client's number, the set-up may support only the stated clients.
     let is_numbered = scenario.system.deployment.as_ref()?.client.run.contains("{number}");
     let can_grow = has_replicas(scenario) && factor > 1 && !is_numbered;
-    let group = scenario
-        .workload
-        .clients
-        .first_mut()
-        .filter(|group| can_grow && group.count <= SMALL_GROUP_MAX)?;
+    let group = scenario.workload.clients.first_mut()?;
+    if !can_grow || group.count > SMALL_GROUP_MAX {
+        return None;
+    }
+
     group.count *= factor;
     Some(format!("{} clients", group.count))
 }
@@ -128,6 +144,7 @@ fn more_clients(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> 
 fn rate(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
     let is_eventual = scenario.has_eventual_level();
     let reads_all = scenario.workload.kind.is_some_and(|kind| kind.reads_every_node);
+
     // The time between two operations of all clients together.
     let gaps: &[u64] = if is_eventual || reads_all {
         &[32, 125, 125, 250]
@@ -136,22 +153,26 @@ fn rate(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
     } else {
         &[8, 32, 64, 125]
     };
-    let gap = Duration::from_millis(one_of(stream, gaps)).min(scenario.duration / OPERATIONS_MIN);
+    let gap = Duration::from_millis(stream.one_of(gaps)).min(scenario.duration / OPERATIONS_MIN);
     let think = gap * scenario.workload.groups().count() as u32;
-    (!think.is_zero()).then(|| {
-        scenario.workload.think = Distribution::Exponential(think);
-        format!("clients that think for {}", duration_text(think))
-    })
+    if think.is_zero() {
+        return None;
+    }
+
+    scenario.workload.think = Distribution::Exponential(think);
+    Some(format!("clients that think for {}", duration_text(think)))
 }
 
 /// In most seeds, lets clients skip their think time around faults and elections.
 pub(super) fn eager_clients(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
     // A stated rate is kept.
-    let is_free = scenario.system.deployment.is_none() || is_open(scenario, "workload.think");
-    (is_free && stream.below(8) > 0).then(|| {
-        scenario.workload.eager = true;
-        "eager clients".to_owned()
-    })
+    let is_free = scenario.system.deployment.is_none() || may_randomize(scenario, "workload.think");
+    if !is_free || stream.one_in(STEADY_CLIENTS_ONE_IN) {
+        return None;
+    }
+
+    scenario.workload.eager = true;
+    Some("eager clients".to_owned())
 }
 
 /// Picks the number of keys. It does not grow if there is a set-up, which may create a row per key.
@@ -161,41 +182,49 @@ fn keys(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
     let has_setup =
         servers.setup.is_some() || servers.servers.iter().any(|kind| kind.setup.is_some());
     let workload = &mut scenario.workload;
+    if workload.kind.is_none_or(|kind| kind.keys == 0 || kind == BANK) {
+        return None;
+    }
+
     let operations = scenario.duration.as_micros() / mean(workload.think).as_micros().max(1);
     let most = if has_setup { 0 } else { (operations / 8).min(16) as u64 };
-    workload.kind.filter(|kind| kind.keys > 0 && *kind != BANK)?;
     let fewest = if workload.writes_per_key.is_some() { 2 } else { 1 };
-    workload.keys = one_of(stream, &[fewest, fewest, workload.keys, workload.keys.max(most)]);
+    workload.keys = stream.one_of(&[fewest, fewest, workload.keys, workload.keys.max(most)]);
     Some(elara_base::words::count_of(workload.keys, "key"))
 }
 
 /// Makes one function more common. All others still occur.
 pub(super) fn mix(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
     let operations = &mut scenario.workload.operations;
-    if operations.len() < 2 || stream.below(2) == 0 {
+    if operations.len() < 2 || stream.one_in(2) {
         return None;
     }
+
     let index = stream.below(operations.len() as u64) as usize;
     let (function, weight) = &mut operations[index];
-    (1..=1_000).contains(weight).then(|| {
-        *weight *= 3;
-        format!("three times the weight for {function}")
-    })
+    if !(1..=1_000).contains(weight) {
+        return None;
+    }
+
+    *weight *= 3;
+    Some(format!("three times the weight for {function}"))
 }
 
 /// Lengthens the client timeout in most seeds. A client that times out must be restarted, and its
 /// late answer is never checked.
 fn patient_clients(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
-    (stream.below(4) > 0).then(|| {
-        scenario.workload.timeout *= 4;
-        format!("a timeout of {}", duration_text(scenario.workload.timeout))
-    })
+    if stream.one_in(SHORT_TIMEOUT_ONE_IN) {
+        return None;
+    }
+
+    scenario.workload.timeout *= 4;
+    Some(format!("a timeout of {}", duration_text(scenario.workload.timeout)))
 }
 
 /// Lengthens a run with a low request rate, to get more rounds out of one start of the servers.
 fn longer(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
     if mean(scenario.workload.think) >= scenario.workload.groups().count() as u32 * LOW_RATE_GAP {
-        scenario.duration *= one_of(stream, &[2, 4]);
+        scenario.duration *= stream.one_of(&[2, 4]);
     }
     None
 }

@@ -19,7 +19,10 @@ use crate::nemesis::environment::{eager_clients, mix};
 
 /// One seed in this many keeps the whole size, for the bugs and the coverage points that need it.
 /// These take about a quarter of a sweep's time.
-const WHOLE_SIZE_EVERY: u64 = 16;
+const WHOLE_SIZE_ONE_IN: u64 = 16;
+
+/// One seed in this many has [`least_delays`].
+const LEAST_DELAYS_ONE_IN: u64 = 4;
 
 /// A limit of the system is halved at most this often. Far below its usual value, the extra work
 /// may outlast the system's timeouts.
@@ -49,7 +52,7 @@ type Reduction = (&'static str, &'static [&'static str], Change);
 const CLIENTS: Reduction = ("clients", &["workload.clients"], fewer_clients);
 const KEYS: Reduction = ("keys", &["workload.keys"], fewer_keys);
 const MIX: Reduction = ("mix", &["workload.operations"], mix);
-/// It looks at each option by itself.
+/// This reduction lists no keys, because it checks for each option whether that is fixed.
 const LIMITS: Reduction = ("limits", &[], lower_limits);
 
 const REDUCTIONS: [Reduction; 9] = [
@@ -64,7 +67,7 @@ const REDUCTIONS: [Reduction; 9] = [
     ("delays", &["network.delay", "disk.sync"], least_delays),
 ];
 
-/// Those of a stepped run, whose scheduler decides about times and rates.
+/// The reductions of a stepped run, whose scheduler decides about times and rates.
 const STEPPED_REDUCTIONS: [Reduction; 5] =
     [("nodes", &["cluster.nodes"], fewer_nodes_for_steps), CLIENTS, KEYS, MIX, LIMITS];
 
@@ -86,9 +89,10 @@ pub(super) fn draw(scenario: &mut Scenario, seed: u64, theme: Option<&Theme>) ->
             changes.extend(reduce(scenario, &mut stream_of(seed, name)));
         }
     }
-    if (theme.is_some() || !changes.is_empty())
-        && !std::mem::take(&mut scenario.coverage).is_empty()
-    {
+
+    let is_changed = theme.is_some() || !changes.is_empty();
+    if is_changed && !scenario.coverage.is_empty() {
+        scenario.coverage.clear();
         changes.push("no required coverage".to_owned());
     }
     changes
@@ -96,7 +100,7 @@ pub(super) fn draw(scenario: &mut Scenario, seed: u64, theme: Option<&Theme>) ->
 
 /// Whether this seed runs the scenario as large as it is stated.
 pub(super) fn is_whole(scenario: &Scenario, seed: u64) -> bool {
-    depends_on_its_size(scenario) || stream_of(seed, "the size").below(WHOLE_SIZE_EVERY) == 0
+    depends_on_its_size(scenario) || stream_of(seed, "the size").one_in(WHOLE_SIZE_ONE_IN)
 }
 
 /// Whether the scenario names times, clients or rates that a smaller run may not have.
@@ -114,16 +118,17 @@ pub(super) fn depends_on_its_size(scenario: &Scenario) -> bool {
 /// `whole` divided by 1, 2, 4 and so on, up to this many halvings, but at least `min`. `None` if
 /// that is not less than `whole`.
 fn fraction(whole: u64, halvings: u64, min: u64, stream: &mut Stream) -> Option<u64> {
-    Some((whole >> stream.below(halvings + 1)).max(min)).filter(|part| *part < whole)
+    let part = (whole >> stream.below(halvings + 1)).max(min);
+    (part < whole).then_some(part)
 }
 
 /// The factor by which the run may still have fewer operations; at least 1.
 fn spare_operations(scenario: &Scenario) -> u64 {
     let workload = &scenario.workload;
     let think = mean(workload.think).max(Duration::from_millis(1));
-    let each = (scenario.duration.as_nanos() / think.as_nanos()) as u64;
-    let all = each.saturating_mul(workload.groups().count() as u64);
-    (all / OPERATIONS_MIN).max(1)
+    let per_client = (scenario.duration.as_nanos() / think.as_nanos()) as u64;
+    let total = per_client.saturating_mul(workload.groups().count() as u64);
+    (total / OPERATIONS_MIN).max(1)
 }
 
 /// The mean, or for distributions with a long tail a value near it.
@@ -139,7 +144,11 @@ pub(super) fn mean(distribution: Distribution) -> Duration {
 
 /// Half of the seeds have the smallest cluster, and the others any.
 fn fewer_nodes(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
-    keep_nodes(scenario, |spare| stream.below(2) * stream.below(spare + 1))
+    keep_nodes(scenario, |spare| {
+        let is_smallest = stream.one_in(2);
+        let extra = stream.below(spare + 1);
+        if is_smallest { 0 } else { extra }
+    })
 }
 
 /// Most bugs show soonest on three nodes, and several need five. Four are worse than either.
@@ -172,8 +181,12 @@ fn slower_clients(scenario: &mut Scenario, stream: &mut Stream) -> Option<String
     if mean(think).is_zero() {
         return None;
     }
-    let factor = (4 << stream.below(3)).min(spare_operations(scenario));
-    let factor = Some(factor as u32).filter(|factor| *factor > 1)?;
+
+    let factor = stream.one_of(&[4, 8, 16]).min(spare_operations(scenario)) as u32;
+    if factor == 1 {
+        return None;
+    }
+
     scenario.workload.think = match think {
         Distribution::Constant(duration) => Distribution::Constant(duration * factor),
         Distribution::Uniform(low, high) => Distribution::Uniform(low * factor, high * factor),
@@ -187,21 +200,24 @@ fn slower_clients(scenario: &mut Scenario, stream: &mut Stream) -> Option<String
 /// still cover all of them.
 fn fewer_clients(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
     let whole = scenario.workload.groups().count();
-    let divisor = (1 << stream.below(2)).min(spare_operations(scenario)) as u32;
+    let divisor = stream.one_of(&[1, 2]).min(spare_operations(scenario)) as u32;
     for group in &mut scenario.workload.clients {
         let is_fixed = group.routing.unwrap_or(scenario.workload.routing) == Routing::Fixed;
         let min = if is_fixed { scenario.cluster.size().max(2) as u32 } else { 2 };
         group.count = group.count.div_ceil(divisor).max(min).min(group.count);
     }
+
     let count = scenario.workload.groups().count();
     (count < whole).then(|| format!("{count} of {whole} clients"))
 }
 
+/// Shortens the time for faults, to a quarter at the least.
 fn shorter(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
     let whole = scenario.duration;
     let window = whole.saturating_sub(scenario.calm).as_secs();
     let min = if scenario.host().has_processes { PROGRAM_WINDOW_MIN } else { WINDOW_MIN };
     let min = min.as_secs().max(window / spare_operations(scenario));
+
     scenario.duration = scenario.calm + Duration::from_secs(fraction(window, 2, min, stream)?);
     Some(format!("{} of {}", duration_text(scenario.duration), duration_text(whole)))
 }
@@ -213,6 +229,7 @@ fn fewer_keys(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
     Some(format!("{} of {whole} keys", scenario.workload.keys))
 }
 
+/// Lowers the options of the system that are limits or sizes.
 fn lower_limits(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
     let config = scenario.system.config(&[]).expect("only an unknown pattern is an error");
     let mut changes = Vec::new();
@@ -222,12 +239,14 @@ fn lower_limits(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> 
             OptionKind::Size(_) => (OptionValue::Size, SIZE_LIMIT_MIN),
             _ => continue,
         };
+
         let whole = config.number(option.name);
         let halvings = LIMIT_HALVINGS_MAX * if whole <= SMALL_LIMIT_MAX { 2 } else { 1 };
         let Some(lower) = fraction(whole, halvings, min, stream) else { continue };
         if scenario.is_fixed(&format!("system.options.{}", option.name)) {
             continue;
         }
+
         scenario.system.options.retain(|(name, _)| name != option.name);
         scenario.system.options.push((option.name.to_owned(), value(lower)));
         changes.push(format!("{} {lower} of {whole}", option.name));
@@ -237,15 +256,17 @@ fn lower_limits(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> 
 
 /// Without jitter, nodes stay in step, and a race that needs a fast answer has one every time.
 fn least_delays(scenario: &mut Scenario, stream: &mut Stream) -> Option<String> {
-    if stream.below(4) > 0 {
+    if !stream.one_in(LEAST_DELAYS_ONE_IN) {
         return None;
     }
+
     let mut has_changed = false;
     for delay in [&mut scenario.network.link.delay, &mut scenario.disk.sync] {
         if let Distribution::Uniform(low, _) = *delay
             && !low.is_zero()
         {
-            (*delay, has_changed) = (Distribution::Constant(low), true);
+            *delay = Distribution::Constant(low);
+            has_changed = true;
         }
     }
     has_changed.then(|| "the shortest delays".to_owned())

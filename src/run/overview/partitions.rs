@@ -28,7 +28,8 @@ impl Overview {
                 vec![isolated, others]
             }
             Fault::Link(LinkFault { from, to, both_ways: true, .. }) => {
-                let (one, other) = (nodes_of(from), nodes_of(to));
+                let one = nodes_of(from);
+                let other = nodes_of(to);
                 let overlap = one.iter().any(|node| other.contains(node));
                 if overlap { Vec::new() } else { vec![one, other] }
             }
@@ -39,10 +40,9 @@ impl Overview {
 
 /// The sides of a partition: as the scenario names them, or else as they were drawn.
 pub(super) fn sides(scenario: &Scenario, span: &FaultSpan) -> Option<String> {
-    let (stated, cluster) = (scenario.faults.get(span.index as usize), &scenario.cluster);
-    stated
-        .and_then(|it| describe_sides(cluster, &it.fault))
-        .or_else(|| describe_sides(cluster, &span.fault))
+    let describe = |fault| describe_sides(&scenario.cluster, fault);
+    let stated = scenario.faults.get(span.index as usize);
+    stated.and_then(|stated| describe(&stated.fault)).or_else(|| describe(&span.fault))
 }
 
 fn describe_sides(cluster: &Cluster, fault: &Fault) -> Option<String> {

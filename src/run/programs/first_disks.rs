@@ -26,31 +26,35 @@ use elara_simulation::world::options::ClockOptions;
 /// the future.
 const TIME_MAX: Duration = Duration::from_secs(600);
 
-/// The number of deployments whose disks are kept.
-const KEPT_MAX: usize = 8;
+/// The number of deployments whose disks are cached.
+const CACHED_MAX: usize = 8;
 
-type Made = Result<Arc<[FirstDisk]>, String>;
+type DisksResult = Result<Arc<[FirstDisk]>, String>;
 
-static KEPT: Mutex<VecDeque<(Deployment, RunInputs, Made)>> = Mutex::new(VecDeque::new());
+static CACHE: Mutex<VecDeque<(Deployment, RunInputs, DisksResult)>> = Mutex::new(VecDeque::new());
 
 /// The first disk of each server. An error says which of them could not be made, and why.
-pub(crate) fn first_disks(deployment: &Deployment) -> Made {
+pub(crate) fn first_disks(deployment: &Deployment) -> DisksResult {
     // Other threads wait meanwhile, since they most likely need the same disks.
-    let mut kept = KEPT.lock().unwrap_or_else(PoisonError::into_inner);
-    if let Some((.., made)) =
-        kept.iter().find(|(known, inputs, _)| known == deployment && inputs.try_reuse())
+    let mut cache = CACHE.lock().unwrap_or_else(PoisonError::into_inner);
+    for (cached, inputs, disks) in &*cache {
+        if cached == deployment && inputs.try_reuse() {
+            return disks.clone();
+        }
+    }
+
+    let disks = run_init(deployment);
+    if let Some(inputs) = RunInputs::so_far()
+        && !has_host_error()
     {
-        return made.clone();
+        cache.truncate(CACHED_MAX - 1);
+        cache.push_front((deployment.clone(), inputs, disks.clone()));
     }
-    let made = make(deployment);
-    if let Some(inputs) = RunInputs::so_far().filter(|_| !has_host_error()) {
-        kept.truncate(KEPT_MAX - 1);
-        kept.push_front((deployment.clone(), inputs, made.clone()));
-    }
-    made
+    disks
 }
 
-fn make(deployment: &Deployment) -> Made {
+/// Runs the `init` of each server in a separate simulation, and returns the resulting disks.
+fn run_init(deployment: &Deployment) -> DisksResult {
     let earlier = -(TIME_MAX.as_nanos() as i64);
     let options = SimulationOptions {
         cluster: Cluster::of_servers(deployment),
@@ -62,11 +66,14 @@ fn make(deployment: &Deployment) -> Made {
         duration: 2 * TIME_MAX,
         ..SimulationOptions::default()
     };
+
     let (host, unready) = init::host(deployment);
     let simulation = Simulation::with_host(options, host, Checkers::default());
     let disks = simulation.first_disks_at(Instant::ZERO + TIME_MAX);
+
     let unready = unready.borrow();
     let Some((&server, (lines, reason))) = unready.iter().next() else { return Ok(disks.into()) };
+
     let too_long =
         || format!("it did not end within {} of virtual time", format_duration(TIME_MAX));
     let kind = deployment.kind_of(server).expect("only servers have first disks");

@@ -18,16 +18,19 @@ pub fn message_fields(
     words: &Words<'_>,
 ) -> Vec<(String, String)> {
     let row = |name: &str, value| (name.to_owned(), shorten_ids(&words.plain_field(name, value)));
+
     let mut inner = content;
     while let Some(composite) = Composite::parse(inner) {
         // A variant may have the name of the struct inside it.
         let listed = protocol.iter().filter(|(name, _)| *name == composite.name());
-        let rows: Vec<_> = (listed.flat_map(|(_, fields)| *fields))
-            .filter_map(|(path, name)| Some(row(name, at(inner, path)?)))
+        let rows: Vec<_> = listed
+            .flat_map(|(_, fields)| *fields)
+            .filter_map(|(path, name)| Some(row(name, value_at(inner, path)?)))
             .collect();
         if !rows.is_empty() {
             return rows;
         }
+
         match composite.parts.last() {
             // The variant of a wrapper has its message last: `Group(id, message)`.
             Some((_, last)) if composite.head.ends_with('(') => inner = last,
@@ -39,11 +42,12 @@ pub fn message_fields(
             _ => break,
         }
     }
-    Vec::from_iter((!content.is_empty()).then(|| row("content", content)))
+
+    if content.is_empty() { Vec::new() } else { vec![row("content", content)] }
 }
 
 /// The value at a path such as `previous.index`. The fields of a tuple have their positions.
-fn at<'a>(value: &'a str, path: &str) -> Option<&'a str> {
+fn value_at<'a>(value: &'a str, path: &str) -> Option<&'a str> {
     path.split('.').try_fold(value, |value, field| {
         let mut parts = Composite::parse(value)?.parts.into_iter();
         let part = parts.find(|(label, _)| label.strip_prefix('.').unwrap_or("0") == field);

@@ -19,6 +19,7 @@ pub fn readable(state: &str, words: &Words<'_>) -> String {
     });
     let numbered = replace_between(&timed, "RequestId { session: ", '}', request_id);
     let short = replace_between(&numbered, "Operation { function: ", '}', operation);
+
     replace_between(&short, "[", ']', |list| {
         let letter = |number: &str| number.parse().ok().filter(|byte| (b' '..=b'~').contains(byte));
         let bytes: Vec<u8> = list.split(", ").map(letter).collect::<Option<_>>()?;
@@ -47,6 +48,8 @@ fn operation(fields: &str) -> Option<String> {
     Some(format!("{}({arguments})", function.trim_matches('"')))
 }
 
+/// Replaces each span from `open` to `close` by the result of `new` for the text between them. A
+/// span stays if `new` returns `None`, or if it begins inside a word.
 fn replace_between(
     text: &str,
     open: &str,
@@ -57,7 +60,7 @@ fn replace_between(
     let mut replaced = parts.next().unwrap_or_default().to_owned();
     for part in parts {
         let is_in_word = replaced.ends_with(char::is_alphanumeric);
-        let enclosed = part.split_once(close).filter(|_| !is_in_word);
+        let enclosed = if is_in_word { None } else { part.split_once(close) };
         match enclosed.and_then(|(inside, rest)| Some((new(inside)?, rest))) {
             Some((value, rest)) => replaced.extend([&value, rest]),
             None => replaced.extend([open, part]),

@@ -12,6 +12,7 @@ const DEPTH_MAX: usize = 12;
 /// Of a longer collection, [`fields`] has only the end.
 const ITEMS_MAX: usize = 100;
 
+/// One level of a struct, a tuple, a list, a set or a map.
 pub(super) struct Composite<'a> {
     /// The text up to the opening bracket, such as `Leader {`.
     pub head: &'a str,
@@ -25,19 +26,22 @@ impl<'a> Composite<'a> {
         self.head[..self.head.len() - 1].trim_end()
     }
 
+    /// Splits a value into its parts; `None` if it is a leaf.
     pub fn parse(text: &'a str) -> Option<Self> {
         let open = text.find(['{', '[', '('])?;
-        let (name, head) = (&text[..open], &text[..=open]);
+        let name = &text[..open];
+        let head = &text[..=open];
         if !name.trim_end().chars().all(|letter| letter.is_alphanumeric() || letter == '_') {
             return None;
         }
+
         // A state that was cut lacks its last bracket.
         let body = &text[open + 1..];
-        let body =
-            body.strip_suffix(['}', ']', ')']).or_else(|| body.ends_with("...").then_some(body))?;
+        let body = if body.ends_with("...") { body } else { body.strip_suffix(['}', ']', ')'])? };
         let items = split_outside_brackets(body, ", ")?;
         let is_wrapper = items.len() == 1;
         let items = items.into_iter().map(str::trim).filter(|item| !["", ".."].contains(item));
+
         let part = |(index, item): (usize, &'a str)| match &head[open..] {
             "[" => (format!("[{index}]"), item),
             "(" if is_wrapper => (String::new(), item),
@@ -54,15 +58,22 @@ impl<'a> Composite<'a> {
     }
 }
 
-/// `None` if a bracket is closed that was not opened.
+/// Splits a text at each separator that is outside all brackets and quotes. `None` if a bracket is
+/// closed that was not opened.
 fn split_outside_brackets<'a>(text: &'a str, separator: &str) -> Option<Vec<&'a str>> {
-    let (bytes, mut parts) = (text.as_bytes(), Vec::new());
-    let (mut start, mut at, mut depth, mut is_quoted) = (0, 0, 0_usize, false);
+    let bytes = text.as_bytes();
+    let mut parts = Vec::new();
+    let mut start = 0;
+    let mut at = 0;
+    let mut depth = 0_usize;
+    let mut is_quoted = false;
+
     while at < bytes.len() {
         match bytes[at] {
             b'\\' => at += 1,
             b'"' => is_quoted = !is_quoted,
             _ if is_quoted => {}
+            // A character literal, such as '(', is skipped.
             b'\'' if bytes.get(at + 2) == Some(&b'\'') => at += 2,
             b'{' | b'[' | b'(' => depth += 1,
             b'}' | b']' | b')' => depth = depth.checked_sub(1)?,
@@ -88,6 +99,7 @@ pub(super) fn differences<'a>(states: &[&'a str]) -> Vec<Difference<'a>> {
     found
 }
 
+/// Adds the differences below `path` to `found`. It descends while all values have the same type.
 fn compare<'a>(
     path: &str,
     values: Vec<Option<&'a str>>,
@@ -97,14 +109,15 @@ fn compare<'a>(
     if values.iter().all(|value| *value == values[0]) {
         return;
     }
+
     let is_leaf = depth == DEPTH_MAX
         || (depth > 0 && values.iter().flatten().all(|value| value.len() <= SHORT));
     let parsed: Option<Vec<_>> = values.iter().map(|value| Composite::parse((*value)?)).collect();
-    let Some(parsed) =
-        parsed.filter(|all| !is_leaf && all.iter().all(|one| one.head == all[0].head))
-    else {
-        return found.push((shown_path(path), values));
+    let parsed = match parsed {
+        Some(all) if !is_leaf && all.iter().all(|one| one.head == all[0].head) => all,
+        _ => return found.push((shown_path(path), values)),
     };
+
     let by_label: Vec<SortedMap<&str, &str>> = (parsed.iter())
         .map(|one| one.parts.iter().map(|(label, value)| (label.as_str(), *value)).collect())
         .collect();
@@ -125,18 +138,22 @@ pub fn fields(state: &str) -> Vec<(String, String)> {
     found
 }
 
+/// Adds a row for this value to `found`, and rows for its parts if it is long.
 fn flatten(path: &str, value: &str, depth: usize, found: &mut Vec<(String, String)>) {
     // The bytes of an entry of a log are not worth a row each.
     let is_payload =
         path.contains('[') && value.bytes().all(|byte| b"[], 0123456789".contains(&byte));
     let is_leaf = depth == DEPTH_MAX || (depth > 0 && value.len() <= SHORT) || is_payload;
-    let parsed = (!is_leaf).then(|| Composite::parse(value)).flatten();
+    let parsed = if is_leaf { None } else { Composite::parse(value) };
     let Some(composite) = parsed.filter(|parsed| !parsed.parts.is_empty()) else {
         return found.push((shown_path(path), value.to_owned()));
     };
-    let (name, parts) = (composite.name(), composite.parts);
+
+    let name = composite.name();
+    let parts = composite.parts;
     let summary = if name.is_empty() { format!("{} items", parts.len()) } else { name.to_owned() };
     found.push((shown_path(path), summary));
+
     for (label, part) in &parts[parts.len().saturating_sub(ITEMS_MAX)..] {
         let label = if label.is_empty() { ".0" } else { label };
         flatten(&format!("{path}{label}"), part, depth + 1, found);

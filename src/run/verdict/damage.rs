@@ -39,6 +39,7 @@ impl Circumstances<'_> {
         });
         let losses = self.outcome.silent_losses.iter().filter(|loss| loss.node == node);
         let all = faults.chain(losses.map(|loss| (loss.at, "lying-sync", true)));
+
         all.filter(|&(from, ..)| from <= at)
             .filter_map(|(from, kind, is_latent)| {
                 let has_recovered = self.has_recovered(node, from, at);
@@ -60,7 +61,7 @@ impl Circumstances<'_> {
         })
     }
 
-    /// Whether a failure at this time has ended a node, which has not recovered until this exit.
+    /// Whether a failure at this time made the node exit, and it had not recovered before `exit`.
     pub(super) fn has_led_to(&self, failure: Instant, exit: &Downtime) -> bool {
         let is_result =
             |stop: &Downtime| stop.is_exit() && stop.from <= exit.from.min(failure + START_MAX);
@@ -74,10 +75,13 @@ impl Circumstances<'_> {
         exits.filter(|exit| exit.from <= at && at <= exit.to + START_MAX).last()
     }
 
-    /// Whether the run ends without this node, because it has stopped itself after the faults.
+    /// Describes the node if it has stopped itself after the faults, and the run ends without it.
     pub(super) fn lost_node(&self, node: NodeId) -> Option<LostNode> {
-        let (recovery, end) = (self.overview.health.recovery_since()?, self.outcome.end);
+        let recovery = self.overview.health.recovery_since()?;
+        let end = self.outcome.end;
         let exit = self.recent_exit(node, end).filter(|exit| recovery <= exit.from)?;
+
+        // An exit soon after the previous downtime is a failed start.
         let previous = self.stops_of(node).take_while(|stop| *stop != exit).last();
         let previous = previous.filter(|stop| exit.from < stop.to + START_MAX);
         let is_lost = if self.overview.host().is_supervised {
@@ -88,16 +92,21 @@ impl Circumstances<'_> {
         } else {
             exit.to == end
         };
+        if !is_lost {
+            return None;
+        }
+
         let has_faulty_disk = self
             .faults_of(node)
             .any(|span| span.fault.traits().class == FaultClass::Disk && exit.from <= span.to);
         let damage = self.damage(node, exit.from);
         let is_unexplained = previous.is_some() && damage.is_none() && !has_faulty_disk;
+
         let verb = if previous.is_some() { "cannot start again" } else { "has stopped for good" };
         let after = damage.map(|damage| format!(" after {}", damage.cause)).unwrap_or_default();
         let reason = exit.reason.exit_reason()?;
-        let text = format!("{} {verb}{after}: {}", self.overview.name(node), reason);
-        is_lost.then_some(LostNode { text, is_unexplained })
+        let text = format!("{} {verb}{after}: {reason}", self.overview.name(node));
+        Some(LostNode { text, is_unexplained })
     }
 
     /// The times in which a node was down, in order.

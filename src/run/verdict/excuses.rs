@@ -38,6 +38,7 @@ impl Circumstances<'_> {
         is_final: bool,
     ) -> Option<Excuse> {
         let kind = kind_of(property, found, is_final);
+
         // Checkers take the end of the run for the time at which all work is done. Only a wrong
         // answer stays wrong, whatever would have followed.
         let stays_wrong =
@@ -48,6 +49,7 @@ impl Circumstances<'_> {
         {
             return Some(Excuse::Dismisses(reason));
         }
+
         if let Some(DamagedNode { node, has_crashed }) = found.damaged
             && let Some(Damage { cause, has_recovered }) = self.damage(node, found.at)
         {
@@ -60,6 +62,7 @@ impl Circumstances<'_> {
                 Excuse::Dismisses(format!("{node} may give up after {cause}"))
             });
         }
+
         if kind == ViolationKind::Liveness && !checks_liveness_of(self.scenario, property) {
             return Some(Excuse::Dismisses("only safety is checked".to_owned()));
         }
@@ -68,8 +71,11 @@ impl Circumstances<'_> {
         {
             return Some(Excuse::LeavesOpen(self.overview.with_names(&reason)));
         }
-        let is_explained = property.relies_on_disks && self.broken.as_ref()?.at <= found.at;
-        self.broken_assumption().filter(|_| is_explained).map(Excuse::Explains)
+
+        if property.relies_on_disks && self.broken.as_ref()?.at <= found.at {
+            return self.broken_assumption().map(Excuse::Explains);
+        }
+        None
     }
 
     /// A clause about the setting with which even a correct system may never answer.
@@ -81,19 +87,20 @@ impl Circumstances<'_> {
     /// Why even a correct system could have missed this deadline.
     fn reason_to_be_late(&self, found: &Violation) -> Option<String> {
         if found.kind == ViolationKind::Unserved {
-            return self.given_up(found);
+            return self.absent_server(found);
         }
-        if let Some(settings) = self.unworkable_settings() {
-            return Some(settings);
-        }
-        self.given_up(found).or_else(|| self.long_aftermath())
+        self.unworkable_settings()
+            .or_else(|| self.absent_server(found))
+            .or_else(|| self.long_aftermath())
     }
 
-    /// A clause about another server that may end by itself, has done so, and is not back.
-    fn given_up(&self, late: &Violation) -> Option<String> {
+    /// A clause about another server that has exited for an accepted reason (a damaged disk or a
+    /// known failure), and is not back at the time of this violation.
+    fn absent_server(&self, late: &Violation) -> Option<String> {
         if !self.scenario.host().is_supervised {
             return None;
         }
+
         let mut others =
             self.overview.cluster.nodes().filter(|node| late.failed_node() != Some(*node));
         others.find_map(|node| {
@@ -103,6 +110,7 @@ impl Circumstances<'_> {
                     "{node} has given up after {cause}, as it may with a bad disk"
                 ));
             }
+
             let mut own = self.outcome.violations.iter().filter(|(_, found)| {
                 found.failed_node() == Some(node) && self.has_led_to(found.at, exit)
             });
@@ -111,7 +119,7 @@ impl Circumstances<'_> {
         })
     }
 
-    /// A clause about an effect of a fault that has used up much of the limit.
+    /// A clause about an effect of a fault that may last for half of `recovery` or more.
     fn long_aftermath(&self) -> Option<String> {
         let Aftermath { node, cause, lasts } = self.outcome.aftermath?;
         (self.scenario.recovery / 2 <= lasts).then(|| {
@@ -120,7 +128,7 @@ impl Circumstances<'_> {
     }
 }
 
-/// The kind of a violation, where its checker need not state it.
+/// Classifies a violation as one of safety or liveness. Its property may overrule the stated kind.
 pub fn kind_of(property: &Property, found: &Violation, is_final: bool) -> ViolationKind {
     match found.kind {
         _ if property.is_liveness() => ViolationKind::Liveness,

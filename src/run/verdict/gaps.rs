@@ -10,7 +10,7 @@ use elara_workloads::commands::COMMANDS;
 
 use crate::report::Overview;
 
-/// The reason why a run is unknown whose faults have met no data.
+/// The reason for the verdict *unknown* if there was no data that the faults could have harmed.
 pub const NO_UPDATE: &str = "no update was acknowledged before the recovery phase; raise \
     `workload.timeout` or `duration`, or make the faults milder";
 
@@ -22,6 +22,7 @@ pub fn of(scenario: &Scenario, outcome: &Outcome, overview: &Overview) -> Vec<St
         format!("the run never reached {point}, a coverage point that the scenario requires")
     });
     let mut gaps: Vec<String> = unreached.collect();
+
     let mut vacuous = Vec::new();
     for (property @ Property { name, is_required, .. }, verdict) in &outcome.verdicts {
         let is_violated = outcome.violations.iter().any(|(violated, _)| violated == property);
@@ -37,22 +38,13 @@ pub fn of(scenario: &Scenario, outcome: &Outcome, overview: &Overview) -> Vec<St
     for gap in &mut gaps {
         *gap = overview.with_names(gap);
     }
-    let mut roles = (0..).zip(&overview.cluster.roles);
-    if let Some((_, role)) =
-        roles.find(|(index, _)| overview.roles.iter().all(|it| it.index != *index))
-    {
-        let at = format_duration(role.at.since(Instant::ZERO));
-        let why = if overview.leaders.is_empty() {
-            "; no node has ever reported that it leads"
-        } else {
-            ""
-        };
-        gaps.push(format!(
-            "the roles at {at} were never bound, because no nodes matched all of them{why}"
-        ));
+
+    gaps.extend(unbound_roles(overview));
+    for &MissedFault { kind, index, .. } in &outcome.missed {
+        let reason = obstacle(index, scenario, overview);
+        gaps.push(format!("the {kind} of faults[{index}] never took effect: {reason}"));
     }
-    let missed = outcome.missed.iter();
-    gaps.extend(missed.map(|fault| why_missed(*fault, scenario, overview)));
+
     let needs_reads = |(property, verdict): &(Property, Verdict)| {
         property.needs_final_reads && (property.is_required || *verdict == Verdict::Ok)
     };
@@ -63,7 +55,18 @@ pub fn of(scenario: &Scenario, outcome: &Outcome, overview: &Overview) -> Vec<St
     gaps
 }
 
-/// The reason of a run whose faults have met no data, because no update of the load has succeeded.
+/// Describes the first of the scenario's `roles` for which no nodes were found, if there is one.
+fn unbound_roles(overview: &Overview) -> Option<String> {
+    let is_bound = |index| overview.roles.iter().any(|role| role.index == index);
+    let (_, role) = (0..).zip(&overview.cluster.roles).find(|(index, _)| !is_bound(*index))?;
+
+    let at = format_duration(role.at.since(Instant::ZERO));
+    let why =
+        if overview.leaders.is_empty() { "; no node has ever reported that it leads" } else { "" };
+    Some(format!("the roles at {at} were never bound, because no nodes matched all of them{why}"))
+}
+
+/// Returns [`NO_UPDATE`] if the run needed an update before its recovery phase, and had none.
 pub fn why_no_update(
     scenario: &Scenario,
     outcome: &Outcome,
@@ -77,6 +80,7 @@ pub fn why_no_update(
     if scenario.workload.script.is_some() {
         return None;
     }
+
     let recovery = overview.health.recovery_since()?;
     if outcome.first_update.is_some_and(|first| first <= recovery) {
         return None;
@@ -84,15 +88,16 @@ pub fn why_no_update(
     Some(NO_UPDATE.to_owned())
 }
 
-/// The reason of a run in which no random fault took effect, with the fate of the first one.
+/// Explains why no random fault took effect, with the fate of the first one.
 pub fn why_no_fault(scenario: &Scenario, overview: &Overview) -> String {
     let first = (0..)
         .zip(scenario.faults.iter().chain(&overview.played.faults))
-        .find(|(_, it)| it.can_be_held_back && !it.fault.is_repair());
+        .find(|(_, scheduled)| scheduled.can_be_held_back && !scheduled.fault.is_repair());
     let Some((index, first)) = first else {
         return format!("{NO_FAULT}: no harmful fault was due within `duration`; shorten `every`");
     };
-    let reason = if overview.held_back.iter().any(|it| it.index == index) {
+
+    let reason = if overview.held_back.iter().any(|fault| fault.index == index) {
         "it would have broken an assumption of the system"
     } else {
         obstacle(index, scenario, overview)
@@ -100,40 +105,33 @@ pub fn why_no_fault(scenario: &Scenario, overview: &Overview) -> String {
     format!("{NO_FAULT}; as for its first {}, {reason}", first.fault.kind())
 }
 
-/// The reason why a scheduled fault never took effect.
-pub fn why_missed(missed: MissedFault, scenario: &Scenario, overview: &Overview) -> String {
-    let (kind, index) = (missed.kind, missed.index);
-    let reason = obstacle(index, scenario, overview);
-    format!("the {kind} of faults[{index}] never took effect: {reason}")
-}
-
+/// The reason why the fault at this index of the schedule never took effect.
 fn obstacle(index: u32, scenario: &Scenario, overview: &Overview) -> &'static str {
-    let has_begun = overview.faults.iter().any(|span| span.index == index);
+    const NO_NODE: &str = "no matching node was up";
+
     let scheduled = scenario.faults.iter().chain(&overview.played.faults).nth(index as usize);
-    match scheduled {
-        Some(ScheduledFault { fault, .. })
-            if overview.leaders.is_empty()
-                && fault
-                    .targets()
-                    .iter()
-                    .any(|it| matches!(it, Target::Leader | Target::LeaderOf(_))) =>
-        {
-            "no node has ever reported that it leads"
-        }
-        Some(scheduled) if scheduled.trigger.is_some() && !has_begun => {
-            "its trigger never occurred at a time when the fault had a target"
-        }
-        Some(ScheduledFault { fault: Fault::DropMessage(_), .. }) => "no such message was sent",
-        Some(ScheduledFault { fault: Fault::Partition(_) | Fault::Link(_), .. }) if has_begun => {
+    let Some(ScheduledFault { fault, trigger, .. }) = scheduled else { return NO_NODE };
+    let has_begun = overview.faults.iter().any(|span| span.index == index);
+
+    let is_leader = |target: &Target| matches!(target, Target::Leader | Target::LeaderOf(_));
+    if overview.leaders.is_empty() && fault.targets().into_iter().any(is_leader) {
+        return "no node has ever reported that it leads";
+    }
+    if trigger.is_some() && !has_begun {
+        return "its trigger never occurred at a time when the fault had a target";
+    }
+
+    let is_role = |target: &Target| matches!(target, Target::LeaderOf(_) | Target::Role(_));
+    let targets_role = fault.targets().iter().any(|target| target.contains(&is_role));
+    match fault {
+        Fault::DropMessage(_) => "no such message was sent",
+        Fault::Partition(_) | Fault::Link(_) if has_begun => {
             "there is no link between the nodes that it named"
         }
-        Some(ScheduledFault { fault: Fault::Administer { .. }, .. }) if has_begun => {
+        Fault::Administer { .. } if has_begun => {
             "its command did not succeed; `--logs DIR` keeps its output, and with `for` it may fail"
         }
-        Some(ScheduledFault {
-            fault: Fault::Machine { effect: MachineFault::Kernel(it), .. },
-            ..
-        }) if has_begun => match it {
+        Fault::Machine { effect: MachineFault::Kernel(action), .. } if has_begun => match action {
             Intervention::KillProcess(_) | Intervention::PauseProcess(_) => {
                 "no process had such a command line"
             }
@@ -145,23 +143,12 @@ fn obstacle(index: u32, scenario: &Scenario, overview: &Overview) -> &'static st
                 "its command failed or never started; `--logs DIR` keeps its output"
             }
         },
-        Some(scheduled) if scheduled.fault.needs_administrator() => {
+        _ if fault.needs_administrator() => {
             "too many earlier changes were still unanswered, or no node matched"
         }
-        Some(ScheduledFault { fault: Fault::Damage(_), .. }) => {
-            "no matching node had such a file with data at that place"
-        }
-        Some(ScheduledFault { fault: Fault::Upgrade(_), .. }) => {
-            "no matching node had that version"
-        }
-        Some(ScheduledFault { fault, .. })
-            if !has_begun
-                && fault.targets().iter().any(|it| {
-                    it.contains(&|it| matches!(it, Target::LeaderOf(_) | Target::Role(_)))
-                }) =>
-        {
-            "no running node had that role"
-        }
-        _ => "no matching node was up",
+        Fault::Damage(_) => "no matching node had such a file with data at that place",
+        Fault::Upgrade(_) => "no matching node had that version",
+        _ if targets_role && !has_begun => "no running node had that role",
+        _ => NO_NODE,
     }
 }

@@ -10,27 +10,28 @@ use crate::verdict::Circumstances;
 
 /// Tells the checkers of a run after which violations to continue: all that may not count.
 pub fn triage(scenario: &Scenario) -> impl FnMut(&Property, &Violation) -> Novelty + use<> {
-    let (known, nodes) = (scenario.known.clone(), scenario.cluster.names.clone());
-    let (clients, system) = (scenario.workload.groups().count(), scenario.system.description);
+    let known = scenario.known.clone();
+    let nodes = scenario.cluster.names.clone();
+    let clients = scenario.workload.groups().count();
+    let system = scenario.system.description;
     let mut seen = SortedSet::new();
+
     move |property, found| {
+        if found.damaged.is_some() {
+            return Novelty::Tolerated;
+        }
+
         let words = Words::of_cluster(&nodes, clients)
             .with_protocol(system.generation_name, system.presentation.message_names);
         let message = words.resolve(&found.message);
+        let Some(index) = known.iter().position(|known| known.matches(property.name, &message))
+        else {
+            return Novelty::New;
+        };
 
-        match known.iter().position(|known| known.matches(property.name, &message)) {
-            _ if found.damaged.is_some() => Novelty::Tolerated,
-            None => Novelty::New,
-            // An invariant may be false after every step. But each crash may explain an outage.
-            Some(index)
-                if known[index].log.is_none()
-                    && found.failed_node().is_none()
-                    && !seen.insert(index) =>
-            {
-                Novelty::Repeated
-            }
-            Some(_) => Novelty::Tolerated,
-        }
+        // An invariant may be false after every step. But each crash may explain an outage.
+        let matters_once = known[index].log.is_none() && found.failed_node().is_none();
+        if matters_once && !seen.insert(index) { Novelty::Repeated } else { Novelty::Tolerated }
     }
 }
 
@@ -44,6 +45,7 @@ impl Circumstances<'_> {
                 pattern == wanted && at <= found.at && !has_restarted()
             })
         };
+
         self.scenario.known.iter().find(|known| {
             known.matches(property.name, &self.message(found)) && known.log.is_none_or(is_logged)
         })
