@@ -1,7 +1,7 @@
 //! Guesses which events and findings matter for a violation.
 //!
-//! All heuristics of an explanation are in this module and its children. They pick, and have no
-//! words.
+//! All heuristics of an explanation are in this module and its children. They only pick events, and
+//! never write a sentence.
 //!
 //! ```text
 //!   the checker's proof -> the handlers of its operations        (operations)
@@ -29,7 +29,7 @@ use elara_workloads::proof::HistoryProof;
 
 use crate::Relevance::{self, Context, Essential, Linked};
 
-/// The pieces of a checker's evidence that are shown.
+/// The number of pieces of a checker's evidence that are shown.
 const EVIDENCE_MAX: usize = 6;
 
 /// The parts of a run that its explanation shows.
@@ -38,6 +38,7 @@ pub(crate) struct Selection<'a> {
     pub events: SortedMap<u64, (&'a Event, Relevance)>,
     /// The evidence that says more than an event.
     pub evidence: Vec<(Evidence, Relevance)>,
+    /// The broken rules that get a step.
     pub findings: Vec<(Property, &'a Violation)>,
     /// The paths of the files that seem to matter.
     pub files: Vec<String>,
@@ -51,8 +52,9 @@ pub(crate) struct Selection<'a> {
     index: &'a TraceIndex<'a>,
     /// The events from the beginning of the proof to its end.
     period: RangeInclusive<u64>,
-    /// The keys of its operations, and the nodes of all that is picked.
+    /// The keys of the operations that have been followed.
     keys: Vec<Value>,
+    /// The nodes that are involved in anything picked so far.
     nodes: SortedSet<NodeId>,
     /// Events that the proof depends on. They are too ordinary for a step, unless they are wrong.
     touched: SortedSet<u64>,
@@ -66,9 +68,11 @@ pub(crate) fn decisive_event(found: &Violation) -> Option<u64> {
 impl<'a> Selection<'a> {
     /// An empty selection from the events until `end`.
     pub fn until(run: &'a RunReport, words: &'a Words<'a>, end: Instant) -> Self {
-        let (index, events) = (words.index(), words.index().events());
+        let index = words.index();
+        let events = index.events();
         let earlier = &events[..events.partition_point(|event| event.at <= end)];
         let last = earlier.last().map_or(0, |event| event.number);
+
         Self {
             events: SortedMap::new(),
             evidence: Vec::new(),
@@ -97,11 +101,13 @@ impl<'a> Selection<'a> {
         self.pick_proof(violation, proof);
         self.pick_evidence(violation, proof.operations.first().copied());
         self.pick_findings(violation, rules);
+
         self.pick_flagged_note(violation);
-        if !self.has_lead() {
+        if !self.has_mistake() {
             self.pick_last_decisions();
         }
         self.pick_leader();
+
         let mut complaints = self.complaints();
         self.pick_log_lines(violation, proof, &mut complaints);
         self.pick_faults(is_reduced, &complaints);
@@ -132,6 +138,7 @@ impl<'a> Selection<'a> {
         self.pick_faults(false, &[]);
     }
 
+    /// Adds events to the selection. An event that is picked twice keeps its higher relevance.
     pub fn pick(&mut self, events: impl IntoIterator<Item = &'a Event>, relevance: Relevance) {
         for event in events {
             let (_, known) = self.events.entry(event.number).or_insert((event, relevance));
@@ -156,31 +163,36 @@ impl<'a> Selection<'a> {
     }
 
     /// Whether a checker or a node has objected to something before the violation.
-    fn has_lead(&self) -> bool {
+    fn has_mistake(&self) -> bool {
         !self.findings.is_empty() || self.picked().any(notes::is_flagged)
     }
 
-    /// Picks the evidence that the operations of the proof do not show already.
-    fn pick_evidence(&mut self, violation: &ViolationReport, first: Option<&TracedOperation<'_>>) {
-        if let Some((one, other)) = violation.found.contradiction.filter(|_| first.is_none()) {
+    /// Picks the evidence that the operations of the proof do not show already. `wrong` is the
+    /// operation with the wrong or late answer, if the proof has one.
+    fn pick_evidence(&mut self, violation: &ViolationReport, wrong: Option<&TracedOperation<'_>>) {
+        if wrong.is_none()
+            && let Some((one, other)) = violation.found.contradiction
+        {
             self.period = one.min(other)..=self.last;
         }
+
         let index = self.index;
         let is_answer = |fact: &Evidence| {
             let claim = fact.event.and_then(|number| index.event(number)?.claim());
             matches!(claim, Some((_, Claim::Apply { .. } | Claim::Versioning(_))))
         };
-        let is_news = |fact: &&Evidence| match (&fact.observation, fact.actor) {
+        let is_informative = |fact: &&Evidence| match (&fact.observation, fact.actor) {
             (Observation::Fact(Fact::Incident(_)), _) => true,
             (_, Some(Actor::Client(_))) => false,
             (_, None) => fact.at.is_some() && fact.request.is_some() && fact.event.is_none(),
             _ if violation.severity() <= Severity::WrongAnswer && is_answer(fact) => false,
             (Observation::Fact(Fact::Claimed(Claim::Gauge { value, cap, .. })), _) => value > cap,
             // After a late answer, the nodes are only idle in the end.
-            (Observation::Waits(_), _) => first.is_none_or(|late| late.succeeded().is_none()),
+            (Observation::Waits(_), _) => wrong.is_none_or(|late| late.succeeded().is_none()),
             _ => true,
         };
-        let evidence = violation.found.evidence.iter().filter(is_news).take(EVIDENCE_MAX);
+
+        let evidence = violation.found.evidence.iter().filter(is_informative).take(EVIDENCE_MAX);
         for (position, fact) in evidence.enumerate() {
             // The final states of many nodes must not crowd out their cause.
             let is_further_state = position > 0 && fact.event.is_none();
@@ -188,6 +200,7 @@ impl<'a> Selection<'a> {
         }
     }
 
+    /// Picks a piece of evidence, as a plain event if it says no more, and the events behind it.
     fn follow_evidence(&mut self, fact: &Evidence, relevance: Relevance) {
         let event = fact.event.and_then(|number| self.index.event(number));
         if event.is_some() && matches!(fact.observation, Observation::Fact(_)) {
@@ -199,6 +212,7 @@ impl<'a> Selection<'a> {
                 self.nodes.insert(node);
             }
         }
+
         if let Some(event) = event {
             self.follow_handler(event);
             if relevance == Essential {
@@ -207,57 +221,67 @@ impl<'a> Selection<'a> {
         }
     }
 
-    /// Picks the first broken rule that touches the proof, and the first of all, unless that
-    /// one blames a decision.
+    /// Picks the first broken rule that touches the proof. Unless that rule blames a decision, also
+    /// picks the first broken rule of the whole run.
     fn pick_findings(
         &mut self,
         violation: &'a ViolationReport,
         rules: &'a [(Property, Violation)],
     ) {
+        // Rules that break together only say the same twice.
+        let is_internal = violation.severity() == Severity::InternalRule;
         let mut earlier = rules.iter().filter(|(property, found)| {
-            // Rules that break together only say the same twice.
-            let is_harm = violation.severity() != Severity::InternalRule;
             *property != violation.property
-                && (found.at < violation.found.at || is_harm && found.at == violation.found.at)
+                && (found.at < violation.found.at
+                    || (!is_internal && found.at == violation.found.at))
         });
+
         let touching = earlier.clone().find(|(_, found)| {
             decisive_event(found).is_some_and(|event| self.touched.contains(&event))
         });
-        let first = earlier.next().filter(|first| {
-            touching.is_none_or(|(property, found)| *property != first.0 && found.mistake.is_none())
+        let first = earlier.next().filter(|(first, _)| {
+            touching.is_none_or(|(property, found)| property != first && found.mistake.is_none())
         });
         for (property, found) in first.into_iter().chain(touching) {
             self.findings.push((*property, found));
-            // The message stands for the last event. The reader also needs the one it contradicts.
-            let last = decisive_event(found).and_then(|number| self.index.event(number));
-            let contradicted = match found.contradiction {
-                Some((one, other)) => {
-                    found.evidence.iter().find(|fact| fact.event == Some(one.min(other)))
-                }
-                None => found
-                    .evidence
-                    .first()
-                    .filter(|_| found.mistake.is_none() && found.evidence.len() == 2),
-            };
-            if let Some(fact) =
-                contradicted.filter(|fact| matches!(fact.actor, Some(Actor::Node(_))))
-            {
-                self.follow_evidence(fact, Linked);
-                let from = fact.event.into_iter().fold(*self.period.start(), u64::min);
-                self.period = from..=*self.period.end();
-            }
-            if let Some(last) = last.filter(|last| last.node.is_some()) {
-                self.nodes.extend(last.node);
-                self.follow_handler(last);
-            }
-            if let Some(operation) =
-                found.requests.first().and_then(|first| self.index.operation(*first))
-            {
-                self.follow_operation(operation, false);
-            }
+            self.follow_finding(found);
         }
+
         if violation.found.mistake.is_some() && !violation.is_excused() {
             self.findings.push((violation.property, &violation.found));
+        }
+    }
+
+    /// Picks the events that a reader needs to understand a finding.
+    fn follow_finding(&mut self, found: &Violation) {
+        // The message stands for the last event. The reader also needs the one it contradicts.
+        let contradicted = match found.contradiction {
+            Some((one, other)) => {
+                found.evidence.iter().find(|fact| fact.event == Some(one.min(other)))
+            }
+            None if found.mistake.is_none() && found.evidence.len() == 2 => found.evidence.first(),
+            None => None,
+        };
+        if let Some(fact) = contradicted
+            && matches!(fact.actor, Some(Actor::Node(_)))
+        {
+            self.follow_evidence(fact, Linked);
+            if let Some(event) = fact.event {
+                self.period = event.min(*self.period.start())..=*self.period.end();
+            }
+        }
+
+        if let Some(last) = decisive_event(found).and_then(|number| self.index.event(number))
+            && let Some(node) = last.node
+        {
+            self.nodes.insert(node);
+            self.follow_handler(last);
+        }
+
+        if let Some(&request) = found.requests.first()
+            && let Some(operation) = self.index.operation(request)
+        {
+            self.follow_operation(operation, false);
         }
     }
 }

@@ -10,10 +10,15 @@ pub fn has_data(kind: &str) -> bool {
     matches!(kind, "tcp-data" | "udp")
 }
 
+/// The number of the event that ends an operation, or `u64::MAX` if it never ends.
+pub(super) fn end_of(operation: &TracedOperation<'_>) -> u64 {
+    operation.end.map_or(u64::MAX, |(end, _)| end.number)
+}
+
 /// The events between the invocation of an operation and its end.
 pub(super) fn during<'a>(words: &Words<'a>, operation: &TracedOperation<'_>) -> &'a [Event] {
     let later = words.index().after(operation.begin.number);
-    let end = operation.end.map_or(u64::MAX, |(end, _)| end.number);
+    let end = end_of(operation);
     &later[..later.partition_point(|event| event.number < end)]
 }
 
@@ -44,6 +49,7 @@ pub fn sent_answer<'a>(words: &Words<'a>, operation: &TracedOperation<'_>) -> Op
         matches!(event.fact, Fact::Delivered { kind, .. } if has_data(kind))
             && words.endpoint_of(event) == client
     })?;
+
     let asked = contacted(words, operation).pop()?;
     let sent = words.index().event(arrival.cause)?;
     (sent.node.map(Endpoint::from) == Some(asked) && sent.number > operation.begin.number)

@@ -16,16 +16,18 @@ use crate::faults::{is_repeat, why_no_effect};
 use crate::render::is_failed_sync;
 use crate::selection::Selection;
 use crate::selection::notes::{LoggedComplaint, note_of};
-use crate::selection::operations::{end_of, keys};
+use crate::selection::operations::keys;
+use crate::servers::end_of;
 
 /// A run with no more faults than this shows them all.
 const FEW_FAULTS: usize = 5;
-/// Of more, this many are shown. Only these are shown with all their surroundings.
+/// A run with more faults shows this many. In any run, only these get all their context.
 const NEAREST_FAULTS: usize = 3;
-/// The operations in flight, and the disks with losses, that are shown for one fault.
+/// The number of operations in flight that are shown for one fault.
 const OPERATIONS_MAX: usize = 3;
+/// The number of disks whose losses are shown for one fault.
 const DISKS_MAX: usize = 3;
-/// The lines of logs that are searched for the names of lost files.
+/// The number of log lines that are searched for the names of lost files.
 const COMPLAINTS_MAX: usize = 20;
 
 /// Whether a fault can take away what a node knows.
@@ -43,6 +45,10 @@ const fn is_disk_error(event: &Event) -> bool {
     matches!(event.fact, Fact::Disk { error: Some(error), .. } if error.is_fault())
 }
 
+const fn is_exit(event: &Event) -> bool {
+    matches!(event.fact, Fact::Stopped(Stop::Exit(_)))
+}
+
 /// The file of an fsync; `None` for any other event.
 fn synced_path(event: &Event) -> Option<&str> {
     let Fact::Disk { action: DiskAction::Sync, file, .. } = &event.fact else { return None };
@@ -50,12 +56,14 @@ fn synced_path(event: &Event) -> Option<&str> {
 }
 
 impl<'a> Selection<'a> {
+    /// Picks the faults that seem to matter, each with its effects, and counts the others.
     pub(super) fn pick_faults(&mut self, is_reduced: bool, complaints: &[LoggedComplaint<'a>]) {
         let overview = &self.run.overview;
         let mut events = self.index.select(Interest::FAULTS.and(Interest::DISK), self.last);
         events.retain(|event| {
             event.fact.class() == Interest::FAULTS || is_loss(event) || is_disk_error(event)
         });
+
         let began =
             events.iter().copied().filter(|event| matches!(event.fact, Fact::FaultBegan { .. }));
         let (repairs, mut faults): (Vec<_>, Vec<_>) = began
@@ -63,60 +71,68 @@ impl<'a> Selection<'a> {
             .filter(|(_, span)| why_no_effect(overview, span).is_none())
             .partition(|(_, span)| span.fault.is_repair());
         faults.sort_by_cached_key(|(began, span)| self.remoteness(began, span));
+
         // The nodes that the recovery phase switches off stay down, so that fault is never left
         // out.
-        let switch_offs =
-            faults.iter().filter(|(_, span)| span.origin == FaultOrigin::RecoveryPhase);
-        let switch_offs: Vec<&Event> = switch_offs.map(|(began, _)| *began).collect();
-        faults.retain(|(_, span)| span.origin != FaultOrigin::RecoveryPhase);
+        let (switch_offs, mut faults): (Vec<_>, Vec<_>) =
+            faults.into_iter().partition(|(_, span)| span.origin == FaultOrigin::RecoveryPhase);
 
         if is_reduced || faults.len() <= FEW_FAULTS {
             self.pick(repairs.into_iter().take(FEW_FAULTS).map(|(began, _)| began), Context);
         } else {
             self.other_faults = faults.split_off(NEAREST_FAULTS).len();
         }
+
         // A disk may also be full without any fault.
-        let is_exit = |event: &Event| matches!(event.fact, Fact::Stopped(Stop::Exit(_)));
-        let of_nodes = events.iter().copied().filter(|event| self.is_at_picked_node(event));
-        let firsts = [
-            of_nodes.clone().find(|event| is_disk_error(event)),
-            of_nodes.clone().find(|event| is_exit(event)),
-        ];
-        let is_unexplained = !self.has_lead();
+        let is_unexplained = !self.has_mistake();
         if self.other_faults == 0 || is_unexplained {
-            self.pick(firsts.into_iter().flatten(), Context);
+            let mut of_nodes = events.iter().copied().filter(|event| self.is_at_picked_node(event));
+            let disk_error = of_nodes.clone().find(|event| is_disk_error(event));
+            let exit = of_nodes.find(|event| is_exit(event));
+            self.pick(disk_error.into_iter().chain(exit), Context);
         }
+
         for (rank, (began, span)) in faults.into_iter().enumerate() {
             self.pick([began], Essential);
             let later = &events[events.partition_point(|event| event.number <= began.number)..];
             self.pick_disk_effects(began, span, later);
+
             if is_reduced || is_unexplained {
-                self.pick_interrupted(began, span, rank < NEAREST_FAULTS && is_unexplained);
-                let complaint = complaints
-                    .iter()
-                    .map(|line| line.event)
-                    .find(|line| line.number > began.number);
-                let errors =
-                    complaint.into_iter().chain(later.iter().copied().find(|event| is_exit(event)));
-                let relevance = if rank < NEAREST_FAULTS { Context } else { Nearby };
-                let first = errors.min_by_key(|error| error.number);
-                let is_new = |error: &&Event| {
-                    self.picked()
-                        .all(|known| (known.node, &known.fact) != (error.node, &error.fact))
-                };
-                self.pick(first.filter(is_new), relevance);
+                let is_near = rank < NEAREST_FAULTS;
+                self.pick_interrupted(began, span, is_near && is_unexplained);
+                let error = self.first_error(began, later, complaints);
+                self.pick(error, if is_near { Context } else { Nearby });
             }
         }
-        self.pick(switch_offs, Essential);
+
+        self.pick(switch_offs.into_iter().map(|(began, _)| began), Essential);
         self.pick_retried_syncs();
     }
 
-    /// Sorts first the faults that destroy a picked node's state during the proof, and then those
-    /// that end shortly before a picked event.
+    /// The first complaint or exit after a fault, unless the same node's same error is picked.
+    fn first_error(
+        &self,
+        began: &Event,
+        later: &[&'a Event],
+        complaints: &[LoggedComplaint<'a>],
+    ) -> Option<&'a Event> {
+        let complaint =
+            complaints.iter().map(|line| line.event).find(|line| line.number > began.number);
+        let exit = later.iter().copied().find(|event| is_exit(event));
+        let first = complaint.into_iter().chain(exit).min_by_key(|error| error.number)?;
+
+        let is_new =
+            self.picked().all(|known| known.node != first.node || known.fact != first.fact);
+        is_new.then_some(first)
+    }
+
+    /// The key by which faults are sorted. First come the faults that destroy a picked node's state
+    /// during the proof, and then the faults that end shortly before a picked event.
     fn remoteness(&self, began: &Event, span: &FaultSpan) -> (bool, Duration, bool, Duration) {
         let hits = span.nodes.iter().any(|node| self.nodes.contains(node));
         let is_during_proof = *self.period.start() > 0 && self.period.contains(&began.number);
         let is_grave = hits && destroys_state(span) && is_during_proof;
+
         let end = self.index.event(*self.period.end());
         let next = self.picked().chain(end).find(|event| event.number > began.number);
         let since = |at| next.map_or(Duration::MAX, |next| next.at.max(at).since(at));
@@ -135,6 +151,7 @@ impl<'a> Selection<'a> {
             .filter(|event| is_loss(event))
             .partition(|loss| self.is_at_picked_node(loss));
         let losses = if near.is_empty() { far } else { near };
+
         if losses.is_empty() {
             let stops = own.iter().filter(|event| matches!(event.fact, Fact::Stopped(_)));
             let mut notes = stops.filter_map(|stop| {
@@ -146,28 +163,30 @@ impl<'a> Selection<'a> {
 
         // A power failure may repeat. Each outage is a step, and so is the first loss of a repeat.
         let overview = &self.run.overview;
-        let mut repeats = own.clone();
+        let mut repeats = own;
         repeats.retain(|event| {
             event.fact == Fact::Stopped(Stop::PowerFailure)
                 && event.node.is_some_and(|node| is_repeat(overview, node, event.at))
         });
-        let with_loss = |&repeat: &&'a Event| {
-            Some([repeat, *losses.iter().find(|loss| loss.cause == repeat.number)?])
-        };
-        self.pick(repeats.iter().find_map(with_loss).into_iter().flatten(), Linked);
+        for &repeat in &repeats {
+            if let Some(&loss) = losses.iter().find(|loss| loss.cause == repeat.number) {
+                self.pick([repeat, loss], Linked);
+                break;
+            }
+        }
         self.pick(repeats, Context);
 
         self.pick(losses.first().copied(), Linked);
         self.pick(losses.into_iter().take(DISKS_MAX), Nearby);
+
         if span.fault.traits().class == FaultClass::Disk {
-            let hit = later
+            let error = later
                 .iter()
                 .copied()
-                .filter(|event| event.node.is_some_and(|node| span.nodes.contains(&node)));
-            self.pick(
-                hit.take_while(|event| event.at <= span.to).find(|event| is_disk_error(event)),
-                Linked,
-            );
+                .filter(|event| event.node.is_some_and(|node| span.nodes.contains(&node)))
+                .take_while(|event| event.at <= span.to)
+                .find(|event| is_disk_error(event));
+            self.pick(error, Linked);
         }
     }
 
@@ -176,21 +195,23 @@ impl<'a> Selection<'a> {
     fn pick_retried_syncs(&mut self) {
         let failures: Vec<&Event> = self.picked().filter(|event| is_failed_sync(event)).collect();
         for failed in failures {
+            let Some(path) = synced_path(failed) else { continue };
             let later = self.index.after(failed.number).iter();
             let mut own = later
                 .take_while(|event| event.number <= self.last)
                 .filter(|event| event.node == failed.node)
                 .take_while(|event| !matches!(event.fact, Fact::Stopped(_)));
-            let retry = own
-                .find(|event| synced_path(event) == synced_path(failed) && !is_disk_error(event));
-            if let Some(retry) = retry.filter(|event| synced_path(event).is_some()) {
+
+            let retry = own.find(|event| synced_path(event) == Some(path) && !is_disk_error(event));
+            if let Some(retry) = retry {
                 self.pick([failed, retry], Linked);
             }
         }
     }
 
-    /// Picks the operations in flight when a fault began, and the first that began during it and
-    /// suffered. Of those that update no key of the proof, one is enough.
+    /// Picks the operations in flight when a fault began, and the first that began during the fault
+    /// and did not succeed before its end. One is enough, unless the fault `is_prominent` and
+    /// several update a key of the proof.
     fn pick_interrupted(&mut self, began: &Event, span: &FaultSpan, is_prominent: bool) {
         let clients = self.run.overview.clients.len();
         let all = self
@@ -204,23 +225,29 @@ impl<'a> Selection<'a> {
             })
             .filter(|operation| end_of(operation) > began.number)
             .partition(|operation| operation.begin.number < began.number);
+
         let is_related = |operation: &TracedOperation<'_>| {
             let own = &operation.invoked.operation;
             // A read of everything, such as all accounts, has no key.
             let is_read_whole = self.keys.contains(&Value::Nil);
             !own.is_read() && (is_read_whole || keys(own).iter().any(|key| self.keys.contains(key)))
         };
-        let has_suffered = |operation: &TracedOperation<'_>| {
+        let is_disrupted = |operation: &TracedOperation<'_>| {
             operation.succeeded().is_none_or(|end| end.at >= span.to)
         };
+
         hit.extend(
-            during.into_iter().find(|operation| is_related(operation) && has_suffered(operation)),
+            during.into_iter().find(|operation| is_related(operation) && is_disrupted(operation)),
         );
-        hit.sort_by_key(|operation| (!is_related(operation), !has_suffered(operation)));
-        let related = hit.iter().filter(|operation| is_prominent && is_related(operation)).count();
-        for (position, operation) in
-            hit.into_iter().take(related.clamp(1, OPERATIONS_MAX)).enumerate()
-        {
+        hit.sort_by_key(|operation| (!is_related(operation), !is_disrupted(operation)));
+
+        let related = if is_prominent {
+            hit.iter().filter(|operation| is_related(operation)).count()
+        } else {
+            0
+        };
+        hit.truncate(related.clamp(1, OPERATIONS_MAX));
+        for (position, operation) in hit.into_iter().enumerate() {
             self.pick([operation.begin], if position < related { Linked } else { Nearby });
         }
     }
@@ -232,6 +259,7 @@ impl<'a> Selection<'a> {
                 .iter()
                 .filter(|line| line.event.node == Some(outage.node) && line.event.at >= outage.at);
             let lines: Vec<&str> = own.take(COMPLAINTS_MAX).map(|line| line.text).collect();
+
             let paths = outage.loss.losses.iter().map(|loss| loss.path.clone());
             self.files.extend(
                 paths.filter(|path| lines.iter().any(|line| line.contains(&shown_path(path)))),

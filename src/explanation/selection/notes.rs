@@ -17,12 +17,12 @@ use elara_workloads::proof::HistoryProof;
 use crate::Relevance::{self, Context, Essential, Linked};
 use crate::selection::Selection;
 
-/// The nodes whose last words are shown.
+/// The number of nodes whose last decision or last log line is shown.
 const NODES_MAX: usize = 3;
-/// The last lines of a log among which the rarest is looked for.
+/// The number of lines at the end of a log among which the rarest is looked for.
 const LINES_MAX: usize = 2_000;
 
-/// A line of a log that has a sign of trouble, and of whose form a healthy start has none.
+/// A log line with a sign of trouble, unlike any line that was logged during the healthy start.
 pub(super) struct LoggedComplaint<'a> {
     pub event: &'a Event,
     pub text: &'a str,
@@ -50,6 +50,7 @@ impl<'a> Selection<'a> {
     /// Picks the note that the handler of an event has written nearest to it.
     pub(super) fn follow_handler(&mut self, event: &Event) {
         let mut notes = self.index.handler_of(event);
+
         // A node may judge several others at once, and claim its opinions later.
         if let Fact::Claimed(Claim::Membership(Membership::Thinks { of, .. })) = event.fact {
             let mut own =
@@ -58,25 +59,26 @@ impl<'a> Selection<'a> {
                 own.rfind(|(_, note)| note.kind == NoteKind::Decision && note.text.mentions(of));
             notes = last.map(|(last, _)| last).into_iter().collect();
         }
+
+        let faults = &self.run.overview.faults;
         let is_decision = |note: &Note| match note.kind {
-            NoteKind::Members => self
-                .run
-                .overview
-                .faults
-                .iter()
-                .any(|span| span.fault.traits().role == FaultRole::MembershipChange),
+            NoteKind::Members => {
+                faults.iter().any(|span| span.fault.traits().role == FaultRole::MembershipChange)
+            }
             NoteKind::Routine | NoteKind::Log | NoteKind::Knows(_) => false,
             _ => true,
         };
         notes.retain(|note| note_of(note).is_some_and(is_decision));
+
         let distance = |note: &&Event| (!is_flagged(note), note.number.abs_diff(event.number));
-        if let Some(note) = notes.into_iter().min_by_key(distance) {
-            self.follow_note(note, Linked);
-            if note_of(note).is_some_and(|note| note.kind == NoteKind::Restates) {
-                self.events.retain(|number, (_, relevance)| {
-                    *number != event.number || *relevance == Essential
-                });
-            }
+        let Some(note) = notes.into_iter().min_by_key(distance) else { return };
+        self.follow_note(note, Linked);
+
+        // A note that restates the event takes its place, unless the event is essential.
+        if note_of(note).is_some_and(|note| note.kind == NoteKind::Restates) {
+            self.events.retain(|number, (_, relevance)| {
+                *number != event.number || *relevance == Essential
+            });
         }
     }
 
@@ -84,6 +86,7 @@ impl<'a> Selection<'a> {
     pub(super) fn follow_note(&mut self, event: &'a Event, relevance: Relevance) {
         let Some(note) = note_of(event) else { return };
         self.pick([event], if is_flagged(event) { Essential } else { relevance });
+
         if !note.files.is_empty() && note.kind != NoteKind::Files {
             let origin = self.notes().rfind(|(earlier, other)| {
                 (other.kind, earlier.node) == (NoteKind::Files, event.node)
@@ -92,6 +95,7 @@ impl<'a> Selection<'a> {
             });
             self.pick(origin.map(|(origin, _)| origin), Context);
         }
+
         if let Some(partition) = note.partition {
             let mut claims = self.index.select(Interest::PROTOCOL_CLAIMS, event.number).into_iter();
             let owner = claims.rfind(|claim| match claim.fact {
@@ -109,23 +113,27 @@ impl<'a> Selection<'a> {
         if self.picked().any(is_flagged) {
             return;
         }
+
         let end = *self.period.end();
         let mut flagged =
             self.notes().filter(|(event, _)| is_flagged(event) && event.number <= end);
         let closest = flagged.clone().max_by_key(|(event, note)| {
-            let key =
-                note.key.as_ref().map_or(0, |key| if self.keys.contains(key) { 1 } else { -1 });
-
-            (key, self.touched.contains(&event.number), self.is_at_picked_node(event))
+            let key_score = match &note.key {
+                Some(key) if self.keys.contains(key) => 1,
+                None => 0,
+                Some(_) => -1,
+            };
+            (key_score, self.touched.contains(&event.number), self.is_at_picked_node(event))
         });
         let Some((closest, note)) = closest else { return };
+
         // A node that is stuck repeats its note, and a replica repeats that of its leader.
+        let is_liveness =
+            violation.property.is_liveness() || violation.found.kind == ViolationKind::Liveness;
+        let is_stuck = is_liveness && !self.touched.contains(&closest.number);
         let first = flagged.find(|(event, _)| {
             let is_replicated =
                 note.kind == NoteKind::Replicated && self.period.contains(&event.number);
-            let is_stuck = (violation.property.is_liveness()
-                || violation.found.kind == ViolationKind::Liveness)
-                && !self.touched.contains(&closest.number);
             event.fact == closest.fact && (is_replicated || is_stuck)
         });
         self.follow_note(first.map_or(closest, |(first, _)| first), Essential);
@@ -134,7 +142,7 @@ impl<'a> Selection<'a> {
     /// Picks the last decision of each node of the proof. A program has only its log, in which the
     /// rarest kind of line is the likeliest to be a decision.
     pub(super) fn pick_last_decisions(&mut self) {
-        let (end, overview) = (*self.period.end(), &self.run.overview);
+        let end = *self.period.end();
         for node in self.nodes.clone().into_iter().take(NODES_MAX) {
             let own = self
                 .notes()
@@ -144,33 +152,51 @@ impl<'a> Selection<'a> {
                 note.kind == NoteKind::Decision
                     && note.key.as_ref().is_none_or(|key| self.keys.contains(key))
             });
-            let mut forms: SortedMap<String, (usize, &Event)> = SortedMap::new();
-            let lines = own
-                .filter(|(_, note)| note.kind == NoteKind::Log && !overview.host().is_black_box());
-            for (event, note) in lines.take(LINES_MAX) {
-                forms.entry(masked(&note.text, &overview.cluster.names)).or_insert((0, event)).0 +=
-                    1;
+
+            if let Some((decision, _)) = decision {
+                self.pick([decision], Context);
+            } else if !self.run.overview.host().is_black_box() {
+                self.pick(self.rarest_line(own), Context);
             }
-            let rarest = forms.values().min_by_key(|(count, last)| (*count, Reverse(last.number)));
-            self.pick(decision.map(|(event, _)| event).or(rarest.map(|(_, last)| *last)), Context);
         }
+    }
+
+    /// The latest log line of the rarest form, among notes that come newest first.
+    fn rarest_line(&self, notes: impl Iterator<Item = (&'a Event, &'a Note)>) -> Option<&'a Event> {
+        let mut forms: SortedMap<String, (usize, &Event)> = SortedMap::new();
+        for (event, note) in notes.filter(|(_, note)| note.kind == NoteKind::Log).take(LINES_MAX) {
+            let form = masked(&note.text, &self.run.overview.cluster.names);
+            let (count, _) = forms.entry(form).or_insert((0, event));
+            *count += 1;
+        }
+
+        let rarest = forms.values().min_by_key(|(count, last)| (*count, Reverse(last.number)));
+        rarest.map(|(_, last)| *last)
     }
 
     /// The complaints of all programs until the violation, in order.
     pub(super) fn complaints(&self) -> Vec<LoggedComplaint<'a>> {
         let overview = &self.run.overview;
+
         // Without a readiness check, the set-up is over before the servers have started.
         let success = self.index.operations().first().and_then(TracedOperation::succeeded);
         let started = success.map(|answer| answer.at).or(overview.setup_end).unwrap_or_default();
         let healthy_until =
             overview.faults.iter().map(|span| span.from).fold(started, Instant::min);
-        let (mut healthy, mut complaints) = (SortedSet::new(), Vec::new());
+
+        let mut healthy = SortedSet::new();
+        let mut complaints = Vec::new();
         for (event, note) in self.log_lines().take_while(|(event, _)| event.number <= self.last) {
-            let (text, gravity) = (&*note.text, gravity(&note.text));
-            let form = || masked(&message(text), &overview.cluster.names);
-            if gravity > Gravity::Plain && event.at < healthy_until {
-                healthy.insert(form());
-            } else if gravity > Gravity::Plain && !healthy.contains(&form()) {
+            let text = &*note.text;
+            let gravity = gravity(text);
+            if gravity <= Gravity::Plain {
+                continue;
+            }
+
+            let form = masked(&message(text), &overview.cluster.names);
+            if event.at < healthy_until {
+                healthy.insert(form);
+            } else if !healthy.contains(&form) {
                 complaints.push(LoggedComplaint { event, text, gravity });
             }
         }
@@ -194,6 +220,7 @@ impl<'a> Selection<'a> {
         complaints.retain(|line| culprit.is_none() || line.event.node == culprit);
         self.note_files_in(complaints);
         complaints.retain(|line| !violation.message.contains(&excerpt(&message(line.text))));
+
         let is_unanswered = violation.severity() == Severity::NoAnswer;
         let in_time = complaints
             .iter()
@@ -208,17 +235,11 @@ impl<'a> Selection<'a> {
         if !self.run.overview.host().is_black_box() || !(is_unanswered || is_undone || is_test) {
             return;
         }
-        if let Some(job) = proof.missed.map(|job| job.invoked.operation.value.to_string()) {
-            // Libraries log a job like a call, with its argument in parentheses.
-            let names_job =
-                |note: &Note| note.text.split(['(', ')']).skip(1).any(|part| part == job);
-            let last = self
-                .log_lines()
-                .rfind(|(event, note)| self.period.contains(&event.number) && names_job(note));
-            if let Some((line, _)) = last {
-                return self.pick([line], Linked);
-            }
+
+        if let Some(line) = proof.missed.and_then(|job| self.last_line_about(job)) {
+            return self.pick([line], Linked);
         }
+
         let mut stalled: Vec<NodeId> = if is_unanswered && !is_test {
             self.nodes.iter().copied().collect()
         } else {
@@ -229,13 +250,30 @@ impl<'a> Selection<'a> {
             stalled.retain(|server| !awaiting.contains(server));
             stalled.splice(..0, awaiting);
         }
-        stalled.retain(|server| !is_test || self.last_line(*server).is_some());
+        if is_test {
+            stalled.retain(|server| self.last_line(*server).is_some());
+        }
+
         for server in stalled.into_iter().take(NODES_MAX) {
             // A server that ignores its clients may go on logging as if nothing had happened.
+            let mut lines = complaints.iter().map(|line| line.event);
             let complaint =
-                complaints.iter().map(|line| line.event).rfind(|line| line.node == Some(server));
-            self.pick_last_words(server, complaint.filter(|_| is_unanswered));
+                if is_unanswered { lines.rfind(|line| line.node == Some(server)) } else { None };
+            self.pick_last_words(server, complaint);
         }
+    }
+
+    /// The last log line during the proof that names a job.
+    fn last_line_about(&self, job: &TracedOperation<'_>) -> Option<&'a Event> {
+        // Libraries log a job like a call, with its argument in parentheses.
+        let argument = job.invoked.operation.value.to_string();
+        let names_job =
+            |note: &Note| note.text.split(['(', ')']).skip(1).any(|part| part == argument);
+
+        let (line, _) = self
+            .log_lines()
+            .rfind(|(event, note)| self.period.contains(&event.number) && names_job(note))?;
+        Some(line)
     }
 
     /// The servers that wait on a connection that its other end has forgotten.
@@ -252,6 +290,7 @@ impl<'a> Selection<'a> {
             _ => None,
         });
         let served: SortedSet<NodeId> = served.collect();
+
         let kinds = cluster
             .kinds
             .iter()
@@ -270,6 +309,7 @@ impl<'a> Selection<'a> {
     /// Picks a server's complaint or else its last line, and what it waits for in the end.
     fn pick_last_words(&mut self, server: NodeId, complaint: Option<&'a Event>) {
         self.pick(complaint.or_else(|| self.last_line(server)), Linked);
+
         let mut waiting = self.run.overview.waiting.iter();
         if let Some((_, awaited)) = waiting.find(|(node, text)| *node == server && !text.is_empty())
         {

@@ -13,14 +13,17 @@ use elara_workloads::proof::HistoryProof;
 use crate::Relevance::{Context, Essential, Linked, Nearby};
 use crate::selection::Selection;
 use crate::selection::notes::note_of;
-use crate::servers::{contacted, during, has_data, sent_answer};
+use crate::servers::{contacted, during, end_of, has_data, sent_answer};
 
 /// A reduced run with no more operations than this shows them all.
 const FEW_OPERATIONS: usize = 6;
-/// The sends and deliveries over which a request is followed: two round trips.
-const HOPS_MAX: usize = 8;
-/// Its effects are looked for until this long after its end, and among this many events.
+/// A message takes two hops in the chain of causes: its sending and its delivery.
+const HOPS_PER_MESSAGE: usize = 2;
+/// A request is followed over two round trips.
+const HOPS_MAX: usize = 4 * HOPS_PER_MESSAGE;
+/// The effects of an operation are looked for until this long after its end.
 const AFTERMATH: Duration = Duration::from_millis(200);
+/// The number of events that are searched for the effects of an operation.
 const EVENTS_MAX: usize = 50_000;
 
 /// The keys that an operation is about.
@@ -34,19 +37,18 @@ pub(super) fn keys(operation: &Operation) -> Vec<Value> {
     }
 }
 
-/// The number of the event that ends an operation; the greatest number if there is none.
-pub(super) fn end_of(operation: &TracedOperation<'_>) -> u64 {
-    operation.end.map_or(u64::MAX, |(end, _)| end.number)
-}
-
 impl<'a> Selection<'a> {
+    /// Picks the operations that prove a violation, and narrows the period to them. The first of
+    /// them has the wrong or late answer.
     pub(super) fn pick_proof(&mut self, violation: &ViolationReport, proof: &HistoryProof<'a>) {
         let Some(&wrong) = proof.operations.first() else { return };
+
         let from = proof.operations.iter().map(|operation| operation.begin.number).min();
         // A checker of whole histories reports long after the last answer that it needs.
         let ends = proof.operations.iter().map(|operation| end_of(operation).min(self.last));
-        let to = ends.max().filter(|_| violation.severity() == Severity::WrongAnswer);
+        let to = if violation.severity() == Severity::WrongAnswer { ends.max() } else { None };
         self.period = from.unwrap_or(0)..=to.unwrap_or(self.last);
+
         for operation in &proof.operations {
             self.nodes.extend(self.answer(operation).and_then(|sent| sent.node));
         }
@@ -56,15 +58,18 @@ impl<'a> Selection<'a> {
                 self.follow_entry_of(operation);
             }
         }
+
         if violation.severity() == Severity::NoAnswer
             && self.picked().all(|event| note_of(event).is_none())
         {
             self.pick_work_during(wrong);
         }
+
         if let Some(update) = proof.missed {
-            self.pick_sightings(update, wrong);
+            self.pick_other_reads(update, wrong);
             self.follow_packets(update);
         }
+
         if !self.run.overview.host().has_client_programs
             && self.index.select(Interest::CLAIMS, self.last).is_empty()
         {
@@ -79,6 +84,7 @@ impl<'a> Selection<'a> {
         self.pick([operation.begin], Essential);
         self.touched.insert(end_of(operation));
         self.keys.extend(keys(&operation.invoked.operation));
+
         if self.run.overview.host().has_client_programs {
             self.nodes
                 .extend(contacted(self.words, operation).iter().map(|server| NodeId(server.0)));
@@ -87,8 +93,19 @@ impl<'a> Selection<'a> {
             });
             return self.pick(failure.map(|(end, _)| end), Essential);
         }
+
         let effects = self.effects(operation);
         self.touched.extend(effects.iter().map(|event| event.number));
+        if with_note {
+            self.pick_note_about(operation, &effects);
+        }
+        if !operation.invoked.operation.is_read() {
+            self.pick_lost_message(operation, &effects);
+        }
+    }
+
+    /// Picks the first note of an operation's last handler, or else the last among its effects.
+    fn pick_note_about(&mut self, operation: &TracedOperation<'_>, effects: &[&'a Event]) {
         // Routine work explains the value of a read, or a delay.
         let shows_routine =
             operation.invoked.operation.is_read() || self.run.overview.answer_within.is_some();
@@ -96,24 +113,29 @@ impl<'a> Selection<'a> {
             note_of(event).is_some_and(|note| shows_routine || note.kind != NoteKind::Routine)
                 && event.number < end_of(operation)
         };
-        let (request, client) =
-            (operation.invoked.request, self.words.endpoint_of(operation.begin));
-        let arrival = self.index.arrivals(request).pop();
+
+        let arrival = self.index.arrivals(operation.invoked.request).pop();
         let mut notes = effects.iter().copied().filter(is_explanation);
         let own =
             notes.clone().find(|note| arrival.is_some_and(|arrival| note.cause == arrival.cause));
-        if let Some(note) = own.or(notes.next_back()).filter(|_| with_note) {
+        if let Some(note) = own.or(notes.next_back()) {
             self.follow_note(note, Context);
         }
-        if operation.invoked.operation.is_read() {
-            return;
-        }
-        let losses = effects.into_iter().filter_map(|event| match event.fact {
+    }
+
+    /// Picks the lost reply to an update and the client's retry, or else another lost message,
+    /// preferably to a picked node.
+    fn pick_lost_message(&mut self, operation: &TracedOperation<'_>, effects: &[&'a Event]) {
+        let request = operation.invoked.request;
+        let client = self.words.endpoint_of(operation.begin);
+        let losses = effects.iter().filter_map(|&event| match event.fact {
             Fact::Lost { to, .. } => Some((event, to)),
             _ => None,
         });
+
         if let Some((reply, _)) = losses.clone().find(|(_, to)| Some(*to) == client) {
-            let retry = arrival.filter(|retry| retry.number > reply.number);
+            let retry =
+                self.index.arrivals(request).pop().filter(|retry| retry.number > reply.number);
             self.pick([reply].into_iter().chain(retry), Linked);
         } else if operation.succeeded().is_some() && self.index.applications(request).is_empty() {
             // Once it is applied, the claims about it say more than any single message.
@@ -127,7 +149,10 @@ impl<'a> Selection<'a> {
         if self.run.overview.host().has_client_programs {
             return sent_answer(self.words, operation);
         }
-        self.inputs(operation.end?.0).nth(1).filter(|sent| sent.node.is_some())
+
+        // The end is caused by the delivery of the answer, and the delivery by its sending.
+        let (end, _) = operation.end?;
+        self.inputs(end).nth(1).filter(|sent| sent.node.is_some())
     }
 
     /// The events on the chain of causes from an invocation to its end, the last one first.
@@ -138,23 +163,27 @@ impl<'a> Selection<'a> {
 
     /// The events of the handlers that a request has led to, or that have led to its answer.
     fn effects(&self, operation: &TracedOperation<'_>) -> Vec<&'a Event> {
+        // The events whose effects count, each with the hops that it has used up.
         let mut hops: SortedMap<u64, usize> =
             self.path(operation).iter().map(|input| (input.number, HOPS_MAX)).collect();
         let request = operation.invoked.request;
         for event in self.index.applications(request) {
-            hops.insert(event.cause, HOPS_MAX - 2);
+            hops.insert(event.cause, HOPS_MAX - HOPS_PER_MESSAGE);
         }
         for event in self.index.arrivals(request) {
             hops.insert(event.cause, 0);
         }
+
         let until = operation.ended().map(|ended| ended.at + AFTERMATH);
         let later = self.index.after(operation.begin.number).iter().take(EVENTS_MAX);
         let mut effects = Vec::new();
         for event in later.take_while(|event| until.is_none_or(|until| event.at <= until)) {
-            let Some(&count) = hops.get(&event.cause).filter(|_| event.node.is_some()) else {
+            if event.node.is_none() {
                 continue;
-            };
+            }
+            let Some(&count) = hops.get(&event.cause) else { continue };
             effects.push(event);
+
             let travels = matches!(
                 event.fact,
                 Fact::Sent { .. } | Fact::Delivered { .. } | Fact::Replied { .. }
@@ -177,13 +206,15 @@ impl<'a> Selection<'a> {
         self.pick(between_nodes.take(2), Nearby);
     }
 
-    /// Notes the files that were written for an update. Of servers, picks the first lost packet.
+    /// Notes the files that were written during an update, and picks the first packet of a server
+    /// that was lost around that time.
     fn follow_packets(&mut self, update: &TracedOperation<'_>) {
         let meanwhile = during(self.words, update);
         self.files.extend(meanwhile.iter().filter_map(|event| match &event.fact {
             Fact::Disk { action: DiskAction::Write, file, .. } => Some(file.get()?.path.clone()),
             _ => None,
         }));
+
         // A server may pass an update on only after it has acknowledged it.
         let until = update.ended().unwrap_or(update.invoked).at + AFTERMATH;
         let mut later =
@@ -198,40 +229,42 @@ impl<'a> Selection<'a> {
 
     /// Picks the first note of the node that was slow to answer.
     fn pick_work_during(&mut self, late: &TracedOperation<'_>) {
-        let node = self.answer(late).and_then(|sent| sent.node);
-        let mut own =
-            during(self.words, late).iter().filter(|event| node.is_some() && event.node == node);
+        let Some(node) = self.answer(late).and_then(|sent| sent.node) else { return };
+        let mut own = during(self.words, late).iter().filter(|event| event.node == Some(node));
         self.pick(own.find(|event| note_of(event).is_some()), Context);
     }
 
-    /// If a list lacks an element, other reads at the same node tell a lag from a loss, and its
-    /// time. Picks the last one that has it, the next one, and the first that has it again.
-    fn pick_sightings(&mut self, update: &TracedOperation<'_>, wrong: &TracedOperation<'_>) {
+    /// If a read misses an element of a list, other reads at the same node tell a lag from a loss.
+    /// Picks the last read that has the element, the next one, and the first that has it again.
+    fn pick_other_reads(&mut self, update: &TracedOperation<'_>, wrong: &TracedOperation<'_>) {
         let Operation { key, value, .. } = &update.invoked.operation;
-        let has = |read: &TracedOperation<'_>| match &read.succeeded()?.operation.value {
+        let has_element = |read: &TracedOperation<'_>| match &read.succeeded()?.operation.value {
             Value::List(elements) if read.invoked.operation.is_read() => {
                 Some(elements.contains(value))
             }
             _ => None,
         };
+
         let node = |read: &TracedOperation<'_>| self.answer(read).and_then(|sent| sent.node);
-        let (mut reads, reader) = (self.index.operations_on(key, u64::MAX), node(wrong));
-        reads.retain(|read| has(read).is_some() && node(read) == reader);
+        let reader = node(wrong);
+        let mut reads = self.index.operations_on(key, u64::MAX);
+        reads.retain(|read| has_element(read).is_some() && node(read) == reader);
         let (earlier, later) =
             reads.split_at(reads.partition_point(|read| read.begin.number < wrong.begin.number));
-        if let Some(seen) = earlier.iter().rposition(|read| has(read) == Some(true)) {
+
+        if let Some(seen) = earlier.iter().rposition(|read| has_element(read) == Some(true)) {
             let miss = earlier.get(seen + 1);
             self.period =
                 earlier[seen].begin.number..=miss.map_or(*self.period.end(), |miss| end_of(miss));
             self.pick([&earlier[seen]].into_iter().chain(miss).map(|read| read.begin), Context);
         }
-        self.pick(
-            later.iter().find(|read| has(read) == Some(true)).map(|read| read.begin),
-            Context,
-        );
+
+        let seen_again = later.iter().find(|read| has_element(read) == Some(true));
+        self.pick(seen_again.map(|read| read.begin), Context);
     }
 
-    /// A shrunk run needs each of its operations. Of the final reads, one shows a lost write.
+    /// Picks all operations of a shrunk run, which needs each of them, unless they are many. If
+    /// data is lost, also picks a final read that shows it.
     pub fn pick_all_operations_if_few(&mut self, violation: &ViolationReport) {
         let of_clients = self.index.operations().iter().filter(|operation| {
             operation.begin.number <= self.last
@@ -239,13 +272,15 @@ impl<'a> Selection<'a> {
         });
         let (inputs, final_reads): (Vec<&TracedOperation<'_>>, Vec<_>) =
             of_clients.partition(|operation| operation.begin.at < self.run.final_reads_from());
-        if inputs.len() <= FEW_OPERATIONS {
+        if inputs.len() > FEW_OPERATIONS {
+            return;
+        }
+        self.pick(inputs.into_iter().map(|operation| operation.begin), Linked);
+
+        if violation.severity() == Severity::DataLoss {
             let witness = final_reads.into_iter().rfind(|read| {
-                violation.severity() == Severity::DataLoss
-                    && read.succeeded().is_some()
-                    && self.keys.contains(&read.invoked.operation.key)
+                read.succeeded().is_some() && self.keys.contains(&read.invoked.operation.key)
             });
-            self.pick(inputs.into_iter().map(|operation| operation.begin), Linked);
             self.pick(witness.map(|read| read.begin), Context);
         }
     }

@@ -1,4 +1,4 @@
-//! Picks claims of replicas: the fate of a log entry, the leaders, and the news that a node missed.
+//! Picks claims of replicas: the fate of a log entry, the leaders, and missed announcements.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use crate::selection::notes::note_of;
 
 /// A message that was lost longer before a suspicion than this is not shown with it.
 const PROBE_TIME_MAX: Duration = Duration::from_secs(1);
-/// The changes of leadership that are shown of a run that has passed.
+/// The number of changes of leadership, or of votes of stuck nodes, that are shown.
 const CHANGES_MAX: usize = 4;
 
 /// The index and the digest of the entry that a claim is about. An instance counts as an index.
@@ -38,16 +38,32 @@ const fn is_election(event: &Event) -> bool {
     matches!(event.fact, Fact::Claimed(Claim::Role { role: Role::Leader, .. }))
 }
 
+/// The claims about one entry of a replicated log, in order.
+#[derive(Default)]
+struct EntryHistory<'a> {
+    /// The claims that name the entry itself.
+    own: Vec<&'a Event>,
+    /// The claims that name another entry at the same index.
+    rivals: Vec<&'a Event>,
+    /// The truncations and restarts in which a node has lost the entry.
+    removals: Vec<&'a Event>,
+    /// The first commit of the entry by a node that has it.
+    commit: Option<&'a Event>,
+}
+
 impl<'a> Selection<'a> {
-    /// A claim about the entry in which an operation was executed, or else that was made for it.
+    /// A claim about the log entry of an operation: its first application, or else its creation.
     fn entry_of(&self, operation: &TracedOperation<'_>) -> Option<&'a Event> {
         let request = operation.invoked.request;
-        self.index.applications(request).first().copied().or_else(|| {
-            let handler = self.index.handler_of(self.index.arrivals(request).pop()?);
-            handler.into_iter().find(|event| entry(event).is_some())
-        })
+        if let Some(&application) = self.index.applications(request).first() {
+            return Some(application);
+        }
+
+        let handler = self.index.handler_of(self.index.arrivals(request).pop()?);
+        handler.into_iter().find(|event| entry(event).is_some())
     }
 
+    /// Picks the fate of an operation's log entry.
     pub(super) fn follow_entry_of(&mut self, operation: &TracedOperation<'_>) {
         let applications = self.index.applications(operation.invoked.request);
         self.touched.extend(applications.iter().map(|event| event.number));
@@ -56,11 +72,11 @@ impl<'a> Selection<'a> {
         }
     }
 
-    /// Picks what a piece of evidence depends on because of its kind.
+    /// Picks the events that a claim depends on, such as the entry that it commits.
     pub(super) fn follow_claim(&mut self, event: &'a Event) -> Option<()> {
         match *event.claim()?.1 {
             Claim::Role { role: Role::Leader, .. } => self.follow_election(event),
-            // A node changes its role for the one that has begun the generation.
+            // A node changes its role because of the node that has begun the generation.
             Claim::Role { generation, .. } => {
                 let first = self.claims(Interest::ELECTIONS, event).into_iter().find(|other| {
                     matches!(
@@ -77,7 +93,7 @@ impl<'a> Selection<'a> {
                 self.follow_entry(own.rfind(|own| entry(own).is_some_and(|(at, _)| at == index))?);
             }
             Claim::Membership(Membership::Thinks { of, .. }) => self.pick_lost_probe(event, of),
-            Claim::Holds { .. } => self.pick_missed_news(event.node?)?,
+            Claim::Holds { .. } => self.pick_missed_announcement(event.node?)?,
             _ => self.follow_entry(event)?,
         }
         Some(())
@@ -90,36 +106,42 @@ impl<'a> Selection<'a> {
         claims
     }
 
-    /// If an entry was removed, or its index has another one: picks where each came from, the
-    /// first removal, and the later of their leaders.
-    fn follow_entry(&mut self, claim: &Event) -> Option<()> {
+    /// The history of the entry that a claim is about; `None` if the claim is about no entry.
+    fn entry_history(&self, claim: &Event) -> Option<EntryHistory<'a>> {
         let (index, digest) = entry(claim)?;
-        let (mut own, mut rivals, mut removals) = (Vec::new(), Vec::new(), Vec::new());
-        let (mut holders, mut commit) = (SortedSet::new(), None);
+        let removes_entry = |event: &Event| match event.fact {
+            Fact::Claimed(Claim::Truncate { from }) => from <= index,
+            // An acceptor does not claim all that it recovers.
+            Fact::Claimed(Claim::Recovered { last, .. }) => {
+                last < index && !self.index.has_promises()
+            }
+            _ => false,
+        };
+
+        let mut history = EntryHistory::default();
+        let mut holders = SortedSet::new();
         for event in self.claims(Interest::CLAIMS, claim) {
-            let is_gone = match (entry(event), &event.fact) {
-                (Some(other), _) if other == (index, digest) => {
-                    own.push(event);
-                    holders.insert(event.node);
-                    false
-                }
-                (Some((at, _)), _) => {
-                    rivals.extend((at == index).then_some(event));
-                    false
-                }
-                (_, Fact::Claimed(Claim::Commit { index: through })) if commit.is_none() => {
-                    commit = (index <= *through && holders.contains(&event.node)).then_some(event);
-                    false
-                }
-                (_, Fact::Claimed(Claim::Truncate { from })) => *from <= index,
-                // An acceptor does not claim all that it recovers.
-                (_, Fact::Claimed(Claim::Recovered { last, .. })) => {
-                    *last < index && !self.index.has_promises()
-                }
-                _ => false,
-            };
-            removals.extend((is_gone && holders.remove(&event.node)).then_some(event));
+            if entry(event) == Some((index, digest)) {
+                history.own.push(event);
+                holders.insert(event.node);
+            } else if entry(event).is_some_and(|(at, _)| at == index) {
+                history.rivals.push(event);
+            } else if let Fact::Claimed(Claim::Commit { index: through }) = event.fact
+                && index <= through
+                && holders.contains(&event.node)
+            {
+                history.commit.get_or_insert(event);
+            } else if removes_entry(event) && holders.remove(&event.node) {
+                history.removals.push(event);
+            }
         }
+        Some(history)
+    }
+
+    /// If a log entry was removed, or a rival has the same index, picks the creation of both, the
+    /// first removal, and the election of the later of their leaders.
+    fn follow_entry(&mut self, claim: &Event) -> Option<()> {
+        let EntryHistory { own, rivals, removals, commit } = self.entry_history(claim)?;
         let all = own.iter().chain(&rivals).chain(&removals).chain(&commit);
         self.touched.extend(all.map(|event| event.number));
 
@@ -134,11 +156,12 @@ impl<'a> Selection<'a> {
             self.pick(removals.first().copied(), Linked);
             self.pick([made].into_iter().chain(rival), Context);
         }
+
+        let rival = rival?;
         let elections = self.claims(Interest::ELECTIONS, claim);
         let leads_at = |election: &Event, now: &Event| {
             election.node == now.node && election.number < now.number
         };
-        let rival = rival?;
         let later = elections.into_iter().rfind(|election| {
             is_election(election) && (leads_at(election, made) || leads_at(election, rival))
         });
@@ -146,6 +169,7 @@ impl<'a> Selection<'a> {
         Some(())
     }
 
+    /// Picks an election, and the note that the new leader has written about it.
     fn follow_election(&mut self, election: &'a Event) {
         let Some((candidate, &Claim::Role { generation, .. })) = election.claim() else { return };
         let vote = Fact::Claimed(Claim::Vote { generation, candidate });
@@ -154,6 +178,7 @@ impl<'a> Selection<'a> {
             .into_iter()
             .filter(|claim| claim.fact == vote);
         self.touched.extend(votes.map(|vote| vote.number));
+
         self.pick([election], Linked);
         if !self.run.overview.host().is_black_box() {
             self.follow_handler(election);
@@ -168,12 +193,13 @@ impl<'a> Selection<'a> {
         let mut elections = claims.iter().copied().filter(|claim| is_election(claim));
         let last = elections.next_back();
         let mut earlier = elections.filter(|old| last.is_some_and(|last| old.group == last.group));
-        let (overview, is_stuck) =
-            (&self.run.overview, self.evidence.iter().any(|(fact, _)| fact.at.is_none()));
-        // Only its log tells which server leads, so there the first leader is news too.
-        let is_news =
-            overview.host().is_black_box() || is_stuck || earlier.clone().next().is_some();
-        if is_news && !self.picked().any(is_election) {
+
+        // Only its log tells which server leads, so there even the first leader is worth a step.
+        let overview = &self.run.overview;
+        let is_stuck = self.evidence.iter().any(|(fact, _)| fact.at.is_none());
+        let has_changed = earlier.clone().next().is_some();
+        let leader_matters = overview.host().is_black_box() || is_stuck || has_changed;
+        if leader_matters && !self.picked().any(is_election) {
             let deposed = earlier.rfind(|old| {
                 let mut leaders = overview.leaders.iter().filter(|span| now.at <= span.to);
                 leaders.any(|span| (Some(span.node), span.from) == (old.node, old.at))
@@ -181,13 +207,14 @@ impl<'a> Selection<'a> {
             let deposed = deposed.filter(|old| self.is_at_picked_node(old));
             self.pick(deposed.into_iter().chain(last), Context);
         }
+
         if is_stuck {
             let since = claims
                 .into_iter()
                 .filter(|claim| last.is_none_or(|last| claim.number > last.number));
             let votes =
                 since.filter(|claim| matches!(claim.fact, Fact::Claimed(Claim::Vote { .. })));
-            self.pick(votes.rev().take(self.run.overview.voters.len().min(CHANGES_MAX)), Context);
+            self.pick(votes.rev().take(overview.voters.len().min(CHANGES_MAX)), Context);
         }
     }
 
@@ -208,6 +235,7 @@ impl<'a> Selection<'a> {
         self.nodes.insert(other);
         let earlier = self.index.before(opinion.number).iter().rev();
         let mut recent = earlier.take_while(|event| opinion.at.since(event.at) <= PROBE_TIME_MAX);
+
         let lost = recent.find(|event| {
             let Fact::Lost { to, .. } = event.fact else { return false };
             let ends = [event.node, Some(NodeId(to.0))];
@@ -217,20 +245,23 @@ impl<'a> Selection<'a> {
     }
 
     /// Picks the last announcement that a node has never learnt, and its lost message.
-    fn pick_missed_news(&mut self, node: NodeId) -> Option<()> {
+    fn pick_missed_announcement(&mut self, node: NodeId) -> Option<()> {
         let notes = self.index.notes().iter().copied().filter(|event| event.number <= self.last);
+
+        // Only the latest announcement of each source counts.
         let mut sources = SortedSet::new();
-        let news = notes.clone().rfind(|event| {
+        let missed = notes.clone().rfind(|event| {
             note_of(event).is_some_and(|note| Some(note.kind) == event.node.map(NoteKind::Knows))
                 && sources.insert(event.node)
                 && !notes.clone().any(|other| other.node == Some(node) && other.fact == event.fact)
         })?;
-        let lost = self.index.after(news.number).iter().find(|event| {
+
+        let lost = self.index.after(missed.number).iter().find(|event| {
             matches!(event.fact, Fact::Lost { to, .. } if to == node.into())
-                && self.index.event(event.cause).is_some_and(|sent| sent.cause == news.cause)
+                && self.index.event(event.cause).is_some_and(|sent| sent.cause == missed.cause)
         });
-        self.pick([news].into_iter().chain(lost), Linked);
-        self.follow_handler(news);
+        self.pick([missed].into_iter().chain(lost), Linked);
+        self.follow_handler(missed);
         Some(())
     }
 }
