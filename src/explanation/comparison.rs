@@ -19,12 +19,15 @@ const LEARNERS_MAX: usize = 6;
 pub fn side_by_side(runs: [(&Scenario, &RunReport); 2]) -> [Explanation; 2] {
     let failures = runs.map(|(scenario, run)| Explanation::of_first(scenario, run));
     let explanations = [0, 1].map(|side| {
-        let failed = failures[1 - side].as_ref().map(|explanation| (runs[1 - side].1, explanation));
-        failures[side].clone().unwrap_or_else(|| without_violation(runs[side], failed))
+        let (scenario, run) = runs[side];
+        let (_, other_run) = runs[1 - side];
+        let failed = failures[1 - side].as_ref().map(|explanation| (other_run, explanation));
+        failures[side].clone().unwrap_or_else(|| without_violation(scenario, run, failed))
     });
-    [0, 1].map(|side| {
-        with_twins(&explanations[side], runs[side].1, (runs[1 - side].1, &explanations[1 - side]))
-    })
+
+    let [(_, left_run), (_, right_run)] = runs;
+    let [left, right] = &explanations;
+    [with_twins(left_run, left, right_run, right), with_twins(right_run, right, left_run, left)]
 }
 
 /// The same event in another run, if it happens there at the same time.
@@ -38,82 +41,99 @@ fn twin<'a>(event: &Event, other: &'a RunReport) -> Option<&'a Event> {
 }
 
 /// The events that have been picked for the steps of an explanation.
-fn shown<'a>((run, explanation): (&'a RunReport, &Explanation)) -> Vec<&'a Event> {
-    let steps = explanation.steps.iter().filter(|step| !step.is_wrong());
-    let events = steps.flat_map(|step| {
+fn shown_events<'a>(run: &'a RunReport, explanation: &Explanation) -> Vec<&'a Event> {
+    let mut shown = Vec::new();
+    for step in explanation.steps.iter().filter(|step| !step.is_wrong()) {
         let events = step.events.iter().filter_map(|number| run.recording.event(*number));
-        // A step also lists the end of its operation, or the sending of its lost message.
-        events.enumerate().filter(|(position, event)| match event.fact {
-            Fact::History(_) => *position == 0,
-            Fact::Sent { .. } => step.events.len() == 1,
-            _ => true,
-        })
-    });
-    events.map(|(_, event)| event).collect()
+        for (position, event) in events.enumerate() {
+            // A step also lists the end of its operation, or the sending of its lost message.
+            let is_picked = match event.fact {
+                Fact::History(_) => position == 0,
+                Fact::Sent { .. } => step.events.len() == 1,
+                _ => true,
+            };
+            if is_picked {
+                shown.push(event);
+            }
+        }
+    }
+    shown
 }
 
 /// Adds the events of the other explanation that happen in this run too.
 fn with_twins(
-    explanation: &Explanation,
     run: &RunReport,
-    other: (&RunReport, &Explanation),
+    explanation: &Explanation,
+    other_run: &RunReport,
+    other: &Explanation,
 ) -> Explanation {
-    let (words, mut explanation) = (&run.words(), explanation.clone());
+    let words = &run.words();
     let mut selection = Selection::until(run, words, explanation.at);
     let is_new =
         |event: &&Event| explanation.steps.iter().all(|step| !step.events.contains(&event.number));
-    let twins = shown(other).into_iter().filter_map(|event| twin(event, run));
+    let twins = shown_events(other_run, other).into_iter().filter_map(|event| twin(event, run));
     selection.pick(twins.filter(is_new), Relevance::Nearby);
-    let renderer = Renderer { run, words, end: other.1.at, transactions: &[], files: &[] };
+
+    let renderer = Renderer { run, words, end: other.at, transactions: &[], files: &[] };
+    let mut explanation = explanation.clone();
     explanation.steps.extend(step::of_selection(&selection, &renderer));
     step::sort(&mut explanation.steps);
     explanation
 }
 
-/// The explanation of a run without a violation: up to the end of the operations in the explanation
-/// of the failed run, or to its own end.
+/// Explains a run without a violation. If the other run has `failed`, the explanation stops when
+/// the operations of that failure have ended here. Otherwise it covers the whole run.
 fn without_violation(
-    (scenario, run): (&Scenario, &RunReport),
+    scenario: &Scenario,
+    run: &RunReport,
     failed: Option<(&RunReport, &Explanation)>,
 ) -> Explanation {
     let words = &run.words();
-    let theirs = failed.map(shown).unwrap_or_default();
+    let failure_events =
+        failed.map(|(other, explanation)| shown_events(other, explanation)).unwrap_or_default();
+
     // After the runs have diverged, the same request may be another operation.
-    let same = theirs.iter().filter_map(|event| {
-        let Fact::History(line) = &event.fact else { return None };
-        let own = words.index().operation(line.request)?;
-        ((own.invoked.client, &own.invoked.operation) == (line.client, &line.operation))
-            .then_some(own)
-    });
-    let operations: Vec<_> = same.collect();
+    let mut operations = Vec::new();
+    for event in &failure_events {
+        if let Fact::History(line) = &event.fact
+            && let Some(own) = words.index().operation(line.request)
+            && own.invoked.client == line.client
+            && own.invoked.operation == line.operation
+        {
+            operations.push(own);
+        }
+    }
+
     let mut end = Instant::from_nanos(run.virtual_ns);
     if let Some((other, explanation)) = failed {
         let last = operations.iter().map(|own| own.ended().unwrap_or(own.invoked).at).max();
         // A deadline is missed long after the answer that this run has given.
         let is_late = other.violations.iter().all(|found| found.severity() == Severity::NoAnswer);
-        end =
-            end.min(last.map_or(explanation.at, |last| {
-                if is_late { last } else { last.max(explanation.at) }
-            }));
+        end = end.min(match last {
+            Some(last) if is_late => last,
+            Some(last) => last.max(explanation.at),
+            None => explanation.at,
+        });
     }
 
     let mut selection = Selection::until(run, words, end);
     selection.summarize(&operations);
+
     let mut informed = SortedSet::new();
     let learners = words.index().notes().iter().copied().filter(|event| {
         matches!(&event.fact, Fact::Note(note) if matches!(note.kind, NoteKind::Knows(_)))
-            && theirs.iter().any(|other| other.fact == event.fact)
+            && failure_events.iter().any(|other| other.fact == event.fact)
             && informed.insert(event.node)
     });
     selection.pick(learners.take(LEARNERS_MAX), Relevance::Context);
+
     // The failure decides which of the common events are worth a step.
-    selection
-        .events
-        .retain(|_, (event, _)| failed.is_none_or(|(other, _)| twin(event, other).is_none()));
-    let mut steps = step::of_selection(
-        &selection,
-        &Renderer { run, words, end, transactions: &[], files: &[] },
-    );
+    if let Some((other, _)) = failed {
+        selection.events.retain(|_, (event, _)| twin(event, other).is_none());
+    }
+
+    let renderer = Renderer { run, words, end, transactions: &[], files: &[] };
+    let mut steps = step::of_selection(&selection, &renderer);
     steps.retain(|step| !step.is_wrong());
     let at = steps.last().map_or(end, |last| last.at.max(end));
     Explanation { at, off: describe_ablations(scenario, run), steps, ..Explanation::default() }

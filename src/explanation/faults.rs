@@ -16,10 +16,8 @@ pub fn describe(overview: &Overview, span: &FaultSpan, end: Instant) -> String {
     let describe_fault =
         |nodes, duration| words::describe_fault(&span.fault, nodes, &overview.cluster, duration);
     if let Some(reason) = why_no_effect(overview, span) {
-        return format!(
-            "{} (without effect: {reason})",
-            describe_fault(&span.nodes, Duration::ZERO)
-        );
+        let fault = describe_fault(&span.nodes, Duration::ZERO);
+        return format!("{fault} (without effect: {reason})");
     }
 
     let mut affected = span.clone();
@@ -34,11 +32,10 @@ pub fn describe(overview: &Overview, span: &FaultSpan, end: Instant) -> String {
     if matches!(span.fault, Fault::PowerFailure(_)) && outages().next().is_some() {
         affected.nodes.retain(|node| outages().any(|outage| outage.node == *node));
     }
+
     let has_ended = span.to < end && is_one_outage(overview, &affected);
-    describe_fault(
-        &affected.nodes,
-        if has_ended { span.to.since(span.from) } else { Duration::ZERO },
-    )
+    let duration = if has_ended { span.to.since(span.from) } else { Duration::ZERO };
+    describe_fault(&affected.nodes, duration)
 }
 
 /// Describes a power failure that repeats, with the time that the node stayed down if that ended
@@ -73,13 +70,15 @@ pub fn is_repeat(overview: &Overview, node: NodeId, at: Instant) -> bool {
 /// Whether the span of a fault is the time for which its nodes are down, if it takes any down. It
 /// may also include repeated failures, or end because another fault keeps them down.
 fn is_one_outage(overview: &Overview, span: &FaultSpan) -> bool {
-    let stops = span.fault.traits().halts_nodes();
-    let is_down_once = |node: &NodeId| {
+    if !span.fault.traits().halts_nodes() {
+        return true;
+    }
+
+    span.nodes.iter().all(|node| {
         let own = overview.health.downtimes_of(*node);
         let mut own = own.filter(|downtime| downtime.from < span.to && span.from < downtime.to);
         own.next().is_none_or(|downtime| downtime.to <= span.to) && own.next().is_none()
-    };
-    !stops || span.nodes.iter().all(is_down_once)
+    })
 }
 
 /// The reason why a fault had no effect: a node that is down cannot crash or be paused, a machine

@@ -70,9 +70,10 @@ pub struct Explanation {
 }
 
 impl Explanation {
-    /// The explanation of the violation `found`. The run must have its trace. If clients see
-    /// violations in their answers, the explanation explains the worst of these instead, unless
-    /// `found` is the end of a program, or its own report of a bug.
+    /// Explains the violation `found`. The run must have its trace.
+    ///
+    /// If clients have seen violations in their answers, the worst of these is explained instead,
+    /// unless `found` is the exit of a program, or its own report of a bug.
     #[must_use]
     pub fn of(scenario: &Scenario, run: &RunReport, found: &ViolationReport) -> Self {
         let record = scenario.failure.as_ref();
@@ -81,15 +82,18 @@ impl Explanation {
         Self::explain(scenario, run, found, is_reduced)
     }
 
-    /// If experiments have removed faults, all that remain are shown.
+    /// `is_reduced` says that experiments have removed needless faults, so all others are shown.
     fn explain(
         scenario: &Scenario,
         run: &RunReport,
         found: &ViolationReport,
         is_reduced: bool,
     ) -> Self {
-        let (violation, words) = (worst(run, found), &run.words());
-        let (found, at) = (&violation.found, Instant::from_nanos(violation.at_ns));
+        let violation = worst_violation(run, found);
+        let found = &violation.found;
+        let at = Instant::from_nanos(violation.at_ns);
+        let words = &run.words();
+
         let mut selection = Selection::until(run, words, at);
         let history = TracedHistory {
             words,
@@ -109,7 +113,7 @@ impl Explanation {
         let transactions = if proof.dependencies.is_some() { &proof.operations[..] } else { &[] };
         let renderer = Renderer { run, words, end: at, transactions, files: &selection.files };
         let summary = found.summary.as_deref().unwrap_or(&found.message);
-        let pair =
+        let update_and_answer =
             proof.missed.map(|update| (update.begin.number, proof.operations[0].begin.number));
         let mut explanation = Self {
             violation: proof.headline.clone().unwrap_or_else(|| words.resolve(summary)),
@@ -120,7 +124,7 @@ impl Explanation {
             off: describe_ablations(scenario, run),
             steps: step::of_selection(&selection, &renderer),
             missed: proof.missed.map(|update| update.invoked.request),
-            contradicting: pair.or(found.contradiction),
+            contradicting: update_and_answer.or(found.contradiction),
             dependencies: proof.dependencies.clone(),
             other_faults: selection.other_faults,
             other_steps: 0,
@@ -135,6 +139,7 @@ impl Explanation {
             explanation.other_steps =
                 steps.partition_point(|step| step.first_event <= selection.last);
         }
+
         explanation
     }
 
@@ -190,6 +195,7 @@ impl Explanation {
                 _ => lines.push(whole),
             }
         }
+
         lines.extend(self.remarks().map(|remarks| remarks + "."));
         lines
     }
@@ -211,6 +217,7 @@ impl Explanation {
         } else {
             None
         };
+
         let remarks = self.contradiction().into_iter().chain(unisolated);
         remarks.reduce(|one, other| format!("{one}. {other}"))
     }
@@ -221,22 +228,28 @@ impl Explanation {
         if self.dependencies.is_some() {
             return self.dependencies.clone();
         }
-        let number =
+
+        let step_number =
             |event| Some(self.steps.iter().position(|step| step.events.contains(&event))? + 1);
         let (one, other) = self.contradicting?;
-        let (one, other) = number(one).zip(number(other)).filter(|(one, other)| one != other)?;
+        let one = step_number(one)?;
+        let other = step_number(other)?;
+        if one == other {
+            return None;
+        }
         Some(format!("Steps {} and {} contradict each other", one.min(other), one.max(other)))
     }
 }
 
 /// The violation that harms clients most, or else `found`.
-fn worst<'a>(run: &'a RunReport, found: &'a ViolationReport) -> &'a ViolationReport {
+fn worst_violation<'a>(run: &'a RunReport, found: &'a ViolationReport) -> &'a ViolationReport {
     // A program that ends loses its memory, so wrong answers after that say little.
     if let [Evidence { observation: Observation::Fact(fact), .. }] = &found.found.evidence[..]
         && matches!(fact, Fact::Stopped(Stop::Exit(_)) | Fact::Incident(_))
     {
         return found;
     }
+
     let seen =
         run.conclusive_violations().filter(|other| other.severity() <= Severity::WrongAnswer);
     seen.min_by_key(|other| other.severity()).unwrap_or(found)
@@ -248,9 +261,10 @@ fn describe_ablations(scenario: &Scenario, run: &RunReport) -> Vec<String> {
         let mut ablations = scenario.system.description.ablations.iter();
         let about =
             ablations.find(|ablation| ablation.name == off).map_or("", |ablation| ablation.about);
-        let first = about.split_once(". ").map_or(about, |(first, _)| first).trim_end_matches('.');
-        format!("Without {off}: {first}.")
+        let first_sentence = about.split_once(". ").map_or(about, |(first, _)| first);
+        format!("Without {off}: {}.", first_sentence.trim_end_matches('.'))
     };
+
     scenario.without_also(&run.without).iter().map(describe).collect()
 }
 

@@ -19,10 +19,10 @@ use crate::render::Renderer;
 use crate::selection::{Selection, decisive_event};
 use crate::step::{ExplanationStep, StepSource};
 
-/// The claims, notes and results that are shown of one step.
+/// The number of claims, notes and results that are shown of one step.
 const EFFECTS_MAX: usize = 8;
 
-/// The steps until the violation, and then those of `selected` that are in the recovery phase.
+/// Lists the played steps until the violation, and then the `selected` steps of the recovery phase.
 pub(crate) fn of(
     steps: &[PlayedStep],
     selected: Vec<ExplanationStep>,
@@ -41,6 +41,7 @@ pub(crate) fn of(
         let action = "the list ends, and from now on messages and timers come in time".to_owned();
         all.push(ExplanationStep::listed(recovery.at, StepSource::Event, action, Vec::new()));
     }
+
     let last = all.last().map_or(Instant::ZERO, |step| step.at);
     let is_later = |step: &ExplanationStep| match step.events.first() {
         Some(&event) => event > end,
@@ -50,6 +51,7 @@ pub(crate) fn of(
     all
 }
 
+/// Describes the steps of a stepped run. A step's position counts from 0, and its number from 1.
 struct Listing<'a> {
     steps: &'a [PlayedStep],
     /// The number of the first event after the last step.
@@ -92,13 +94,15 @@ impl<'a> Listing<'a> {
         listed
     }
 
+    /// Describes the input of a step, without its effects.
     fn action(&self, position: usize, main: Option<&Event>) -> String {
         let words = self.renderer.words;
         let sentence =
             main.map(|event| self.renderer.sentence(event).to_string()).unwrap_or_default();
+
         match self.steps[position].step {
-            Step::Deliver(_) => match main.and_then(|arrival| self.age(arrival)) {
-                Some(age) => format!("{sentence} ({age})"),
+            Step::Deliver(_) => match main.and_then(|arrival| self.origin(arrival)) {
+                Some(origin) => format!("{sentence} ({origin})"),
                 None => sentence,
             },
             Step::Timer { times: Firings::Count(count @ 2..), .. } => {
@@ -116,7 +120,11 @@ impl<'a> Listing<'a> {
             }
             Step::Restart { node, after_disk_waits, .. } => {
                 let stops = main.map(|stop| words.sentence(stop).clause).unwrap_or_default();
-                let moment = after_disk_waits.and_then(|_| self.interruption(node, position));
+                let moment = if after_disk_waits.is_some() {
+                    self.interruption(node, position)
+                } else {
+                    None
+                };
                 format!("{} {stops}{} and restarts", words.node(node), moment.unwrap_or_default())
             }
             Step::Reconnect([one, other]) => format!(
@@ -128,14 +136,15 @@ impl<'a> Listing<'a> {
         }
     }
 
-    /// Says where a message is from, unless the step before has sent it.
-    fn age(&self, arrival: &Event) -> Option<String> {
+    /// Says when a message was sent, and whether it is a copy, stale or overtaken. `None` for an
+    /// ordinary message from the step before.
+    fn origin(&self, arrival: &Event) -> Option<String> {
         let words = self.renderer.words;
         let sent = words.index().event(arrival.cause)?;
         let Fact::Delivered { from, number, .. } = arrival.fact else { return None };
 
         let earlier = words.index().before(arrival.number);
-        let on_link = |event: &Event| match event.fact {
+        let number_on_link = |event: &Event| match event.fact {
             Fact::Delivered { from: end, number, .. }
                 if (end, event.node) == (from, arrival.node) =>
             {
@@ -143,37 +152,39 @@ impl<'a> Listing<'a> {
             }
             _ => None,
         };
-        if let Some(first) = earlier.iter().find(|event| on_link(event) == Some(number)) {
-            return Some(format!(
-                "a copy: it first arrived in step {}",
-                self.number_of(first.number)
-            ));
+        if let Some(first) = earlier.iter().find(|event| number_on_link(event) == Some(number)) {
+            let step = self.number_of(first.number);
+            return Some(format!("a copy: it first arrived in step {step}"));
         }
 
         let sent_in = self.number_of(sent.number);
         let arrives_in = self.number_of(arrival.number);
+        let is_delayed = sent_in + 1 < arrives_in;
         let origin = match sent_in {
             0 => "sent at the start".to_owned(),
             _ => format!("sent in step {sent_in}"),
         };
+
         if let Some(old) = self.generation_after(sent.node?, sent_in)
             && self.generation_after(arrival.node?, arrives_in - 1) > Some(old)
-            && sent_in + 1 < arrives_in
+            && is_delayed
         {
             return Some(format!("stale: {origin}, in {}", words.generation(old)));
         }
+
         let is_restart =
             |event: &Event| event.node == sent.node && matches!(event.fact, Fact::Stopped(_));
         if earlier.iter().any(|event| event.number > sent.number && is_restart(event)) {
             return Some(format!("stale: {origin}, before its sender restarted"));
         }
-        if let Some(newer) = earlier.iter().find(|event| on_link(event) > Some(number)) {
+
+        if let Some(newer) = earlier.iter().find(|event| number_on_link(event) > Some(number)) {
             return Some(format!("{origin}, overtaken in step {}", self.number_of(newer.number)));
         }
-        (sent_in + 1 < arrives_in).then_some(origin)
+        is_delayed.then_some(origin)
     }
 
-    /// How far the disk of a node has got in the step that its restart follows without a pause.
+    /// If a restart interrupts the node's previous step, says how far its disk had got by then.
     fn interruption(&self, node: NodeId, position: usize) -> Option<String> {
         let previous = position.checked_sub(1)?;
         if node_of(&self.steps[previous].step) != Some(node) {
@@ -238,13 +249,14 @@ impl<'a> Listing<'a> {
         if self.renderer.words.index().has_groups() {
             return None;
         }
+
         self.trace_before(steps).iter().rev().find_map(|event| match event.claim() {
             Some((by, Claim::Role { generation, .. })) if by == node => Some(*generation),
             _ => None,
         })
     }
 
-    /// The number of the step that has an event, from 1.
+    /// The number of the step in which an event happens, or 0 before the first step.
     fn number_of(&self, event: u64) -> usize {
         self.steps.partition_point(|step| step.first_event <= event)
     }
@@ -274,6 +286,7 @@ const fn node_of(step: &Step) -> Option<NodeId> {
     }
 }
 
+/// Whether an event is of the kind that a step asks for, such as the firing of its timer.
 const fn is_main_event(step: &Step, event: &Event) -> bool {
     match step {
         Step::Timer { .. } => matches!(event.fact, Fact::TimerFired { .. }),

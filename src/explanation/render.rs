@@ -1,7 +1,7 @@
 //! The sentence of an event in an explanation.
 //!
-//! It is that of [`Words`], completed by the events that belong to this one by an id: the end of
-//! an operation, the results of a fault, the votes for a leader, the input of a handler. The
+//! It begins with the sentence from [`Words`], and adds the events that an id ties to this one: the
+//! end of an operation, the results of a fault, the votes for a leader, the input of a handler. The
 //! renderer knows neither the violation nor the other steps, so it cannot give a reason or a blame.
 
 use elara_base::history::{Phase, Value, functions};
@@ -28,7 +28,7 @@ const MESSAGE_MAX: usize = 320;
 /// The number of losses that are named of one disk.
 const LOSSES_MAX: usize = 2;
 
-/// Words the events of one run.
+/// Puts the events of one run into words.
 pub(crate) struct Renderer<'a> {
     pub run: &'a RunReport,
     pub words: &'a Words<'a>,
@@ -41,24 +41,31 @@ pub(crate) struct Renderer<'a> {
 }
 
 impl Renderer<'_> {
-    /// The events that the step of this one stands for.
+    /// The numbers of the events that an event's step covers. The step of a lost message includes
+    /// its sending, and the step of an invocation includes the end of the operation.
     pub fn events(&self, event: &Event) -> Vec<u64> {
         if matches!(event.fact, Fact::Lost { .. }) {
             return vec![event.cause, event.number];
         }
+
         let end = self.begun_by(event).and_then(|operation| self.shown_end(operation));
         [event.number].into_iter().chain(end.map(|(end, _)| end.number)).collect()
     }
 
+    /// Describes an event, together with the events that belong to it.
     pub fn sentence(&self, event: &Event) -> Sentence {
         if let Some(operation) = self.begun_by(event) {
             return self.operation(operation);
         }
-        let (words, has_promises) = (self.words, self.words.index().has_promises());
+
+        let words = self.words;
         let Sentence { mut subject, clause, mut detail } = words.sentence(event);
-        if let Some(node) = event.node.filter(|_| is_about_a_log(event)) {
+        if let Some(node) = event.node
+            && is_about_a_log(event)
+        {
             subject = words.replica(node, event.group);
         }
+
         let clause = match &event.fact {
             Fact::FaultBegan { index, .. } => {
                 return Sentence { clause: self.fault(event, *index), ..Sentence::default() };
@@ -109,7 +116,7 @@ impl Renderer<'_> {
                 match last {
                     // An acceptor claims only the values that it knows as chosen, but may have
                     // more.
-                    _ if has_promises => "is back".into(),
+                    _ if words.index().has_promises() => "is back".into(),
                     LogIndex(0) => format!("{clause} with an empty log"),
                     _ => clause,
                 }
@@ -140,15 +147,20 @@ impl Renderer<'_> {
         Some(format!("receives {text} from {}", self.words.endpoint(from)))
     }
 
-    /// The message from another node whose handler has made a claim.
+    /// The phrase "while handling ...", if a message from another node has led to a claim.
     fn input(&self, claim: &Event) -> Option<String> {
         let arrival = self.words.index().event(claim.cause)?;
         let Fact::Delivered { from, kind, .. } = arrival.fact else { return None };
-        let (message, sender) = (self.words.message(arrival, kind), self.words.endpoint(from));
+
         // A server may be doing anything while a packet arrives.
         let overview = &self.run.overview;
-        (!overview.host().is_black_box() && (from.0 as usize) < overview.cluster.size())
-            .then(|| format!(" while handling {message} from {sender}"))
+        let is_from_node = (from.0 as usize) < overview.cluster.size();
+        if overview.host().is_black_box() || !is_from_node {
+            return None;
+        }
+
+        let message = self.words.message(arrival, kind);
+        Some(format!(" while handling {message} from {}", self.words.endpoint(from)))
     }
 
     /// The votes that were cast for a leader before its election. Some may still be in flight.
@@ -157,6 +169,7 @@ impl Renderer<'_> {
         let claims = self.words.index().select(Interest::ELECTIONS, election.number).into_iter();
         let votes = claims.filter(|claim| claim.group == election.group && claim.fact == vote);
         let voters: SortedSet<NodeId> = votes.filter_map(|vote| vote.node).collect();
+
         let ending = if voters.first()? == voters.last()? { "" } else { "s" };
         let names = join_list(voters.iter().map(|voter| self.words.node(*voter)).collect());
         Some(format!(", after the {}{ending} of {names}", self.words.vote()))
@@ -164,11 +177,13 @@ impl Renderer<'_> {
 
     /// A fault, its results, and the event for which it has waited.
     fn fault(&self, began: &Event, position: u32) -> String {
-        let (overview, index) = (&self.run.overview, self.words.index());
+        let overview = &self.run.overview;
+        let index = self.words.index();
         let span =
             overview.faults.iter().find(|span| (span.index, span.from) == (position, began.at));
         let mut parts =
             vec![faults::describe(overview, span.expect("each fault has a span"), self.end)];
+
         let events = index.select(Interest::FAULTS, u64::MAX).into_iter();
         let results = events.filter(|event| event.cause == began.number && event.at <= self.end);
         for result in results.filter(|event| is_result_of_fault(event)) {
@@ -178,20 +193,21 @@ impl Renderer<'_> {
                 delay => format!("{} later, {sentence}", format_duration(delay)),
             });
         }
-        parts.extend(
-            index
-                .event(began.cause)
-                // The description of a fault of the recovery phase says why it happens.
-                .filter(|cause| !matches!(cause.fact, Fact::PhaseBegan(_)))
-                .map(|trigger| match trigger.fact {
-                    Fact::Disk { .. } | Fact::Note(_) => self.sentence(trigger),
-                    _ => self.words.sentence(trigger),
-                })
-                .map(|trigger| format!("this is right after {trigger}")),
-        );
+
+        // The description of a fault of the recovery phase says why it happens.
+        if let Some(trigger) = index.event(began.cause)
+            && !matches!(trigger.fact, Fact::PhaseBegan(_))
+        {
+            let trigger = match trigger.fact {
+                Fact::Disk { .. } | Fact::Note(_) => self.sentence(trigger),
+                _ => self.words.sentence(trigger),
+            };
+            parts.push(format!("this is right after {trigger}"));
+        }
         parts.join("; ")
     }
 
+    /// Describes how much a disk has lost, and a few of the losses, preferably in `self.files`.
     fn losses(&self, event: &Event) -> String {
         let loss = &event.fact;
         let all = lost_parts(loss);
@@ -202,6 +218,7 @@ impl Renderer<'_> {
             named.clone_from(&all);
         }
         named.truncate(LOSSES_MAX);
+
         if let Fact::DiskLost { details, .. } = loss
             && named.len() < all.len()
         {
@@ -210,13 +227,13 @@ impl Renderer<'_> {
             let is_unnamed = |path: &String| named.iter().all(|clause| !clause.contains(path));
             let others: Vec<String> =
                 paths.into_iter().filter(is_unnamed).take(LOSSES_MAX).collect();
-            let also = if others.is_empty() {
-                String::new()
+            if others.is_empty() {
+                named.push("more is lost".into());
             } else {
-                format!(", also of {}", join_list(others))
-            };
-            named.push(format!("more is lost{also}"));
+                named.push(format!("more is lost, also of {}", join_list(others)));
+            }
         }
+
         let mut amount = lost_amount(loss);
         if matches!(loss, Fact::DiskLost { lost: 1.., was_reported_durable: false, .. })
             && self.follows_failed_sync(event)
@@ -232,14 +249,11 @@ impl Renderer<'_> {
         earlier.into_iter().any(|other| other.node == event.node && is_failed_sync(other))
     }
 
-    /// The operation whose invocation an event is.
+    /// The operation that an event invokes, if it is an invocation.
     fn begun_by(&self, event: &Event) -> Option<&TracedOperation<'_>> {
         let all = self.words.index().operations();
-        Some(
-            &all[all
-                .binary_search_by_key(&event.number, |operation| operation.begin.number)
-                .ok()?],
-        )
+        let position = all.binary_search_by_key(&event.number, |operation| operation.begin.number);
+        Some(&all[position.ok()?])
     }
 
     /// Whether an operation is a test command, which may take as long as the run.
@@ -261,6 +275,7 @@ impl Renderer<'_> {
         if self.transactions.iter().any(|named| named.begin.number == operation.begin.number) {
             subject = format!("{subject} (T{})", transaction_number(self.transactions, operation));
         }
+
         let has_client_programs = self.run.overview.host().has_client_programs;
         if self.is_command(operation.invoked) {
             if operation.invoked.operation.value == Value::Nil {
@@ -272,6 +287,7 @@ impl Renderer<'_> {
             let names = servers.iter().map(|server| self.words.endpoint(*server));
             clause = format!("{clause}, contacting {}", join_list(names.collect()));
         }
+
         clause += &match self.shown_end(operation) {
             Some((end, ended)) => self.outcome(operation.invoked, end, ended),
             None if operation.end.is_some() => String::new(),
@@ -281,8 +297,9 @@ impl Renderer<'_> {
         Sentence { subject, clause, detail: String::new() }
     }
 
+    /// The end of an operation's sentence: its result, its latency and the node that has answered.
     fn outcome(&self, invoked: &HistoryEvent, end: &Event, ended: &HistoryEvent) -> String {
-        let (after, asked) = (format_duration(ended.at.since(invoked.at)), &invoked.operation);
+        let after = format_duration(ended.at.since(invoked.at));
         if ended.phase != Phase::Ok {
             let outcome =
                 if ended.phase == Phase::Fail { "it has failed" } else { "its outcome is unknown" };
@@ -293,13 +310,18 @@ impl Renderer<'_> {
             };
             return format!("; after {after} {outcome}{reason}");
         }
+
         // A transaction that finds nothing is answered with its own text.
+        let asked = &invoked.operation;
         let reads = asked.is_read()
-            || asked.function == functions::TRANSACTION
-                && (asked.function.definition().observes)(asked);
-        let result = operations::answer(asked, &ended.operation)
-            .or_else(|| reads.then(|| operations::result(asked, &ended.operation.value)))
-            .filter(|_| !self.is_command(invoked));
+            || (asked.function == functions::TRANSACTION
+                && (asked.function.definition().observes)(asked));
+        let result = match operations::answer(asked, &ended.operation) {
+            _ if self.is_command(invoked) => None,
+            None if reads => Some(operations::result(asked, &ended.operation.value)),
+            answer => answer,
+        };
+
         // The client of a server is a program, and may return what no server has sent.
         let node = match self.words.index().event(end.cause).map(|arrival| &arrival.fact) {
             Some(Fact::Delivered { from, .. }) if !self.run.overview.host().has_client_programs => {
@@ -307,6 +329,7 @@ impl Renderer<'_> {
             }
             _ => None,
         };
+
         match (node, result) {
             (Some(node), Some(result)) => format!("; {node} answers {result} after {after}"),
             (Some(node), None) => format!("; {node} acknowledges it after {after}"),
@@ -320,7 +343,7 @@ pub(crate) const fn is_failed_sync(event: &Event) -> bool {
     matches!(event.fact, Fact::Disk { action: DiskAction::Sync, error: Some(_), .. })
 }
 
-/// Whether an event needs its group, if nodes have several.
+/// Whether an event is about a replicated log. If nodes have several, its sentence names the group.
 const fn is_about_a_log(event: &Event) -> bool {
     let logs =
         Interest::ELECTIONS.and(Interest::ENTRIES).and(Interest::COMMITS).and(Interest::APPLIED);

@@ -22,14 +22,14 @@ pub enum StepSource {
     Node,
 }
 
-/// The order in which a report that lacks room leaves steps out, from the last to go.
+/// How much a step seems to matter. A report that lacks room leaves out the last kinds first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Relevance {
     /// The proof, the first finding and the faults. They always stay.
     Essential,
-    /// Events that the trace links to those.
+    /// Events that the trace links to the essential steps.
     Linked,
-    /// Events that help to read those.
+    /// Events that help to understand the other steps.
     Context,
     /// Events that are only near in time.
     Nearby,
@@ -56,12 +56,11 @@ pub struct ExplanationStep {
 
 impl ExplanationStep {
     fn new(at: Instant, source: StepSource, sentence: Sentence) -> Self {
-        let relevance = Relevance::Essential;
         Self {
             at,
             node: None,
             events: Vec::new(),
-            relevance,
+            relevance: Relevance::Essential,
             source,
             sentence,
             also: Vec::new(),
@@ -95,6 +94,7 @@ impl ExplanationStep {
         Self::of_observation(words, evidence, end, &|input| words.sentence(input))
     }
 
+    /// As [`Self::of_evidence`]. `sentence_of` describes the input that has broken an invariant.
     fn of_observation(
         words: &Words<'_>,
         evidence: &Evidence,
@@ -106,6 +106,7 @@ impl ExplanationStep {
             Some(Actor::Client(client)) => (None, words.client(client)),
             None => (None, String::new()),
         };
+
         let event = evidence.event.and_then(|number| words.index().event(number));
         let sentence = match (&evidence.observation, event) {
             (Observation::Breaks(name), Some(event)) => {
@@ -115,6 +116,7 @@ impl ExplanationStep {
             }
             _ => Sentence { subject, clause: evidence.clause(words), ..Sentence::default() },
         };
+
         let step = Self::new(evidence.at.unwrap_or(end), StepSource::Evidence, sentence);
         Self { node, events: evidence.event.into_iter().collect(), ..step }
     }
@@ -178,13 +180,14 @@ impl ExplanationStep {
         }
     }
 
-    /// Takes in the next step if its line would differ only in the node. Returns whether it has.
+    /// Merges the next step into this one if they differ only in the node. Returns whether it did.
     fn absorb(&mut self, next: &Self, words: &Words<'_>) -> bool {
         let line = |step: &Self| {
             let Sentence { subject, clause, detail } = step.sentence.clone();
             let millis = step.at.since(Instant::ZERO).as_millis();
             (words.node(step.node?) == subject).then_some((millis, step.source, clause, detail))
         };
+
         let is_alike = self.node != next.node && line(self).is_some() && line(self) == line(next);
         if is_alike {
             self.also.push(next.sentence.subject.clone());
@@ -200,7 +203,10 @@ pub(crate) fn of_selection(
     selection: &Selection<'_>,
     renderer: &Renderer<'_>,
 ) -> Vec<ExplanationStep> {
-    let (words, end) = (renderer.words, Instant::from_nanos(renderer.run.virtual_ns));
+    let words = renderer.words;
+    let end = Instant::from_nanos(renderer.run.virtual_ns);
+
+    // An event that a checker blames is shown by the step of that finding.
     let is_blamed =
         |number| selection.findings.iter().any(|(_, found)| found.mistake == Some(number));
     let events = selection
@@ -211,10 +217,12 @@ pub(crate) fn of_selection(
         relevance,
         ..ExplanationStep::of_event(renderer, event)
     });
+
     let evidence = selection.evidence.iter().map(|(fact, relevance)| ExplanationStep {
         relevance: *relevance,
         ..ExplanationStep::of_observation(words, fact, end, &|input| renderer.sentence(input))
     });
+
     // A later finding may be only a result of the first.
     let findings = selection.findings.iter().enumerate();
     let findings = findings.map(|(position, (property, found))| ExplanationStep {
@@ -225,6 +233,7 @@ pub(crate) fn of_selection(
         },
         ..ExplanationStep::of_finding(words, property.name, found)
     });
+
     let mut steps: Vec<ExplanationStep> = events.chain(evidence).chain(findings).collect();
     sort(&mut steps);
     steps.dedup_by(|next, step| step.absorb(next, words));

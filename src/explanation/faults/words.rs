@@ -24,37 +24,26 @@ pub(super) fn describe_fault(
     duration: Duration,
 ) -> String {
     let name = |target| describe_target(target, cluster);
-    let restart = match fault {
-        Fault::Crash { restart, .. } | Fault::Stop { restart, .. } => *restart,
-        Fault::Damage(damage) => damage.restart,
-        Fault::PowerFailure(failure) => failure.restart,
-        _ => None,
-    };
-    // If the time is random, it differs from node to node.
-    let is_random = restart.is_some_and(|delay| !matches!(delay, Distribution::Constant(_)));
-    let is_delayed = matches!(fault, Fault::PowerFailure(failure) if !failure.within.is_zero());
-    let up_to = if is_random && nodes.len() > 1 || is_delayed { "up to " } else { "" };
-    let lasts = &if duration.is_zero() {
-        String::new()
-    } else {
-        format!(" for {up_to}{}", format_duration(duration))
-    };
+    let lasts = &duration_phrase(fault, nodes, duration);
     let names = join_list(nodes.iter().map(|&node| cluster.name(node).to_owned()).collect());
     let each = if nodes.len() > 1 { format!("each of {names}") } else { names.clone() };
     let outage = format!("{names} {} power{lasts}", if nodes.len() > 1 { "lose" } else { "loses" });
+
     match fault {
         Fault::Partition(partition) => {
             let text = format!("{}{lasts}", partition_effect(partition, &names, cluster));
             text.trim_end_matches(',').to_owned()
         }
         Fault::Link(LinkFault { from, to, both_ways, change }) => {
-            let (from, to) = (name(from), name(to));
+            let from = name(from);
+            let to = name(to);
             let back = if *both_ways { " and back" } else { "" };
             format!("the links from {from} to {to}{back} {}{lasts}", link_effect(change))
         }
         Fault::DropMessage(drop) => {
             let kind = drop.kind.as_deref().unwrap_or("message");
-            let (from, to) = (name(&drop.from), name(&drop.to));
+            let from = name(&drop.from);
+            let to = name(&drop.to);
             match drop.nth {
                 0 | 1 => format!("the next {kind} from {from} to {to} is to be dropped"),
                 nth => format!(
@@ -72,18 +61,16 @@ pub(super) fn describe_fault(
         Fault::Wipe { .. } => format!("the disk of {each} is replaced by an empty one"),
         Fault::Stop { .. } => format!("{each} is asked to stop{lasts}"),
         Fault::Upgrade(Upgrade { version, .. }) => {
-            let version = version.map_or_else(
-                || "another version".into(),
-                |version| format!("the version `{version}`"),
-            );
+            let version = match version {
+                Some(version) => format!("the version `{version}`"),
+                None => "another version".into(),
+            };
             let rolling = if nodes.len() > 1 { "rolling " } else { "" };
             format!("a {rolling}restart of {names} in {version} begins")
         }
         Fault::Restore { age, .. } => {
-            format!(
-                "the disk of {each} is replaced by a copy that is {} old",
-                format_duration(*age)
-            )
+            let age = format_duration(*age);
+            format!("the disk of {each} is replaced by a copy that is {age} old")
         }
         Fault::Damage(damage) => {
             format!("{outage}, with damage aimed at `{}`", damage.file)
@@ -102,6 +89,28 @@ pub(super) fn describe_fault(
     }
 }
 
+/// The end of a fault's clause, such as " for up to 2 s". It is empty for a duration of zero.
+fn duration_phrase(fault: &Fault, nodes: &[NodeId], duration: Duration) -> String {
+    if duration.is_zero() {
+        return String::new();
+    }
+
+    let restart = match fault {
+        Fault::Crash { restart, .. } | Fault::Stop { restart, .. } => *restart,
+        Fault::Damage(damage) => damage.restart,
+        Fault::PowerFailure(failure) => failure.restart,
+        _ => None,
+    };
+
+    // If the time is random, it differs from node to node.
+    let is_random = restart.is_some_and(|delay| !matches!(delay, Distribution::Constant(_)));
+    let is_delayed = matches!(fault, Fault::PowerFailure(failure) if !failure.within.is_zero());
+    let up_to = if (is_random && nodes.len() > 1) || is_delayed { "up to " } else { "" };
+    format!(" for {up_to}{}", format_duration(duration))
+}
+
+/// Describes a fault of a machine. `names` reads "n1 and n2", and `each` "each of n1 and n2".
+///
 /// The results of interventions have their own events, so these clauses only say what was tried.
 fn machine_effect(effect: &MachineFault, names: &str, each: &str, lasts: &str) -> String {
     let quoted = |text| printable_line(text, COMMAND_CHARACTERS_MAX);
@@ -109,6 +118,7 @@ fn machine_effect(effect: &MachineFault, names: &str, each: &str, lasts: &str) -
         ANY_PROCESS => "any process".to_owned(),
         _ => format!("`{}`", quoted(pattern)),
     };
+
     match effect {
         MachineFault::Pause => format!("{each} is paused{lasts}"),
         MachineFault::Freeze => format!("{each} is frozen{lasts}"),
@@ -135,7 +145,7 @@ fn machine_effect(effect: &MachineFault, names: &str, each: &str, lasts: &str) -
         MachineFault::Disk(effect) => format!("the disk of {each} {}{lasts}", disk_effect(effect)),
         MachineFault::Clock(effect) => {
             // A drift ends, but a step and an error bound stay.
-            let lasts = effect.drift_ppm.map_or("", |_| lasts);
+            let lasts = if effect.drift_ppm.is_some() { lasts } else { "" };
             format!("the clock of {each} {}{lasts}", clock_effect(effect))
         }
     }
@@ -151,6 +161,7 @@ fn partition_effect(partition: &Partition, names: &str, cluster: &Cluster) -> St
         Some(turn) => format!("{state}, {turn} on and {turn} off,"),
         None => state.to_owned(),
     };
+
     match &partition.shape {
         PartitionShape::Sides(sides) => {
             let side = |side: &Target| match side {
@@ -166,7 +177,8 @@ fn partition_effect(partition: &Partition, names: &str, cluster: &Cluster) -> St
             format!("the links between {names} and everybody else are {state}")
         }
         PartitionShape::OneWay(from, to) => {
-            let (from, to) = (describe_target(from, cluster), describe_target(to, cluster));
+            let from = describe_target(from, cluster);
+            let to = describe_target(to, cluster);
             format!("the links from {from} to {to} are {state}")
         }
         PartitionShape::Pairs(pairs) if pairs.is_empty() => format!("no links are {state}"),
@@ -186,16 +198,10 @@ fn partition_effect(partition: &Partition, names: &str, cluster: &Cluster) -> St
 }
 
 fn link_effect(change: &LinkChange) -> String {
+    let loses_all = change.loss == Some(Probability::ALWAYS);
     let effects = [
         change.delay.map(|_| "are slow".to_owned()),
-        share(
-            if change.loss == Some(Probability::ALWAYS) {
-                "lose every message"
-            } else {
-                "lose messages"
-            },
-            change.loss,
-        ),
+        share(if loses_all { "lose every message" } else { "lose messages" }, change.loss),
         share("duplicate messages", change.duplication),
         share("corrupt messages", change.corruption),
         change.bandwidth.map(|_| "have little bandwidth".to_owned()),
