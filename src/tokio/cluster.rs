@@ -99,15 +99,18 @@ pub struct Cluster<S = (), V = S> {
     pub(crate) service: HostCode,
     fixtures: Vec<PathBuf>,
     pub(crate) closures: Vec<Closure>,
+    /// The functions that clients choose from, such as `read`.
     functions: &'static [&'static str],
     other_hosts: Vec<(OtherHost, Main)>,
     invariants: Vec<Invariant>,
     state_format: Option<StateFormat>,
     checkers: Vec<Box<dyn Fn() -> Box<dyn Checker> + Send + Sync>>,
     pub(crate) description: Description,
+    /// The arguments of [`Self::set`].
     changes: Vec<String>,
     pub(crate) log_level: LevelFilter,
     pub(crate) tracer: Option<Tracer>,
+    /// `description`, completed with the hosts and the tracer when it is first needed.
     pub(crate) whole_description: OnceLock<&'static Description>,
     log: OnceLock<Dispatch>,
     state_type: PhantomData<fn() -> (S, V)>,
@@ -117,6 +120,7 @@ pub struct Cluster<S = (), V = S> {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Closure {
     id: TypeId,
+    /// Whether it captures variables, which would have other values in another process.
     pub captures: bool,
 }
 
@@ -135,7 +139,7 @@ pub(crate) struct Tracer {
     pub options: Json,
     /// Creates the programs of a run.
     pub host: Box<dyn Fn(SystemConfig) -> Box<dyn Host> + Send + Sync>,
-    /// Whether this process is a node of another cluster of the same test, on its way there.
+    /// Whether this process is a node of a later cluster of the same test, and so skips this one.
     pub is_bypassed: bool,
 }
 
@@ -192,6 +196,7 @@ impl<S: 'static, V: 'static> Cluster<S, V> {
     ) -> Self {
         self.redefine();
         self.closures.push(Closure::of(&main));
+
         let is_new = self.other_hosts.iter().all(|(other, _)| other.name != host.name);
         assert!(is_new, "two hosts are called `{}`; rename one", host.name);
         self.other_hosts.push((host, main_of(main)));
@@ -330,7 +335,8 @@ impl<S: 'static, V: 'static> Cluster<S, V> {
         self
     }
 
-    /// Precedes each change that a traced node would have to know.
+    /// Call this before each change that a traced node would have to know. It refuses a change that
+    /// comes too late, and clears the cached description.
     fn redefine(&mut self) {
         assert!(self.tracer.is_none(), "call `traced` after the cluster is defined");
         self.whole_description.take();
@@ -366,6 +372,7 @@ impl<S: 'static, V: 'static> Cluster<S, V> {
             "workload": { "clients": [] },
             "duration": "10s",
         });
+
         if self.service.execute.is_some() {
             scenario["workload"] = json!({
                 "clients": [{ "count": 3 }],
@@ -383,6 +390,7 @@ impl<S: 'static, V: 'static> Cluster<S, V> {
         if let Some(tracer) = &self.tracer {
             scenario["system"]["options"] = tracer.options.clone();
         }
+
         let text = scenario.to_string();
         match Scenario::parse_with(&[self.description()], name, text.as_bytes(), &self.changes) {
             Ok(scenario) => scenario,
@@ -435,6 +443,7 @@ impl<S: 'static, V: 'static> System for Cluster<S, V> {
                 Some(tracer) => *tracer.kernel.description(),
                 None => Description { host: DEFAULTS.host, ..self.description },
             };
+
             let other_hosts: Vec<_> = self.other_hosts.iter().map(|(host, _)| *host).collect();
             Box::leak(Box::new(Description {
                 name,
@@ -473,6 +482,7 @@ impl<S: 'static, V: 'static> System for Cluster<S, V> {
         if self.tracer.is_some() {
             return run();
         }
+
         // The self-test starts threads, which a node may not do.
         sandbox::is_available();
         let log = self.log.get_or_init(|| NodeLog::simulated(self.log_level));
@@ -484,13 +494,15 @@ impl<S: 'static, V: 'static> System for Cluster<S, V> {
             Some(tracer) => tracer.kernel.checkers(config),
             None => vec![Box::new(ExitChecker::default()) as _],
         };
+
         if self.has_scripts() || !self.invariants.is_empty() {
-            let first = config.node_names().len().saturating_sub(self.other_hosts.len()) as u32;
-            let scripts = (first..).zip(&self.other_hosts).filter(|(_, (host, _))| host.is_script);
+            let nodes = config.node_names().len().saturating_sub(self.other_hosts.len()) as u32;
+            let scripts = (nodes..).zip(&self.other_hosts).filter(|(_, (host, _))| host.is_script);
             let scripts = scripts.map(|(id, _)| NodeId(id)).collect();
-            let watched = if self.invariants.is_empty() { 0 } else { first };
+            let watched = if self.invariants.is_empty() { 0 } else { nodes };
             checkers.push(Box::new(MainReturns::new(scripts, watched)));
         }
+
         checkers.extend(self.checkers.iter().map(|build| build()));
         checkers
     }
@@ -535,14 +547,14 @@ impl<S: 'static, V: 'static> System for Cluster<S, V> {
 fn in_process(config: SystemConfig, service: HostCode, others: Vec<HostCode>) -> Box<dyn Host> {
     let config = Arc::new(config);
     let nodes = Nodes::new(move |id| {
-        let (host, code) = place(id, &config, &service, &others);
+        let (host, code) = context_and_code(id, &config, &service, &others);
         AsyncNode::new(host, code)
     });
     Box::new(nodes.with_kernel_hooks())
 }
 
-/// The context and the code of one host.
-pub(crate) fn place(
+/// The context and the code of one host. The nodes of the service have the lowest ids.
+pub(crate) fn context_and_code(
     id: NodeId,
     config: &Arc<SystemConfig>,
     service: &HostCode,

@@ -41,7 +41,9 @@ pub async fn read_to_string(path: impl AsRef<Path>) -> io::Result<String> {
 /// Creates or empties a file, and writes to it. This is neither atomic nor durable.
 pub async fn write(path: impl AsRef<Path>, contents: impl AsRef<[u8]>) -> io::Result<()> {
     let Some(process) = Process::current() else { return tokio::fs::write(path, contents).await };
-    let (path, bytes) = (on_disk(path)?, contents.as_ref().to_vec());
+    let path = on_disk(path)?;
+    let bytes = contents.as_ref().to_vec();
+
     let job = process.submit(move |disk| {
         with_file(disk, &path, &overwriting(), |disk, file| Ok(disk.write(file, 0, &bytes)?))
     });
@@ -51,7 +53,9 @@ pub async fn write(path: impl AsRef<Path>, contents: impl AsRef<[u8]>) -> io::Re
 /// Copies the content of a file, and returns its length.
 pub async fn copy(from: impl AsRef<Path>, to: impl AsRef<Path>) -> io::Result<u64> {
     let Some(process) = Process::current() else { return tokio::fs::copy(from, to).await };
-    let (from, to) = (on_disk(from)?, on_disk(to)?);
+    let from = on_disk(from)?;
+    let to = on_disk(to)?;
+
     let job = process.submit(move |disk| {
         require(!is_directory(disk, &from)?, ErrorKind::InvalidInput)?;
         with_file(disk, &to, &overwriting(), |disk, file| {
@@ -83,12 +87,15 @@ pub async fn try_exists(path: impl AsRef<Path>) -> io::Result<bool> {
 /// Renames a file or a directory atomically. It is durable after an fsync of the directory.
 pub async fn rename(from: impl AsRef<Path>, to: impl AsRef<Path>) -> io::Result<()> {
     let Some(process) = Process::current() else { return tokio::fs::rename(from, to).await };
-    let (from, to) = (on_disk(from)?, on_disk(to)?);
+    let from = on_disk(from)?;
+    let to = on_disk(to)?;
+
     let job = process.submit(move |disk| {
         for path in [&from, &to] {
             let (parent, _) = path.rsplit_once('/').unwrap_or_default();
             require(is_directory(disk, parent)?, ErrorKind::NotADirectory)?;
         }
+
         let moves_directory = is_directory(disk, &from)?;
         require(!to.starts_with(&format!("{from}/")), ErrorKind::InvalidInput)?;
         require(!from.starts_with(&format!("{to}/")), ErrorKind::DirectoryNotEmpty)?;
@@ -96,6 +103,7 @@ pub async fn rename(from: impl AsRef<Path>, to: impl AsRef<Path>) -> io::Result<
             require(moves_directory, ErrorKind::IsADirectory)?;
             require(disk.names(&to)?.is_empty(), ErrorKind::DirectoryNotEmpty)?;
         }
+
         Ok(disk.rename(&from, &to)?)
     });
     job.await
@@ -104,7 +112,9 @@ pub async fn rename(from: impl AsRef<Path>, to: impl AsRef<Path>) -> io::Result<
 /// Gives a file a second name.
 pub async fn hard_link(from: impl AsRef<Path>, to: impl AsRef<Path>) -> io::Result<()> {
     let Some(process) = Process::current() else { return tokio::fs::hard_link(from, to).await };
-    let (from, to) = (on_disk(from)?, on_disk(to)?);
+    let from = on_disk(from)?;
+    let to = on_disk(to)?;
+
     let job = process.submit(move |disk| {
         require(!is_directory(disk, &from)?, ErrorKind::PermissionDenied)?;
         with_file(disk, &from, File::options().read(true), |disk, file| Ok(disk.link(file, &to)?))
@@ -166,7 +176,11 @@ pub async fn remove_dir_all(path: impl AsRef<Path>) -> io::Result<()> {
 fn remove_tree(disk: &mut Disk<'_>, directory: &str) -> DiskResult {
     for name in disk.list(directory)? {
         let path = if directory.is_empty() { name } else { format!("{directory}/{name}") };
-        if is_directory(disk, &path)? { remove_tree(disk, &path) } else { disk.remove(&path) }?;
+        if is_directory(disk, &path)? {
+            remove_tree(disk, &path)?;
+        } else {
+            disk.remove(&path)?;
+        }
     }
     disk.remove(directory)
 }
@@ -193,6 +207,7 @@ fn on_disk(path: impl AsRef<Path>) -> io::Result<String> {
     if path.as_ref().as_os_str().is_empty() {
         return Err(ErrorKind::NotFound.into());
     }
+
     let mut names = Vec::new();
     for component in path.as_ref().components() {
         match component {

@@ -35,6 +35,7 @@ pub(crate) type Main = Arc<dyn Fn(HostContext, StateSlot) -> LocalFuture<()> + S
 pub(crate) type Execute =
     Arc<dyn Fn(HostContext, StateSlot, Operation) -> LocalFuture<Reply> + Send + Sync>;
 
+/// Wraps a host's start function: its value goes into the state slot, and an error ends the host.
 pub(crate) fn main_of<S: 'static>(
     start: impl AsyncFn(HostContext) -> Result<S> + Send + Sync + 'static,
 ) -> Main {
@@ -53,6 +54,7 @@ pub(crate) fn main_of<S: 'static>(
     })
 }
 
+/// Erases the types of a test's client function.
 pub(crate) fn execute_with<S: 'static, A: IntoReply>(
     client: impl AsyncFn(ClientContext<S>, Operation) -> A + Send + Sync + 'static,
 ) -> Execute {

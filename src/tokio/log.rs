@@ -26,6 +26,7 @@ pub(crate) fn capture<R>(machine: &mut Machine<'_>, run: impl FnOnce() -> R) -> 
     result
 }
 
+/// Records a claim of `elara_sdk` on the machine that is running.
 fn pass_on(claim: ServiceClaim<'_>) {
     Machine::current(|machine| match claim {
         ServiceClaim::Role { term, leads } => {
@@ -35,8 +36,11 @@ fn pass_on(claim: ServiceClaim<'_>) {
             machine.claim(Claim::Apply { index: LogIndex(index), digest: entry, request: None });
         }
         ServiceClaim::Snapshot { index, term, state } => {
-            let (index, generation) = (LogIndex(index), Generation(term));
-            machine.claim(Claim::Snapshot { index, generation, state });
+            machine.claim(Claim::Snapshot {
+                index: LogIndex(index),
+                generation: Generation(term),
+                state,
+            });
         }
         ServiceClaim::CoveragePoint(name) => machine.cover(interned(name)),
     });

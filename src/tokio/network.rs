@@ -22,6 +22,7 @@ use self::connections::{Connections, Listener};
 use self::ports::Ports;
 use self::udp::Mailbox;
 
+/// The network stack of one node.
 pub(crate) struct Network {
     host: IpHost,
     now: LocalTime,
@@ -31,7 +32,9 @@ pub(crate) struct Network {
     connections: Connections,
     listeners: Ports<Listener>,
     mailboxes: Ports<Mailbox>,
+    /// The packets that the node has sent to itself, until `deliver_local` takes them.
     loopback: VecDeque<IpPayload>,
+    /// The packets for other nodes, until the step ends.
     output: Vec<(NodeId, Packet)>,
 }
 
@@ -107,6 +110,7 @@ impl Waiters {
             ready!(tokio::task::coop::poll_proceed(context)).made_progress();
             return Poll::Ready(Ok(()));
         }
+
         if !self.0.iter().any(|waker| waker.will_wake(context.waker())) {
             self.0.push(context.waker().clone());
         }

@@ -43,6 +43,9 @@ use crate::{log, panics, sandbox, script};
 const HANDOVER_MIN: Duration = Duration::from_micros(5);
 const HANDOVER_MAX: Duration = Duration::from_micros(50);
 
+/// With a drifting clock, rounding may fire a timer a nanosecond early. Time must still pass.
+const TIMER_DELAY_MIN: Duration = Duration::from_micros(1);
+
 /// The functions of the test that run on one host.
 #[derive(Clone)]
 pub(crate) struct HostCode {
@@ -52,6 +55,7 @@ pub(crate) struct HostCode {
     pub skips_destructors: bool,
 }
 
+/// One host: its process, and the tokio runtime that runs its tasks.
 pub(crate) struct AsyncNode {
     code: HostCode,
     process: Arc<Process>,
@@ -114,6 +118,7 @@ impl AsyncNode {
         let execute = self.code.execute.clone();
         let state = Rc::clone(&self.state);
         let last_error = Rc::clone(&self.last_error);
+
         self.step(ctx, |process| {
             for Request { operation, token, .. } in requests {
                 let execute = execute.as_ref().expect("other hosts refuse requests at once");
@@ -143,6 +148,7 @@ impl AsyncNode {
         }
     }
 
+    /// Applies `input`, runs the tasks until all of them wait, and passes on their output.
     fn step(&mut self, ctx: &mut Context<'_, Self>, input: impl FnOnce(&Process)) {
         if self.is_paused() {
             return self.step_network(ctx, input);
@@ -152,6 +158,7 @@ impl AsyncNode {
         let Self { process, runtime, clocks, code, state, view, .. } = self;
         let now = ctx.now();
         *clocks = (now, ctx.wall_clock().time);
+
         let run_tasks = || {
             let seed = || Machine::current(|machine| machine.random().word());
             let is_fifo = process.host.config.has_fifo_tasks();
@@ -163,6 +170,7 @@ impl AsyncNode {
             *view = code.view.as_ref().and_then(|view| view.of(state));
             next
         };
+
         let ending = log::capture(ctx.machine(), || run_code(process, *clocks, run_tasks));
         let mut next = match ending {
             // An escape also fails its call, so a panic or an error may only be its consequence.
@@ -174,8 +182,11 @@ impl AsyncNode {
 
         let mut network = process.network();
         network.take_output().for_each(|(to, packet)| ctx.send(to, packet));
-        next = network.next_timeout().map_or(next, |timeout| timeout.min(next));
+        if let Some(timeout) = network.next_timeout() {
+            next = next.min(timeout);
+        }
         drop(network);
+
         if self.jobs.run(&mut ctx.disk()) {
             next = next.min(ctx.now() + ctx.random().duration(HANDOVER_MIN, HANDOVER_MAX));
         }
@@ -184,8 +195,7 @@ impl AsyncNode {
 }
 
 fn wake_at(time: LocalTime, ctx: &mut Context<'_, AsyncNode>) {
-    // With a drifting clock, rounding may fire a timer a nanosecond early. Time must still pass.
-    ctx.set_timer(Wake, time.since(ctx.now()).max(Duration::from_micros(1)));
+    ctx.set_timer(Wake, time.since(ctx.now()).max(TIMER_DELAY_MIN));
 }
 
 impl Node for AsyncNode {
@@ -232,10 +242,10 @@ impl Node for AsyncNode {
     }
 
     fn waits_for(&self) -> String {
-        let error = self.last_error.get();
-        error.map_or_else(String::new, |error| {
-            format!("the end of its errors; the last was {error:?}")
-        })
+        match self.last_error.get() {
+            Some(error) => format!("the end of its errors; the last was {error:?}"),
+            None => String::new(),
+        }
     }
 }
 
@@ -284,8 +294,13 @@ impl KernelHooks<Self> for AsyncNode {
         if self.code.view.is_some() {
             return self.view.as_deref();
         }
+
+        // Invariants see only the nodes of the service.
         let host = &self.process.host;
-        self.state.get().filter(|_| host.index() < host.nodes).map(|state| &**state)
+        if host.index() >= host.nodes {
+            return None;
+        }
+        self.state.get().map(|state| &**state)
     }
 }
 

@@ -14,7 +14,7 @@ use elara_base::node::hosted::panic_text;
 use crate::process::Process;
 use crate::sandbox;
 
-/// In place of the message of a panic that our hook has not seen.
+/// The text that stands in for the message of a panic that our hook has not seen.
 pub(crate) const HIDDEN: &str = "the service's own panic hook has taken the message; see its \
     output, or set that hook only in `main`";
 
@@ -80,7 +80,7 @@ pub(crate) fn install_hook() {
     IS_INSTALLED.store(true, Ordering::Release);
 }
 
-/// Returns whether this is the panic that fails the run.
+/// Records the message of a node's panic. Returns whether this is the panic that fails the run.
 fn record(panic: &PanicHookInfo<'_>, process: &Process) -> bool {
     let message = panic_text(panic.payload());
     let latest = LATEST.replace(panic.to_string().replace('\n', " "));
@@ -94,15 +94,19 @@ fn record(panic: &PanicHookInfo<'_>, process: &Process) -> bool {
             ),
         });
     }
+
     if process.has_exited() {
         return false;
     }
 
-    let earlier = FIRST.take();
-    let is_first = earlier.is_none();
-    FIRST.set(earlier.or_else(|| match remedy(message) {
-        Some(remedy) => Some(format!("{message} (under elara, {remedy})")),
-        None => Some(message.to_owned()),
+    if let Some(earlier) = FIRST.take() {
+        FIRST.set(Some(earlier));
+        return false;
+    }
+
+    FIRST.set(Some(match remedy(message) {
+        Some(remedy) => format!("{message} (under elara, {remedy})"),
+        None => message.to_owned(),
     }));
-    is_first
+    true
 }

@@ -45,6 +45,8 @@ macro_rules! either {
 }
 pub(crate) use either;
 
+/// The state that a node shares with its sockets and files.
+///
 /// The handles of tokio are `Send` and `Sync`, so this is too. Only one thread ever uses it.
 pub(crate) struct Process {
     pub host: HostContext,
@@ -75,8 +77,13 @@ impl From<DiskError> for JobError {
 impl Process {
     pub fn new(host: HostContext, network: Network) -> (Arc<Self>, JobQueue) {
         let (jobs, waiting) = mpsc::channel();
-        let (has_disk_error, has_exited) = (false.into(), false.into());
-        let process = Self { host, network: network.into(), jobs, has_disk_error, has_exited };
+        let process = Self {
+            host,
+            network: network.into(),
+            jobs,
+            has_disk_error: false.into(),
+            has_exited: false.into(),
+        };
         (Arc::new(process), JobQueue { waiting, fsyncs: Fsyncs::new() })
     }
 
@@ -133,6 +140,7 @@ impl Process {
         if sandbox::has_escaped() || !self.end() {
             return;
         }
+
         Machine::current(|machine| {
             if self.has_disk_error.load(Ordering::Relaxed) {
                 machine.stop(interned(&format!("after a disk error, {error}")));
@@ -166,12 +174,14 @@ pub(crate) struct JobQueue {
 impl JobQueue {
     /// Runs the waiting jobs. Returns whether one is complete, so that a task may go on.
     pub fn run(&mut self, disk: &mut Disk<'_>) -> bool {
-        let mut unfinished = self.fsyncs.len();
+        let mut started = self.fsyncs.len();
         for job in self.waiting.try_iter() {
             job(disk, &mut self.fsyncs);
-            unfinished += 1;
+            started += 1;
         }
-        self.fsyncs.len() < unfinished
+
+        // Each job but an fsync completes at once.
+        self.fsyncs.len() < started
     }
 
     pub fn complete_fsync(&mut self, ticket: DiskTicket, result: DiskResult) {
@@ -200,9 +210,12 @@ impl<T> Future for Completion<T> {
 
 /// Passes an error of the disk on to the running process.
 fn report(error: DiskError) -> io::Error {
-    if let Some(process) = Process::current().filter(|_| error.is_fault()) {
+    if error.is_fault()
+        && let Some(process) = Process::current()
+    {
         process.has_disk_error.store(true, Ordering::Relaxed);
     }
+
     let kind = match error {
         DiskError::NotFound => io::ErrorKind::NotFound,
         DiskError::Exists => io::ErrorKind::AlreadyExists,

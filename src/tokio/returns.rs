@@ -21,7 +21,7 @@ pub(crate) struct MainReturns {
     scripts: Vec<NodeId>,
     /// The number of nodes at which invariants look.
     watched: u32,
-    /// Those of them that run, but have no state yet.
+    /// The watched nodes that run, but whose service has not returned its state yet.
     starting: BTreeSet<NodeId>,
     /// The faults of scripts that are in effect.
     active_faults: BTreeSet<u32>,

@@ -21,6 +21,9 @@ use crate::sandbox;
 /// The resolution of tokio's timers.
 const TICK: Duration = Duration::from_millis(1);
 
+/// The period of a timer that is always set, so that tokio never sleeps without a timeout.
+const SLEEP_MAX: Duration = Duration::from_secs(86_400);
+
 thread_local! {
     /// Whether tokio has run out of work, and is on its way to sleep.
     static IS_PARKING: Cell<bool> = const { Cell::new(false) };
@@ -62,12 +65,13 @@ impl SteppedRuntime {
             builder.on_thread_park(|| IS_PARKING.set(true));
             builder.on_thread_unpark(|| IS_PARKING.set(false));
         }
+
         let runtime = builder.build_local(LocalOptions::default());
         let runtime = runtime.expect("a runtime without I/O needs no resources");
-        // With this timer, tokio never sleeps without a timeout.
+
         runtime.spawn_local(async {
             loop {
-                tokio::time::sleep(Duration::from_secs(86_400)).await;
+                tokio::time::sleep(SLEEP_MAX).await;
             }
         });
         Self { runtime, started_at: now, paused_at: is_paused.then_some(now) }
@@ -77,6 +81,7 @@ impl SteppedRuntime {
     /// Returns the time before which no timer of tokio fires.
     pub fn step(&mut self, now: LocalTime, input: impl FnOnce()) -> LocalTime {
         let passed = self.paused_at.as_mut().map(|at| now.since(std::mem::replace(at, now)));
+
         IDLE_FOR.set(None);
         let idle_for = self.runtime.block_on(async {
             if let Some(passed) = passed {
@@ -90,13 +95,13 @@ impl SteppedRuntime {
             })
             .await
         });
+
         // Timers fire at ticks. Before version 1.55, tokio sleeps for whole ticks, and so past
         // them.
         let wakes_at = now + idle_for;
         let ticks = wakes_at.since(self.started_at).as_millis() as u64;
-        Some(self.started_at + Duration::from_millis(ticks))
-            .filter(|tick| now < *tick)
-            .unwrap_or(wakes_at)
+        let last_tick = self.started_at + Duration::from_millis(ticks);
+        if now < last_tick { last_tick } else { wakes_at }
     }
 
     /// Drops all tasks, and the state of their service, whose destructor may expect a runtime.

@@ -101,6 +101,7 @@ struct Clocks {
     monotonic: Duration,
     /// Since 1970.
     wall: Duration,
+    /// How often the node has read a clock in this step.
     readings: u32,
 }
 
@@ -116,6 +117,7 @@ pub(crate) fn enclose(seed: u64, fixtures: &[PathBuf], run: impl FnOnce() + Send
             watched.run(run);
         });
         let thread = thread.expect("the machine can start a thread");
+
         watchdog.wait(seed);
         thread.join().unwrap_or_else(|panic| resume_unwind(panic));
     });
@@ -141,9 +143,15 @@ pub(crate) fn is_available() -> bool {
 
 /// The sources of nondeterminism that remain in this program, each with its remedy.
 pub(crate) fn leaks() -> Vec<&'static str> {
-    let of_build = [(is_available(), NO_SANDBOX), (cfg!(tokio_unstable), UNSEEDED)];
-    let of_build = of_build.into_iter().filter(|(is_closed, _)| !is_closed);
-    of_build.map(|(_, leak)| leak).chain(LEAKS).collect()
+    let mut leaks = Vec::new();
+    if !is_available() {
+        leaks.push(NO_SANDBOX);
+    }
+    if !cfg!(tokio_unstable) {
+        leaks.push(UNSEEDED);
+    }
+    leaks.extend(LEAKS);
+    leaks
 }
 
 /// Whether the overrides apply to this thread.
@@ -165,6 +173,7 @@ pub(crate) fn enter<R>(
     };
     CLOCKS.set(ENTROPY.with_borrow(Option::is_some).then_some(clocks));
     HAS_UNWOUND.set(false);
+
     let result = watchdog::step(run);
     CLOCKS.set(None);
     (result, ESCAPE.take())
@@ -176,8 +185,11 @@ pub(crate) fn without_clock<R>(invariant: impl FnOnce() -> R) -> Option<R> {
     let ((result, clocks), _) = enter(LocalTime::ZERO, WallTime::ZERO, || {
         (catch_unwind(AssertUnwindSafe(invariant)), CLOCKS.get())
     });
-    let is_timeless = clocks.is_none_or(|clocks| clocks.readings == 0);
-    is_timeless.then(|| result.unwrap_or_else(|panic| resume_unwind(panic)))
+
+    if clocks.is_some_and(|clocks| clocks.readings > 0) {
+        return None;
+    }
+    Some(result.unwrap_or_else(|panic| resume_unwind(panic)))
 }
 
 /// Whether the running node has tried to leave the simulation.
@@ -209,9 +221,11 @@ fn read_clocks() -> Option<Clocks> {
     count_readings(1)
 }
 
+/// Adds to the running node's readings of its clocks, and fails the node if it seems to spin.
 fn count_readings(count: u32) -> Option<Clocks> {
     let clocks = CLOCKS.get()?;
     CLOCKS.set(Some(Clocks { readings: clocks.readings.saturating_add(count), ..clocks }));
+
     if clocks.readings >= CLOCK_READINGS_MAX {
         forbid(SPINS);
         runtime::end_step(Duration::ZERO);
@@ -233,6 +247,7 @@ fn on_timed_wait(timeout: Duration) {
 fn forbid(reason: &'static str) -> bool {
     let Some(mut clocks) = CLOCKS.get() else { return false };
     ESCAPE.set(ESCAPE.get().or(Some(reason)));
+
     // The step must still end, even if the code goes on trying until some deadline.
     clocks.monotonic += Duration::from_millis(1);
     clocks.wall += Duration::from_millis(1);

@@ -148,7 +148,9 @@ impl<S: 'static> ScriptContext<S> {
     }
 
     async fn begin(&self, fault: ScriptFault) -> ActiveFault {
-        let number = self.faults_begun.replace(self.faults_begun.get() + 1);
+        let number = self.faults_begun.get();
+        self.faults_begun.set(number + 1);
+
         carry_out(ScriptOrder::Begin(number, fault)).await;
         ActiveFault(number)
     }

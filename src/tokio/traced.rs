@@ -45,6 +45,7 @@ impl<S: 'static, V: 'static> Cluster<S, V> {
         if let Some(obstacle) = self.obstacle(&command) {
             panic!("this cluster cannot be traced: {obstacle}");
         }
+
         let node = env::var(NODE).ok();
         if node.as_deref() == Some(name) {
             guest::run(&self.service, &self.other_code(), self.log_level);
@@ -66,6 +67,7 @@ impl<S: 'static, V: 'static> Cluster<S, V> {
         static DEFINED: Mutex<BTreeMap<String, Vec<Closure>>> = Mutex::new(BTreeMap::new());
         let mut defined = DEFINED.lock().unwrap_or_else(PoisonError::into_inner);
         let description = self.description();
+
         Some(if self.closures.iter().any(|closure| closure.captures) {
             "its functions capture variables, such as an argument of proptest or of a loop, which \
             would have other values in the nodes' processes; use constants"

@@ -72,6 +72,7 @@ impl OpenOptions {
             let file = SimulatedFile::open(process, super::on_disk(path)?, self.clone()).await?;
             return Ok(File(Either::Simulated(file)));
         }
+
         let mut options = tokio::fs::OpenOptions::new();
         options.read(self.read).write(self.write).append(self.append).truncate(self.truncate);
         options.create(self.create).create_new(self.create_new);
@@ -98,7 +99,7 @@ impl File {
 
     /// Creates or empties a file, for writing.
     pub async fn create(path: impl AsRef<Path>) -> io::Result<Self> {
-        Self::options().write(true).create(true).truncate(true).open(path).await
+        super::overwriting().open(path).await
     }
 
     /// Creates a file that must not exist, for reading and writing.

@@ -26,6 +26,7 @@ pub(super) struct SimulatedFile {
     seek: Option<Completion<u64>>,
 }
 
+/// The state that all duplicates of an open file share.
 struct Descriptor {
     process: Arc<Process>,
     path: String,
@@ -37,8 +38,10 @@ struct Descriptor {
 
 impl Descriptor {
     fn writable(&self) -> Result<FileId, JobError> {
-        let file = self.file.filter(|_| self.options.write || self.options.append);
-        file.ok_or(JobError::Other(ErrorKind::InvalidInput))
+        match self.file {
+            Some(file) if self.options.write || self.options.append => Ok(file),
+            _ => Err(JobError::Other(ErrorKind::InvalidInput)),
+        }
     }
 
     fn metadata(&self, disk: &mut Disk<'_>) -> Result<Metadata, JobError> {
@@ -70,13 +73,16 @@ fn open(
     let is_valid = if append {
         !truncate || create_new
     } else {
-        write || read && !(truncate || create || create_new)
+        write || (read && !truncate && !create && !create_new)
     };
     require(is_valid, ErrorKind::InvalidInput)?;
+
     if is_directory(disk, path) == Ok(true) {
         require(!create_new, ErrorKind::AlreadyExists)?;
-        return require(!write && !append, ErrorKind::IsADirectory).map(|()| None);
+        require(!write && !append, ErrorKind::IsADirectory)?;
+        return Ok(None);
     }
+
     let mode = match (create_new, create) {
         (true, _) => OpenMode::New,
         (false, true) => OpenMode::Any,
@@ -165,6 +171,7 @@ impl SimulatedFile {
                 Ok(bytes)
             }));
         }
+
         let bytes = ready!(finish(&mut self.read, context))?.unwrap_or_default();
         let count = bytes.len().min(buffer.remaining());
         buffer.put_slice(&bytes[..count]);
@@ -180,9 +187,11 @@ impl SimulatedFile {
         ready!(self.poll_flush(context))?;
         let count = bytes.len().min(TRANSFER_MAX);
         let bytes = bytes[..count].to_vec();
+
         self.read = None;
         self.write = Some(self.submit(move |descriptor, disk| {
-            let (file, mut start) = (descriptor.writable()?, descriptor.position());
+            let file = descriptor.writable()?;
+            let mut start = descriptor.position();
             if descriptor.options.append {
                 start = disk.append(file, &bytes)?;
             } else {
@@ -202,6 +211,7 @@ impl SimulatedFile {
         if self.seek.is_some() {
             return Err(io::Error::other("another seek is in progress"));
         }
+
         self.read = None;
         self.seek = Some(self.submit(move |descriptor, disk| {
             let position = match to {

@@ -83,9 +83,11 @@ impl ToSocketAddrs for str {
         if let Ok(address) = self.parse() {
             return Ok(vec![address]);
         }
+
         let (name, port) =
             self.rsplit_once(':').ok_or_else(|| invalid("invalid socket address"))?;
-        (name, port.parse().map_err(|_| invalid("invalid port value"))?).resolve_among(hosts)
+        let port: u16 = port.parse().map_err(|_| invalid("invalid port value"))?;
+        (name, port).resolve_among(hosts)
     }
 }
 

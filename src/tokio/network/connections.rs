@@ -29,7 +29,8 @@ pub(super) struct Connections {
     changed: Vec<usize>,
 }
 
-/// It exists before its stream is accepted, and outlives it until the connection is closed.
+/// One end of a connection. It exists before its stream is accepted, and outlives the stream until
+/// the connection is closed.
 pub(super) struct Socket {
     pub connection: Connection,
     pub owner: Owner,
@@ -39,6 +40,7 @@ pub(super) struct Socket {
     timer: Option<LocalTime>,
 }
 
+/// The handle that keeps a socket alive.
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum Owner {
     /// Its handshake is not complete, or its stream was dropped.
@@ -64,7 +66,8 @@ impl Socket {
         *phase != Phase::Opening && (sender.buffered() < SEND_BUFFER || sender.is_closed())
     }
 
-    /// Otherwise the peer must learn that data was lost, or that nobody has accepted it.
+    /// Whether closing sends a FIN. Otherwise a reset tells the peer that data was lost, or that
+    /// nobody has accepted the connection.
     fn closes_in_order(&self) -> bool {
         let Connection { phase, receiver, .. } = &self.connection;
         *phase == Phase::Open && receiver.unread() == 0 && self.owner != Owner::Listener
@@ -72,10 +75,11 @@ impl Socket {
 }
 
 impl Network {
-    /// Sends a request, and returns the key of its socket.
+    /// Sends a SYN from a free port, and returns the key of the new socket.
     pub(super) fn connect(&mut self, to: SocketAddr) -> io::Result<usize> {
         let route = self.host.route((Ipv4Addr::UNSPECIFIED, 0).into(), to)?;
         let number = self.next_number();
+
         let Connections { sockets, routes, .. } = &self.connections;
         // A connection in TIME-WAIT makes way, as with `tcp_tw_reuse`.
         let is_free = |route: &Route| {
@@ -85,6 +89,7 @@ impl Network {
         let with_port = |port| Route { from: (route.from.ip(), port).into(), ..route };
         let route = ephemeral(number).map(with_port).find(is_free);
         let route = route.ok_or(ErrorKind::AddrNotAvailable)?;
+
         let connection = Connection::open(route, number, self.settings(route.to), self.now);
         Ok(self.attach(connection, Owner::Stream))
     }
@@ -99,11 +104,18 @@ impl Network {
         }
     }
 
+    /// Adds a socket for a connection, in place of one in TIME-WAIT. Returns its key.
     fn attach(&mut self, connection: Connection, owner: Owner) -> usize {
         let route = connection.route;
-        let (readers, writers) = Default::default();
-        let socket = Socket { connection, owner, readers, writers, timer: None };
+        let socket = Socket {
+            connection,
+            owner,
+            readers: Waiters::default(),
+            writers: Waiters::default(),
+            timer: None,
+        };
         let key = self.connections.sockets.insert(socket);
+
         if let Some(earlier) = self.connections.routes.insert(route, key) {
             let connection = &mut self.connections.sockets[earlier].connection;
             assert!(connection.phase == Phase::TimeWait, "a route has one connection");
@@ -114,8 +126,8 @@ impl Network {
         key
     }
 
-    /// Follows each change of a socket. It wakes the tasks, and plans the next segments or releases
-    /// what has ended.
+    /// Call this after each change of a socket. It wakes the waiting tasks, and then plans the next
+    /// segments, or releases a closed connection.
     pub(super) fn settle(&mut self, key: usize) {
         let Connections { sockets, routes, timers, changed } = &mut self.connections;
         let socket = &mut sockets[key];
@@ -125,6 +137,7 @@ impl Network {
         if socket.is_writable() {
             socket.writers.wake();
         }
+
         let route = socket.connection.route;
         if socket.connection.phase == Phase::Closed {
             if routes.get(&route) == Some(&key) {
@@ -149,12 +162,17 @@ impl Network {
         while let Some(segment) = self.connections.sockets[key].connection.next(self.now) {
             self.send_segment(segment);
         }
+
         let Connections { sockets, timers, .. } = &mut self.connections;
         let next = sockets[key].connection.next_timeout();
         let before = std::mem::replace(&mut sockets[key].timer, next);
         if before != next {
-            before.map(|at| timers.remove(&(at, key)));
-            timers.extend(next.map(|at| (at, key)));
+            if let Some(at) = before {
+                timers.remove(&(at, key));
+            }
+            if let Some(at) = next {
+                timers.insert((at, key));
+            }
         }
     }
 
@@ -191,6 +209,7 @@ impl Network {
         let Some(&key) = self.connections.routes.get(&segment.route.reversed()) else {
             return self.receive_unknown(&segment);
         };
+
         let connection = &mut self.connections.sockets[key].connection;
         match (connection.phase, &segment.content) {
             _ if connection.owns(&segment) => self.receive_known(key, segment),
@@ -208,6 +227,8 @@ impl Network {
         if connection.is_orphan && connection.has_new_bytes(&segment) {
             return self.abort(key);
         }
+
+        // The last segment of the handshake makes the connection ready to be accepted.
         if connection.phase == Phase::HalfOpen && matches!(segment.content, Content::Data { .. }) {
             let Some(listener) = self.listeners.find(segment.route.to) else {
                 return self.abort(key);
@@ -219,9 +240,11 @@ impl Network {
         connection.receive(segment, self.now);
     }
 
+    /// Handles a segment that belongs to no connection: a SYN for a listener opens one.
     fn receive_unknown(&mut self, segment: &TcpSegment) {
         if segment.content == Content::Open && self.listeners.find(segment.route.to).is_some() {
-            let (number, settings) = (self.next_number(), self.settings(segment.route.from));
+            let number = self.next_number();
+            let settings = self.settings(segment.route.from);
             self.attach(Connection::accept(segment, number, settings, self.now), Owner::Nobody);
         } else if segment.is_refused() {
             self.send_segment(segment.refusal());
@@ -254,11 +277,13 @@ impl Network {
         count
     }
 
-    /// The stream or the listener that has owned this socket is dropped.
+    /// Closes a socket whose stream or listener is dropped.
     pub(super) fn close(&mut self, key: usize) {
         let socket = &mut self.connections.sockets[key];
         let is_in_order = socket.closes_in_order();
-        (socket.owner, socket.connection.is_orphan) = (Owner::Nobody, true);
+        socket.owner = Owner::Nobody;
+        socket.connection.is_orphan = true;
+
         if is_in_order {
             socket.connection.close();
         } else if !socket.connection.has_ended() {
@@ -279,6 +304,7 @@ impl Network {
                 self.abort(key);
             }
         }
+
         self.loopback.clear();
         std::mem::take(&mut self.output)
     }

@@ -15,7 +15,7 @@ pub(super) fn ephemeral(start: u64) -> impl Iterator<Item = u16> {
     (first..EPHEMERAL.end).chain(EPHEMERAL.start..first)
 }
 
-/// A node has few bound sockets, so this is a list.
+/// The bound sockets, with their addresses. A node has few of them, so this is a list.
 pub(super) struct Ports<T>(Vec<(SocketAddr, T)>);
 
 impl<T> Default for Ports<T> {
@@ -36,6 +36,7 @@ impl<T: Default> Ports<T> {
         if !ip.is_unspecified() && !host.owns(ip) {
             return Err(ErrorKind::AddrNotAvailable.into());
         }
+
         let is_free = |port: &u16| {
             let mut others = self.0.iter().filter(|(other, _)| other.port() == *port);
             !others.any(|(other, _)| covers(other.ip(), ip) || covers(ip, other.ip()))
@@ -44,6 +45,7 @@ impl<T: Default> Ports<T> {
             0 => ephemeral(number).find(is_free),
             port => Some(port).filter(is_free),
         };
+
         let address = SocketAddr::new(ip, port.ok_or(ErrorKind::AddrInUse)?);
         self.0.push((address, T::default()));
         Ok(address)
@@ -68,5 +70,5 @@ impl<T: Default> Ports<T> {
 
 /// `0.0.0.0` covers all of IPv4, and `::` covers both families.
 fn covers(bound: IpAddr, ip: IpAddr) -> bool {
-    bound == ip || bound.is_unspecified() && (bound.is_ipv6() || ip.is_ipv4())
+    bound == ip || (bound.is_unspecified() && (bound.is_ipv6() || ip.is_ipv4()))
 }

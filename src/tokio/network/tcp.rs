@@ -26,7 +26,8 @@ pub(crate) struct SimulatedListener {
 impl SimulatedListener {
     pub fn bind(process: &Arc<Process>, address: SocketAddr) -> io::Result<Self> {
         let mut network = process.network();
-        let (host, number) = (network.host, network.next_number());
+        let host = network.host;
+        let number = network.next_number();
         let address = network.listeners.bind(host, address, number)?;
         Ok(Self { process: Arc::clone(process), address })
     }
@@ -44,6 +45,7 @@ impl SimulatedListener {
         ready!(listener.waiters.poll(!listener.backlog.is_empty(), context))?;
         let key = listener.backlog.pop_front().expect("the listener is ready");
         drop(network);
+
         let stream = SimulatedStream::new(&self.process, key, self.address.is_ipv6());
         let peer = stream.route.to;
         Poll::Ready(Ok((stream, peer)))
@@ -73,6 +75,7 @@ impl SimulatedStream {
     fn new(process: &Arc<Process>, key: usize, is_ipv6: bool) -> Self {
         let socket = &mut process.network().connections.sockets[key];
         socket.owner = Owner::Stream;
+
         let Route { from, to } = socket.connection.route;
         let route = Route { from: shown(from, is_ipv6), to: shown(to, is_ipv6) };
         Self { process: Arc::clone(process), key, route, nodelay: false.into() }
@@ -81,11 +84,13 @@ impl SimulatedStream {
     pub async fn connect(process: &Arc<Process>, to: SocketAddr) -> io::Result<Self> {
         let key = process.network().connect(canonical(to))?;
         process.network().deliver_local();
+
         let stream = Self::new(process, key, to.is_ipv6());
         stream.writable().await?;
         stream.take_error()?.map_or(Ok(stream), Err)
     }
 
+    /// Changes the connection, and then wakes tasks and sends segments as the change requires.
     fn change<R>(&self, change: impl FnOnce(&mut Connection) -> R) -> R {
         let mut network = self.process.network();
         let result = change(&mut network.connections.sockets[self.key].connection);
@@ -158,6 +163,7 @@ impl SimulatedStream {
             if connection.has_ended() || connection.sender.is_closed() {
                 return Err(connection.error.take().unwrap_or(ErrorKind::BrokenPipe).into());
             }
+
             let count = bytes.len().min(SEND_BUFFER - connection.sender.buffered());
             if count == 0 && !bytes.is_empty() {
                 return Err(ErrorKind::WouldBlock.into());

@@ -22,6 +22,10 @@ const DATAGRAM_BYTES_MAX: usize = 65_507;
 /// About as many small datagrams as fit into Linux's default receive buffer. More are lost.
 const QUEUE_MAX: usize = 256;
 
+/// Linux's `ip_default_ttl`.
+const HOP_LIMIT: u8 = 64;
+
+/// The receiving side of a bound UDP socket.
 #[derive(Default)]
 pub(super) struct Mailbox {
     queue: VecDeque<Datagram>,
@@ -73,7 +77,8 @@ pub(crate) struct SimulatedUdp {
 impl SimulatedUdp {
     pub fn bind(process: &Arc<Process>, address: SocketAddr) -> io::Result<Self> {
         let mut network = process.network();
-        let (host, number) = (network.host, network.next_number());
+        let host = network.host;
+        let number = network.next_number();
         let address = network.mailboxes.bind(host, address, number)?;
         Ok(Self { process: Arc::clone(process), address })
     }
@@ -103,9 +108,10 @@ impl SimulatedUdp {
             return Err(io::Error::other("message too long"));
         }
         self.mailbox(Mailbox::take_error)?;
+
         let mut network = self.process.network();
         let route = network.host.route(self.address, canonical(to))?;
-        let header = Header { hop_limit: 64, traffic_class: 0 };
+        let header = Header { hop_limit: HOP_LIMIT, traffic_class: 0 };
         let datagram = Datagram { route, bytes: bytes.to_vec(), header };
         network.transmit(route.to, IpPayload::Datagram(Box::new(datagram)));
         network.deliver_local();

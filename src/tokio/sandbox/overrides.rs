@@ -45,10 +45,12 @@ macro_rules! overrides {
             type Function = unsafe extern $abi fn($($type),*) -> $result;
             // No `OnceLock`, because that would call `syscall`.
             static REAL: AtomicPtr<c_void> = AtomicPtr::new(ptr::null_mut());
+
             let simulated = $body;
             if let Some(result) = simulated {
                 return result;
             }
+
             let mut real = REAL.load(Ordering::Relaxed);
             if real.is_null() {
                 let name = concat!(stringify!($name), "\0");
@@ -57,6 +59,7 @@ macro_rules! overrides {
                 assert!(!real.is_null(), "the C library has {name}");
                 REAL.store(real, Ordering::Relaxed);
             }
+
             // SAFETY: it is the function that the caller has meant, and it gets the same arguments.
             unsafe { mem::transmute::<*mut c_void, Function>(real)($($argument),*) }
         }
@@ -251,6 +254,7 @@ unsafe fn futex(operation: c_int, timeout: *const timespec) -> Option<c_long> {
         libc::FUTEX_WAIT_BITSET => true,
         _ => return None,
     };
+
     // SAFETY: the timeout of a wait is null, or points to a `timespec`.
     let time = unsafe { timeout.as_ref() }?;
     let now = read_clocks()?.monotonic;

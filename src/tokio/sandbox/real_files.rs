@@ -11,11 +11,11 @@ use elara_base::primitives::names::interned;
 
 use crate::sandbox::forbid;
 
-/// They have time zones, certificates and libraries, and no data of a service.
+/// These folders hold time zones, certificates and libraries, and no data of a service.
 const SYSTEM_FOLDERS: [&str; 8] =
     ["/dev", "/etc", "/lib", "/lib64", "/nix", "/proc", "/sys", "/usr"];
 
-/// They tell the number of processors, or lead to a container's share of them.
+/// These files reveal the number of processors, or lead to a container's share of them.
 const HIDDEN_FILES: [&str; 2] = ["/proc/cpuinfo", "/proc/self/cgroup"];
 
 /// A backtrace reads the symbols of the test program, and looks for more beside it.

@@ -11,9 +11,10 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender};
 use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
-/// The real time between two looks. We count looks, so that an hour in a debugger is only one.
-const LOOK_INTERVAL: Duration = Duration::from_secs(1);
-const LOOKS_MAX: u32 = 15;
+/// The real time between two checks. We count checks, so that an hour in a debugger is only one.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// A node that stays in one step for this many checks is stuck.
+const CHECKS_MAX: u32 = 15;
 
 const STUCK: &str = "it spins without an `await`, or blocks its only thread in a lock, a channel \
     or a `block_on`; await a sleep or an async lock or channel, or use `Cluster::traced`";
@@ -25,13 +26,13 @@ thread_local! {
     static PROGRESS: RefCell<Progress> = RefCell::default();
 }
 
-/// The end for the thread that waits for a run.
+/// Watches a run from the thread that waits for it.
 pub(super) struct Watchdog {
     progress: Progress,
     end: Receiver<()>,
 }
 
-/// The end for the thread of the run.
+/// The counterpart of a [`Watchdog`] on the thread of the run. Dropping it ends the watch.
 pub(super) struct Watched {
     progress: Progress,
     _is_running: Sender<()>,
@@ -48,15 +49,16 @@ impl Watchdog {
     /// Returns when the run has ended.
     pub fn wait(self, seed: u64) {
         let mut previous = 0;
-        let mut looks = 0;
-        while self.end.recv_timeout(LOOK_INTERVAL) == Err(RecvTimeoutError::Timeout) {
+        let mut checks = 0;
+        while self.end.recv_timeout(CHECK_INTERVAL) == Err(RecvTimeoutError::Timeout) {
             let progress = self.progress.load(Ordering::Relaxed);
             let is_in_same_step = progress == previous && progress % 2 == 1;
-            looks = if is_in_same_step { looks + 1 } else { 0 };
+            checks = if is_in_same_step { checks + 1 } else { 0 };
             previous = progress;
 
-            if looks == LOOKS_MAX {
-                abort(seed, &format!("for {:?} of real time, {STUCK}", LOOKS_MAX * LOOK_INTERVAL));
+            if checks == CHECKS_MAX {
+                let waited = CHECKS_MAX * CHECK_INTERVAL;
+                abort(seed, &format!("for {waited:?} of real time, {STUCK}"));
             }
         }
     }
@@ -78,6 +80,7 @@ pub(super) fn step<R>(run: impl FnOnce() -> R) -> R {
     result
 }
 
+/// Ends the whole test program, with the reason and the command that repeats the run.
 pub(super) fn abort(seed: u64, reason: &str) -> ! {
     // The test harness would capture `eprintln!`, and never get to show it.
     _ = writeln!(

@@ -8,6 +8,9 @@ use elara_base::node::hosted::panic_text;
 
 use crate::panics::remedy;
 
+/// The exit code of a Rust program whose main thread panics.
+const PANIC_EXIT_CODE: i32 = 101;
+
 /// Makes each later panic, in any task or thread, print its backtrace and end the process.
 /// `RUST_BACKTRACE` would also slow down each error of `anyhow`.
 pub(super) fn exit_at_panics() {
@@ -18,8 +21,9 @@ pub(super) fn exit_at_panics() {
         if let Some(remedy) = remedy(panic_text(panic.payload())) {
             eprintln!("under elara, {remedy}");
         }
+
         let frames = own_frames(&Backtrace::force_capture().to_string());
         eprintln!("stack backtrace:\n  {}", frames.join("\n  "));
-        std::process::exit(101);
+        std::process::exit(PANIC_EXIT_CODE);
     }));
 }

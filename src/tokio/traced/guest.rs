@@ -20,7 +20,7 @@ use tokio::runtime::{Builder, LocalOptions, LocalRuntime};
 use tokio::task::spawn_local;
 use tracing_core::{Dispatch, LevelFilter, dispatcher};
 
-use crate::cluster::place;
+use crate::cluster::context_and_code;
 use crate::host::{Execute, StateSlot};
 use crate::log::NodeLog;
 use crate::node::HostCode;
@@ -47,7 +47,7 @@ pub(super) fn run(service: &HostCode, others: &[HostCode], level: LevelFilter) -
         let input = io::stdin().as_fd().try_clone_to_owned().and_then(Receiver::from_owned_fd);
         let mut lines = BufReader::new(input.expect("elara writes to a pipe")).lines();
         let (id, config) = initialise(&mut lines).await;
-        let (host, code) = place(id, &config.into(), service, others);
+        let (host, code) = context_and_code(id, &config.into(), service, others);
 
         let state = StateSlot::default();
         if let Some(client) = code.execute {
