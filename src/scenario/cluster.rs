@@ -5,15 +5,15 @@ use std::cell::RefCell;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::sorted::SortedSet;
 use elara_simulation::world::cluster::{Cluster, Region};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::codec::Codec;
-use crate::entries::{entries, reject_duplicate};
+use crate::entries::{entries, read_entries};
 use crate::error::{Decoded, Problem};
 use crate::json::{Json, JsonContent, shorten};
 use crate::keys::{Keys, Object};
 use crate::schema::{self, reference};
-use crate::target;
+use crate::target::{self, nodes_value};
 use crate::values::{count, expected_number, list_of, non_empty_list_of, text};
 
 const NODES_MAX: u64 = 10_000;
@@ -37,8 +37,11 @@ impl Object for Cluster {
             self.add_other_hosts(context.other_hosts);
             context.nodes.set(self.clone()).expect("a scenario has one cluster");
         });
+
         keys.key("regions", "the regions, each with its nodes; a node is in at most one")
             .omit_default(&mut self.regions, REGIONS);
+
+        // A file lists only the spared members, and not the hosts that the system adds.
         let (mut spared, hosts): (Vec<_>, Vec<_>) =
             self.spared.iter().partition(|node| self.members().any(|member| member == **node));
         keys.key("spared", "the nodes that the nemesis, and targets such as `any`, leave out")
@@ -80,27 +83,28 @@ pub const SPARED: Codec<Vec<NodeId>> = Codec::new(
             return Err(Problem::at(json, "all nodes are spared")
                 .hint("leave one out, or remove the nemesis"));
         }
+
         Ok(cluster.members().filter(|node| named.contains(node)).collect())
     },
-    |nodes, cluster| nodes.iter().map(|&node| target::node_value(node, cluster)).collect(),
+    |nodes, cluster| nodes_value(nodes, cluster),
 );
 
 pub const REGIONS: Codec<Vec<Region>> = Codec::new(
     || schema::map(None, &schema::non_empty_list(&reference("name"))),
     |json, context| read_regions(json, context.cluster()),
     |regions, cluster| {
-        let names = |region: &Region| -> Value {
-            region.nodes.iter().map(|&node| target::node_value(node, cluster)).collect()
-        };
-        regions.iter().map(|region| (region.name.clone(), names(region))).collect()
+        let entry = |region: &Region| (region.name.clone(), nodes_value(&region.nodes, cluster));
+        regions.iter().map(entry).collect()
     },
 );
 
+/// Reads the names of the nodes. If only their number is given, they count from `first_number`.
 fn read_names(json: &Json, first_number: usize) -> Decoded<Vec<String>> {
     if let JsonContent::Number(_) = json.content {
         let size = count(1..=NODES_MAX)(json)?;
         return Ok(Cluster::numbered_from(first_number, size as usize).names);
     }
+
     let JsonContent::List(items) = &json.content else {
         let mut problem = expected_number(json, "the list of the nodes' names, or their number");
         if json.as_str().is_some() && problem.hint.is_empty() {
@@ -108,6 +112,7 @@ fn read_names(json: &Json, first_number: usize) -> Decoded<Vec<String>> {
         }
         return Err(problem);
     };
+
     if items.is_empty() {
         return Err(Problem::at(json, "the cluster is empty").hint("declare at least one node"));
     }
@@ -115,10 +120,12 @@ fn read_names(json: &Json, first_number: usize) -> Decoded<Vec<String>> {
         let problem = format!("the cluster has {} nodes", items.len());
         return Err(Problem::at(json, problem).hint(format!("the limit is {NODES_MAX}")));
     }
+
     let mut seen = SortedSet::new();
     for item in items {
         let name = item.as_str().ok_or_else(|| Problem::expected(item, "the name of a node"))?;
         check_name(item.id, "node", name)?;
+
         if let Some(number) = name.strip_prefix('c')
             && number.parse::<u32>().is_ok()
         {
@@ -127,30 +134,33 @@ fn read_names(json: &Json, first_number: usize) -> Decoded<Vec<String>> {
                 Problem::at(item, problem).hint(format!("call the node `c-{number}`, for example"))
             );
         }
+
         if !seen.insert(name) {
             let problem = format!("the node `{name}` is declared twice");
             return Err(Problem::at(item, problem).hint("keep one of them"));
         }
     }
+
     items.iter().map(|item| text(item).map(str::to_owned)).collect()
 }
 
 fn read_regions(json: &Json, cluster: &Cluster) -> Decoded<Vec<Region>> {
-    let entries = entries(json, "the regions, each with its nodes")?;
-    if entries.len() > REGIONS_MAX {
-        let problem = format!("the cluster has {} regions", entries.len());
+    let object_name = "the regions, each with its nodes";
+    let count = entries(json, object_name)?.len();
+    if count > REGIONS_MAX {
+        let problem = format!("the cluster has {count} regions");
         return Err(Problem::at(json, problem).hint(format!("the limit is {REGIONS_MAX}")));
     }
-    let mut regions: Vec<Region> = Vec::new();
+
     let assigned: RefCell<SortedSet<NodeId>> = RefCell::default();
-    for (index, entry) in entries.iter().enumerate() {
-        reject_duplicate(&entries[..index], entry)?;
+    read_entries(json, object_name, |entry| {
         check_name(entry.id, "region", &entry.key)?;
-        if cluster.node(&entry.key).is_some() || cluster.kinds.iter().any(|it| it.name == entry.key)
-        {
+        let is_kind = cluster.kinds.iter().any(|kind| kind.name == entry.key);
+        if is_kind || cluster.node(&entry.key).is_some() {
             let problem = format!("`{}` is the name of a node already", entry.key);
             return Err(Problem::at_id(entry.id, problem).hint("give the region another name"));
         }
+
         let nodes = non_empty_list_of(|item| {
             let node = target::read_node(cluster)(item)?;
             if assigned.borrow_mut().insert(node) {
@@ -159,13 +169,12 @@ fn read_regions(json: &Json, cluster: &Cluster) -> Decoded<Vec<Region>> {
             let problem = format!("the node `{}` is in a region already", cluster.name(node));
             Err(Problem::at(item, problem).hint("a node is in at most one region"))
         })(&entry.value)?;
-        regions.push(Region { name: entry.key.clone(), nodes });
-    }
-    Ok(regions)
+        Ok(Region { name: entry.key.clone(), nodes })
+    })
 }
 
-/// Names appear in reports and paths, so they must be short and simple. They must also differ from
-/// the roles, such as `leader`.
+/// Checks a name that the user gives to a node, a region or the like. Names appear in reports and
+/// paths, so they must be short and simple. They must also differ from roles such as `leader`.
 pub fn check_name(id: u32, kind: &str, name: &str) -> Decoded<()> {
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_".contains(&byte);
     let has_valid_start = name.starts_with(|c: char| c.is_ascii_alphanumeric());
@@ -174,6 +183,7 @@ pub fn check_name(id: u32, kind: &str, name: &str) -> Decoded<()> {
         let hint = "use 1 to 64 letters, digits, `-` and `_`, a letter or digit first";
         return Err(Problem::at_id(id, problem).hint(hint));
     }
+
     if target::ROLES.iter().any(|(role, ..)| *role == name) {
         let problem = format!("`{name}` cannot be the name of a {kind}: it is a role for faults");
         return Err(Problem::at_id(id, problem).hint("choose another name"));

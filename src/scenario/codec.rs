@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use elara_base::primitives::names::interned;
 use elara_base::primitives::random::Probability;
 use elara_base::primitives::time::{Instant, nanos};
 use elara_simulation::world::cluster::Cluster;
@@ -16,11 +17,16 @@ use crate::schema::{self, reference};
 use crate::values::{
     count, count32, duration, duration_text, flag, list_of, positive_duration, probability,
     probability_value, signed_duration, signed_duration_text, size, size_value, text, thousandths,
+    time_text,
 };
 
+/// The format of one type of value in a scenario file.
 pub struct Codec<T> {
+    /// Gives the JSON Schema of the value.
     pub schema: fn() -> Value,
+    /// Reads the value, and validates it against the keys that were read before.
     pub read: fn(&Json, &Context<'_>) -> Decoded<T>,
+    /// Writes the value. The cluster has the names of the nodes.
     pub write: fn(&T, &Cluster) -> Value,
 }
 
@@ -45,43 +51,56 @@ impl<T> Codec<T> {
 
 pub const TEXT: Codec<String> =
     Codec::new(schema::text, |json, _| text(json).map(str::to_owned), |text, _| json!(text));
+
+pub const INTERNED_TEXT: Codec<&'static str> =
+    Codec::new(schema::text, |json, _| text(json).map(interned), |text, _| json!(text));
+
 pub const FLAG: Codec<bool> =
     Codec::new(|| json!({ "type": "boolean" }), |json, _| flag(json), |flag, _| json!(flag));
+
 pub const PROBABILITY: Codec<Probability> = Codec::new(
     || schema::number("number", 0, 1),
     |json, _| probability(json),
     |probability, _| probability_value(*probability),
 );
-/// In bytes.
+
+/// A size in bytes.
 pub const SIZE: Codec<u64> =
     Codec::new(|| reference("size"), |json, _| size(json), |size, _| size_value(*size));
+
 pub const DURATION: Codec<Duration> = Codec::new(
     || reference("duration"),
     |json, _| duration(json),
     |span, _| json!(duration_text(*span)),
 );
+
 pub const POSITIVE_DURATION: Codec<Duration> =
     Codec { read: |json, _| positive_duration(json), ..DURATION };
+
 /// A duration in nanoseconds.
 pub const NANOS: Codec<u64> = Codec::new(
     || reference("duration"),
     |json, _| duration(json).map(nanos),
     |nanos, _| json!(duration_text(Duration::from_nanos(*nanos))),
 );
+
 /// A duration that may be negative, in nanoseconds.
 pub const SIGNED_DURATION: Codec<i64> = Codec::new(
     || reference("signed-duration"),
     |json, _| signed_duration(json),
     |nanos, _| json!(signed_duration_text(*nanos)),
 );
+
 /// A time since the beginning of the run.
 pub const TIME: Codec<Instant> = Codec::new(
     || reference("duration"),
     |json, _| duration(json).map(|span| Instant::ZERO + span),
-    |at, _| json!(duration_text(at.since(Instant::ZERO))),
+    |at, _| json!(time_text(*at)),
 );
+
 pub const NUMBER: Codec<u64> = number::<0, { u64::MAX }>();
-/// Starts at 1.
+
+/// A whole number of at least 1.
 pub const ORDINAL: Codec<u64> = number::<1, { u64::MAX }>();
 
 /// A number with at most three decimals from `LOW` to `HIGH`, in thousandths.
@@ -118,19 +137,24 @@ pub const fn word<T: Named>() -> Codec<T> {
     )
 }
 
+/// A list of values that are written as their names.
+pub const fn words<T: Named>() -> Codec<Vec<T>> {
+    Codec::new(
+        || schema::list(&schema::one_of(&names::<T>())),
+        |json, _| list_of(read_named)(json),
+        |values, _| values.iter().map(write_named).collect(),
+    )
+}
+
 pub const fn object<T: Object>() -> Codec<T> {
-    Codec::new(schema_of::<T>, read_object, |value, cluster| {
-        Keys::write(cluster, |keys| value.clone().keys(keys))
-    })
+    Codec::new(schema_of::<T>, read_object, write_object)
 }
 
 pub const fn objects<T: Object>() -> Codec<Vec<T>> {
     Codec {
         schema: || schema::list(&schema_of::<T>()),
         read: |json, context| list_of(|json| read_object(json, context))(json),
-        write: |values, cluster| {
-            values.iter().map(|value| (object().write)(value, cluster)).collect()
-        },
+        write: |values, cluster| values.iter().map(|value| write_object(value, cluster)).collect(),
     }
 }
 
@@ -138,6 +162,10 @@ pub fn read_object<T: Object>(json: &Json, context: &Context<'_>) -> Decoded<T> 
     let mut value = T::blank();
     Keys::read(json, context, |keys| value.keys(keys))?;
     Ok(value)
+}
+
+pub fn write_object<T: Object>(value: &T, cluster: &Cluster) -> Value {
+    Keys::write(cluster, |keys| value.clone().keys(keys))
 }
 
 pub fn schema_of<T: Object>() -> Value {

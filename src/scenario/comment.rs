@@ -22,6 +22,7 @@ pub fn remove(json: &mut Json) -> Decoded<()> {
                     Problem::at_id(second.id, problem).hint("write one, as a list of texts")
                 );
             }
+
             entries.retain(|entry| entry.key != KEY);
             entries.iter_mut().try_for_each(|entry| remove(&mut entry.value))
         }

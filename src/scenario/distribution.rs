@@ -12,7 +12,7 @@ use crate::error::{Decoded, Problem};
 use crate::json::{Json, JsonContent};
 use crate::keys::{Context, Keys};
 use crate::schema::{self, reference};
-use crate::values::{duration, duration_text, duration_within, range};
+use crate::values::{duration, duration_text, duration_up_to, range};
 
 /// The maximal mean, median or minimum of a distribution with a tail. Its largest sample still fits
 /// 64-bit nanoseconds.
@@ -26,12 +26,14 @@ const SIGMA_MAX: u32 = 3_000;
 const ALPHA_MAX: u32 = 100_000;
 
 const OBJECT_NAME: &str = "the distribution";
+
 const UNIFORM: Variant = Variant::new(
     "uniform",
     || schema::pair(&reference("duration")),
     "the minimum and the maximum",
     "Each value from the minimum to the maximum is equally likely.",
 );
+
 const EXPONENTIAL: Variant = Variant::new(
     "exponential",
     || reference("duration"),
@@ -39,6 +41,7 @@ const EXPONENTIAL: Variant = Variant::new(
     "The gaps between events that happen at random.",
 )
 .synonyms(&["mean", "poisson"]);
+
 const LOG_NORMAL: Variant = Variant::new(
     "log-normal",
     || schema::of_keys(|keys| log_normal_keys(&mut Duration::default(), &mut 0, keys)),
@@ -46,6 +49,7 @@ const LOG_NORMAL: Variant = Variant::new(
     "Most values are near the median, and some are much greater.",
 )
 .synonyms(&["normal", "gaussian", "lognormal"]);
+
 const PARETO: Variant = Variant::new(
     "pareto",
     || schema::of_keys(|keys| pareto_keys(&mut Duration::default(), &mut 0, keys)),
@@ -67,8 +71,9 @@ fn pareto_keys(minimum: &mut Duration, alpha: &mut u32, keys: &mut Keys<'_>) {
         .required(alpha, decimal::<1, ALPHA_MAX>());
 }
 
+/// The mean, median or minimum of a distribution with a tail.
 const TAIL_SCALE: Codec<Duration> =
-    Codec { read: |json, _| duration_within(Duration::ZERO, TAIL_MAX)(json), ..DURATION };
+    Codec { read: |json, _| duration_up_to(json, TAIL_MAX), ..DURATION };
 
 /// The distributions that are not constant.
 pub const DISTRIBUTIONS: [Variant; 4] = [UNIFORM, EXPONENTIAL, LOG_NORMAL, PARETO];
@@ -76,24 +81,30 @@ pub const DISTRIBUTIONS: [Variant; 4] = [UNIFORM, EXPONENTIAL, LOG_NORMAL, PARET
 /// A duration, or an object with the name of a distribution.
 pub const DISTRIBUTION: Codec<Distribution> = Codec::new(|| reference("distribution"), read, write);
 
-fn read(json: &Json, context: &Context<'_>) -> Decoded<Distribution> {
+/// Whether the user tried to write a range in another syntax, such as `"1ms..2ms"`.
+fn looks_like_range(json: &Json) -> bool {
     let range_keys = ["min", "max", "minimum", "maximum", "low", "high", "from", "to", "between"];
-    let is_range = match &json.content {
+    match &json.content {
         JsonContent::Text(text) => {
             text.contains("..") || text.trim_start_matches('-').contains('-')
         }
         JsonContent::Object(entries) => {
             entries.iter().any(|entry| range_keys.contains(&&*entry.key))
         }
-        other => matches!(other, JsonContent::List(_)),
-    };
-    if is_range {
+        JsonContent::List(_) => true,
+        _ => false,
+    }
+}
+
+fn read(json: &Json, context: &Context<'_>) -> Decoded<Distribution> {
+    if looks_like_range(json) {
         return Err(Problem::expected(json, "a time span or a distribution")
             .hint("write a range as { \"uniform\": [\"1ms\", \"2ms\"] }"));
     }
-    if !matches!(json.content, JsonContent::Object(_)) {
+    if !json.is_object() {
         return duration(json).map(Distribution::Constant);
     }
+
     let (name, value) = variant(json, OBJECT_NAME, &DISTRIBUTIONS)?;
     Ok(match name {
         "uniform" => {
@@ -102,12 +113,14 @@ fn read(json: &Json, context: &Context<'_>) -> Decoded<Distribution> {
         }
         "exponential" => Distribution::Exponential((TAIL_SCALE.read)(value, context)?),
         "log-normal" => {
-            let (mut median, mut sigma) = (Duration::ZERO, 0);
+            let mut median = Duration::ZERO;
+            let mut sigma = 0;
             Keys::read(value, context, |keys| log_normal_keys(&mut median, &mut sigma, keys))?;
             Distribution::LogNormal { median, sigma }
         }
         "pareto" => {
-            let (mut minimum, mut alpha) = (Duration::ZERO, 0);
+            let mut minimum = Duration::ZERO;
+            let mut alpha = 0;
             Keys::read(value, context, |keys| pareto_keys(&mut minimum, &mut alpha, keys))?;
             Distribution::Pareto { minimum, alpha }
         }
@@ -139,9 +152,10 @@ pub fn value_or_range(
     decode: impl Fn(&Json) -> Decoded<i64>,
 ) -> impl Fn(&Json) -> Decoded<(i64, i64)> {
     move |json| {
-        if !matches!(json.content, JsonContent::Object(_)) {
+        if !json.is_object() {
             return decode(json).map(|value| (value, value));
         }
+
         let (_, value) = variant(json, OBJECT_NAME, &[UNIFORM])?;
         range(&decode)(value)
     }

@@ -1,9 +1,10 @@
 //! Reads the entries of objects, and objects whose only key selects a variant.
 
-use serde_json::Value;
+use serde::Serialize;
+use serde_json::{Value, json};
 
 use crate::error::{Decoded, Problem};
-use crate::json::{Json, JsonContent, JsonEntry, shorten};
+use crate::json::{Json, JsonEntry, shorten};
 use crate::suggest::{self, KnownName};
 
 /// An object whose only key selects one of several variants.
@@ -11,9 +12,11 @@ use crate::suggest::{self, KnownName};
 pub struct Variant {
     pub key: &'static str,
     pub value_schema: fn() -> Value,
+    /// The description of the key's value in the schema.
     pub value_about: &'static str,
+    /// The description of the whole object in the schema.
     pub about: &'static str,
-    /// Not accepted, but the error for one of them suggests the key.
+    /// Synonyms are not accepted, but the error for one of them suggests the key.
     pub synonyms: &'static [&'static str],
 }
 
@@ -32,17 +35,9 @@ impl Variant {
     }
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Presence {
-    Required,
-    Optional,
-}
-
+/// The entries of an object. `object_name` describes it in the error for any other value.
 pub fn entries<'a>(json: &'a Json, object_name: &str) -> Decoded<&'a [JsonEntry]> {
-    match &json.content {
-        JsonContent::Object(entries) => Ok(entries),
-        _ => Err(Problem::expected(json, format!("an object ({object_name})"))),
-    }
+    json.as_object().ok_or_else(|| Problem::expected(json, format!("an object ({object_name})")))
 }
 
 pub fn reject_duplicate(earlier_entries: &[JsonEntry], entry: &JsonEntry) -> Decoded<()> {
@@ -65,12 +60,14 @@ pub fn variant<'a>(
         let hint = format!("expected {}", suggest::one_of(&names().collect::<Vec<_>>()));
         return Err(Problem::at(json, format!("{object_name} is empty")).hint(hint));
     };
+
     let Some(name) = names().find(|name| *name == entry.key) else {
         let problem = format!("unknown key `{}` in {object_name}", shorten(&entry.key));
         let known =
             variants.iter().map(|&Variant { key, synonyms, .. }| KnownName { name: key, synonyms });
         return Err(Problem::at_id(entry.id, problem).hint(suggest::name_hint(&entry.key, known)));
     };
+
     if let Some(second) = entries.get(1) {
         reject_duplicate(&entries[..1], second)?;
         let problem = format!("{object_name} has one key, and `{name}` is there already");
@@ -79,20 +76,31 @@ pub fn variant<'a>(
     Ok((name, &entry.value))
 }
 
-/// Reads an object whose keys are the user's own names.
+/// Reads each entry of an object whose keys are the user's own names. Rejects duplicate keys.
+pub fn read_entries<T>(
+    json: &Json,
+    object_name: &str,
+    read: impl Fn(&JsonEntry) -> Decoded<T>,
+) -> Decoded<Vec<T>> {
+    let entries = entries(json, object_name)?;
+    let mut values = Vec::new();
+    for (index, entry) in entries.iter().enumerate() {
+        reject_duplicate(&entries[..index], entry)?;
+        values.push(read(entry)?);
+    }
+    Ok(values)
+}
+
+/// Like [`read_entries`], but returns each value with its key.
 pub fn read_pairs<T>(
     json: &Json,
     object_name: &str,
     read: impl Fn(&JsonEntry) -> Decoded<T>,
 ) -> Decoded<Vec<(String, T)>> {
-    let entries = entries(json, object_name)?;
-    let read = |(index, entry): (usize, &JsonEntry)| {
-        reject_duplicate(&entries[..index], entry)?;
-        Ok((entry.key.clone(), read(entry)?))
-    };
-    entries.iter().enumerate().map(read).collect()
+    read_entries(json, object_name, |entry| Ok((entry.key.clone(), read(entry)?)))
 }
 
-pub fn write_pairs(pairs: &[(String, String)]) -> Value {
-    pairs.iter().cloned().collect()
+/// Writes keys with their values as an object.
+pub fn write_pairs<T: Serialize>(pairs: &[(String, T)]) -> Value {
+    pairs.iter().map(|(key, value)| (key, json!(value))).collect()
 }

@@ -80,11 +80,17 @@ impl std::error::Error for ScenarioError {}
 impl ScenarioError {
     /// An error without a path or an excerpt.
     pub(super) fn new(location: ErrorLocation, problem: &str, hint: &str) -> Self {
-        let (problem, hint) = (problem.to_owned(), hint.to_owned());
-        Self { location, path: String::new(), problem, hint, excerpt: None }
+        Self {
+            location,
+            path: String::new(),
+            problem: problem.into(),
+            hint: hint.into(),
+            excerpt: None,
+        }
     }
 }
 
+/// The result of reading a part of a scenario.
 pub type Decoded<T> = Result<T, Problem>;
 
 /// The problem of a value or key. [`Document::error`] adds its location.
@@ -99,6 +105,11 @@ pub struct Problem {
 impl Problem {
     pub fn at(json: &Json, message: impl Into<String>) -> Self {
         Self::at_id(json.id, message)
+    }
+
+    /// A problem at the value of a key of `object`, or at the object itself if it lacks the key.
+    pub fn at_key(object: &Json, key: &str, message: impl Into<String>) -> Self {
+        Self::at(object.get(key).unwrap_or(object), message)
     }
 
     pub fn at_id(id: u32, message: impl Into<String>) -> Self {
@@ -127,6 +138,7 @@ pub struct Document<'a> {
 }
 
 impl Document<'_> {
+    /// Adds the path and the location to a problem in `tree`, which was parsed from this document.
     pub fn error(&self, tree: &Json, problem: Problem) -> ScenarioError {
         let (path, origin) =
             tree.locate(problem.id).expect("a problem is about a value or key of its document");
@@ -142,16 +154,16 @@ impl Document<'_> {
         ScenarioError { location, path, problem: problem.message, hint: problem.hint, excerpt }
     }
 
+    /// Explains why the text is not JSON.
     pub fn syntax_error(&self, error: &serde_json::Error) -> ScenarioError {
         let full = error.to_string();
         let message = full.split(" at line ").next().unwrap_or(&full);
-        let line_start: usize = self
-            .text
-            .split_inclusive('\n')
-            .take(error.line().saturating_sub(1))
-            .map(str::len)
-            .sum();
+
+        // serde_json gives a line and a column, both from 1.
+        let lines_before = self.text.split_inclusive('\n').take(error.line().saturating_sub(1));
+        let line_start: usize = lines_before.map(str::len).sum();
         let offset = (line_start + error.column().saturating_sub(1)).min(self.text.len());
+
         let Diagnosis { offset, problem, hint } =
             syntax::explain(self.text, self.floor_char_boundary(offset), message);
         let (location, excerpt) = self.line_at(offset);
@@ -163,12 +175,14 @@ impl Document<'_> {
         (0..=offset).rev().find(|&at| self.text.is_char_boundary(at)).unwrap_or(0)
     }
 
+    /// The line and the column of a byte offset, and an excerpt of that line.
     fn line_at(&self, offset: usize) -> (ErrorLocation, Option<Box<SourceExcerpt>>) {
         let offset = self.floor_char_boundary(offset);
         let before = &self.text[..offset];
         let start = before.rfind('\n').map_or(0, |newline| newline + 1);
         let line = before.matches('\n').count() + 1;
         let column = self.text[start..offset].chars().count() + 1;
+
         let full_line = self.text[start..].lines().next().unwrap_or("");
         let location = ErrorLocation::Line { file: self.file.to_owned(), line, column };
         (location, Some(Box::new(excerpt(full_line, column))))
@@ -180,13 +194,17 @@ pub fn decode_text<'a>(file: &str, bytes: &'a [u8]) -> Result<&'a str, ScenarioE
     let error = |problem: &str, hint: &str| {
         ScenarioError::new(ErrorLocation::File(file.to_owned()), problem, hint)
     };
+
     if bytes.len() as u64 > SIZE_MAX {
         return Err(too_large(file));
     }
+
+    // A byte order mark reveals UTF-16. The mark of UTF-8 is skipped.
     if bytes.starts_with(&[0xff, 0xfe]) || bytes.starts_with(&[0xfe, 0xff]) {
         return Err(error("the file is UTF-16 text", "save it as UTF-8"));
     }
     let bytes = bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes);
+
     let text = std::str::from_utf8(bytes).map_err(|invalid| {
         let problem = format!("not UTF-8 text: byte {} is wrong", invalid.valid_up_to() + 1);
         error(&problem, "a scenario is a JSON file")
@@ -211,8 +229,10 @@ pub fn too_large(file: &str) -> ScenarioError {
 /// At most 100 characters of a line, around a column.
 fn excerpt(line: &str, column: usize) -> SourceExcerpt {
     const WIDTH: usize = 100;
+
     let is_long = line.chars().count() > WIDTH;
     let skipped = if is_long { column.saturating_sub(WIDTH / 2) } else { 0 };
+
     let visible = line.chars().skip(skipped).take(WIDTH);
     let line = visible.map(|c| if c.is_control() { ' ' } else { c }).collect();
     SourceExcerpt { line, column: column - skipped }

@@ -23,12 +23,12 @@ use crate::origin::ORIGIN;
 use crate::schema::{self, reference};
 use crate::systems::{is_built_in, read_pattern};
 use crate::target::TARGET;
-use crate::values::{duration_text, list_of, non_empty_list_of, one_of, text};
+use crate::values::{list_of, non_empty_list_of, one_of, text, time_text};
 
 /// The checkers of a run.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Checks {
-    /// Those of the system, of its workload and of its host.
+    /// The checkers of the system, of its workload and of its host.
     #[default]
     Default,
     /// The default checkers without those of liveness.
@@ -42,7 +42,7 @@ pub enum Checks {
 }
 
 impl Checks {
-    /// The checkers that it asks for by name.
+    /// The checkers that the scenario asks for by name.
     #[must_use]
     pub fn listed(&self) -> &[String] {
         match self {
@@ -51,13 +51,13 @@ impl Checks {
         }
     }
 
-    /// Whether it asks for this property by name.
+    /// Whether the scenario asks for this property by name.
     #[must_use]
     pub fn lists(&self, property: &Property) -> bool {
         self.listed().iter().any(|name| name == property.name)
     }
 
-    /// Whether it switches this property off.
+    /// Whether the scenario switches this property off.
     #[must_use]
     pub fn removes(&self, property: &Property) -> bool {
         match self {
@@ -145,7 +145,7 @@ pub struct RecordedFailure {
     pub command: String,
     /// Whether it was shrunk to the end, so that it needs each of its faults.
     pub shrunk: bool,
-    /// Whether a sweep has removed the faults that a few reruns could.
+    /// Whether a sweep has reduced it: removed the faults that a few reruns showed to be needless.
     pub reduced: bool,
     /// The [digest of its scenario](crate::Scenario::settings_digest), which shows later edits.
     pub settings: Option<String>,
@@ -156,7 +156,7 @@ pub struct RecordedFailure {
 }
 
 impl crate::Scenario {
-    /// A digest of all that decides its run, without what a record adds.
+    /// A digest of all settings that decide the run, without the keys that recording adds.
     #[must_use]
     #[doc(hidden)]
     pub fn settings_digest(&self) -> String {
@@ -266,12 +266,14 @@ const VIOLATION: Variant = Variant::new(
     "A violation is expected.",
 );
 
-/// Accepts any name if the system is not built in, because it may have its own checkers.
+/// Reads the name of a checker. A custom system or a named workload may have checkers of its own,
+/// so with one of those any name is accepted.
 pub(super) fn read_checker(context: &Context<'_>) -> impl Fn(&Json) -> Decoded<String> {
-    let is_built_in = is_built_in(context.system.get()) && context.workload.is_none();
+    let knows_all = is_built_in(context.system.get()) && context.workload.is_none();
     move |json| {
-        if is_built_in { one_of("checker", registry::names())(json) } else { text(json) }
-            .map(str::to_owned)
+        let name =
+            if knows_all { one_of("checker", registry::names())(json)? } else { text(json)? };
+        Ok(name.to_owned())
     }
 }
 
@@ -293,13 +295,15 @@ impl Object for WatchedMinority {
             "how many messages each of them may send to each peer in a second",
         )
         .required(&mut self.messages_max, NUMBER);
+
         keys.check(|json, context| {
-            let end = context.end.get();
+            let end = context.end();
             if self.from < self.to && self.to <= end {
                 return Ok(());
             }
+
             let problem = "the watched window is empty or ends after the run";
-            let hint = format!("`from` < `to` <= {}", duration_text(end.since(Instant::ZERO)));
+            let hint = format!("`from` < `to` <= {}", time_text(end));
             Err(Problem::at(json, problem).hint(hint))
         });
     }
@@ -359,6 +363,7 @@ const PATTERN_LIST: Codec<Vec<String>> = Codec::new(
     |json, context| non_empty_list_of(read_pattern(context.system.get()))(json),
     |names, _| json!(names),
 );
+
 const CHECKER_LIST: Codec<Vec<String>> = Codec::new(
     || schema::non_empty_list(&reference("checker")),
     |json, context| non_empty_list_of(read_checker(context))(json),
@@ -372,6 +377,7 @@ impl Object for RecordedFailure {
 
     fn keys(&mut self, keys: &mut Keys<'_>) {
         keys.object("the failure", "The failure that this file records.");
+
         let name = Codec { schema: || reference("name"), ..TEXT };
         keys.key("checker", "the checker that found it").required(&mut self.id.checker, name);
         keys.key("signature", "what tells it from other failures of that checker")
@@ -379,6 +385,7 @@ impl Object for RecordedFailure {
         keys.key("digest", "the digest of the run").required(&mut self.digest, TEXT);
         keys.key("elara", "the version of elara that found it").required(&mut self.elara, TEXT);
         keys.key("command", "the command that found it").required(&mut self.command, TEXT);
+
         keys.key("shrunk", "it needs each of its faults").omit_default(&mut self.shrunk, FLAG);
         keys.key("reduced", "a sweep has removed some of its faults or steps")
             .omit_default(&mut self.reduced, FLAG);

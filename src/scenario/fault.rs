@@ -115,7 +115,9 @@ pub(super) fn fault_keys(fault: &mut Fault, keys: &mut Keys<'_>) {
             MachineFault::Freeze => {
                 keys.key(name, "the machines to freeze").required(target, FAULT_TARGET);
             }
-            MachineFault::Kernel(it) => intervention::keys(target, it, keys),
+            MachineFault::Kernel(intervention) => {
+                intervention::intervention_keys(target, intervention, keys)
+            }
             MachineFault::SlowCpu(handler) => keys
                 .key(name, "the nodes, and how slow they are")
                 .nested(|keys| cpu_keys(target, handler, keys)),
@@ -142,6 +144,7 @@ pub(super) fn fault_keys(fault: &mut Fault, keys: &mut Keys<'_>) {
     }
 }
 
+/// Lists the key `for`. Its value is a duration in the timeline, and a distribution in the nemesis.
 pub(super) fn duration_key<T>(
     fault: &Fault,
     lasts: &mut Option<T>,
@@ -168,6 +171,7 @@ fn power_keys(failure: &mut PowerFailure, keys: &mut Keys<'_>) {
     keys.key("within", "each node loses power at a random time within this span; default 0s")
         .defaulted(&mut failure.within, DURATION);
     restart_key(&mut failure.restart, keys);
+
     keys.key("again", "the chance that power fails again, three times at most; default 0")
         .defaulted(&mut failure.again, PROBABILITY);
     keys.key("again-within", "how soon after a restart power may fail again; default 1s")
@@ -177,6 +181,7 @@ fn power_keys(failure: &mut PowerFailure, keys: &mut Keys<'_>) {
         "power first fails again after exactly this many disk operations of the restarted node",
     )
     .optional(&mut failure.again_after_operations, ORDINAL);
+
     keys.key(
         "loses",
         "for some nodes, exactly what they lose, such as `rename count.new`; the \
@@ -200,6 +205,7 @@ const MEMBERS: Codec<Target> = Codec::new(
 
 const MEMBER_SETS: [&str; 3] = ["all", "majority", "most"];
 
+/// Reads the new members of a reconfiguration: a list of nodes, or one of [`MEMBER_SETS`].
 fn read_members(json: &Json, cluster: &Cluster) -> Decoded<Target> {
     if let JsonContent::Text(_) = json.content {
         return Ok(match one_of("set of members", MEMBER_SETS.to_vec())(json)? {
@@ -208,6 +214,7 @@ fn read_members(json: &Json, cluster: &Cluster) -> Decoded<Target> {
             _ => Target::Most,
         });
     }
+
     let members = distinct_nodes(json, cluster)?;
     Ok(Target::List(members.into_iter().map(Target::Node).collect()))
 }
@@ -259,14 +266,17 @@ pub(super) const TIMELINE: Codec<Vec<ScheduledFault>> = Codec::new(
 /// A fault on one line, in the syntax of scenarios, without the keys that only a replay needs.
 #[must_use]
 pub fn format_fault(scheduled: &ScheduledFault, cluster: &Cluster) -> String {
-    let plain = ScheduledFault { stream_id: None, can_be_held_back: false, ..scheduled.clone() };
-    one_line(&Keys::write(cluster, |keys| scheduled_keys(&mut plain.clone(), keys)))
+    let mut plain =
+        ScheduledFault { stream_id: None, can_be_held_back: false, ..scheduled.clone() };
+    one_line(&Keys::write(cluster, |keys| scheduled_keys(&mut plain, keys)))
 }
 
+/// Lists the keys of a fault in the timeline: those of its kind, and those that say when it acts.
 fn scheduled_keys(scheduled: &mut ScheduledFault, keys: &mut Keys<'_>) {
     let ScheduledFault { at, lasts, fault, trigger, stream_id, can_be_held_back } = scheduled;
     let spec = spec_of(fault);
     keys.object(spec.name, spec.about);
+
     keys.key("at", "when it begins, or begins to wait for its trigger")
         .synonyms(&["time", "after", "start"])
         .required(at, AT);
@@ -274,17 +284,20 @@ fn scheduled_keys(scheduled: &mut ScheduledFault, keys: &mut Keys<'_>) {
     if spec.has_duration || lasts.is_some() {
         duration_key(fault, lasts, POSITIVE_DURATION, keys);
     }
+
     keys.key("upon", "the event that triggers it").optional(trigger, TRIGGER);
     keys.key("draws", "the number of its random stream; default: its index in the list")
         .optional(stream_id, NUMBER);
     keys.key("yields", "whether it is held back if it would break the system's assumptions")
         .omit_default(can_be_held_back, FLAG);
+
     keys.check(|json, context| trigger::check(json, fault, *trigger, context));
 }
 
 const AT: Codec<Instant> = Codec {
     read: |json, context| {
-        let (at, end) = (duration(json)?, context.duration.get());
+        let at = duration(json)?;
+        let end = context.duration.get();
         if at > end {
             let problem = format!("the fault begins at {}", duration_text(at));
             let hint = format!("faults must begin by {} (`duration`)", duration_text(end));

@@ -9,17 +9,20 @@ use crate::suggest;
 /// misspelled crash, not a restart.
 const RESTART: &str = "restart";
 
-/// The kind of fault that the object's keys name.
+/// The kind of fault that the object's keys name. The error suggests the kind that was meant.
 pub fn find_spec(json: &Json, timing: Timing) -> Decoded<&'static FaultSpec> {
     let JsonContent::Object(entries) = &json.content else {
         let problem = Problem::expected(json, "an object (a fault)");
         let hint = json.as_str().and_then(lookup).map(|spec| example_hint(spec, timing));
         return Err(problem.hint(hint.unwrap_or_default()));
     };
+
     let exact = FAULTS.iter().find(|spec| entries.iter().any(|entry| entry.key == spec.name));
     if let Some(spec) = exact.filter(|spec| spec.name != RESTART) {
         return Ok(spec);
     }
+
+    // A synonym of another fault takes precedence over `restart`.
     for entry in entries.iter().filter(|entry| entry.key != RESTART) {
         if let Some(spec) = lookup(&entry.key) {
             return Err(unknown_key(entry, spec.name));
@@ -28,12 +31,14 @@ pub fn find_spec(json: &Json, timing: Timing) -> Decoded<&'static FaultSpec> {
     if let Some(spec) = exact {
         return Ok(spec);
     }
+
     let names = FAULTS.map(|spec| spec.name);
     for entry in entries {
         if let Some(similar) = suggest::nearest(&entry.key, names) {
             return Err(unknown_key(entry, similar));
         }
     }
+
     // The name may be a value, as in `{"kind": "crash"}`.
     let hint = match entries.iter().find_map(|entry| lookup(entry.value.as_str()?)) {
         Some(spec) => example_hint(spec, timing),
@@ -52,6 +57,7 @@ fn lookup(word: &str) -> Option<&'static FaultSpec> {
     FAULTS.iter().find(|spec| spec.known_name().matches(word))
 }
 
+/// A hint that shows the fault's example, adapted to the timeline or the nemesis.
 fn example_hint(spec: &FaultSpec, timing: Timing) -> String {
     let example = match timing {
         Timing::Scheduled => spec.example.to_owned(),

@@ -27,11 +27,13 @@ const TARGETS: Codec<Vec<Target>> = Codec::new(
     |json, context| non_empty_list_of(target::read(context.cluster()))(json),
     |targets, cluster| targets.iter().map(|target| target::write(target, cluster)).collect(),
 );
+
 const DRIFT: Codec<i64> = Codec::new(
     || schema::number("integer", -DRIFT_MAX, DRIFT_MAX),
     |json, _| integer(-DRIFT_MAX..=DRIFT_MAX)(json),
     |drift, _| (*drift).into(),
 );
+
 const UP_TO_A_MILLION: Codec<u32> = number32::<1, 1_000_000>();
 
 pub fn link_keys(link: &mut LinkFault, keys: &mut Keys<'_>) {
@@ -39,6 +41,7 @@ pub fn link_keys(link: &mut LinkFault, keys: &mut Keys<'_>) {
         "the link fault",
         "The links `between` two targets change, or only those `from` one `to` the other.",
     );
+
     let (mut between, mut from, mut to) = if link.both_ways {
         (Some(vec![link.from.clone(), link.to.clone()]), None, None)
     } else {
@@ -48,11 +51,13 @@ pub fn link_keys(link: &mut LinkFault, keys: &mut Keys<'_>) {
     keys.key("from", "the senders").optional(&mut from, TARGET);
     keys.key("to", "the receivers").optional(&mut to, TARGET);
     change_keys(&mut link.change, keys);
+
     keys.check(|json, context| {
         if link.change == LinkChange::default() {
             return Err(Problem::at(json, "the link fault changes nothing")
                 .hint("add `delay`, `loss`, `duplication`, `corruption` or `bandwidth`"));
         }
+
         (link.from, link.to, link.both_ways) = link_ends(between, from, to).ok_or_else(|| {
             Problem::at(json, "the link fault does not name the ends of the links")
                 .hint("write `between` with two targets, or `from` and `to`")
@@ -105,6 +110,7 @@ pub fn disk_keys(target: &mut Target, effect: &mut DiskFault, keys: &mut Keys<'_
         .optional(&mut effect.misdirected_write, PROBABILITY);
     keys.key("latent-sectors", "this many sectors become unreadable until they are written again")
         .optional(&mut effect.latent_sectors, UP_TO_A_MILLION);
+
     require_effect(*effect == DiskFault::default(), "disk", keys);
 }
 
@@ -117,16 +123,20 @@ pub fn clock_keys(target: &mut Target, effect: &mut ClockFault, keys: &mut Keys<
         .optional(&mut effect.drift_ppm, DRIFT);
     keys.key("bound", "the error bound that the clock states while the fault lasts")
         .optional(&mut effect.bound, DURATION);
+
     require_effect(*effect == ClockFault::default(), "clock", keys);
 }
 
 /// Rejects a fault without any effect. All keys but the first (`nodes`) are effects.
 fn require_effect(is_empty: bool, device: &str, keys: &mut Keys<'_>) {
-    let effects = keys.names().into_iter().skip(1).collect::<Vec<_>>();
+    let names = keys.names();
     keys.check(|json, _| {
+        if !is_empty {
+            return Ok(());
+        }
+
         let problem = format!("the {device} fault does not say what is wrong");
-        let hint = format!("add {}", suggest::one_of(&effects));
-        if is_empty { Err(Problem::at(json, problem).hint(hint)) } else { Ok(()) }
+        Err(Problem::at(json, problem).hint(format!("add {}", suggest::one_of(&names[1..]))))
     });
 }
 
@@ -147,6 +157,7 @@ pub fn fault_points(json: &Json, system: &Description) -> Decoded<&'static [&'st
     if !system.fault_points.is_empty() {
         return Ok(system.fault_points);
     }
+
     let hint = if system.host.can_have(FaultKind::FaultPoint) {
         "name them in its `Description`"
     } else {

@@ -1,5 +1,5 @@
-//! The key `fixed`. To a swarm, the sizes in a file are limits, and most seeds draw less. But who
-//! asks for nine nodes on the command line wants to learn about nine nodes.
+//! The key `fixed`. A swarm treats the sizes in a file as limits, and most seeds draw less. But a
+//! user who asks for nine nodes on the command line wants to learn about nine nodes.
 
 use elara_simulation::world::nemesis::Nemesis;
 use serde_json::json;
@@ -14,7 +14,7 @@ pub(super) const PATHS: Codec<Vec<String>> = Codec::new(
     |paths, _| json!(paths),
 );
 
-/// Whether the value at one path contains that at another, or is the same.
+/// Whether the path `inner` leads to the same value as `outer`, or to a part of it.
 #[must_use]
 pub fn path_covers(outer: &str, inner: &str) -> bool {
     inner.strip_prefix(outer).is_some_and(|rest| rest.is_empty() || rest.starts_with(['.', '[']))

@@ -9,15 +9,20 @@ pub(super) fn read_version(json: &Json) -> Decoded<u64> {
     if json.as_number() == Some(&FORMAT_VERSION.to_string()) {
         return Ok(FORMAT_VERSION);
     }
+
     let problem = format!("unknown version of the format: {}", json.describe());
     Err(Problem::at(json, problem).hint(format!("this elara reads version {FORMAT_VERSION}")))
 }
 
+/// Reads the name of a scenario, which must fit on a line.
 pub(super) fn read_name(json: &Json) -> Decoded<String> {
+    const LENGTH_MAX: usize = 200;
+
     let name = text(json)?;
-    if name.trim().is_empty() || name.chars().any(char::is_control) || name.chars().count() > 200 {
-        let problem = format!("expected a name of 1 to 200 characters, found {}", json.describe());
-        return Err(Problem::at(json, problem));
+    let is_too_long = name.chars().count() > LENGTH_MAX;
+    if name.trim().is_empty() || name.chars().any(char::is_control) || is_too_long {
+        let expected = format!("a name of 1 to {LENGTH_MAX} characters");
+        return Err(Problem::expected(json, expected));
     }
     Ok(name.to_owned())
 }

@@ -17,13 +17,18 @@ use crate::values::text;
 
 const HINT: &str = "elara writes `inputs`; remove that key to run with the files as they are here";
 
+/// The largest mode of a recorded file: all permissions, and the sticky bit.
+const MODE_MAX: u32 = 0o1777;
+
+const OWNER_MAY_EXECUTE: u32 = 0o100;
+
 impl ShellCommand {
     /// The directory and the `PATH`. They decide which program a command starts, so they need the
     /// same trust as the command.
     #[must_use]
     pub fn of_inputs(inputs: &RecordedInputs) -> [Self; 2] {
         let path =
-            inputs.search_path.as_deref().map_or("no PATH".into(), |it| format!("PATH={it}"));
+            inputs.search_path.as_deref().map_or("no PATH".into(), |path| format!("PATH={path}"));
         [
             Self { option: "inputs.directory", text: inputs.directory.clone() },
             Self { option: "inputs.path", text: path },
@@ -69,11 +74,13 @@ const FILES: Codec<SortedMap<String, RecordedFile>> = Codec::new(
     |files, _| files.iter().map(|(path, file)| (path.clone(), format(file))).collect(),
 );
 
+/// Whether a path is absolute, and has no `.`, `..` or empty part.
 fn is_plain_path(path: &str) -> bool {
     let has_names = |names: &str| names.split('/').all(|name| is_name(name.as_bytes()));
     path == "/" || path.strip_prefix('/').is_some_and(has_names)
 }
 
+/// Whether an entry of a directory can have this name.
 fn is_name(name: &[u8]) -> bool {
     !matches!(name, b"" | b"." | b"..")
         && name.len() <= 255
@@ -85,31 +92,39 @@ fn usual_mode(kind: &str) -> u32 {
     if kind == "file" { 0o644 } else { 0o755 }
 }
 
+/// Writes the record of a file as one line, such as `file(600) crc32c=00000001 mtime=0`.
 fn format(file: &RecordedFile) -> String {
     let head = |kind: &str, mode: u32| {
         if mode == usual_mode(kind) { kind.to_owned() } else { format!("{kind}({mode:o})") }
     };
+
     match file {
         RecordedFile::Absent => "absent".to_owned(),
         RecordedFile::Directory { mode, names: None } => head("directory", *mode),
-        RecordedFile::Directory { mode, names: Some(names) } => names
-            .iter()
-            .fold(head("directory", *mode) + ":", |text, it| text + " " + &format_name(it)),
+        RecordedFile::Directory { mode, names: Some(names) } => {
+            let mut words = vec![head("directory", *mode) + ":"];
+            words.extend(names.iter().map(format_name));
+            words.join(" ")
+        }
         RecordedFile::Link(target) => format!("link {target}"),
         RecordedFile::File { checksum, mode, modified } => {
-            let kind = if mode & 0o100 == 0 { "file" } else { "executable" };
+            let kind = if mode & OWNER_MAY_EXECUTE == 0 { "file" } else { "executable" };
             format!("{} crc32c={checksum:08x} mtime={modified}", head(kind, *mode))
         }
     }
 }
 
+/// Reads a line that [`format()`] wrote: a kind, perhaps a mode in parentheses, and the details.
 fn parse(text: &str) -> Option<RecordedFile> {
     let (head, rest) = text.split_once(' ').unwrap_or((text, ""));
     let (head, is_listed) = head.strip_suffix(':').map_or((head, false), |head| (head, true));
     let (kind, mode) = match head.strip_suffix(')').and_then(|head| head.split_once('(')) {
-        Some((kind, mode)) => (kind, u32::from_str_radix(mode, 8).ok().filter(|&it| it <= 0o1777)?),
+        Some((kind, mode)) => {
+            (kind, u32::from_str_radix(mode, 8).ok().filter(|&mode| mode <= MODE_MAX)?)
+        }
         None => (head, usual_mode(head)),
     };
+
     Some(match (kind, is_listed, rest) {
         ("absent", false, "") => RecordedFile::Absent,
         ("directory", false, "") => RecordedFile::Directory { mode, names: None },
@@ -140,6 +155,7 @@ fn format_name((name, kind): &ListedName) -> String {
             write!(text, "%{byte:02X}").expect("a string grows");
         }
     }
+
     text + match kind {
         ListedKind::File => "",
         ListedKind::Directory => "/",
@@ -147,12 +163,14 @@ fn format_name((name, kind): &ListedName) -> String {
     }
 }
 
+/// Reads a name that [`format_name`] wrote.
 fn parse_name(text: &str) -> Option<ListedName> {
     let (text, kind) = match (text.strip_suffix('/'), text.strip_suffix('@')) {
         (Some(text), _) => (text, ListedKind::Directory),
         (_, Some(text)) => (text, ListedKind::Link),
         _ => (text, ListedKind::File),
     };
+
     let mut parts = text.split('%');
     let mut name = parts.next()?.as_bytes().to_vec();
     for part in parts {
@@ -160,6 +178,7 @@ fn parse_name(text: &str) -> Option<ListedName> {
         name.push(u8::from_str_radix(code, 16).ok()?);
         name.extend(rest.bytes());
     }
+
     is_name(&name).then_some((name, kind))
 }
 

@@ -9,6 +9,7 @@ use std::fmt::Write;
 
 use serde_json::Value;
 
+/// The place where a value or key was written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Origin {
     /// The byte offset in the scenario's text.
@@ -19,6 +20,7 @@ pub enum Origin {
     Code,
 }
 
+/// A JSON value with its position.
 #[derive(Clone, Debug)]
 pub struct Json {
     pub id: u32,
@@ -30,7 +32,7 @@ pub struct Json {
 pub enum JsonContent {
     Null,
     Bool(bool),
-    /// As written.
+    /// The number as it is spelled in the file.
     Number(String),
     Text(String),
     List(Vec<Json>),
@@ -38,6 +40,7 @@ pub enum JsonContent {
     Object(Vec<JsonEntry>),
 }
 
+/// A key of an object, with its value.
 #[derive(Clone, Debug)]
 pub struct JsonEntry {
     /// The id of the key.
@@ -72,6 +75,7 @@ impl Json {
         if serde_json::from_str::<Value>(text).is_ok() {
             return Parser { text, offset: 0, ids, override_origin }.value();
         }
+
         let content = JsonContent::Text(text.to_owned());
         Self { id: ids.next(), origin: Origin::Override(index), content }
     }
@@ -100,6 +104,20 @@ impl Json {
         Self { id, origin, content }
     }
 
+    /// The value without its ids and origins.
+    pub fn to_value(&self) -> Value {
+        match &self.content {
+            JsonContent::Null => Value::Null,
+            JsonContent::Bool(flag) => Value::Bool(*flag),
+            JsonContent::Number(number) => number.parse().unwrap_or_default(),
+            JsonContent::Text(text) => Value::String(text.clone()),
+            JsonContent::List(items) => items.iter().map(Self::to_value).collect(),
+            JsonContent::Object(entries) => {
+                entries.iter().map(|entry| (&entry.key, entry.value.to_value())).collect()
+            }
+        }
+    }
+
     pub fn as_str(&self) -> Option<&str> {
         if let JsonContent::Text(text) = &self.content { Some(text) } else { None }
     }
@@ -109,10 +127,47 @@ impl Json {
         if let JsonContent::Number(text) = &self.content { Some(text) } else { None }
     }
 
+    pub fn as_object(&self) -> Option<&[JsonEntry]> {
+        if let JsonContent::Object(entries) = &self.content { Some(entries) } else { None }
+    }
+
+    pub const fn as_object_mut(&mut self) -> Option<&mut Vec<JsonEntry>> {
+        if let JsonContent::Object(entries) = &mut self.content { Some(entries) } else { None }
+    }
+
+    pub fn is_object(&self) -> bool {
+        self.as_object().is_some()
+    }
+
     /// The value of a key, if this is an object that has it.
     pub fn get(&self, key: &str) -> Option<&Self> {
-        let JsonContent::Object(entries) = &self.content else { return None };
-        entries.iter().find(|entry| entry.key == key).map(|entry| &entry.value)
+        self.as_object()?.iter().find(|entry| entry.key == key).map(|entry| &entry.value)
+    }
+
+    pub fn get_mut(&mut self, key: &str) -> Option<&mut Self> {
+        let entries = self.as_object_mut()?;
+        entries.iter_mut().find(|entry| entry.key == key).map(|entry| &mut entry.value)
+    }
+
+    /// Appends an entry, if this is an object.
+    pub fn insert(&mut self, key: &str, value: Self, ids: &mut IdAllocator) {
+        if let Some(entries) = self.as_object_mut() {
+            entries.push(JsonEntry {
+                id: ids.next(),
+                origin: value.origin,
+                key: key.into(),
+                value,
+            });
+        }
+    }
+
+    /// If this is a text, makes it an object with that text under this key.
+    pub fn wrap_text(&mut self, key: &str, ids: &mut IdAllocator) {
+        if self.as_str().is_some() {
+            let text = Self { id: ids.next(), ..self.clone() };
+            self.content = JsonContent::Object(Vec::new());
+            self.insert(key, text, ids);
+        }
     }
 
     /// Describes the value for an error message.
@@ -145,10 +200,12 @@ impl Json {
         self.find(id, &mut path).map(|origin| (path, origin))
     }
 
+    /// Searches depth-first for an id. If it is found, the way to it has been appended to `path`.
     fn find(&self, id: u32, path: &mut String) -> Option<Origin> {
         if self.id == id {
             return Some(self.origin);
         }
+
         let length = path.len();
         match &self.content {
             JsonContent::List(items) => {
@@ -188,12 +245,14 @@ pub fn shorten(text: &str) -> String {
     short
 }
 
+/// Appends a key to a path: as `.key`, or as `["key"]` if it has unusual characters.
 fn push_key(path: &mut String, key: &str) {
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_$".contains(&byte);
     if key.is_empty() || !key.bytes().all(is_allowed) {
         write!(path, "[\"{}\"]", shorten(key)).expect("writing to a string cannot fail");
         return;
     }
+
     if !path.is_empty() {
         path.push('.');
     }
@@ -224,7 +283,9 @@ impl Parser<'_> {
 
     fn value(&mut self) -> Json {
         let first = self.peek();
-        let (id, origin) = (self.ids.next(), self.origin());
+        let id = self.ids.next();
+        let origin = self.origin();
+
         let content = match first {
             b'{' => JsonContent::Object(self.entries()),
             b'[' => JsonContent::List(self.items()),
@@ -243,10 +304,14 @@ impl Parser<'_> {
         while self.peek() != b'}' {
             if self.peek() == b',' {
                 self.offset += 1;
+                // The key's origin must come after the whitespace.
                 self.peek();
             }
-            let (id, origin) = (self.ids.next(), self.origin());
+
+            let id = self.ids.next();
+            let origin = self.origin();
             let key = self.string();
+
             assert_eq!(self.peek(), b':', "a key is followed by its value");
             self.offset += 1;
             entries.push(JsonEntry { id, origin, key, value: self.value() });
@@ -276,6 +341,7 @@ impl Parser<'_> {
             self.offset += if bytes[self.offset] == b'\\' { 2 } else { 1 };
         }
         self.offset += 1;
+
         serde_json::from_str(&self.text[start..self.offset]).expect("the syntax was checked before")
     }
 
@@ -286,9 +352,10 @@ impl Parser<'_> {
 
     fn number(&mut self) -> JsonContent {
         let rest = &self.text[self.offset..];
-        let length =
-            rest.bytes().take_while(|b| b.is_ascii_digit() || b"+-.eE".contains(b)).count();
+        let is_in_number = |byte: &u8| byte.is_ascii_digit() || b"+-.eE".contains(byte);
+        let length = rest.bytes().take_while(is_in_number).count();
         assert!(length > 0, "any other value is a number");
+
         self.offset += length;
         JsonContent::Number(rest[..length].to_owned())
     }

@@ -24,9 +24,9 @@ use elara_workloads::level::Level;
 use serde_json::{Map, Value};
 
 use crate::codec::Codec;
-use crate::entries::{Presence, reject_duplicate};
+use crate::entries::reject_duplicate;
 use crate::error::{Decoded, Problem};
-use crate::json::{Json, JsonContent, JsonEntry};
+use crate::json::Json;
 use crate::schema;
 use crate::suggest::{KnownName, one_of};
 use crate::unknown_key::unknown_key;
@@ -34,10 +34,15 @@ use crate::workload::Functions;
 
 /// The parts of the scenario that have been read so far. Later keys are validated against them.
 pub struct Context<'a> {
+    /// The systems that the scenario may name.
     pub systems: &'a [&'static Description],
+    /// The system that it names; the default description until that key is read.
     pub system: Cell<&'static Description>,
+    /// The workload that `workload.kind` names.
     pub workload: Option<Workload>,
+    /// The level that `workload.consistency` names.
     pub consistency: Option<Level>,
+    /// The functions that operations may call.
     pub functions: Cell<Functions>,
     /// The number in the name of the first node, if the cluster is given by its size.
     pub first_node_number: usize,
@@ -48,12 +53,10 @@ pub struct Context<'a> {
     pub client_count: Cell<u64>,
     /// The last time at which a fault may begin. The recovery phase follows.
     pub duration: Cell<Duration>,
-    /// The end of the recovery phase.
-    pub end: Cell<Instant>,
     /// The nodes, the regions and the roles.
     pub with_roles: OnceCell<Cluster>,
     /// The nodes and the regions.
-    pub whole_cluster: OnceCell<Cluster>,
+    pub with_regions: OnceCell<Cluster>,
     /// The cluster without regions, for use while the regions are read.
     pub nodes: OnceCell<Cluster>,
     /// The real servers, if the nodes are such.
@@ -73,14 +76,19 @@ impl<'a> Context<'a> {
             folder: String::new(),
             client_count: Cell::new(0),
             duration: Cell::new(Duration::ZERO),
-            end: Cell::new(Instant::ZERO),
             with_roles: OnceCell::new(),
-            whole_cluster: OnceCell::new(),
+            with_regions: OnceCell::new(),
             nodes: OnceCell::new(),
             deployment: OnceCell::new(),
         }
     }
 
+    /// The time at which the faults and the load end.
+    pub fn end(&self) -> Instant {
+        Instant::ZERO + self.duration.get()
+    }
+
+    /// Records the scenario's system, and with it the functions that operations may call.
     pub fn use_system(&self, system: &'static Description) {
         self.system.set(system);
         self.functions.set(self.workload.map_or_else(|| Functions::of(system), Functions::Of));
@@ -88,7 +96,7 @@ impl<'a> Context<'a> {
 
     /// The nodes, and the regions and roles if they were read already.
     pub fn cluster(&self) -> &Cluster {
-        let cluster = self.with_roles.get().or(self.whole_cluster.get()).or(self.nodes.get());
+        let cluster = self.with_roles.get().or(self.with_regions.get()).or(self.nodes.get());
         cluster.expect("the cluster is read before the keys that name its nodes")
     }
 }
@@ -98,6 +106,7 @@ pub trait Object: Clone {
     /// The value before any key is read, with the defaults of the optional keys.
     fn blank() -> Self;
 
+    /// Lists the keys, and binds each to its field.
     fn keys(&mut self, keys: &mut Keys<'_>);
 }
 
@@ -108,18 +117,30 @@ pub enum Keys<'a> {
     Describe(ObjectSchema),
 }
 
+/// The state while an object is read. Problems are held back until all keys have been listed,
+/// because only then can a key be recognised as unknown.
 pub struct ObjectReader<'a> {
     json: &'a Json,
-    entries: &'a [JsonEntry],
     context: &'a Context<'a>,
+    /// The object's name in messages, such as "the network".
     name: &'static str,
+    /// The keys that have been listed so far.
     known: Vec<KnownName<'static>>,
     required: Vec<&'static str>,
+    /// The first required key that the object lacks.
     missing: Option<Problem>,
     /// The first invalid value, or the first constraint that the values do not meet.
     invalid: Option<Problem>,
 }
 
+/// Whether an object must have a key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Presence {
+    Required,
+    Optional,
+}
+
+/// The description of an object and its keys.
 #[derive(Default)]
 pub struct ObjectSchema {
     pub about: &'static str,
@@ -154,13 +175,8 @@ impl<'a> Keys<'a> {
         context: &Context<'_>,
         visit: impl FnOnce(&mut Keys<'_>),
     ) -> Decoded<()> {
-        let entries: &[JsonEntry] = match &json.content {
-            JsonContent::Object(entries) => entries,
-            _ => &[],
-        };
         let mut keys = Keys::Read(ObjectReader {
             json,
-            entries,
             context,
             name: "",
             known: Vec::new(),
@@ -168,11 +184,13 @@ impl<'a> Keys<'a> {
             missing: None,
             invalid: None,
         });
+
         visit(&mut keys);
         let Keys::Read(reader) = keys else { unreachable!("a visitor keeps its variant") };
         reader.finish()
     }
 
+    /// Writes an object with the keys that `visit` lists. `cluster` has the names of the nodes.
     pub fn write(cluster: &Cluster, visit: impl FnOnce(&mut Keys<'_>)) -> Value {
         let mut keys = Keys::Write(Map::new(), cluster);
         visit(&mut keys);
@@ -180,6 +198,7 @@ impl<'a> Keys<'a> {
         Value::Object(object)
     }
 
+    /// Describes the keys that `visit` lists.
     pub fn describe(visit: impl FnOnce(&mut Keys<'_>)) -> ObjectSchema {
         let mut keys = Keys::Describe(ObjectSchema::default());
         visit(&mut keys);
@@ -229,8 +248,7 @@ impl<'a> Keys<'a> {
     /// or invalid.
     pub fn check(&mut self, check: impl FnOnce(&Json, &Context<'_>) -> Decoded<()>) {
         if let Self::Read(reader) = self
-            && reader.missing.is_none()
-            && reader.invalid.is_none()
+            && !reader.has_problem()
         {
             reader.invalid = check(reader.json, reader.context).err();
         }
@@ -299,7 +317,8 @@ impl Key<'_, '_> {
         let Self { keys, name, about, synonyms } = self;
         match keys {
             Keys::Read(reader) => {
-                let (context, key) = (reader.context, KnownName { name, synonyms });
+                let context = reader.context;
+                let key = KnownName { name, synonyms };
                 reader.read_value(key, about, presence, |json| Keys::read(json, context, visit));
             }
             Keys::Write(object, cluster) => insert_once(object, name, Keys::write(cluster, visit)),
@@ -310,12 +329,13 @@ impl Key<'_, '_> {
         }
     }
 
-    /// Returns the value if an object is being read.
+    /// Reads, writes or describes the key. Returns a value only if a valid one was read.
     fn bind<T>(self, presence: Presence, to_write: Option<&T>, codec: Codec<T>) -> Option<T> {
         let Self { keys, name, about, synonyms } = self;
         match keys {
             Keys::Read(reader) => {
-                let (context, key) = (reader.context, KnownName { name, synonyms });
+                let context = reader.context;
+                let key = KnownName { name, synonyms };
                 return reader.read_value(key, about, presence, |json| (codec.read)(json, context));
             }
             Keys::Write(object, cluster) => {
@@ -324,12 +344,8 @@ impl Key<'_, '_> {
                 }
             }
             Keys::Describe(schema) => {
-                schema.keys.push(KeySchema {
-                    name,
-                    about,
-                    presence,
-                    value_schema: (codec.schema)(),
-                });
+                let value_schema = (codec.schema)();
+                schema.keys.push(KeySchema { name, about, presence, value_schema });
             }
         }
         None
@@ -342,6 +358,12 @@ fn insert_once(object: &mut Map<String, Value>, name: &str, value: Value) {
 }
 
 impl<'a> ObjectReader<'a> {
+    const fn has_problem(&self) -> bool {
+        self.missing.is_some() || self.invalid.is_some()
+    }
+
+    /// Registers a key and reads its value. `None` if the key is absent or its value is invalid,
+    /// or if an earlier key has a problem.
     fn read_value<T>(
         &mut self,
         key: KnownName<'static>,
@@ -354,26 +376,31 @@ impl<'a> ObjectReader<'a> {
         if presence == Presence::Required {
             self.required.push(name);
         }
-        let entry = self.entries.iter().find(|entry| entry.key == name);
-        if entry.is_none() && presence == Presence::Required && self.missing.is_none() {
+
+        let value = self.json.get(name);
+        if value.is_none() && presence == Presence::Required && self.missing.is_none() {
             let problem = format!("{} lacks the key `{name}`", self.name);
             let hint = format!("add `{name}`: {about}");
             self.missing = Some(Problem::at(self.json, problem).hint(hint));
         }
-        let entry = entry.filter(|_| self.missing.is_none() && self.invalid.is_none())?;
-        read(&entry.value).map_err(|problem| self.invalid = Some(problem)).ok()
+        if self.has_problem() {
+            return None;
+        }
+
+        read(value?).map_err(|problem| self.invalid = Some(problem)).ok()
     }
 
+    /// Reports the object's first problem, in the order that [`Keys::read`] describes.
     fn finish(self) -> Decoded<()> {
-        let JsonContent::Object(entries) = &self.json.content else {
-            return Err(self.not_an_object());
-        };
+        let entries = self.json.as_object().ok_or_else(|| self.not_an_object())?;
+
         for (index, entry) in entries.iter().enumerate() {
             if self.known.iter().all(|key| key.name != entry.key) {
                 return Err(unknown_key(entry, self.name, &self.known, self.context));
             }
             reject_duplicate(&entries[..index], entry)?;
         }
+
         self.missing.or(self.invalid).map_or(Ok(()), Err)
     }
 

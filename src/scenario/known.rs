@@ -25,7 +25,8 @@ impl KnownFailure {
     /// Whether a violation has the checker and the message of this failure.
     #[must_use]
     pub fn matches(&self, checker: &str, message: &str) -> bool {
-        let is_in_message = |pattern| Regex::new(pattern).is_ok_and(|it| it.is_match(message));
+        let is_in_message =
+            |pattern| Regex::new(pattern).is_ok_and(|regex| regex.is_match(message));
         self.checker == checker && self.matching.is_none_or(is_in_message)
     }
 }

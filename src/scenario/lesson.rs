@@ -6,12 +6,12 @@ use elara_base::primitives::time::Instant;
 use regex_lite::Regex;
 use serde_json::Value;
 
-use crate::codec::{Codec, DURATION, TEXT, TIME, objects};
+use crate::codec::{Codec, DURATION, TEXT, TIME, objects, words};
 use crate::entries::{read_pairs, write_pairs};
 use crate::error::{Decoded, Problem};
 use crate::json::{Json, JsonEntry};
 use crate::keys::{Keys, Object};
-use crate::named::{Named, names, read_named, write_named};
+use crate::named::Named;
 use crate::schema;
 use crate::values::{list_of, non_empty_list_of, text};
 
@@ -27,12 +27,6 @@ impl Named for StateView {
         ("latency", Self::Latency),
     ];
 }
-
-const VIEWS: Codec<Vec<StateView>> = Codec::new(
-    || schema::list(&schema::one_of(&names::<StateView>())),
-    |json, _| list_of(read_named)(json),
-    |views, _| views.iter().map(write_named).collect(),
-);
 
 const LABELS: Codec<LabelRules> = Codec::new(
     || schema::map(None, &schema::text()),
@@ -67,11 +61,13 @@ fn check_regex(pattern: &str, entry: &JsonEntry) -> Decoded<()> {
     Regex::new(pattern).map(drop).map_err(problem)
 }
 
+/// Reads a label, whose key is the regular expression for the texts that get it.
 fn read_label(entry: &JsonEntry) -> Decoded<String> {
     check_regex(&entry.key, entry)?;
     text(&entry.value).map(str::to_owned)
 }
 
+/// Reads the fields that an event of the trace must have. The field `text` is a regular expression.
 fn read_event(json: &Json) -> Decoded<EventPattern> {
     read_pairs(json, "the fields of an event", |entry: &JsonEntry| {
         let value = text(&entry.value)?;
@@ -92,7 +88,7 @@ impl Object for Lesson {
         keys.key("title", "its title in the playground").omit_default(&mut self.title, TEXT);
         keys.key("from", "the time at which the animation begins")
             .omit_default(&mut self.from, DURATION);
-        keys.key("views", "the views of the state").omit_default(&mut self.views, VIEWS);
+        keys.key("views", "the views of the state").omit_default(&mut self.views, words());
         keys.key("messages", "regular expressions for the messages to draw, with their labels")
             .omit_default(&mut self.messages, LABELS);
         keys.key("timers", "the same for timers").omit_default(&mut self.timers, LABELS);

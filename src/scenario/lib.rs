@@ -39,7 +39,6 @@ mod network;
 mod overrides;
 mod partition;
 mod reading;
-mod rewrite;
 mod roles;
 pub mod schema;
 mod origin;
@@ -98,7 +97,7 @@ use crate::reading::{parse_tree, read};
 use crate::seed::SEED;
 pub use crate::suggest::{KnownName, did_you_mean, name_hint, one_of};
 use crate::systems::{COVERAGE_POINTS, PATTERNS, SystemChoice};
-use crate::values::duration_within;
+use crate::values::duration_up_to;
 pub use crate::values::{duration_text, parse_duration};
 
 /// The version of the format, the value of the key `elara`.
@@ -282,23 +281,21 @@ impl Scenario {
         let text = decode_text(file, bytes)?;
         let document = Document { file, text, overrides };
         let mut tree = parse_tree(&document)?;
-        let mut scenario = comment::remove(&mut tree)
-            .and_then(|()| read(&tree, systems, Path::new(file)))
+        let mut scenario = read(&mut tree, systems, Path::new(file))
             .map_err(|problem| document.error(&tree, problem))?;
-        if !overrides.is_empty() {
+
+        if overrides.is_empty() {
+            origin::check(&document, &tree, systems)?;
+        } else {
             // With overrides, the run is no longer the recorded one.
-            (scenario.failure, scenario.inputs) = (None, None);
-        } else if let Some(merged) = origin::merged_tree(&tree)
-            && let Err(problem) = read(&merged, systems, Path::new(file))
-        {
-            // The rest of the record need not fit its origin, but a typo must not end the search.
-            let error = document.error(&tree, problem);
-            if path_covers("failure.origin", &error.path) {
-                return Err(error);
-            }
+            scenario.failure = None;
+            scenario.inputs = None;
         }
-        if !overrides.iter().all(|it| lesson::keeps_captions(it)) {
-            scenario.lesson.iter_mut().for_each(Lesson::drop_captions);
+
+        if let Some(lesson) = &mut scenario.lesson
+            && !overrides.iter().all(|change| lesson::keeps_captions(change))
+        {
+            lesson.drop_captions();
         }
         Ok(scenario)
     }
@@ -327,6 +324,7 @@ impl Scenario {
         let text = decode_text(file, bytes)?;
         let document = Document { file, text, overrides };
         let tree = parse_tree(&document)?;
+
         let value = paths.iter().find_map(|path| overrides::value_at(&tree, path));
         Ok(document.error(&tree, Problem::at(value.unwrap_or(&tree), problem)))
     }
@@ -359,6 +357,7 @@ fn calm_default(duration: Duration) -> Duration {
     (duration / 10).min(Duration::from_secs(1))
 }
 
+/// Writes a scenario as JSON. It is cloned because `keys`, which also reads, needs `&mut self`.
 fn to_value(scenario: &Scenario) -> Value {
     Keys::write(&scenario.cluster, |keys| scenario.clone().keys(keys))
 }
@@ -367,6 +366,7 @@ fn root_schema() -> Value {
     schema::of_keys(|keys| blank().keys(keys))
 }
 
+/// A scenario before any key is read.
 fn blank() -> Scenario {
     Scenario::new("", SystemChoice::own(), Cluster::default())
 }
@@ -384,6 +384,7 @@ impl Scenario {
             .defaulted(&mut self.about, TEXT);
         keys.key("seed", "a number or a git commit hash; default 1")
             .defaulted(&mut self.seed, SEED);
+
         self.system_keys(keys);
         keys.key("workload", "what the clients do").amended(|keys| self.workload.keys(keys));
         keys.publish(|context| context.client_count.set(self.workload.groups().count() as u64));
@@ -391,6 +392,7 @@ impl Scenario {
         keys.key("disk", "each node's disk").amended(|keys| self.disk.keys(keys));
         keys.key("clock", "each node's clock").defaulted(&mut self.clock, object());
         keys.key("cpu", "each node's processor").defaulted(&mut self.cpu, object());
+
         self.fault_keys(keys);
         keys.key("limits", "when a run that does not end is stopped")
             .omit_default(&mut self.limits, object());
@@ -401,9 +403,11 @@ impl Scenario {
     fn fault_keys(&mut self, keys: &mut Keys<'_>) {
         keys.key("faults", "the faults at stated times").defaulted(&mut self.faults, TIMELINE);
         keys.check(|json, _| self.check_role_times(json));
+
         keys.key("nemesis", "the faults that the seed draws").defaulted(&mut self.nemesis, NEMESIS);
         keys.key("fixed", "the paths of values that a swarm must not change; `--set` adds its own")
             .omit_default(&mut self.fixed, fixed::PATHS);
+
         self.step_keys(keys);
         keys.key("calm", "no random faults before this; default a tenth of `duration`, 1s at most")
             .defaulted(&mut self.calm, CALM);
@@ -422,6 +426,7 @@ impl Scenario {
 
     fn expectation_keys(&mut self, keys: &mut Keys<'_>) {
         keys.key("without", "the patterns that are off").defaulted(&mut self.without, PATTERNS);
+
         keys.key(
             "checks",
             "the checkers: a list adds to the default ones; `safety`, `all-but` and \
@@ -429,6 +434,7 @@ impl Scenario {
         )
         .defaulted(&mut self.checks, CHECKS);
         keys.check(|json, _| self.check_levels(json));
+
         keys.key(
             "watch",
             "the partitioned nodes and the period for `quiet-minority` and `stability`",
@@ -440,16 +446,19 @@ impl Scenario {
             .optional(&mut self.availability, PROBABILITY);
         keys.key("coverage", "the coverage points that must be reached")
             .defaulted(&mut self.coverage, COVERAGE_POINTS);
+
         keys.key("expect", "the expected verdict; default \"ok\"")
             .defaulted(&mut self.expect, EXPECTATION);
         keys.key("known", "the failures that a sweep counts, without failing for them")
             .synonyms(&["known-failures", "known-bugs", "ignore"])
             .omit_default(&mut self.known, objects());
+
         keys.key("lesson", "captions for the animation").omit_none(&mut self.lesson, object());
         keys.key("branches", "the times of actions in the playground, for the animation")
             .omit_default(&mut self.branches, lesson::BRANCHES);
         keys.key("ablations", "what breaks without a pattern, for `elara ablate`")
             .defaulted(&mut self.ablations, objects());
+
         keys.key("failure", "in a recorded failure: what was found")
             .optional(&mut self.failure, object());
         keys.key("inputs", "in a recorded failure of programs: their directory, PATH and files")
@@ -461,6 +470,6 @@ const VERSION: Codec<u64> =
     Codec { read: |json, _| read_version(json), ..number::<FORMAT_VERSION, FORMAT_VERSION>() };
 const NAME: Codec<String> = Codec { read: |json, _| read_name(json), ..TEXT };
 const CALM: Codec<Duration> = Codec {
-    read: |json, context| duration_within(Duration::ZERO, context.duration.get())(json),
+    read: |json, context| duration_up_to(json, context.duration.get()),
     ..DURATION
 };

@@ -51,6 +51,7 @@ impl Object for DiskOptions {
             .defaulted(&mut self.nanos_per_kib, NANOS);
         keys.key("capacity", "bytes on the disk; no limit if left out")
             .optional(&mut self.capacity, SIZE);
+
         keys.publish(|context| self.file_system = context.system.get().file_system);
         keys.key(
             "file-system",
@@ -59,6 +60,8 @@ impl Object for DiskOptions {
         )
         .synonyms(&["filesystem", "fs", "model"])
         .defaulted(&mut self.file_system, word());
+
+        // The default of `tearing` depends on the file system.
         keys.publish(|_| self.tearing = Self::of(self.file_system).tearing);
         keys.key(
             "survival",

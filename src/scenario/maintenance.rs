@@ -17,7 +17,7 @@ use crate::json::Json;
 use crate::keys::{Context, Keys};
 use crate::named::{Named, write_named};
 use crate::servers::{COMMAND, check_command_text};
-use crate::suggest::{KnownName, name_hint};
+use crate::suggest::name_hint;
 use crate::systems::ShellCommand;
 use crate::target::{FAULT_TARGET, TARGET};
 use crate::values::text;
@@ -26,7 +26,7 @@ use crate::{Scenario, schema};
 /// The maximal length of a pattern of paths, in bytes.
 const PATTERN_MAX: usize = 1_000;
 
-/// A flipped or zeroed range is held in memory.
+/// The maximal length of a flipped or zeroed range, which is held in memory.
 const DAMAGED_BYTES_MAX: u64 = 1 << 26;
 
 impl Scenario {
@@ -34,26 +34,30 @@ impl Scenario {
     #[must_use]
     #[doc(hidden)]
     pub fn commands(&self) -> Vec<ShellCommand> {
-        let of_faults = self
-            .commands_of_faults()
-            .into_iter()
-            .map(|(kind, it)| ShellCommand { option: kind.name(), text: it.into() });
-        let of_inputs = self.inputs.iter().flat_map(ShellCommand::of_inputs);
-        let edits = self.stated_faults().filter_map(|fault| self.edit_of_files(fault));
-        self.system.commands().into_iter().chain(of_faults).chain(edits).chain(of_inputs).collect()
+        let mut commands = self.system.commands();
+        for (kind, text) in self.commands_of_faults() {
+            commands.push(ShellCommand { option: kind.name(), text: text.into() });
+        }
+        commands.extend(self.stated_faults().filter_map(|fault| self.edit_of_files(fault)));
+        commands.extend(self.inputs.iter().flat_map(ShellCommand::of_inputs));
+        commands
     }
 
-    /// Damage to the `files` of a server can turn an accepted script into another one.
+    /// Presents damage to the `files` of a server as a command that the user must trust, because it
+    /// can turn an accepted script into another one. `None` for any other fault.
     fn edit_of_files(&self, fault: &Fault) -> Option<ShellCommand> {
         let Fault::Damage(damage) = fault else { return None };
         let files = self.system.deployment.as_ref()?.servers.iter().flat_map(|kind| &kind.files);
         let paths = files.map(|(path, _)| path).filter(|path| damage.can_hit_settings(path));
         let paths: Vec<_> = paths.collect();
+        if paths.is_empty() {
+            return None;
+        }
+
         let FileDamage { kind, offset, bytes, .. } = damage;
         let edit =
             json!({ "files": paths, "how": write_named(kind), "offset": offset, "bytes": bytes });
-        (!paths.is_empty())
-            .then(|| ShellCommand { option: fault.kind().name(), text: edit.to_string() })
+        Some(ShellCommand { option: fault.kind().name(), text: edit.to_string() })
     }
 
     /// The faults at stated times, and those of the nemesis.
@@ -62,7 +66,7 @@ impl Scenario {
         faults.chain(self.nemesis.stated_faults())
     }
 
-    /// The different commands of its faults, also of the random ones, each after its kind of fault.
+    /// The distinct commands of the scheduled and the random faults, each with its kind of fault.
     #[must_use]
     #[doc(hidden)]
     pub fn commands_of_faults(&self) -> SortedSet<(FaultKind, &str)> {
@@ -94,10 +98,12 @@ pub fn upgrade_keys(upgrade: &mut Upgrade, keys: &mut Keys<'_>) {
     keys.key("gap", "the time from the start of one node until the next is stopped; default 2s")
         .synonyms(&["wait", "between"])
         .defaulted(&mut upgrade.gap, POSITIVE_DURATION);
+
     keys.check(|json, context| check_version(json, upgrade.version, context));
 }
 
-/// Real servers list their versions. Other nodes interpret any name.
+/// Rejects an upgrade of real servers to a version that they do not list. Other nodes accept any
+/// name.
 pub fn check_version(json: &Json, version: Option<&str>, context: &Context<'_>) -> Decoded<()> {
     let Some(deployment) = context.deployment.get() else { return Ok(()) };
     let known: SortedSet<&str> =
@@ -106,10 +112,10 @@ pub fn check_version(json: &Json, version: Option<&str>, context: &Context<'_>) 
         let hint = "add \"versions\": { \"new\": COMMAND } to a kind in `servers`";
         return Err(Problem::at(json, "no kind of server has another version").hint(hint));
     }
+
     let Some(unknown) = version.filter(|version| !known.contains(version)) else { return Ok(()) };
     let problem = format!("no kind of server has the version `{unknown}`");
-    let hint = name_hint(unknown, known.iter().map(|&name| KnownName::from(name)));
-    Err(Problem::at(json.get("version").unwrap_or(json), problem).hint(hint))
+    Err(Problem::at_key(json, "version", problem).hint(name_hint(unknown, known)))
 }
 
 /// Whether a text can be the name of a version. It becomes the value of a variable.
@@ -168,6 +174,7 @@ pub fn damage_keys(damage: &mut FileDamage, keys: &mut Keys<'_>) {
     )
     .synonyms(&["length", "size", "bits"])
     .optional(&mut damage.bytes, SIZE);
+
     keys.check(|json, _| {
         let (problem, hint) = match (damage.kind, damage.offset, damage.bytes) {
             (DamageKind::Remove, Some(_), _) | (DamageKind::Remove, _, Some(_)) => {
@@ -191,6 +198,7 @@ pub fn administer_keys(server: &mut Target, command: &mut String, keys: &mut Key
     keys.key("on", "the server that `{server}` names; of several, one is drawn; default `any`")
         .synonyms(&["target", "nodes", "node"])
         .defaulted(server, TARGET);
+
     keys.check(|json, context| {
         let Some(deployment) = context.deployment.get() else {
             let hint = "describe the cluster with `servers` and `clients`, or use `reconfigure`";

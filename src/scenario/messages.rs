@@ -21,12 +21,11 @@ const LINK_END: Codec<LinkEnd> =
 
 const CLIENT_PREFIX: &str = "client ";
 
+/// Reads the rules, of which each message may have only one.
 fn read(json: &Json, context: &Context<'_>) -> Decoded<Vec<MessageFate>> {
+    let messages = list_of(|json| Ok((json, read_object::<MessageFate>(json, context)?)))(json)?;
+
     let mut seen = SortedSet::new();
-    let messages = list_of(|json| {
-        let message: MessageFate = read_object(json, context)?;
-        Ok((json, message))
-    })(json)?;
     for (json, MessageFate { from, to, number, .. }) in &messages {
         if !seen.insert((*from, *to, *number)) {
             let problem = "there is already an entry for this message";
@@ -45,6 +44,7 @@ impl Object for MessageFate {
 
     fn keys(&mut self, keys: &mut Keys<'_>) {
         keys.object("the message", "The fate of one message, instead of a random one.");
+
         let (mut lost, mut plan) = match self.fate {
             ExplicitFate::Lost => (true, DeliveryPlan::default()),
             ExplicitFate::LostAfter(delay) => {
@@ -52,6 +52,7 @@ impl Object for MessageFate {
             }
             ExplicitFate::Delivered(plan) => (false, plan),
         };
+
         keys.key("from", "the sender: a node, or a client as \"client 3\"")
             .required(&mut self.from, LINK_END);
         keys.key("to", "the receiver, in the same form").required(&mut self.to, LINK_END);
@@ -60,6 +61,7 @@ impl Object for MessageFate {
             "its number among the messages from this sender to this receiver, from 0",
         )
         .required(&mut self.number, NUMBER);
+
         keys.key("lost", "it is lost").omit_default(&mut lost, FLAG);
         keys.key("delay", "the time until it arrives, or is lost")
             .optional(&mut plan.delay, DURATION);
@@ -67,13 +69,15 @@ impl Object for MessageFate {
             .optional(&mut plan.duplicate, DURATION);
         keys.key("damaged", "it is damaged, and dropped by the receiver")
             .omit_default(&mut plan.damaged, FLAG);
+
         keys.check(|json, _| {
-            let reject = |problem, hint| Err(Problem::at(json, problem).hint(hint));
             self.fate = if lost {
                 plan.delay.map_or(ExplicitFate::Lost, ExplicitFate::LostAfter)
             } else {
                 ExplicitFate::Delivered(plan)
             };
+
+            let reject = |problem, hint| Err(Problem::at(json, problem).hint(hint));
             match (self.from, self.to) {
                 (from, to) if from == to => reject(
                     "a message from a node to itself does not use the network",
@@ -101,12 +105,15 @@ impl Object for MessageFate {
     }
 }
 
+/// Reads a sender or a receiver: the name of a node, or a client such as `client 3`.
 fn read_link_end(json: &Json, context: &Context<'_>) -> Decoded<LinkEnd> {
     let name =
         json.as_str().ok_or_else(|| Problem::expected(json, "the name of a node or a client"))?;
     let Some(number) = name.strip_prefix(CLIENT_PREFIX) else {
         return target::read_node(context.cluster())(json).map(LinkEnd::Node);
     };
+
+    // The administrator has the number after the last client.
     let clients = context.client_count.get();
     let number = number.parse().ok().filter(|&number| u64::from(number) <= clients);
     number.map(|number| LinkEnd::Client(ClientId(number))).ok_or_else(|| {

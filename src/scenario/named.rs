@@ -7,7 +7,8 @@ use crate::error::Decoded;
 use crate::json::Json;
 use crate::values::one_of;
 
-/// A type with names for some of its values.
+/// A type whose values a file names with one word. One table serves for reading, writing and the
+/// schema.
 pub trait Named: Clone + PartialEq + 'static {
     /// The name of the type in error messages, such as "routing".
     const TYPE_NAME: &'static str;
@@ -24,7 +25,7 @@ pub fn read_named<T: Named>(json: &Json) -> Decoded<T> {
     Ok(found.expect("the name is one of them").1.clone())
 }
 
-/// Panics if the value has no name.
+/// Writes the name of a value. Panics if it has none.
 pub fn write_named<T: Named>(value: &T) -> Value {
     let found = T::NAMES.iter().find(|(_, known)| known == value);
     json!(found.expect("the value has a name").0)

@@ -35,7 +35,12 @@ pub(super) const NEMESIS: Codec<Nemesis> = Codec::new(
             restricted,
         ])
     },
-    |json, context| match &json.content {
+    read_nemesis,
+    write_nemesis,
+);
+
+fn read_nemesis(json: &Json, context: &Context<'_>) -> Decoded<Nemesis> {
+    match &json.content {
         JsonContent::Text(text) if text == "swarm" => Ok(Nemesis::Swarm(Vec::new())),
         JsonContent::Object(_) => {
             let (_, kinds) = variant(json, "the nemesis", &[SWARM])?;
@@ -47,12 +52,7 @@ pub(super) const NEMESIS: Codec<Nemesis> = Codec::new(
             Err(Problem::at(json, "a swarm cannot be one of several generators").hint(hint))
         }
         JsonContent::List(_) => {
-            let generator = |json| {
-                let mut generator = default_generator(find_spec(json, Timing::Generated)?);
-                Keys::read(json, context, |keys| generator_keys(&mut generator, keys))?;
-                Ok(generator)
-            };
-            list_of(generator)(json).map(Nemesis::Generators)
+            list_of(|json| read_generator(json, context))(json).map(Nemesis::Generators)
         }
         _ => {
             let expected = "a list of generators of faults, \"swarm\", or {\"swarm\": KINDS}";
@@ -60,8 +60,11 @@ pub(super) const NEMESIS: Codec<Nemesis> = Codec::new(
                 "write { \"swarm\": [\"crash\", \"partition\"] } for random faults of some kinds";
             Err(Problem::expected(json, expected).hint(hint))
         }
-    },
-    |nemesis, cluster| match nemesis {
+    }
+}
+
+fn write_nemesis(nemesis: &Nemesis, cluster: &Cluster) -> Value {
+    match nemesis {
         Nemesis::Generators(generators) => {
             generators.iter().map(|generator| write_generator(generator, cluster)).collect()
         }
@@ -75,45 +78,49 @@ pub(super) const NEMESIS: Codec<Nemesis> = Codec::new(
             };
             json!({ "swarm": entries.iter().map(write).collect::<Value>() })
         }
-    },
-);
+    }
+}
 
 const SWARM: Variant = Variant::new(
     "swarm",
     || {
         let specs = FAULTS.iter().filter(|spec| STATED_IN_SWARMS.contains(&spec.name));
-        let stated = specs.map(|spec| {
-            schema::object(Keys::describe(|keys| entry_keys(&mut (spec.default_fault)(), keys)))
-        });
+        let stated =
+            specs.map(|spec| schema::of_keys(|keys| entry_keys(&mut (spec.default_fault)(), keys)));
         schema::non_empty_list(&schema::any_of(stated.chain([schema::one_of(&entry_names())])))
     },
     "kinds of faults, `default` for the usual ones, and commands",
     "Each seed draws a subset of these kinds of faults, and their intensities.",
 );
 
+/// The faults that a swarm's list cannot give by their name alone.
 const NOT_IN_SWARMS: [&str; 4] = ["restart", "heal", "administer", "execute"];
 
 /// The faults with a part that no seed can draw: a command, a version or a process.
 const STATED_IN_SWARMS: [&str; 6] =
     ["administer", "execute", "upgrade", "kill-process", "pause-process", "pause-thread"];
 
+/// The names that a swarm's list accepts.
 fn entry_names() -> Vec<&'static str> {
     [vec![swarm::DEFAULT_KINDS], swarm_kinds()].concat()
 }
 
+/// Lists the keys of a fault that is spelled out in a swarm's list. It has no times.
 fn entry_keys(fault: &mut Fault, keys: &mut Keys<'_>) {
     let spec = spec_of(fault);
     keys.object(spec.name, spec.about);
     fault_keys(fault, keys);
 }
 
+/// Reads an entry of a swarm's list: the name of a kind of fault, or a fault with its details.
 fn read_entry(json: &Json, context: &Context<'_>) -> Decoded<SwarmEntry> {
     if let Some(name @ ("administer" | "execute")) = json.as_str() {
         let target = if name == "execute" { r#", "on": "any""# } else { "" };
         let hint = format!(r#"write {{ "{name}": COMMAND{target} }} in its place"#);
         return Err(Problem::at(json, format!("`{name}` needs its command")).hint(hint));
     }
-    if !matches!(json.content, JsonContent::Object(_)) {
+
+    if !json.is_object() {
         let known = |name| match FAULTS.iter().find(|spec| spec.name == name) {
             Some(spec) => spec.known_name(),
             None => KnownName::from(name),
@@ -122,14 +129,17 @@ fn read_entry(json: &Json, context: &Context<'_>) -> Decoded<SwarmEntry> {
         check_named_kind(json, name, context)?;
         return Ok(name.into());
     }
+
     let FaultSpec { name, default_fault, .. } = find_spec(json, Timing::Generated)?;
     if !STATED_IN_SWARMS.contains(name) {
         let hint =
             format!("name its kind instead; only {} can be objects", STATED_IN_SWARMS.join(", "));
         return Err(Problem::at(json, format!("a swarm takes no details of `{name}`")).hint(hint));
     }
+
     let mut fault = default_fault();
     Keys::read(json, context, |keys| entry_keys(&mut fault, keys))?;
+
     let is_bound_later = |target: &Target| matches!(target, Target::Role(_) | Target::TriggerNode);
     if fault.targets().iter().any(|target| target.contains(&is_bound_later)) {
         let hint = "write `any`, or name the nodes";
@@ -144,7 +154,9 @@ fn check_named_kind(json: &Json, name: &str, context: &Context<'_>) -> Decoded<(
     let Some(spec) = FAULTS.iter().find(|spec| spec.name == name) else { return Ok(()) };
     let system = context.system.get();
     match (spec.default_fault)() {
-        Fault::Machine { effect: MachineFault::Kernel(it), .. } => check_host(json, it, context),
+        Fault::Machine { effect: MachineFault::Kernel(intervention), .. } => {
+            check_host(json, intervention, context)
+        }
         Fault::Machine { effect: MachineFault::Point(_), .. } => {
             fault_points(json, system).map(drop)
         }
@@ -174,6 +186,7 @@ const EVERY: Codec<Distribution> = Codec {
         if every.upper_bound() > Duration::ZERO {
             return Ok(every);
         }
+
         let problem = "a fault every 0s would stop the virtual time";
         Err(Problem::at(json, problem).hint("write a longer time span, such as \"5s\""))
     },
@@ -191,10 +204,12 @@ pub(super) fn default_generator(spec: &FaultSpec) -> Generator {
     }
 }
 
+/// Lists the keys of a generator: those of its kind of fault, and those that say when it acts.
 pub(super) fn generator_keys(generator: &mut Generator, keys: &mut Keys<'_>) {
     let Generator { every, in_turn, lasts, fault, trigger } = generator;
     let spec = spec_of(fault);
     keys.object(spec.name, spec.about);
+
     keys.key("every", "the time from one fault to the next")
         .synonyms(&["interval", "period"])
         .required(every, EVERY);
@@ -203,12 +218,19 @@ pub(super) fn generator_keys(generator: &mut Generator, keys: &mut Keys<'_>) {
         "whether the first fault begins at once, and `every` counts from the end of each",
     )
     .omit_default(in_turn, FLAG);
+
     fault_keys(fault, keys);
     if spec.has_duration || lasts.is_some() {
         duration_key(fault, lasts, DISTRIBUTION, keys);
     }
     keys.key("upon", "the event that triggers it").optional(trigger, TRIGGER);
     keys.check(|json, context| trigger::check(json, fault, *trigger, context));
+}
+
+fn read_generator(json: &Json, context: &Context<'_>) -> Decoded<Generator> {
+    let mut generator = default_generator(find_spec(json, Timing::Generated)?);
+    Keys::read(json, context, |keys| generator_keys(&mut generator, keys))?;
+    Ok(generator)
 }
 
 fn write_generator(generator: &Generator, cluster: &Cluster) -> Value {

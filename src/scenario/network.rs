@@ -1,7 +1,7 @@
 //! The behaviour of the network in a scenario.
 
 use elara_simulation::world::fault::LinkChange;
-use elara_simulation::world::options::{LinkOptions, NetworkOptions, RegionLink};
+use elara_simulation::world::options::{NetworkOptions, RegionLink};
 
 use crate::codec::{Codec, FLAG, PROBABILITY, SIZE};
 use crate::distribution::DISTRIBUTION;
@@ -19,16 +19,22 @@ impl Object for NetworkOptions {
 
     fn keys(&mut self, keys: &mut Keys<'_>) {
         keys.object("the network", "How links behave. Default: no delay, no loss.");
-        let LinkOptions { delay, loss, duplication, corruption, bandwidth, .. } = self.link;
-        let [loss, duplication, corruption] = [loss, duplication, corruption].map(Some);
-        let mut change =
-            LinkChange { delay: Some(delay), loss, duplication, corruption, bandwidth };
+
+        // These keys are shared with link faults, so the values pass through a `LinkChange`.
+        let mut change = LinkChange {
+            delay: Some(self.link.delay),
+            loss: Some(self.link.loss),
+            duplication: Some(self.link.duplication),
+            corruption: Some(self.link.corruption),
+            bandwidth: self.link.bandwidth,
+        };
         change_keys(&mut change, keys);
         self.link.delay = change.delay.unwrap_or_default();
         self.link.loss = change.loss.unwrap_or_default();
         self.link.duplication = change.duplication.unwrap_or_default();
         self.link.corruption = change.corruption.unwrap_or_default();
         self.link.bandwidth = change.bandwidth;
+
         keys.key(
             "client-delay",
             "how long a message between a client and a node takes; default: as `delay`",
@@ -97,11 +103,16 @@ const REGION_PAIR: Codec<Vec<usize>> = Codec::new(
     |regions, cluster| regions.iter().map(|&region| region_value(region, cluster)).collect(),
 );
 
+/// Lists the keys of an entry of `links`. Reading adds a link to `links` for each direction;
+/// writing takes the one link that is in it.
 fn link_keys(links: &mut Vec<RegionLink>, keys: &mut Keys<'_>) {
     keys.object("the link", "Overrides for the links between two regions, or inside one region.");
-    let (mut between, mut from, mut to) =
-        (None, links.first().map(|link| link.from), links.first().map(|link| link.to));
+
+    let mut between = None;
+    let mut from = links.first().map(|link| link.from);
+    let mut to = links.first().map(|link| link.to);
     let mut change = links.first().map(|link| link.change).unwrap_or_default();
+
     keys.key(
         "between",
         "two regions, in both directions; the same region twice for the links inside it",
@@ -110,6 +121,7 @@ fn link_keys(links: &mut Vec<RegionLink>, keys: &mut Keys<'_>) {
     keys.key("from", "the region of the senders").optional(&mut from, REGION);
     keys.key("to", "the region of the receivers").optional(&mut to, REGION);
     change_keys(&mut change, keys);
+
     keys.check(|json, _| {
         if change == LinkChange::default() {
             return Err(Problem::at(json, "the link changes nothing")
@@ -119,6 +131,7 @@ fn link_keys(links: &mut Vec<RegionLink>, keys: &mut Keys<'_>) {
             Problem::at(json, "the entry does not name its two regions")
                 .hint("write `between` with two regions, or `from` and `to`")
         })?;
+
         links.push(RegionLink { from, to, change });
         if both_ways && from != to {
             links.push(RegionLink { from: to, to: from, change });

@@ -1,16 +1,20 @@
-//! The key `failure.origin` of a record: the settings of the scenario that has found it.
+//! The key `failure.origin` of a recorded failure: the settings of the scenario that found it.
 //!
 //! Shrinking leaves one schedule, which an edit of the code can defeat. With these settings,
 //! `replay` can search again. They name no program, so they need no trust of their own.
 
+use std::path::Path;
+
+use elara_base::system::Description;
 use serde_json::{Value, json};
 
 use crate::codec::Codec;
 use crate::entries::entries;
-use crate::error::Problem;
+use crate::error::{Document, Problem};
 use crate::json::{Json, JsonContent, shorten};
 use crate::keys::join_with_and;
-use crate::{Scenario, schema, to_value};
+use crate::reading::{read, tree_of};
+use crate::{Scenario, ScenarioError, path_covers, schema, to_value};
 
 /// The keys that a swarm or shrinking may replace. The system and the checkers are the record's.
 const KEYS: [&str; 13] = [
@@ -33,36 +37,33 @@ pub(super) const ORIGIN: Codec<Value> = Codec::new(
             let hint = format!("its keys are {}", join_with_and(&KEYS));
             return Err(Problem::at_id(entry.id, problem).hint(hint));
         }
-        Ok(plain(json))
+
+        Ok(json.to_value())
     },
     |settings, _| settings.clone(),
 );
 
-/// The tree of a record with the settings of its origin in place of its own; `None` without any.
-pub(super) fn merged_tree(record: &Json) -> Option<Json> {
-    let origin = record.get("failure")?.get("origin")?;
-    let (JsonContent::Object(own), JsonContent::Object(settings)) =
-        (&record.content, &origin.content)
-    else {
-        return None;
-    };
+/// Rejects a record whose origin has an invalid value: a typo must not silently end the search.
+/// The rest of the record need not fit the origin, so problems elsewhere are ignored.
+pub(super) fn check(
+    document: &Document<'_>,
+    record: &Json,
+    systems: &[&'static Description],
+) -> Result<(), ScenarioError> {
+    let Some(mut merged) = merged_tree(record) else { return Ok(()) };
+    let Err(problem) = read(&mut merged, systems, Path::new(document.file)) else { return Ok(()) };
 
-    let is_replaced = |key: &str| KEYS.contains(&key) || ["steps", "failure"].contains(&key);
-    let kept = own.iter().filter(|entry| !is_replaced(&entry.key));
-    Some(Json { content: JsonContent::Object(kept.chain(settings).cloned().collect()), ..*record })
+    let error = document.error(record, problem);
+    if path_covers("failure.origin", &error.path) { Err(error) } else { Ok(()) }
 }
 
-fn plain(json: &Json) -> Value {
-    match &json.content {
-        JsonContent::Null => Value::Null,
-        JsonContent::Bool(flag) => json!(flag),
-        JsonContent::Number(number) => number.parse().unwrap_or_default(),
-        JsonContent::Text(text) => json!(text),
-        JsonContent::List(items) => items.iter().map(plain).collect(),
-        JsonContent::Object(entries) => {
-            entries.iter().map(|entry| (&entry.key, plain(&entry.value))).collect()
-        }
-    }
+/// The tree of a record with the settings of its origin in place of its own; `None` without any.
+fn merged_tree(record: &Json) -> Option<Json> {
+    let settings = record.get("failure")?.get("origin")?.as_object()?;
+
+    let is_replaced = |key: &str| KEYS.contains(&key) || ["steps", "failure"].contains(&key);
+    let kept = record.as_object()?.iter().filter(|entry| !is_replaced(&entry.key));
+    Some(Json { content: JsonContent::Object(kept.chain(settings).cloned().collect()), ..*record })
 }
 
 #[doc(hidden)]
@@ -86,16 +87,11 @@ impl Scenario {
     /// This record with the settings of its origin. `None` if it has none that still fit.
     #[must_use]
     pub fn origin(&self) -> Option<Self> {
-        let settings = self.failure.as_ref()?.origin.as_ref()?.as_object()?;
         if self.host().has_processes {
             return None;
         }
 
-        let mut merged = to_value(&Self { steps: None, failure: None, ..self.clone() });
-        let keys = merged.as_object_mut()?;
-        keys.retain(|key, _| !KEYS.contains(&&**key));
-        keys.extend(settings.clone());
-        let text = merged.to_string();
-        Self::parse_with(&[self.system.description], &self.name, text.as_bytes(), &[]).ok()
+        let mut merged = merged_tree(&tree_of(self))?;
+        read(&mut merged, &[self.system.description], Path::new("")).ok()
     }
 }

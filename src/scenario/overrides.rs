@@ -4,8 +4,9 @@
 //! the option instead of a line.
 
 use crate::error::{ErrorLocation, ScenarioError};
-use crate::json::{IdAllocator, Json, JsonContent, JsonEntry, Origin};
+use crate::json::{IdAllocator, Json, JsonContent, Origin};
 
+/// A part of a path, such as `faults` or `[0]`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Step {
     Key(String),
@@ -23,6 +24,7 @@ pub fn apply(
         path: path.to_owned(),
         ..ScenarioError::new(ErrorLocation::Override(text.to_owned()), &problem, hint)
     };
+
     let example = "write a path and a value, such as network.loss=0.01 or faults[0].for=30s";
     let Some((path, value)) = text.split_once('=') else {
         return Err(error("", "expected PATH=VALUE".into(), example));
@@ -30,6 +32,7 @@ pub fn apply(
     let Some(steps) = parse_path(path) else {
         return Err(error("", format!("`{path}` is not a path"), example));
     };
+
     let mut editor = Editor { option_index, ids };
     let target = editor.follow(root, &steps).map_err(|problem| error(path, problem, ""))?;
     *target = Json::parse_override(value, option_index, editor.ids);
@@ -54,6 +57,7 @@ fn parse_path(path: &str) -> Option<Vec<Step>> {
             return None;
         }
         steps.push(Step::Key(key.to_owned()));
+
         let mut rest = indices;
         while !rest.is_empty() {
             let (index, remaining) = rest.strip_prefix('[')?.split_once(']')?;
@@ -64,6 +68,7 @@ fn parse_path(path: &str) -> Option<Vec<Step>> {
     Some(steps)
 }
 
+/// Changes the tree for one `--set` option, which becomes the origin of all new values.
 struct Editor<'a> {
     option_index: usize,
     ids: &'a mut IdAllocator,
@@ -78,10 +83,12 @@ impl Editor<'_> {
     ) -> Result<&'j mut Json, String> {
         let mut path = String::new();
         for (position, step) in steps.iter().enumerate() {
+            // If this step's value is missing, it is created as what the next step needs.
             let missing = match steps.get(position + 1) {
                 Some(Step::Index(_)) => JsonContent::List(Vec::new()),
                 _ => JsonContent::Object(Vec::new()),
             };
+
             json = match step {
                 Step::Key(key) => {
                     let next =
@@ -108,18 +115,10 @@ impl Editor<'_> {
         key: &str,
         missing: JsonContent,
     ) -> Option<&'j mut Json> {
-        let JsonContent::Object(entries) = &mut json.content else { return None };
-        let index = entries.iter().position(|entry| entry.key == key).unwrap_or_else(|| {
-            let (id, origin) = (self.ids.next(), Origin::Override(self.option_index));
-            entries.push(JsonEntry {
-                id,
-                origin,
-                key: key.to_owned(),
-                value: self.create(missing),
-            });
-            entries.len() - 1
-        });
-        Some(&mut entries[index].value)
+        if json.get(key).is_none() {
+            json.insert(key, self.create(missing), self.ids);
+        }
+        json.get_mut(key)
     }
 
     /// The item at an index. The index after the last item appends one.
@@ -132,10 +131,12 @@ impl Editor<'_> {
         let JsonContent::List(items) = &mut json.content else {
             return Err("it is not a list".into());
         };
+
         let length = items.len();
         if index == length {
             items.push(self.create(missing));
         }
+
         let noun = if length == 1 { "entry" } else { "entries" };
         items.get_mut(index).ok_or_else(|| format!("the list has {length} {noun}"))
     }

@@ -44,6 +44,7 @@ const SHAPE: Codec<PartitionShape> = Codec::new(
     read_shape,
     write_shape,
 );
+
 const MODE: Codec<PartitionMode> = Codec::new(
     || schema::any_of([schema::one_of(&names::<PartitionMode>()), schema::variant(SLOWED)]),
     read_mode,
@@ -52,6 +53,7 @@ const MODE: Codec<PartitionMode> = Codec::new(
         mode => write_named(mode),
     },
 );
+
 const IN_FLIGHT: Codec<bool> = Codec::new(
     || schema::one_of(&["lost", "kept"]),
     |json, _| {
@@ -65,6 +67,7 @@ const SIDES_ABOUT: &str = "The sides. A list of nodes contains no clients: they 
     side. A region contains the clients near it.";
 const RANDOM_ABOUT: &str =
     "Two random sides; each node reaches a different majority; or one of Jepsen's usual shapes.";
+
 const ISOLATE: Variant = Variant::new(
     "isolate",
     || reference("target"),
@@ -72,27 +75,28 @@ const ISOLATE: Variant = Variant::new(
     "The target reaches no other node and no client, so no client sees its answers. To keep the \
      clients connected, write sides: [[\"n1\"], [\"n2\", \"n3\"]].",
 );
+
 const ONE_WAY: Variant = Variant::new(
     "one-way",
-    || {
-        let [mut from, mut to] = [Target::All, Target::All];
-        schema::of_keys(|keys| direction_keys(&mut from, &mut to, keys))
-    },
+    || schema::of_keys(|keys| direction_keys(&mut Target::All, &mut Target::All, keys)),
     "the direction that is cut",
     "No message passes from the first to the second; the opposite direction works.",
 );
+
 const BRIDGE: Variant = Variant::new(
     "bridge",
     || reference("target"),
     "the node that reaches both halves; `any` draws one",
     "Two halves that are only connected by this node.",
 );
+
 const PAIRS: Variant = Variant::new(
     "pairs",
     || schema::non_empty_list(&schema::pair(&reference("name"))),
     "the pairs of nodes",
     "These pairs only, both ways.",
 );
+
 const SLOWED: Variant = Variant::new(
     "delay",
     || reference("distribution"),
@@ -125,7 +129,7 @@ impl Named for PartitionMode {
 }
 
 fn read_mode(json: &Json, context: &Context<'_>) -> Decoded<PartitionMode> {
-    if let JsonContent::Object(_) = json.content {
+    if json.is_object() {
         let (_, value) = variant(json, "the mode", &[SLOWED])?;
         return (DISTRIBUTION.read)(value, context).map(PartitionMode::Slowed);
     }
@@ -147,6 +151,7 @@ fn read_shape(json: &Json, context: &Context<'_>) -> Decoded<PartitionShape> {
     }
 }
 
+/// Reads a shape that is written as an object, such as `{ "isolate": "n1" }`.
 fn read_variant(json: &Json, context: &Context<'_>) -> Decoded<PartitionShape> {
     let cluster = context.cluster();
     let (name, value) = variant(json, "the partition", &[ISOLATE, ONE_WAY, BRIDGE, PAIRS])?;
@@ -157,7 +162,8 @@ fn read_variant(json: &Json, context: &Context<'_>) -> Decoded<PartitionShape> {
             non_empty_list_of(|json| read_pair(json, cluster))(value).map(PartitionShape::Pairs)
         }
         "one-way" => {
-            let [mut from, mut to] = [Target::All, Target::All];
+            let mut from = Target::All;
+            let mut to = Target::All;
             Keys::read(value, context, |keys| direction_keys(&mut from, &mut to, keys))?;
             Ok(PartitionShape::OneWay(from, to))
         }
@@ -172,6 +178,7 @@ fn read_sides(json: &Json, items: &[Json], cluster: &Cluster) -> Decoded<Partiti
         let hint = "add a side, or write {\"isolate\": ...} to cut one off from everybody";
         return Err(Problem::at(json, problem).hint(hint));
     }
+
     for (index, side) in sides.iter().enumerate() {
         for earlier in &sides[..index] {
             reject_overlap(&items[index], earlier, side, cluster)?;
@@ -180,6 +187,7 @@ fn read_sides(json: &Json, items: &[Json], cluster: &Cluster) -> Decoded<Partiti
     Ok(PartitionShape::Sides(sides))
 }
 
+/// Rejects two sides that have a node in common.
 fn reject_overlap(json: &Json, first: &Target, second: &Target, cluster: &Cluster) -> Decoded<()> {
     match target::common_node(first, second, cluster) {
         None => Ok(()),
@@ -190,6 +198,7 @@ fn reject_overlap(json: &Json, first: &Target, second: &Target, cluster: &Cluste
     }
 }
 
+/// Reads two different nodes. For roles or regions, the error shows how to write them as sides.
 fn read_pair(json: &Json, cluster: &Cluster) -> Decoded<(NodeId, NodeId)> {
     let nodes = non_empty_list_of(target::read_node(cluster))(json).map_err(|problem| {
         let Ok(targets) = non_empty_list_of(target::read(cluster))(json) else { return problem };
@@ -198,6 +207,7 @@ fn read_pair(json: &Json, cluster: &Cluster) -> Decoded<(NodeId, NodeId)> {
             "write the pair as two sides, in a fault of its own: \"partition\": {sides}"
         ))
     })?;
+
     match nodes.as_slice() {
         &[a, b] if a != b => Ok((a, b)),
         &[a, _] => {
@@ -217,8 +227,8 @@ fn write_shape(shape: &PartitionShape, cluster: &Cluster) -> Value {
         PartitionShape::Sides(sides) => sides.iter().map(target).collect(),
         PartitionShape::Isolate(nodes) => json!({ "isolate": target(nodes) }),
         PartitionShape::OneWay(from, to) => {
-            let (mut from, mut to) = (from.clone(), to.clone());
-            let keys = |keys: &mut Keys<'_>| direction_keys(&mut from, &mut to, keys);
+            let keys =
+                |keys: &mut Keys<'_>| direction_keys(&mut from.clone(), &mut to.clone(), keys);
             json!({ "one-way": Keys::write(cluster, keys) })
         }
         PartitionShape::Bridge(nodes) => json!({ "bridge": target(nodes) }),

@@ -5,14 +5,15 @@ use elara_simulation::world::cluster::{Cluster, NamedRole, NodeName};
 use elara_simulation::world::fault::Target;
 
 use crate::cluster::check_name;
-use crate::codec::{Codec, TIME, object, read_object, schema_of};
+use crate::codec::{Codec, TIME, read_object, schema_of, write_object};
 use crate::entries::entries;
 use crate::error::{Decoded, Problem};
 use crate::json::Json;
 use crate::keys::{Context, Keys, Object};
 use crate::overrides::value_at;
 use crate::target::{self, TARGET};
-use crate::{Scenario, duration_text, schema};
+use crate::values::time_text;
+use crate::{Scenario, schema};
 
 const ROLES_MAX: usize = 100;
 
@@ -34,7 +35,7 @@ pub const NAMED_ROLES: Codec<Vec<NamedRole>> = Codec::new(
     || schema::map(None, &schema_of::<NamedRole>()),
     read_roles,
     |roles, cluster| {
-        roles.iter().map(|it| (it.name.clone(), (object().write)(it, cluster))).collect()
+        roles.iter().map(|role| (role.name.clone(), write_object(role, cluster))).collect()
     },
 );
 
@@ -57,6 +58,7 @@ pub const NODE_NAME: Codec<NodeName> = Codec::new(
     },
 );
 
+/// Whether a target always stands for a single node.
 fn is_single(target: &Target, cluster: &Cluster) -> bool {
     match target {
         Target::Role(role) => is_single(&cluster.roles[*role as usize].target, cluster),
@@ -70,17 +72,24 @@ fn is_single(target: &Target, cluster: &Cluster) -> bool {
     }
 }
 
+/// Whether a node, a region, a kind of server or a role has this name.
+fn is_taken(name: &str, cluster: &Cluster) -> bool {
+    cluster.names.iter().any(|node| node == name)
+        || cluster.regions.iter().chain(&cluster.kinds).any(|group| group.name == name)
+        || cluster.roles.iter().any(|role| role.name == name)
+}
+
 fn read_roles(json: &Json, context: &Context<'_>) -> Decoded<Vec<NamedRole>> {
     let mut cluster = context.cluster().clone();
     for entry in entries(json, "the roles, each with its name")? {
         let name = entry.key.clone();
         check_name(entry.id, "role", &name)?;
-        // Its target may name the roles before it.
+
+        // The target of a role may name the roles before it.
         let so_far = Context { nodes: cluster.clone().into(), ..Context::new(context.systems) };
         let role: NamedRole = read_object(&entry.value, &so_far)?;
-        let groups = cluster.regions.iter().chain(&cluster.kinds).map(|it| &it.name);
-        let mut names = groups.chain(&cluster.names).chain(cluster.roles.iter().map(|it| &it.name));
-        let (problem, hint) = if names.any(|it| *it == name) {
+
+        let (problem, hint) = if is_taken(&name, &cluster) {
             ("has a name that is taken", "choose another name")
         } else if cluster.roles.last().is_some_and(|last| role.at < last.at) {
             ("is bound before the role above it", "list the roles in the order of their times")
@@ -102,17 +111,19 @@ impl Scenario {
     pub(super) fn check_role_times(&self, json: &Json) -> Decoded<()> {
         for (index, NamedRole { name, at, .. }) in (0..).zip(&self.cluster.roles) {
             let mut script = self.workload.script.iter().flatten();
-            let fault = self.faults.iter().position(|it| it.at < *at && it.names_role(index));
-            let entry = script.position(|it| it.at < *at && it.to == Some(NodeName::Role(index)));
+            let fault =
+                self.faults.iter().position(|fault| fault.at < *at && fault.names_role(index));
+            let entry =
+                script.position(|entry| entry.at < *at && entry.to == Some(NodeName::Role(index)));
             let earlier = match (fault, entry) {
                 (Some(fault), _) => format!("faults[{fault}] needs it"),
                 (_, Some(entry)) => format!("workload.script[{entry}] needs it"),
                 _ if *at > Instant::ZERO + self.duration => "the end of `duration`".to_owned(),
                 _ => continue,
             };
-            let at = duration_text(at.since(Instant::ZERO));
+
             let place = value_at(json, &format!("roles.{name}.at")).unwrap_or(json);
-            let problem = format!("`{name}` is bound at {at}, after {earlier}");
+            let problem = format!("`{name}` is bound at {}, after {earlier}", time_text(*at));
             return Err(Problem::at(place, problem).hint("bind it earlier"));
         }
         Ok(())

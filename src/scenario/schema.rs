@@ -9,11 +9,12 @@ use serde_json::{Map, Value, json};
 use crate::codec::schema_of;
 use crate::comment;
 use crate::distribution::DISTRIBUTIONS;
-use crate::entries::{Presence, Variant};
+use crate::entries::Variant;
 use crate::fault::{FAULTS, Timing};
-use crate::keys::{KeySchema, Keys, ObjectSchema};
+use crate::keys::{KeySchema, Keys, ObjectSchema, Presence};
 use crate::systems::{SystemChoice, default_value, is_built_in};
 use crate::target::{FOLLOWER_OF, LEADER_OF, ONE_OF, ROLES};
+use crate::values::BYTES_MAX;
 use crate::workload::{WEIGHT_MAX, functions_with};
 
 const DURATION: &str = r"^\s*[0-9]+(\.[0-9]+)?\s*(ns|us|µs|ms|s|m|min|h)\s*$";
@@ -31,18 +32,23 @@ pub fn schema(systems: &[&'static Description], checkers: &[&'static str]) -> Va
         unreachable!("the schema of an object is an object")
     };
     root.extend(object);
+
+    // A scenario has one of two forms: with a system, or with real servers.
     root.insert("required".into(), json!(["elara", "name"]));
     let forms =
         [json!(["system", "cluster", "duration"]), json!(["servers", "clients", "workload"])];
     root.insert("anyOf".into(), forms.map(|keys| json!({ "required": keys })).into());
-    // The servers are the nodes.
+
+    // Only the first form needs `cluster.nodes`. In the second, the servers are the nodes.
     root["properties"]["cluster"].as_object_mut().and_then(|cluster| cluster.remove("required"));
     root["anyOf"][0]["properties"] = json!({ "cluster": { "required": ["nodes"] } });
+
     let workload = root["properties"]["workload"].take();
     root["properties"]["workload"] = with_description(
         any_of([workload, reference("workload")]),
         "what the clients do, or only its `kind`",
     );
+
     let Value::Object(mut definitions) = definitions() else {
         unreachable!("the definitions are an object")
     };
@@ -51,13 +57,13 @@ pub fn schema(systems: &[&'static Description], checkers: &[&'static str]) -> Va
     Value::Object(root)
 }
 
+/// The entries of `$defs` that are the same for all systems.
 fn definitions() -> Value {
     let distributions = DISTRIBUTIONS.into_iter().map(variant);
-    let distributions = std::iter::once(json!({ "$ref": "#/$defs/duration" })).chain(distributions);
+    let distributions = std::iter::once(reference("duration")).chain(distributions);
     let roles: Vec<&str> = ROLES.iter().map(|(role, ..)| *role).collect();
-    let fault = |timing: Timing| -> Value {
-        FAULTS.iter().map(|spec| object(spec.schema(timing))).collect()
-    };
+    let fault = |timing| any_of(FAULTS.iter().map(|spec| object(spec.schema(timing))));
+
     json!({
         "duration": {
             "type": "string",
@@ -70,33 +76,34 @@ fn definitions() -> Value {
             "description": "a time span that may be negative",
         },
         "size": { "anyOf": [
-            { "type": "integer", "minimum": 0, "maximum": 1_u64 << 53 },
+            number("integer", 0, BYTES_MAX),
             { "type": "string", "pattern": SIZE },
         ] },
         "name": { "type": "string", "pattern": NAME },
         "comment": {
-            "anyOf": [{ "type": "string" }, { "type": "array", "items": { "type": "string" } }],
+            "anyOf": [text(), list(&text())],
             "description": "for readers of the file; it has no effect",
         },
         "value": { "anyOf": [
             { "type": "null" },
-            { "type": "integer", "minimum": i64::MIN, "maximum": i64::MAX },
-            { "type": "string" },
-            { "type": "array", "items": { "$ref": "#/$defs/value" } },
+            number("integer", i64::MIN, i64::MAX),
+            text(),
+            list(&reference("value")),
         ] },
-        "distribution": { "anyOf": distributions.collect::<Value>() },
+        "distribution": any_of(distributions),
         "target": { "anyOf": [
             { "type": "string", "pattern": NAME, "examples": roles },
-            { "type": "array", "items": { "$ref": "#/$defs/target" }, "minItems": 1 },
+            non_empty_list(&reference("target")),
             variant(ONE_OF),
                 variant(LEADER_OF),
                 variant(FOLLOWER_OF),
         ], "description": "a node, a region, a role, a list of them, or any one of a list" },
-        "fault": { "anyOf": fault(Timing::Scheduled) },
-        "generator": { "anyOf": fault(Timing::Generated) },
+        "fault": fault(Timing::Scheduled),
+        "generator": fault(Timing::Generated),
     })
 }
 
+/// The entries of `$defs` that list the names which these systems know.
 fn system_definitions(
     systems: &[&'static Description],
     checkers: &[&'static str],
@@ -106,28 +113,36 @@ fn system_definitions(
     let of_levels = levels.iter().map(|level| level.property.name);
     let checkers: SortedSet<_> =
         registry::names().into_iter().chain(checkers.iter().copied()).chain(of_levels).collect();
-    let levels: SortedSet<_> = levels
+    let level_examples: SortedSet<_> = levels
         .iter()
-        .map(|it| it.bound.map_or(it.name.into(), |_| format!("{}=1s", it.name)))
+        .map(|level| match level.bound {
+            Some(_) => format!("{}=1s", level.name),
+            None => level.name.to_owned(),
+        })
         .collect();
+
     let named = systems.iter().filter(|system| !system.host.has_client_programs);
     let ablations = systems.iter().flat_map(|system| system.ablations);
     let patterns = ablations.map(|ablation| ablation.name).collect::<SortedSet<_>>();
+
     let weight = number("integer", 0, WEIGHT_MAX);
     let custom: SortedSet<_> =
         systems.iter().flat_map(|system| system.functions).copied().collect();
     let known = functions_with(&custom.iter().copied().collect::<Vec<_>>());
-    let (mut function, mut operations) = (one_of(&known), map(Some(known), &weight));
+    let mut function = one_of(&known);
+    let mut operations = map(Some(known), &weight);
+    // A custom system may have functions that it does not list.
     if !systems.iter().all(|system| is_built_in(system)) {
         function = text();
         operations["additionalProperties"] = weight;
     }
+
     let definitions = [
         ("system", any_of(named.map(|system| system_schema(system)))),
         ("pattern", json!({ "enum": patterns })),
         ("checker", json!({ "enum": checkers })),
-        ("workload", one_of(&workloads.iter().map(|it| it.name).collect::<Vec<_>>())),
-        ("consistency", json!({ "type": "string", "examples": levels })),
+        ("workload", one_of(&workloads.iter().map(|workload| workload.name).collect::<Vec<_>>())),
+        ("consistency", json!({ "type": "string", "examples": level_examples })),
         ("function", function),
         ("operations", operations),
     ];
@@ -136,8 +151,12 @@ fn system_definitions(
 
 /// An object with exactly one key.
 pub(super) fn variant(Variant { key, value_schema, value_about, about, .. }: Variant) -> Value {
-    let (presence, value_schema) = (Presence::Required, value_schema());
-    let key = KeySchema { name: key, about: value_about, presence, value_schema };
+    let key = KeySchema {
+        name: key,
+        about: value_about,
+        presence: Presence::Required,
+        value_schema: value_schema(),
+    };
     object(ObjectSchema { about, keys: vec![key] })
 }
 
@@ -146,12 +165,13 @@ pub(super) fn of_keys(visit: impl FnOnce(&mut Keys<'_>)) -> Value {
     object(Keys::describe(visit))
 }
 
-pub(super) fn object(object: ObjectSchema) -> Value {
+fn object(object: ObjectSchema) -> Value {
     let required = object.keys.iter().filter(|key| key.presence == Presence::Required);
     let required: Vec<&str> = required.map(|key| key.name).collect();
     let property =
         |key: KeySchema| (key.name.to_owned(), with_description(key.value_schema, key.about));
     let properties = properties(object.keys.into_iter().map(property));
+
     json!({
         "type": "object",
         "description": object.about,
@@ -172,6 +192,7 @@ pub(super) fn with_description(mut schema: Value, about: &str) -> Value {
     schema
 }
 
+/// A reference to an entry of `$defs`.
 pub(super) fn reference(name: &str) -> Value {
     json!({ "$ref": format!("#/$defs/{name}") })
 }
@@ -180,7 +201,7 @@ pub(super) fn text() -> Value {
     json!({ "type": "string" })
 }
 
-/// `json_type` is "integer" or "number".
+/// A number from `low` to `high`. `json_type` is "integer" or "number".
 pub(super) fn number<T: Serialize>(json_type: &str, low: T, high: T) -> Value {
     json!({ "type": json_type, "minimum": low, "maximum": high })
 }
@@ -226,6 +247,7 @@ pub(super) fn value_or_range(value: Value) -> Value {
     ])
 }
 
+/// The schema of the key `system` for one system, with its options and their defaults.
 fn system_schema(system: &Description) -> Value {
     let options = properties(system.options.iter().map(|option| {
         let mut schema = with_description(option_schema(option.kind), option.about);
@@ -234,6 +256,7 @@ fn system_schema(system: &Description) -> Value {
         }
         (option.name.to_owned(), schema)
     }));
+
     let mut object = schema_of::<SystemChoice>();
     object["description"] = json!(system.about);
     object["properties"]["kind"] = json!({ "const": system.name, "description": system.about });

@@ -1,10 +1,9 @@
 //! Scripts, which list every operation of a workload, and the values of operations.
 
-use elara_base::history::{Function, FunctionName, Operation, Value, functions};
+use elara_base::history::{FunctionName, Operation, Value, functions};
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::Instant;
 use elara_simulation::client::script::ScriptedOperation;
-use elara_workloads::resolve;
 use serde_json::json;
 
 use crate::codec::{Codec, TIME, number32, objects, read_object};
@@ -13,8 +12,8 @@ use crate::json::{Json, JsonContent};
 use crate::keys::{Context, Keys, Object};
 use crate::roles::NODE_NAME;
 use crate::schema::{self, reference};
-use crate::values::{count32, duration, duration_text, list_of, text};
-use crate::workload::{check_served, function_names};
+use crate::values::{count32, duration, list_of, text, time_text};
+use crate::workload::{check_served, definition_of};
 
 pub(super) const SCRIPT: Codec<Vec<ScriptedOperation>> = Codec { read, ..objects() };
 
@@ -38,67 +37,72 @@ impl Object for ScriptedOperation {
     }
 }
 
+/// Lists the keys of an operation, in a script or in a step.
 pub(super) fn operation_keys(
     Operation { function, key, value }: &mut Operation,
     keys: &mut Keys<'_>,
 ) {
     keys.key("do", "the function").required(function, FUNCTION);
+
     let mut given_key = (*key != Value::Nil).then(|| key.clone());
     keys.key(
         "key",
         "the key, a whole number or a text; the steps of a transaction name their keys",
     )
     .optional(&mut given_key, KEY);
+
     let takes_no_value = function.starts_with(functions::READ)
         || function == functions::DELETE
         || function == functions::POLL;
     let mut given_value = (!takes_no_value || *value != Value::Nil).then(|| value.clone());
     keys.key("value", "the argument, if the function takes one").optional(&mut given_value, VALUE);
+
     keys.check(|json, context| {
-        let has_keys =
-            context.system.get().keys_max > 0 && context.workload.is_none_or(|it| it.keys > 0);
-        let &Function { argument: shape, request, .. } =
-            resolve(context.workload.as_ref(), function).1.definition();
-        let is_key_an_argument = request.contains(&"key");
-        if is_key_an_argument && given_key.is_some() {
+        let definition = definition_of(context.workload.as_ref(), function);
+        let is_key_in_value = definition.request.contains(&"key");
+        if is_key_in_value && given_key.is_some() {
             let problem = format!("`{function}` takes its key in `value`");
             return Err(Problem::at(json, problem).hint("leave `key` out"));
         }
-        if has_keys
-            && !is_key_an_argument
-            && given_key.is_none()
-            && function_names().contains(&&**function)
-        {
+        if !is_key_in_value && given_key.is_none() && needs_key(function, context) {
             let problem = format!("`{function}` needs a `key`");
             return Err(Problem::at(json, problem).hint("add a whole number or a text"));
         }
         *key = given_key.unwrap_or_default();
+
         check_consumer(function, key, given_value.as_ref(), json)?;
-        *value = if is_key_an_argument {
+        *value = if is_key_in_value {
             given_value.unwrap_or_default()
         } else {
             check_argument(function, given_value, json)?
         };
+
         let Some(kind) = &context.workload else { return Ok(()) };
         if kind.keys == 0 && *key != Value::Nil {
-            return Err(
-                Problem::at(json, format!("{} has no keys", kind.name)).hint("leave `key` out")
-            );
+            let problem = format!("{} has no keys", kind.name);
+            return Err(Problem::at(json, problem).hint("leave `key` out"));
         }
-        if !shape.fits(value)
-            || *value == Value::Nil && !request.is_empty() && json.get("value").is_none()
-        {
-            return Err(Problem::at(
-                json,
-                format!("`{function}` needs {} as its `value`", shape.expected()),
-            ));
+
+        let shape = definition.argument;
+        let lacks_value = !definition.request.is_empty() && json.get("value").is_none();
+        if lacks_value || !shape.fits(value) {
+            let problem = format!("`{function}` needs {} as its `value`", shape.expected());
+            return Err(Problem::at(json, problem));
         }
         Ok(())
     });
 }
 
+/// Whether the function acts on a key, and both the system and the workload have keys.
+fn needs_key(function: &str, context: &Context<'_>) -> bool {
+    functions::OF_KEYS.contains(&function)
+        && context.system.get().keys_max > 0
+        && context.workload.is_none_or(|kind| kind.keys > 0)
+}
+
 pub(super) const CLIENT: Codec<u32> = Codec { read: read_client, ..number32::<0, { u32::MAX }>() };
 const AT: Codec<Instant> = Codec { read: read_time, ..TIME };
+
 const FUNCTION: Codec<FunctionName> = Codec::new(
     || reference("function"),
     |json, context| {
@@ -108,6 +112,7 @@ const FUNCTION: Codec<FunctionName> = Codec::new(
     },
     |function, _| json!(function),
 );
+
 const KEY: Codec<Value> = Codec::new(
     || schema::any_of([schema::number("integer", i64::MIN, i64::MAX), schema::text()]),
     |json, _| match &json.content {
@@ -116,13 +121,16 @@ const KEY: Codec<Value> = Codec::new(
     },
     |key, _| json!(key),
 );
+
 const VALUE: Codec<Value> =
     Codec::new(|| reference("value"), |json, _| read_value(json), |value, _| json!(value));
 
+/// Reads a script, in which the operations of each client must be sorted by time.
 fn read(json: &Json, context: &Context<'_>) -> Decoded<Vec<ScriptedOperation>> {
     let JsonContent::List(items) = &json.content else {
         return Err(Problem::expected(json, "a list of operations"));
     };
+
     let mut last_time: SortedMap<u32, Instant> = SortedMap::new();
     let mut script = Vec::new();
     for item in items {
@@ -144,10 +152,12 @@ fn read(json: &Json, context: &Context<'_>) -> Decoded<Vec<ScriptedOperation>> {
 }
 
 fn read_client(json: &Json, context: &Context<'_>) -> Decoded<u32> {
-    let (client, clients) = (count32(0..=u32::MAX)(json)?, context.client_count.get());
+    let client = count32(0..=u32::MAX)(json)?;
+    let clients = context.client_count.get();
     if u64::from(client) < clients {
         return Ok(client);
     }
+
     let hint = match clients {
         0 => "the workload has no clients".to_owned(),
         1 => "the workload has client 0 only".to_owned(),
@@ -157,10 +167,12 @@ fn read_client(json: &Json, context: &Context<'_>) -> Decoded<u32> {
 }
 
 fn read_time(json: &Json, context: &Context<'_>) -> Decoded<Instant> {
-    let (at, end) = (Instant::ZERO + duration(json)?, context.end.get());
+    let at = Instant::ZERO + duration(json)?;
+    let end = context.end();
     if at < end {
         return Ok(at);
     }
+
     let problem = format!(
         "the operation is invoked at {}; clients send operations until {} (`duration`)",
         time_text(at),
@@ -169,44 +181,35 @@ fn read_time(json: &Json, context: &Context<'_>) -> Decoded<Instant> {
     Err(Problem::at(json, problem))
 }
 
-fn time_text(at: Instant) -> String {
-    duration_text(at.since(Instant::ZERO))
-}
-
-/// The operations of a consumer name no offsets: it knows them from its earlier polls.
+/// Rejects wrong arguments for the functions that consume logs, as in Kafka. They name no offsets,
+/// because a consumer knows those from its earlier polls.
 fn check_consumer(function: &str, key: &Value, value: Option<&Value>, json: &Json) -> Decoded<()> {
-    let logs = value.map_or(&[][..], Value::elements);
-    let is_key = |log: &Value| matches!(log, Value::Int(_) | Value::Text(_));
-    let (problem, hint) = match function {
-        functions::LIST_COMMITTED_OFFSETS
-            if *key != Value::Nil || logs.is_empty() || !logs.iter().all(is_key) =>
-        {
-            (
-                "`list-committed-offsets` takes a list of keys",
-                "write `\"value\": [0, 1]`, and no `key`",
-            )
+    if function == functions::LIST_COMMITTED_OFFSETS {
+        let logs = value.map_or(&[][..], Value::elements);
+        let is_key = |log: &Value| matches!(log, Value::Int(_) | Value::Text(_));
+        if *key != Value::Nil || logs.is_empty() || !logs.iter().all(is_key) {
+            let problem = "`list-committed-offsets` takes a list of keys";
+            return Err(Problem::at(json, problem).hint("write `\"value\": [0, 1]`, and no `key`"));
         }
-        functions::POLL
-            if *key == Value::Nil
-                && value.is_some_and(|it| ![Value::Nil, Value::list([])].contains(it)) =>
-        {
-            (
-                "a `poll` without a `key` polls the logs that are assigned to its client",
-                "leave out `value`, or add a `key`",
-            )
-        }
-        _ => return Ok(()),
-    };
-    Err(Problem::at(json, problem).hint(hint))
+    }
+
+    let has_content = |value: &Value| *value != Value::Nil && *value != Value::list([]);
+    if function == functions::POLL && *key == Value::Nil && value.is_some_and(has_content) {
+        let problem = "a `poll` without a `key` polls the logs that are assigned to its client";
+        return Err(Problem::at(json, problem).hint("leave out `value`, or add a `key`"));
+    }
+    Ok(())
 }
 
+/// Returns the argument of an operation, or `Nil` without one. For the standard functions of keys,
+/// it must have the right form.
 fn check_argument(function: &str, argument: Option<Value>, operation: &Json) -> Decoded<Value> {
     let value_json = operation.get("value").unwrap_or(operation);
     let expected = match function {
         functions::WRITE | functions::APPEND => "a value",
         functions::INCREMENT => "a whole number to add",
         functions::CAS => "a list of two: the expected value and the new one",
-        name if argument.is_none() || !function_names().contains(&name) => {
+        name if argument.is_none() || !functions::OF_KEYS.contains(&name) => {
             return Ok(argument.unwrap_or(Value::Nil));
         }
         _ => {
@@ -214,10 +217,12 @@ fn check_argument(function: &str, argument: Option<Value>, operation: &Json) -> 
             return Err(Problem::at(value_json, problem).hint("leave it out"));
         }
     };
+
     let Some(value) = argument else {
         let problem = format!("`{function}` needs a `value`");
         return Err(Problem::at(operation, problem).hint(format!("add {expected}")));
     };
+
     let is_valid = match (function, &value) {
         (functions::INCREMENT, value) => value.as_int().is_some(),
         (functions::CAS, Value::List(values)) => values.len() == 2,

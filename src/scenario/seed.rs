@@ -18,8 +18,12 @@ pub fn parse(text: &str) -> Option<u64> {
     if is_decimal && text.len() <= 20 {
         return text.parse().ok();
     }
-    let is_hash = (7..=64).contains(&text.len()) && text.bytes().all(|b| b.is_ascii_hexdigit());
-    is_hash.then(|| u64::from_str_radix(&text[..text.len().min(16)], 16).ok()).flatten()
+
+    let is_hexadecimal = text.bytes().all(|byte| byte.is_ascii_hexdigit());
+    if !is_hexadecimal || !(7..=64).contains(&text.len()) {
+        return None;
+    }
+    u64::from_str_radix(&text[..text.len().min(16)], 16).ok()
 }
 
 const PATTERN: &str = r"^([0-9]{1,20}|[0-9a-fA-F]{7,64})$";

@@ -26,6 +26,7 @@ use crate::codec::{POSITIVE_DURATION, TEXT, number32};
 use crate::error::{Decoded, Problem};
 use crate::json::{Json, JsonContent};
 use crate::keys::{Context, Keys};
+use crate::overrides::value_at;
 pub use crate::servers::kind::COMMAND;
 use crate::servers::kind::{ENVIRONMENT, KINDS};
 pub use crate::servers::logs::read_regex;
@@ -38,18 +39,27 @@ const SETUP_TIMEOUT_DEFAULT: Duration = Duration::from_secs(60);
 /// operations.
 const TIMEOUT_DEFAULT: Duration = Duration::from_secs(3);
 
+/// The timeout for the workload `commands`, whose only operation is a client's whole command.
+const COMMAND_TIMEOUT_DEFAULT: Duration = Duration::from_secs(3_600);
+
+/// By default, each server of the first kind has one client, but there are at least this many.
+const DEFAULT_CLIENTS_MIN: u32 = 3;
+
 impl Scenario {
     /// Lists `servers`, and the keys that only go with it.
     pub(super) fn server_keys(&mut self, keys: &mut Keys<'_>) {
-        let mut kinds = self.system.deployment.as_ref().map(|it| it.servers.clone());
+        let mut kinds =
+            self.system.deployment.as_ref().map(|deployment| deployment.servers.clone());
         keys.key("servers", "the kinds of real servers, each with its name; instead of `system`")
             .optional(&mut kinds, KINDS);
         if kinds.is_none() && !keys.has("servers") {
             return;
         }
+
         let blank = || Deployment { setup_timeout: SETUP_TIMEOUT_DEFAULT, ..Deployment::default() };
         let mut deployment = self.system.deployment.take().unwrap_or_else(blank);
         deployment.servers = kinds.unwrap_or_default();
+
         keys.publish(|context| deployment.folder.clone_from(&context.folder));
         keys.key("folder", "the directory in which all commands start; default: that of this file")
             .defaulted(&mut deployment.folder, TEXT);
@@ -61,24 +71,31 @@ impl Scenario {
             .defaulted(&mut deployment.setup_timeout, POSITIVE_DURATION);
         keys.key("date", "the day, or the time in UTC, at which the machines start")
             .optional(&mut deployment.date, date::DATE);
-        demands::keys(&mut deployment, keys);
-        environment::keys(&mut deployment, keys);
+        demands::verdict_keys(&mut deployment, keys);
+        environment::swarm_keys(&mut deployment, keys);
+
         let mut count = None;
         keys.key("clients", "the program of the clients").nested(|keys| {
             client_keys(&mut deployment.client, &mut count, keys);
         });
+
         keys.check(|json, context| {
             check_texts(json, &deployment)?;
-            if let (Some(_), Some(groups)) =
-                (count, json.get("workload").and_then(|it| it.get("clients")))
+            if count.is_some()
+                && let Some(groups) = value_at(json, "workload.clients")
             {
                 let problem = Problem::at(groups, "the number of clients is stated twice");
                 return Err(problem.hint("remove `clients.count`, or change the number here"));
             }
-            self.system.description = host(json, context)?;
+
+            self.system.description = system_for_servers(json, context)?;
             self.workload = defaults_of_kind(json, context)?;
             self.workload.consistency = context.consistency;
-            self.set_server_defaults(&deployment, count, json.get("faults").is_none());
+            self.set_server_defaults(&deployment, count);
+            if json.get("faults").is_none() {
+                self.nemesis = Nemesis::Swarm(Vec::new());
+            }
+
             context.nodes.set(self.cluster.clone()).expect("a scenario has one cluster");
             context.deployment.set(deployment.clone()).expect("a scenario has one deployment");
             context.use_system(self.system.description);
@@ -101,31 +118,31 @@ impl Scenario {
             .omit_default(&mut self.cluster.regions, REGIONS);
     }
 
-    /// Real programs need delays: without them, a loop of requests would take no time.
-    fn set_server_defaults(&mut self, deployment: &Deployment, clients: Option<u32>, swarms: bool) {
+    /// Sets the defaults that differ for real servers. `clients` is the value of `clients.count`.
+    fn set_server_defaults(&mut self, deployment: &Deployment, clients: Option<u32>) {
+        let description = self.system.description;
+        self.cluster = Cluster::of_servers(deployment);
+
+        let default_clients = deployment.servers[0].count.max(DEFAULT_CLIENTS_MIN);
+        self.workload = with_programs(self.workload.clone(), clients.unwrap_or(default_clients));
+        if self.workload.kind == Some(COMMANDS) {
+            self.workload.clients = vec![ClientGroup::of(clients.unwrap_or(1))];
+            self.workload.limit = Some(1);
+            self.workload.once = true;
+            self.workload.timeout = COMMAND_TIMEOUT_DEFAULT;
+        }
+
+        // Real programs need delays: without them, a loop of requests would take no time.
         let micros = |low, high| {
             Distribution::Uniform(Duration::from_micros(low), Duration::from_micros(high))
         };
-        let description = self.system.description;
-        self.cluster = Cluster::of_servers(deployment);
-        self.workload = with_programs(
-            self.workload.clone(),
-            clients.unwrap_or(deployment.servers[0].count.max(3)),
-        );
-        if self.workload.kind == Some(COMMANDS) {
-            self.workload.clients = vec![ClientGroup::of(clients.unwrap_or(1))];
-            (self.workload.limit, self.workload.once) = (Some(1), true);
-            self.workload.timeout = Duration::from_secs(3_600);
-        }
         self.network.link.delay = micros(200, 2_000);
         self.disk =
             DiskOptions { sync: micros(500, 3_000), ..DiskOptions::of(description.file_system) };
+
         self.recovery = description.host.default_recovery();
         // Each client keeps its server, so all of them must return.
         self.tail = Some(HealScope::All);
-        if swarms {
-            self.nemesis = Nemesis::Swarm(Vec::new());
-        }
     }
 }
 
@@ -157,19 +174,19 @@ fn client_keys(client: &mut CommandLine, count: &mut Option<u32>, keys: &mut Key
         .omit_default(&mut client.environment, ENVIRONMENT);
 }
 
-fn host(json: &Json, context: &Context<'_>) -> Decoded<&'static Description> {
-    context.systems.iter().find(|system| system.host.has_client_programs).copied().ok_or_else(
-        || {
-            let problem =
-                Problem::at(json.get("servers").unwrap_or(json), "this program cannot run servers");
-            problem.hint("use elara's command line on Linux, on x86-64 or arm64")
-        },
-    )
+/// The known system that runs real servers. Not every build of elara has one.
+fn system_for_servers(json: &Json, context: &Context<'_>) -> Decoded<&'static Description> {
+    let found = context.systems.iter().find(|system| system.host.has_client_programs);
+    found.copied().ok_or_else(|| {
+        Problem::at_key(json, "servers", "this program cannot run servers")
+            .hint("use elara's command line on Linux, on x86-64 or arm64")
+    })
 }
 
 /// Checks the placeholders in all texts that may have some.
 fn check_texts(scenario: &Json, deployment: &Deployment) -> Decoded<()> {
-    let kinds = deployment.servers.iter().filter_map(|it| scenario.get("servers")?.get(&it.name));
+    let kinds =
+        deployment.servers.iter().filter_map(|kind| scenario.get("servers")?.get(&kind.name));
     let mut parts: Vec<&Json> = scenario.get("setup").into_iter().collect();
     parts.extend(scenario.get("check"));
     for owner in kinds.chain(scenario.get("clients")) {
@@ -177,17 +194,12 @@ fn check_texts(scenario: &Json, deployment: &Deployment) -> Decoded<()> {
         parts.extend(keys.into_iter().filter_map(|key| owner.get(key)));
         parts.extend(owner.get("ready").and_then(|ready| ready.get("command")));
     }
+
     parts.into_iter().try_for_each(|json| check_command_text(json, deployment))
 }
 
 /// Checks the placeholders in one part of a scenario.
 pub fn check_command_text(json: &Json, deployment: &Deployment) -> Decoded<()> {
-    let (machine, server) = (NodeId(0), NodeId(0));
-    let placeholders = Placeholders { deployment, machine, server, address: |_| String::new() };
-    check_placeholders(json, placeholders)
-}
-
-fn check_placeholders(json: &Json, placeholders: Placeholders<'_>) -> Decoded<()> {
     let text = match &json.content {
         JsonContent::Text(text) => text.clone(),
         // A repetition may span the lines of a file.
@@ -197,23 +209,33 @@ fn check_placeholders(json: &Json, placeholders: Placeholders<'_>) -> Decoded<()
         JsonContent::Object(entries) => {
             return entries
                 .iter()
-                .try_for_each(|entry| check_placeholders(&entry.value, placeholders));
+                .try_for_each(|entry| check_command_text(&entry.value, deployment));
         }
         _ => return Ok(()),
+    };
+
+    let placeholders = Placeholders {
+        deployment,
+        machine: NodeId(0),
+        server: NodeId(0),
+        address: |_| String::new(),
     };
     let filled = placeholders.fill(&text).map_err(|why| {
         Problem::at(json, why).hint("write a repetition as `{each:TEXT}` or `{each KIND:TEXT}`")
     })?;
+
     // The braces that are left belong to another language, unless they look like a typing error.
-    let words = filled.match_indices('{').filter(|(at, _)| !filled[..*at].ends_with('$'));
-    for word in words.filter_map(|(at, _)| Some(filled[at + 1..].split_once('}')?.0)) {
+    let [plain_names @ .., _each, _peers, _first] = PLACEHOLDERS;
+    for (at, _) in filled.match_indices('{') {
+        let Some((word, _)) = filled[at + 1..].split_once('}') else { continue };
+        let is_shell_variable = filled[..at].ends_with('$');
         let is_word = word.len() > 3 && word.bytes().all(|byte| byte.is_ascii_lowercase());
-        if let Some(hint) =
-            did_you_mean(word, PLACEHOLDERS[..5].iter().copied()).filter(|_| is_word)
+        if is_word
+            && !is_shell_variable
+            && let Some(hint) = did_you_mean(word, plain_names)
         {
-            return Err(
-                Problem::at(json, format!("there is no placeholder `{{{word}}}`")).hint(hint)
-            );
+            let problem = format!("there is no placeholder `{{{word}}}`");
+            return Err(Problem::at(json, problem).hint(hint));
         }
     }
     Ok(())

@@ -4,25 +4,26 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use elara_base::primitives::ids::NodeId;
-use elara_base::primitives::names::interned;
 use elara_simulation::client::script::ScriptedOperation;
 use elara_simulation::client::step::{Firings, MessageName, Step};
 use serde_json::json;
 
-use crate::codec::{Codec, DURATION, FLAG, number32};
+use crate::codec::{Codec, DURATION, FLAG, INTERNED_TEXT, number32};
 use crate::error::{Decoded, Problem};
 use crate::json::Json;
 use crate::keys::{Context, Keys, Object, join_with_and};
 use crate::script::{CLIENT, operation_keys};
-use crate::target::{node_value, read_node};
+use crate::target::{self, nodes_value, read_node};
 use crate::values::{list_of, non_empty_list_of, text};
 use crate::{Scenario, schema};
 
 const STEPS: Codec<Vec<Step>> = Codec::new(
     || {
         let mut kinds = blank_steps().map(|(_, step)| step).to_vec();
+        // A request has a second form, which states its operation.
         let operation = Some(ScriptedOperation::blank().operation);
         kinds.push(Step::Request { client: 0, to: NodeId(0), operation });
+
         let describe = |mut step| schema::of_keys(|keys| step_keys(&mut step, keys));
         schema::list(&schema::any_of(kinds.into_iter().map(describe)))
     },
@@ -33,24 +34,22 @@ const STEPS: Codec<Vec<Step>> = Codec::new(
     },
 );
 
-const NODE: Codec<NodeId> = Codec::new(
-    schema::text,
-    |json, context| read_node(context.cluster())(json),
-    |node, cluster| node_value(*node, cluster),
-);
+const NODE: Codec<NodeId> = Codec { schema: schema::text, ..target::NODE };
+
 const NODES: Codec<Vec<NodeId>> = Codec::new(
     || schema::non_empty_list(&schema::text()),
     |json, context| non_empty_list_of(read_node(context.cluster()))(json),
-    |nodes, cluster| nodes.iter().map(|node| node_value(*node, cluster)).collect(),
+    |nodes, cluster| nodes_value(nodes, cluster),
 );
-const KIND: Codec<&str> =
-    Codec::new(schema::text, |json, _| text(json).map(interned), |kind, _| json!(kind));
+
 const TIMER: Codec<Arc<str>> =
     Codec::new(schema::text, |json, _| text(json).map(Arc::from), |name, _| json!(name));
+
 const COUNT: Codec<u32> = number32::<0, 1_000_000>();
 
 const UNTIL_SEND: &str = "until-send";
 const FIRING_COUNT: Codec<u32> = number32::<1, 100_000>();
+
 const FIRINGS: Codec<Firings> = Codec::new(
     || schema::any_of([(FIRING_COUNT.schema)(), json!({ "const": UNTIL_SEND })]),
     |json, context| match text(json) {
@@ -93,6 +92,7 @@ fn read_steps(json: &Json, context: &Context<'_>) -> Decoded<Vec<Step>> {
             return Err(Problem::at(json, problem).hint("name an earlier step in `sent-in`"));
         }
     }
+
     Ok(steps.into_iter().map(|(_, step)| step).collect())
 }
 
@@ -117,7 +117,8 @@ fn step_keys(step: &mut Step, keys: &mut Keys<'_>) {
     keys.object("the step", "One step of a stepped run.");
     match step {
         Step::Deliver(MessageName { from, to, kind, sent_in, skip, is_copy }) => {
-            keys.key("deliver", "the kind of the message that arrives").required(kind, KIND);
+            keys.key("deliver", "the kind of the message that arrives")
+                .required(kind, INTERNED_TEXT);
             keys.key("from", "its sender").required(from, NODE);
             keys.key("to", "its receiver").required(to, NODE);
             keys.key("sent-in", "the step that sent it, from 1; default: the latest that sent one")
@@ -129,6 +130,7 @@ fn step_keys(step: &mut Step, keys: &mut Keys<'_>) {
         Step::Timer { node, name, times } => {
             keys.key("timer", "the `Debug` text of the timer that fires").required(name, TIMER);
             keys.key("on", "its node").required(node, NODE);
+
             let mut repeated = (*times != Firings::ONCE).then_some(*times);
             keys.key("times", "how often it fires in a row, or `until-send`; default 1")
                 .optional(&mut repeated, FIRINGS);
@@ -181,9 +183,11 @@ impl Scenario {
             .omit_default(&mut self.skips_impossible_steps, FLAG);
     }
 
-    /// Rejects steps beside keys that are about times.
+    /// Rejects `steps` if the nodes or the network cannot run them, or if another key also
+    /// depends on times.
     pub(super) fn check_steps(&self, json: &Json) -> Decoded<()> {
-        let (Some(steps), Some(json)) = (&self.steps, json.get("steps")) else { return Ok(()) };
+        let Some(steps) = &self.steps else { return Ok(()) };
+        let Some(json) = json.get("steps") else { return Ok(()) };
         if !self.host().can_be_stepped() {
             let problem = "only nodes that implement `Node` can run step by step";
             return Err(Problem::at(json, problem).hint("use `faults` instead"));

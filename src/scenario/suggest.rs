@@ -45,10 +45,12 @@ pub fn did_you_mean<'a, K: Into<KnownName<'a>>>(
 fn candidates<'a>(name: &str, known: &[KnownName<'a>]) -> Vec<&'a str> {
     const SHOWN_MAX: usize = 5;
     const SHORT_LENGTH_MAX: usize = 3;
+
     let names = || known.iter().map(|known| known.name);
     let names_where = |predicate: &dyn Fn(&KnownName<'a>) -> bool| {
         known.iter().filter(|known| predicate(known)).map(|known| known.name).collect::<Vec<_>>()
     };
+
     let exact = names_where(&|known| known.matches(name));
     if !exact.is_empty() {
         return exact;
@@ -56,12 +58,14 @@ fn candidates<'a>(name: &str, known: &[KnownName<'a>]) -> Vec<&'a str> {
     if let Some(near) = nearest(name, names()) {
         return vec![near];
     }
+
     // A short word is similar to too many others, so it must match a whole part of a name.
     if name.len() <= SHORT_LENGTH_MAX {
         return names()
             .filter(|known| known.split('-').any(|part| part == normalize(name)))
             .collect();
     }
+
     if let Some(near) = nearest(name, known.iter().flat_map(|known| known.synonyms).copied()) {
         return names_where(&|known| known.synonyms.contains(&near));
     }
@@ -76,13 +80,16 @@ pub(super) fn nearest<'a>(name: &str, known: impl IntoIterator<Item = &'a str>) 
     if name.len() > LENGTH_MAX {
         return None;
     }
-    let (normalized, length) = (normalize(name), name.chars().count());
-    let distance = |known: &str| strsim::damerau_levenshtein(&normalized, &known.to_lowercase());
+
+    let length = name.chars().count();
     let limit = (length / 3).max(1);
-    let near = known.into_iter().map(|known| (distance(known), known));
     // A name of one letter is at distance 1 from every other.
     let is_near = |distance: usize| distance <= limit && (distance < length || distance == 0);
-    near.filter(|&(distance, _)| is_near(distance)).min().map(|(_, known)| known)
+
+    let normalized = normalize(name);
+    let distance = |known: &str| strsim::damerau_levenshtein(&normalized, &known.to_lowercase());
+    let distances = known.into_iter().map(|known| (distance(known), known));
+    distances.filter(|&(distance, _)| is_near(distance)).min().map(|(_, known)| known)
 }
 
 /// The hint for an unknown name: "did you mean ...?", or else a list of the known names.
@@ -91,10 +98,12 @@ pub fn name_hint<'a, K: Into<KnownName<'a>>>(
     known: impl IntoIterator<Item = K>,
 ) -> String {
     const SHOWN_MAX: usize = 40;
+
     let known: Vec<KnownName<'a>> = known.into_iter().map(Into::into).collect();
     if let Some(question) = did_you_mean(name, known.iter().copied()) {
         return question;
     }
+
     let names: Vec<&str> = known.iter().map(|known| known.name).collect();
     match names.len() {
         0 => String::new(),

@@ -5,7 +5,7 @@
 
 /// The likely cause of a syntax error.
 pub struct Diagnosis {
-    /// In bytes.
+    /// The position of the cause, in bytes.
     pub offset: usize,
     pub problem: String,
     /// Empty if there is no obvious fix.
@@ -24,6 +24,7 @@ pub fn explain(text: &str, offset: usize, message: &str) -> Diagnosis {
     if let Some(problem) = site.foreign_syntax() {
         return problem;
     }
+
     match message {
         "trailing comma" => {
             let comma = site.before.rfind(',').unwrap_or(offset);
@@ -65,6 +66,7 @@ struct ErrorSite<'a> {
     offset: usize,
     /// The text before it, without trailing whitespace.
     before: &'a str,
+    /// The text from it to the end.
     rest: &'a str,
 }
 
@@ -78,12 +80,14 @@ impl ErrorSite<'_> {
             let hint = "write the key \"$comment\": \"...\", which every object may have";
             return Some(Diagnosis::new(self.offset, "this is a comment", hint));
         }
+
         if self.rest.starts_with(QUOTES) {
             let inner = self.rest.trim_start_matches(QUOTES);
             let end = inner.find(|c| c == '\n' || QUOTES.contains(&c)).unwrap_or(inner.len());
             let hint = format!("write \"{}\"", &inner[..end]);
             return Some(Diagnosis::new(self.offset, "texts are in straight double quotes", hint));
         }
+
         if !self.text.trim_start().starts_with(['{', '[']) {
             let hint = "a scenario begins with `{`, and `elara new NAME` writes one";
             return Some(Diagnosis::new(self.offset, "this is not an object", hint));
@@ -99,6 +103,7 @@ impl ErrorSite<'_> {
             let hint = "add it, or remove the comma or the key before it";
             return Diagnosis::new(self.offset, "something is missing here", hint);
         }
+
         let hint = match &*word.to_lowercase() {
             "true" | "yes" | "on" => "write true".to_owned(),
             "false" | "no" | "off" => "write false".to_owned(),
@@ -119,10 +124,12 @@ impl ErrorSite<'_> {
     fn missing_comma(&self) -> Diagnosis {
         let is_digit = |c: char| c.is_ascii_digit() || c == '.';
         let start = self.before.trim_end_matches(is_digit).len();
-        if start == self.before.len() || self.before.len() < self.offset {
+        let touches_number = start < self.before.len() && self.before.len() == self.offset;
+        if !touches_number {
             let after = self.before.len();
             return Diagnosis::new(after, "a comma is missing after this value", "add `,`");
         }
+
         let end = self.rest.find(|c: char| c.is_whitespace() || ",}]".contains(c));
         let suffix = &self.rest[..end.unwrap_or(self.rest.len())];
         let number = &self.before[start..];
@@ -136,7 +143,9 @@ impl ErrorSite<'_> {
 
     /// The brackets that close the objects and lists which are still open at the end.
     fn missing_brackets(&self) -> String {
-        let (mut open, mut in_string, mut is_escaped) = (Vec::new(), false, false);
+        let mut open = Vec::new();
+        let mut in_string = false;
+        let mut is_escaped = false;
         for c in self.text.chars() {
             match c {
                 _ if is_escaped => is_escaped = false,
@@ -148,6 +157,7 @@ impl ErrorSite<'_> {
                 _ => {}
             }
         }
+
         open.iter().rev().collect()
     }
 }

@@ -5,22 +5,19 @@
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::names::interned;
 use elara_base::system::deployment::Deployment;
-use elara_base::system::{
-    DEFAULT_DESCRIPTION, Description, OptionKind, OptionSchema, OptionValue, SystemConfig,
-};
+use elara_base::system::{DEFAULT_DESCRIPTION, Description, OptionKind, OptionValue, SystemConfig};
 use elara_simulation::world::cluster::Cluster;
 use serde_json::{Value, json};
 
-use crate::book::descriptions;
-use crate::book::synonyms;
+use crate::book::{descriptions, synonyms};
 use crate::codec::{Codec, object};
-use crate::entries::{entries, reject_duplicate};
+use crate::entries::read_pairs;
 use crate::error::{Decoded, Problem};
 use crate::json::{Json, shorten};
 use crate::keys::{Keys, Object};
 use crate::schema::{self, reference};
 use crate::suggest::{self, KnownName};
-use crate::target::{node_value, read_node};
+use crate::target::{node_value, nodes_value, read_node};
 use crate::values::{
     count, duration_text, list_of, non_empty_list_of, one_of, positive_duration, range, size,
     size_value, text,
@@ -97,6 +94,7 @@ impl SystemChoice {
                 _ => None,
             }
         };
+
         let texts = self.deployment.iter().flat_map(Deployment::executed_texts);
         let of_servers = texts.map(|(path, text)| ShellCommand { option: interned(&path), text });
         self.options.iter().filter_map(command).chain(of_servers).collect()
@@ -111,10 +109,9 @@ impl SystemChoice {
     /// If the system does not have one of the options: see
     /// [`Scenario::validate`](crate::Scenario::validate).
     pub fn config(&self, without: &[String]) -> Result<SystemConfig, String> {
-        without
-            .iter()
-            .try_for_each(|name| check_pattern(self.description, name))
-            .map_err(UnknownName::into_message)?;
+        for name in without {
+            check_pattern(self.description, name).map_err(UnknownPattern::into_message)?;
+        }
         Ok(SystemConfig::new(self.description, self.options.clone(), without.to_vec()))
     }
 }
@@ -148,18 +145,20 @@ impl Object for SystemChoice {
 const KIND: Codec<&'static Description> = Codec::new(
     || reference("name"),
     |json, context| {
+        // The system that runs real servers is chosen by the key `servers`, not by its name.
         let known = context.systems.iter().filter(|system| !system.host.has_client_programs);
         let known = known
             .map(|system| KnownName { name: system.name, synonyms: system.presentation.synonyms })
             .collect();
         let name = one_of("system", known)(json).map_err(mention_own_program)?;
+
         let found = context.systems.iter().find(|system| system.name == name);
         Ok(found.expect("the name was found among these"))
     },
     |system, _| json!(system.name),
 );
 
-/// If no name is close, the system may be defined in the user's crate.
+/// Extends the hint for an unknown system: if no name is close, it may be in the user's crate.
 fn mention_own_program(mut problem: Problem) -> Problem {
     if problem.hint.starts_with("expected ") {
         problem.hint += "; run a system of your own with your own program";
@@ -185,7 +184,7 @@ const COVERAGE_POINT_REGEX: &str = r"^[a-z][a-z0-9-]*(\.[a-z][a-z0-9-]*)+$";
 
 pub(super) const COVERAGE_POINTS: Codec<Vec<String>> = Codec::new(
     || schema::list(&json!({ "type": "string", "pattern": COVERAGE_POINT_REGEX })),
-    |json, context| list_of(read_coverage_point(context.system.get()))(json),
+    |json, context| list_of(|json| read_coverage_point(json, context.system.get()))(json),
     |names, _| json!(names),
 );
 
@@ -194,15 +193,16 @@ fn read_options(
     system: &Description,
     cluster: &Cluster,
 ) -> Decoded<Vec<(String, OptionValue)>> {
-    let entries = entries(json, "the options of the system")?;
-    let mut options = Vec::new();
-    for (index, entry) in entries.iter().enumerate() {
-        let option =
-            find_option(system, &entry.key).map_err(|unknown| unknown.into_problem(entry.id))?;
-        reject_duplicate(&entries[..index], entry)?;
-        options.push((entry.key.clone(), read_option(&entry.value, option.kind, cluster)?));
-    }
-    Ok(options)
+    read_pairs(json, "the options of the system", |entry| {
+        let Some(option) = system.options.iter().find(|option| option.name == entry.key) else {
+            let problem = format!("{} has no option `{}`", system.name, shorten(&entry.key));
+            let names = system.options.iter().map(|option| option.name);
+            return Err(
+                Problem::at_id(entry.id, problem).hint(suggest::name_hint(&entry.key, names))
+            );
+        };
+        read_option(&entry.value, option.kind, cluster)
+    })
 }
 
 #[deny(clippy::wildcard_enum_match_arm)]
@@ -228,6 +228,7 @@ fn read_option(json: &Json, kind: OptionKind, cluster: &Cluster) -> Decoded<Opti
 /// Reads a list of nodes without duplicates.
 pub(super) fn distinct_nodes(json: &Json, cluster: &Cluster) -> Decoded<Vec<NodeId>> {
     let nodes = non_empty_list_of(read_node(cluster))(json)?;
+
     let mut sorted = nodes.clone();
     sorted.sort_unstable();
     match sorted.windows(2).find(|pair| pair[0] == pair[1]) {
@@ -243,68 +244,52 @@ pub(super) fn distinct_nodes(json: &Json, cluster: &Cluster) -> Decoded<Vec<Node
 pub(super) fn read_pattern(system: &Description) -> impl Fn(&Json) -> Decoded<String> {
     |json| {
         let name = text(json)?;
-        check_pattern(system, name).map_err(|unknown| unknown.into_problem(json.id))?;
+        check_pattern(system, name)
+            .map_err(|unknown| Problem::at(json, unknown.problem).hint(unknown.hint))?;
         Ok(name.to_owned())
     }
 }
 
-fn read_coverage_point(system: &Description) -> impl Fn(&Json) -> Decoded<String> {
-    |json| {
-        let name = text(json)?;
-        check_coverage_point(system, name).map_err(|unknown| unknown.into_problem(json.id))?;
-        Ok(name.to_owned())
-    }
-}
-
-struct UnknownName {
+/// The error for a pattern that a system does not have, in a file or on the command line.
+struct UnknownPattern {
     problem: String,
     hint: String,
 }
 
-impl UnknownName {
-    fn into_problem(self, id: u32) -> Problem {
-        Problem::at_id(id, self.problem).hint(self.hint)
-    }
-
+impl UnknownPattern {
     fn into_message(self) -> String {
         if self.hint.is_empty() { self.problem } else { format!("{}; {}", self.problem, self.hint) }
     }
 }
 
-fn find_option<'a>(system: &'a Description, name: &str) -> Result<&'a OptionSchema, UnknownName> {
-    system.options.iter().find(|option| option.name == name).ok_or_else(|| {
-        let problem = format!("{} has no option `{}`", system.name, shorten(name));
-        let names = system.options.iter().map(|option| option.name);
-        UnknownName { problem, hint: suggest::name_hint(name, names) }
-    })
-}
-
-fn check_pattern(system: &Description, name: &str) -> Result<(), UnknownName> {
+fn check_pattern(system: &Description, name: &str) -> Result<(), UnknownPattern> {
     let names = system.ablations.iter().map(|ablation| ablation.name);
     if names.clone().any(|known| known == name) {
         return Ok(());
     }
+
     let known = names.map(|name| KnownName { name, synonyms: synonyms(name) });
     let problem = format!("{} has no pattern `{}` to switch off", system.name, shorten(name));
-    Err(UnknownName { problem, hint: suggest::name_hint(name, known) })
+    Err(UnknownPattern { problem, hint: suggest::name_hint(name, known) })
 }
 
 /// Accepts the coverage points that the system lists, or any text in the form of a coverage point
 /// if it lists none. The message of an assertion in a program is a coverage point too.
-fn check_coverage_point(system: &Description, name: &str) -> Result<(), UnknownName> {
-    if system.coverage_points.is_empty()
-        && (is_coverage_point(name) || system.host.has_processes && !name.is_empty())
-        || system.reachable_coverage_points().any(|known| known == name)
-    {
-        return Ok(());
+fn read_coverage_point(json: &Json, system: &Description) -> Decoded<String> {
+    let name = text(json)?;
+    let is_listed = system.reachable_coverage_points().any(|known| known == name);
+    let is_plausible = is_coverage_point(name) || (system.host.has_processes && !name.is_empty());
+    if is_listed || (system.coverage_points.is_empty() && is_plausible) {
+        return Ok(name.to_owned());
     }
+
     let problem = format!("{} has no coverage point `{}`", system.name, shorten(name));
     let hint = if system.coverage_points.is_empty() {
         "write two words, such as \"log.truncated\"".into()
     } else {
         suggest::name_hint(name, system.reachable_coverage_points())
     };
-    Err(UnknownName { problem, hint })
+    Err(Problem::at(json, problem).hint(hint))
 }
 
 /// Whether a text has the form of a coverage point: two or more parts of lower-case letters, digits
@@ -328,7 +313,7 @@ fn write_option(value: &OptionValue, cluster: &Cluster) -> Value {
         OptionValue::Word(word) => json!(word),
         OptionValue::Text(text) => json!(text),
         OptionValue::Node(node) => node_value(*node, cluster),
-        OptionValue::Nodes(nodes) => nodes.iter().map(|&node| node_value(node, cluster)).collect(),
+        OptionValue::Nodes(nodes) => nodes_value(nodes, cluster),
     }
 }
 

@@ -59,8 +59,15 @@ pub const TARGET: Codec<Target> =
 /// The target of a fault, which may also be written as `{"target": ...}`.
 pub const FAULT_TARGET: Codec<Target> = Codec::new(
     || schema::any_of([reference("target"), schema::variant(LONG_FORM)]),
-    |json, context| read_short_or_long(context.cluster())(json),
+    |json, context| read_short_or_long(json, context.cluster()),
     write,
+);
+
+/// The name of a node.
+pub const NODE: Codec<NodeId> = Codec::new(
+    || reference("name"),
+    |json, context| read_node(context.cluster())(json),
+    |node, cluster| node_value(*node, cluster),
 );
 
 /// The name of a region, read as its index.
@@ -68,8 +75,10 @@ pub const REGION: Codec<usize> = Codec::new(
     || reference("name"),
     |json, context| {
         let name = json.as_str().ok_or_else(|| Problem::expected(json, "the name of a region"))?;
-        let (cluster, names) = (context.cluster(), region_names(context.cluster()));
-        cluster.region(name).ok_or_else(|| unknown_name(json, "region", name, names))
+        let cluster = context.cluster();
+        cluster
+            .region(name)
+            .ok_or_else(|| unknown_name(json, "region", name, region_names(cluster)))
     },
     |region, cluster| region_value(*region, cluster),
 );
@@ -94,32 +103,34 @@ pub fn read(cluster: &Cluster) -> impl Fn(&Json) -> Decoded<Target> {
     }
 }
 
-fn read_short_or_long(cluster: &Cluster) -> impl Fn(&Json) -> Decoded<Target> {
-    move |json| match &json.content {
-        JsonContent::Object(_) => {
-            match variant(json, "the target", &[LONG_FORM, ONE_OF, LEADER_OF, FOLLOWER_OF])? {
-                (key, target) if key == LONG_FORM.key => read(cluster)(target),
-                _ => read(cluster)(json),
-            }
+/// Reads a target that may be wrapped in `{"target": ...}`.
+fn read_short_or_long(json: &Json, cluster: &Cluster) -> Decoded<Target> {
+    if json.is_object() {
+        let (key, value) =
+            variant(json, "the target", &[LONG_FORM, ONE_OF, LEADER_OF, FOLLOWER_OF])?;
+        if key == LONG_FORM.key {
+            return read(cluster)(value);
         }
-        _ => read(cluster)(json),
     }
+    read(cluster)(json)
 }
 
+/// Reads the name of one fixed node.
 pub fn read_node(cluster: &Cluster) -> impl Fn(&Json) -> Decoded<NodeId> {
     move |json| {
         let name = json.as_str().ok_or_else(|| Problem::expected(json, "the name of a node"))?;
         cluster.node(name).ok_or_else(|| {
-            let unknown = unknown_name(json, "node", name, node_names(cluster));
             if read_name(json, name, cluster).is_err() {
-                return unknown;
+                return unknown_name(json, "node", name, node_names(cluster));
             }
+
             Problem::at(json, format!("`{name}` is a role or a group, but this needs a fixed node"))
                 .hint(format!("name one, such as `{}`", cluster.name(NodeId(0))))
         })
     }
 }
 
+/// Resolves a name to a reserved or named role, a region, a kind of server, or a node.
 fn read_name(json: &Json, name: &str, cluster: &Cluster) -> Decoded<Target> {
     if let Some((_, role, _)) = ROLES.iter().find(|(role, ..)| *role == name) {
         return Ok(role.clone());
@@ -133,6 +144,7 @@ fn read_name(json: &Json, name: &str, cluster: &Cluster) -> Decoded<Target> {
     if let Some(kind) = cluster.kinds.iter().find(|kind| kind.name == name) {
         return Ok(Target::of(&kind.nodes));
     }
+
     cluster.node(name).map(Target::Node).ok_or_else(|| {
         let roles = ROLES.iter().map(|(name, _, synonyms)| KnownName { name, synonyms });
         let kinds = cluster.kinds.iter().map(|kind| kind.name.as_str());
@@ -141,8 +153,7 @@ fn read_name(json: &Json, name: &str, cluster: &Cluster) -> Decoded<Target> {
             .chain(kinds)
             .chain(cluster.roles.iter().map(|role| role.name.as_str()))
             .map(KnownName::from);
-        let known = names.chain(roles);
-        unknown_name(json, "node or region", name, known)
+        unknown_name(json, "node or region", name, names.chain(roles))
     })
 }
 
@@ -169,6 +180,11 @@ pub fn node_value(node: NodeId, cluster: &Cluster) -> Value {
     cluster.names.get(node.index()).map_or_else(|| json!(node.to_string()), |name| json!(name))
 }
 
+/// Writes the names of nodes as a list.
+pub fn nodes_value(nodes: &[NodeId], cluster: &Cluster) -> Value {
+    nodes.iter().map(|&node| node_value(node, cluster)).collect()
+}
+
 /// Writes the name of a region, or an invalid name like `node_value`.
 pub fn region_value(region_index: usize, cluster: &Cluster) -> Value {
     let region = cluster.regions.get(region_index);
@@ -183,7 +199,7 @@ pub fn write(target: &Target, cluster: &Cluster) -> Value {
         Target::OneOf(targets) => json!({ "any": write(&Target::List(targets.clone()), cluster) }),
         Target::LeaderOf(among) => json!({ "leader": write(among, cluster) }),
         Target::FollowerOf(among) => json!({ "follower": write(among, cluster) }),
-        Target::Role(role) => json!(cluster.roles.get(*role as usize).map(|it| &it.name)),
+        Target::Role(index) => json!(cluster.roles.get(*index as usize).map(|role| &role.name)),
         role => {
             let known = ROLES.iter().find(|(_, known, _)| known == role);
             json!(known.expect("every other target is a role").0)
@@ -193,6 +209,7 @@ pub fn write(target: &Target, cluster: &Cluster) -> Value {
 
 /// A node that is in both targets, if that is known before the run.
 pub fn common_node(first: &Target, second: &Target, cluster: &Cluster) -> Option<NodeId> {
-    let (first, second) = (first.nodes(cluster)?, second.nodes(cluster)?);
+    let first = first.nodes(cluster)?;
+    let second = second.nodes(cluster)?;
     first.into_iter().find(|node| second.contains(node))
 }

@@ -5,13 +5,13 @@ use elara_base::primitives::names::interned;
 use elara_base::primitives::role::Role;
 use elara_base::system::deployment::{Deployment, PACKET_KINDS};
 use elara_simulation::world::cluster::NodeName;
-use elara_simulation::world::fault::{DiskAction, EventFilter, Fault, Target, Trigger};
+use elara_simulation::world::fault::{DiskAction, EventFilter, Fault, Trigger};
 use serde_json::json;
 
-use crate::codec::{Codec, ORDINAL, object, read_object, schema_of, word};
+use crate::codec::{Codec, INTERNED_TEXT, ORDINAL, read_object, schema_of, word, write_object};
 use crate::entries::{Variant, variant};
 use crate::error::{Decoded, Problem};
-use crate::json::{Json, JsonContent};
+use crate::json::Json;
 use crate::keys::{Context, Keys, Object};
 use crate::maintenance::PATH_PATTERN;
 use crate::named::{Named, names, read_named, write_named};
@@ -19,8 +19,8 @@ use crate::roles::NODE_NAME;
 use crate::schema;
 use crate::servers::read_regex;
 use crate::suggest::name_hint;
-use crate::target::{self, read_node};
-use crate::values::{count, text};
+use crate::target::NODE;
+use crate::values::count;
 
 /// The triggers without parameters.
 impl Named for Trigger {
@@ -47,12 +47,6 @@ const ACTION: Variant = Variant::new(
     "The k-th disk operation, message or reply of one node, from `at` on.",
 );
 
-const NODE: Codec<NodeId> = Codec::new(
-    || schema::reference("name"),
-    |json, context| read_node(context.cluster())(json),
-    |node, cluster| target::write(&Target::Node(*node), cluster),
-);
-
 /// The value of the trigger `action`.
 #[derive(Clone)]
 struct NodeAction {
@@ -72,18 +66,20 @@ impl Object for NodeAction {
     }
 }
 
-const NAME: Codec<&'static str> =
-    Codec::new(schema::text, |json, _| text(json).map(interned), |name, _| json!(name));
-
+/// A valid regular expression.
 pub const EXPRESSION: Codec<&'static str> =
-    Codec { read: |json, _| read_regex(json).map(|it| interned(&it)), ..NAME };
+    Codec { read: |json, _| read_regex(json).map(|pattern| interned(&pattern)), ..INTERNED_TEXT };
 
-/// The keys that name an event filter, each with its description.
-const FILTERS: [(&str, &str); 4] = [
-    ("coverage", "the name of a coverage point that a node reaches"),
-    ("log", "a regular expression that matches in a line of a node's log"),
-    ("message", "the type of a message that a node sends"),
-    ("file", "a pattern of paths, such as `*.wal`, on which a node completes an operation"),
+/// The keys that name an event filter, each with its description and its codec.
+const FILTERS: [(&str, &str, Codec<&str>); 4] = [
+    ("coverage", "the name of a coverage point that a node reaches", INTERNED_TEXT),
+    ("log", "a regular expression that matches in a line of a node's log", EXPRESSION),
+    ("message", "the type of a message that a node sends", INTERNED_TEXT),
+    (
+        "file",
+        "a pattern of paths, such as `*.wal`, on which a node completes an operation",
+        PATH_PATTERN,
+    ),
 ];
 
 /// A trigger that counts events, with its keys as a file has them.
@@ -135,10 +131,11 @@ impl Object for FilterKeys {
             "the trigger",
             "The n-th coverage point, line of a log, message, or operation on a file.",
         );
-        let codecs = [NAME, EXPRESSION, NAME, PATH_PATTERN];
-        for (((name, about), codec), text) in FILTERS.into_iter().zip(codecs).zip(&mut self.texts) {
+
+        for ((name, about, codec), text) in FILTERS.into_iter().zip(&mut self.texts) {
             keys.key(name, about).optional(text, codec);
         }
+
         keys.key("operation", "the kind of operation on the file; any if left out")
             .optional(&mut self.operation, word());
         keys.key("of", "the only node that counts; all if left out")
@@ -181,23 +178,27 @@ pub const TRIGGER: Codec<Trigger> = Codec::new(
     |trigger, cluster| match *trigger {
         Trigger::DiskOperation(nth) => json!({ "disk-operation": nth }),
         Trigger::Action { node, nth } => {
-            json!({ "action": (object().write)(&NodeAction { node, nth }, cluster) })
+            json!({ "action": write_object(&NodeAction { node, nth }, cluster) })
         }
         Trigger::Event { filter, node, nth } => {
-            (object().write)(&FilterKeys::of(filter, node, nth), cluster)
+            write_object(&FilterKeys::of(filter, node, nth), cluster)
         }
         _ => write_named(trigger),
     },
 );
 
 fn read(json: &Json, context: &Context<'_>) -> Decoded<Trigger> {
-    let JsonContent::Object(_) = json.content else { return read_named(json) };
-    if FILTERS.iter().any(|(name, _)| json.get(name).is_some()) {
+    if !json.is_object() {
+        return read_named(json);
+    }
+    if FILTERS.iter().any(|(name, ..)| json.get(name).is_some()) {
         return read_object::<FilterKeys>(json, context)?.into_trigger(json);
     }
+
     // The filters are listed only for the hint of an error.
-    let filters = FILTERS.map(|(name, about)| Variant::new(name, schema::text, about, about));
-    match variant(json, "the trigger", &[&[DISK_OPERATION, ACTION][..], &filters].concat())? {
+    let mut variants = vec![DISK_OPERATION, ACTION];
+    variants.extend(FILTERS.map(|(name, about, _)| Variant::new(name, schema::text, about, about)));
+    match variant(json, "the trigger", &variants)? {
         (key, action) if key == ACTION.key => {
             let NodeAction { node, nth } = read_object(action, context)?;
             Ok(Trigger::Action { node, nth })
@@ -214,12 +215,14 @@ pub fn check(
     trigger: Option<Trigger>,
     context: &Context<'_>,
 ) -> Decoded<()> {
-    if let Some((trigger, servers)) = trigger.zip(context.deployment.get())
+    if let Some(trigger) = trigger
+        && let Some(servers) = context.deployment.get()
         && let Some((reason, hint)) = why_never(trigger, servers)
     {
         let problem = format!("this trigger can never fire: {reason}");
-        return Err(Problem::at(json.get("upon").unwrap_or(json), problem).hint(hint));
+        return Err(Problem::at_key(json, "upon", problem).hint(hint));
     }
+
     if trigger.is_none() && fault.targets().iter().any(|target| target.contains_trigger_node()) {
         let problem =
             "`there` is the node at which a trigger happened, but the fault has no trigger";
@@ -251,7 +254,10 @@ fn why_never(trigger: Trigger, deployment: &Deployment) -> Option<(String, Strin
         }
         _ => return None,
     };
-    let (name, is_logged) = (role.name(), deployment.servers.iter().any(|it| it.logs_role(role)));
+
+    // Only the log of a real server shows its role.
+    let is_logged = deployment.servers.iter().any(|kind| kind.logs_role(role));
+    let name = role.name();
     let hint = format!("add \"logs\": {{ \"{name}\": PATTERN }} to a kind in `servers`");
     (!is_logged).then(|| (format!("no log shows a {name}"), hint))
 }

@@ -16,6 +16,7 @@ pub const TIME_UNITS: [Unit; 8] = [
     ("h", 3_600_000_000_000, &["hr", "hrs", "hour", "hours"]),
     ("min", 60_000_000_000, &[]),
 ];
+
 pub const SIZE_UNITS: [Unit; 7] = [
     ("B", 1, &["byte", "bytes"]),
     ("KiB", 1 << 10, &["k", "ki"]),
@@ -33,6 +34,7 @@ pub fn split_unit(text: &str) -> (&str, &str) {
     (&text[..end], text[end..].trim_start())
 }
 
+/// The value in nanoseconds or bytes. `None` if the unit is unknown or the result is not whole.
 pub fn parse_with_unit(number: &str, unit: &str, units: &[Unit]) -> Option<u64> {
     let (_, size, _) = units.iter().find(|(name, ..)| *name == unit)?;
     parse_decimal(number, *size)
@@ -42,35 +44,48 @@ pub fn parse_with_unit(number: &str, unit: &str, units: &[Unit]) -> Option<u64> 
 /// and sums such as `1m30s`.
 pub fn guess_value(text: &str, units: &[Unit]) -> Option<u64> {
     let text = text.trim().to_lowercase().replace(',', ".");
-    let (mut rest, mut sum) = (&*text, 0_u64);
+    let mut rest = text.as_str();
+    let mut sum = 0_u64;
     while !rest.is_empty() {
         let (number, after) = split_unit(rest);
         let end = after.find(|c: char| !c.is_alphabetic()).unwrap_or(after.len());
         let (word, next) = after.split_at(end);
+
         let is_unit =
             |(name, _, synonyms): &&Unit| name.to_lowercase() == word || synonyms.contains(&word);
         let (_, size, _) = units.iter().find(is_unit)?;
         sum = sum.checked_add(parse_decimal(number, *size)?)?;
         rest = next.trim_start();
     }
+
     (!text.is_empty()).then_some(sum)
 }
 
 /// Multiplies a decimal number by `scale`. `None` if the result is not a whole number.
 pub fn parse_decimal(text: &str, scale: u64) -> Option<u64> {
+    // This many decimals of the largest scale still fit 128 bits.
+    const DECIMALS_MAX: usize = 15;
+
     let (whole, fraction) = text.split_once('.').unwrap_or((text, "0"));
     let is_digits = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
     if !is_digits(whole) || !is_digits(fraction) {
         return None;
     }
+
     let fraction = fraction.trim_end_matches('0');
-    // Fifteen decimals of the largest scale still fit 128 bits.
-    let divisor = 10_u128.pow(u32::try_from(fraction.len()).ok().filter(|&length| length <= 15)?);
+    if fraction.len() > DECIMALS_MAX {
+        return None;
+    }
+
+    let divisor = 10_u128.pow(fraction.len() as u32);
     let numerator = if fraction.is_empty() { 0 } else { fraction.parse::<u128>().ok()? };
     let numerator = numerator * u128::from(scale);
+    if !numerator.is_multiple_of(divisor) {
+        return None;
+    }
+
     let whole = u128::from(whole.parse::<u64>().ok()?) * u128::from(scale);
-    let is_exact = numerator.is_multiple_of(divisor);
-    u64::try_from(whole + numerator / divisor).ok().filter(|_| is_exact)
+    u64::try_from(whole + numerator / divisor).ok()
 }
 
 #[cfg(test)]

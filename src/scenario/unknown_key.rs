@@ -23,6 +23,7 @@ const TOP_LEVEL: &str = "the scenario itself, not in a part of it";
 const COMMENT: KnownName<'_> =
     KnownName { name: comment::KEY, synonyms: &["//", "#", "comment", "comments", "note"] };
 
+/// The error for a key that is not among the `known` keys of its object, with the best hint.
 pub fn unknown_key(
     entry: &JsonEntry,
     object_name: &str,
@@ -32,11 +33,13 @@ pub fn unknown_key(
     let key = &entry.key;
     let problem =
         Problem::at_id(entry.id, format!("unknown key `{}` in {object_name}", shorten(key)));
+
     let known = || known.iter().copied().chain([COMMENT]);
     let synonym = known().find(|known| known.matches(key)).map(|known| known.name);
     if let Some(intended) = synonym.or_else(|| nearest(key, known().map(|known| known.name))) {
         return problem.hint(format!("did you mean `{intended}`?"));
     }
+
     let locations = valid_locations(key, context);
     // For these two objects, the schema has the keys of both simulated systems and real servers.
     let is_in_place = match object_name {
@@ -55,6 +58,7 @@ pub fn unknown_key(
     if !locations.is_empty() {
         return problem.hint(format!("it belongs in {}", locations.join(" or in ")));
     }
+
     if let Some(question) = did_you_mean(key, known()) {
         return problem.hint(question);
     }
@@ -77,6 +81,7 @@ fn valid_locations(key: &str, context: &Context<'_>) -> Vec<String> {
         if !found.is_empty() {
             return found;
         }
+
         sections = sections.iter().flat_map(|section| section.children(&root)).collect();
     }
     Vec::new()
@@ -95,18 +100,25 @@ struct Section<'s> {
 }
 
 impl<'s> Section<'s> {
+    /// The sections one level down: the objects, and the lists of objects, under this one's keys.
     fn children(&self, root: &'s Value) -> Vec<Self> {
         let keys =
             self.schemas.iter().filter_map(|schema| schema["properties"].as_object()).flatten();
-        let sections = keys.flat_map(|(name, schema)| {
+
+        let mut sections = Vec::new();
+        for (name, schema) in keys {
+            let mut objects = Vec::new();
+            let mut entries = Vec::new();
+            collect_objects(root, schema, RECURSION_MAX, &mut objects, &mut entries);
+
             let path =
                 if self.path.is_empty() { name.clone() } else { format!("{}.{name}", self.path) };
-            let (mut objects, mut entries) = (Vec::new(), Vec::new());
-            collect_objects(root, schema, RECURSION_MAX, &mut objects, &mut entries);
-            let sections = [(false, objects), (true, entries)];
-            sections.map(|(is_list, schemas)| Self { path: path.clone(), is_list, schemas })
-        });
-        sections.filter(|section| !section.schemas.is_empty()).collect()
+            sections.push(Self { path: path.clone(), is_list: false, schemas: objects });
+            sections.push(Self { path, is_list: true, schemas: entries });
+        }
+
+        sections.retain(|section| !section.schemas.is_empty());
+        sections
     }
 
     fn describe(&self) -> String {
@@ -128,10 +140,12 @@ fn collect_objects<'s>(
     entries: &mut Vec<&'s Value>,
 ) {
     let Some(depth_left) = depth_left.checked_sub(1) else { return };
+
     // Other references are those of a record's origin, which only repeats the top level.
     if let Some(name) = schema["$ref"].as_str().and_then(|name| name.strip_prefix("#/$defs/")) {
         collect_objects(root, &root["$defs"][name], depth_left, objects, entries);
     }
+
     if schema["properties"].is_object() {
         objects.push(schema);
     }

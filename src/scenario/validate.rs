@@ -3,9 +3,9 @@
 //! All validation is in the reader, so the scenario is turned into the reader's tree and read back.
 //! That takes less than a thousandth of the time of a typical run.
 
+use crate::Scenario;
 use crate::error::{ErrorLocation, Problem, ScenarioError};
-use crate::json::{IdAllocator, Json, Origin};
-use crate::{Scenario, comment, read, to_value};
+use crate::reading::{read, tree_of};
 
 impl Scenario {
     /// Checks a scenario that was made in code as strictly as a file. Each run does this first.
@@ -18,13 +18,14 @@ impl Scenario {
             let location = ErrorLocation::Code(self.name.clone());
             ScenarioError { location, path, problem, hint, excerpt: None }
         };
-        let mut tree = Json::from_value(to_value(self), Origin::Code, &mut IdAllocator::default());
-        let systems = [self.system.description];
-        let reread = comment::remove(&mut tree).and_then(|()| read(&tree, &systems, "".as_ref()));
+
+        let mut tree = tree_of(self);
+        let reread = read(&mut tree, &[self.system.description], "".as_ref());
         let reread = reread.map_err(|Problem { id, message, hint }| {
             let (path, _) = tree.locate(id).expect("a problem is about a value or key of its tree");
             error(path, message, hint)
         })?;
+
         let Some(field) = differing_field(self, &reread) else { return Ok(()) };
         let problem = "no scenario file can express this: a name appears twice, or a value has the \
             wrong type";
@@ -41,6 +42,7 @@ fn differing_field(left: &Scenario, right: &Scenario) -> Option<&'static str> {
             [$((stringify!($field), *$field == right.$field)),*]
         }};
     }
+
     let fields = compare! {
         name about seed system cluster network disk clock cpu workload faults nemesis calm budget
         duration recovery tail limits without checks watch service_level availability coverage

@@ -6,7 +6,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use elara_base::primitives::random::Probability;
-use elara_base::primitives::time::nanos;
+use elara_base::primitives::time::{Instant, nanos};
 use serde_json::{Value, json};
 
 use crate::error::{Decoded, Problem};
@@ -18,6 +18,10 @@ use crate::units::{
 
 /// The maximal duration in a scenario. A distribution may draw longer ones: see `TAIL_MAX`.
 pub const DURATION_MAX: Duration = Duration::from_secs(1_000 * 3_600);
+
+/// The maximal size in bytes. Other tools cannot represent larger JSON numbers, and no disk here is
+/// that large.
+pub const BYTES_MAX: u64 = 1 << 53;
 
 const EXPECTED_DURATION: &str = "a time span with a unit, such as \"150ms\" or \"2.5s\"";
 
@@ -32,6 +36,7 @@ pub fn flag(json: &Json) -> Decoded<bool> {
     }
 }
 
+/// Reads one of the `known` names. `kind` says in errors what they name, such as "signal".
 pub fn one_of<'a, K: Into<KnownName<'static>>>(
     kind: &'static str,
     known: Vec<K>,
@@ -48,6 +53,7 @@ pub fn one_of<'a, K: Into<KnownName<'static>>>(
     }
 }
 
+/// Reads a whole number in this range.
 pub fn count(range: RangeInclusive<u64>) -> impl Fn(&Json) -> Decoded<u64> {
     move |json| {
         let expected = match (*range.start(), *range.end()) {
@@ -98,8 +104,8 @@ pub fn thousandths(range: RangeInclusive<u32>) -> impl Fn(&Json) -> Decoded<u32>
         let number = json.as_number().and_then(|text| parse_decimal(text, 1_000));
         let number = number.and_then(|number| u32::try_from(number).ok());
         number.filter(|number| range.contains(number)).ok_or_else(|| {
-            let (low, high) =
-                (f64::from(*range.start()) / 1_000.0, f64::from(*range.end()) / 1_000.0);
+            let low = f64::from(*range.start()) / 1_000.0;
+            let high = f64::from(*range.end()) / 1_000.0;
             let expected = format!("a number from {low} to {high} with at most three decimals");
             expected_number(json, expected)
         })
@@ -116,46 +122,49 @@ pub fn parse_duration(text: &str) -> Option<Duration> {
 }
 
 pub fn duration(json: &Json) -> Decoded<Duration> {
-    duration_within(Duration::ZERO, DURATION_MAX)(json)
+    duration_up_to(json, DURATION_MAX)
 }
 
 pub fn positive_duration(json: &Json) -> Decoded<Duration> {
-    duration_within(Duration::from_nanos(1), DURATION_MAX)(json)
-}
-
-pub fn duration_within(low: Duration, high: Duration) -> impl Fn(&Json) -> Decoded<Duration> {
-    move |json| {
-        let written = match &json.content {
-            JsonContent::Text(text) => text,
-            JsonContent::Number(number) => return Err(missing_unit(json, number)),
-            _ => return Err(Problem::expected(json, EXPECTED_DURATION)),
-        };
-        if written.trim_start().starts_with('-') {
-            let problem = format!("a time span cannot be negative here: {}", json.describe());
-            return Err(Problem::at(json, problem));
-        }
-        let (number, unit) = split_unit(written);
-        if unit.is_empty() && parse_decimal(number, 1).is_some() {
-            return Err(missing_unit(json, number));
-        }
-        let span = parse_with_unit(number, unit, &TIME_UNITS).map(Duration::from_nanos);
-        let span = span.ok_or_else(|| {
-            let guess = guess_value(written, &TIME_UNITS).map(Duration::from_nanos);
-            let hint = guess.map(|span| format!("write \"{}\"", duration_text(span)));
-            Problem::expected(json, EXPECTED_DURATION).hint(hint.unwrap_or_else(|| unit_hint(unit)))
-        })?;
-        if span < low {
-            return Err(Problem::at(json, "a time span of zero is not allowed here"));
-        }
-        if span > high {
-            let problem = format!("{written} is too long");
-            let hint = format!("the limit here is {}", duration_text(high));
-            return Err(Problem::at(json, problem).hint(hint));
-        }
-        Ok(span)
+    match duration(json)? {
+        Duration::ZERO => Err(Problem::at(json, "a time span of zero is not allowed here")),
+        span => Ok(span),
     }
 }
 
+/// Reads a duration with its unit, such as `"150ms"`, of at most `limit`.
+pub fn duration_up_to(json: &Json, limit: Duration) -> Decoded<Duration> {
+    let written = match &json.content {
+        JsonContent::Text(text) => text,
+        JsonContent::Number(number) => return Err(missing_unit(json, number)),
+        _ => return Err(Problem::expected(json, EXPECTED_DURATION)),
+    };
+
+    if written.trim_start().starts_with('-') {
+        let problem = format!("a time span cannot be negative here: {}", json.describe());
+        return Err(Problem::at(json, problem));
+    }
+    let (number, unit) = split_unit(written);
+    if unit.is_empty() && parse_decimal(number, 1).is_some() {
+        return Err(missing_unit(json, number));
+    }
+
+    let span = parse_with_unit(number, unit, &TIME_UNITS).map(Duration::from_nanos);
+    let span = span.ok_or_else(|| {
+        let guess = guess_value(written, &TIME_UNITS).map(Duration::from_nanos);
+        let hint = guess.map(|span| format!("write \"{}\"", duration_text(span)));
+        Problem::expected(json, EXPECTED_DURATION).hint(hint.unwrap_or_else(|| unit_hint(unit)))
+    })?;
+
+    if span > limit {
+        let problem = format!("{written} is too long");
+        let hint = format!("the limit here is {}", duration_text(limit));
+        return Err(Problem::at(json, problem).hint(hint));
+    }
+    Ok(span)
+}
+
+/// Suggests a unit of time for an unknown one; empty if `unit` is valid.
 fn unit_hint(unit: &str) -> String {
     let known = TIME_UNITS.iter().map(|(name, ..)| *name);
     let is_valid = known.clone().any(|name| name == unit);
@@ -191,7 +200,9 @@ pub fn range<T: PartialOrd + Copy>(
             let problem = format!("expected two values, found {}", items.len());
             return Err(Problem::at(json, problem).hint("write the minimum and the maximum"));
         };
-        let (low, high) = (decode(low)?, decode(high)?);
+
+        let low = decode(low)?;
+        let high = decode(high)?;
         if high < low {
             let problem = "the first value is greater than the second";
             return Err(Problem::at(json, problem).hint("swap them"));
@@ -238,6 +249,7 @@ pub fn probability(json: &Json) -> Decoded<Probability> {
     })
 }
 
+/// Reads a size in bytes: a number, or a text with a unit.
 pub fn size(json: &Json) -> Decoded<u64> {
     let size = match &json.content {
         JsonContent::Number(number) => number.parse().ok(),
@@ -247,8 +259,8 @@ pub fn size(json: &Json) -> Decoded<u64> {
         }
         _ => None,
     };
-    // Other tools cannot represent JSON numbers above 2^53, and no disk here is that large.
-    size.filter(|&size| size <= 1 << 53).ok_or_else(|| {
+
+    size.filter(|&size| size <= BYTES_MAX).ok_or_else(|| {
         let guess = json.as_str().and_then(|text| guess_value(text, &SIZE_UNITS));
         let hint = guess.map(|size| format!("write {}", size_value(size)));
         Problem::expected(json, "a size in bytes, such as 4096 or \"4KiB\"")
@@ -259,16 +271,24 @@ pub fn size(json: &Json) -> Decoded<u64> {
 /// Writes a duration in the largest unit that needs no decimals.
 #[must_use]
 pub fn duration_text(span: Duration) -> String {
+    const HOUR: u128 = 3_600_000_000_000;
+
     let nanos = span.as_nanos();
-    if nanos > 0 && nanos.is_multiple_of(3_600_000_000_000) {
-        return format!("{}h", nanos / 3_600_000_000_000);
+    if nanos > 0 && nanos.is_multiple_of(HOUR) {
+        return format!("{}h", nanos / HOUR);
     }
+
     for (unit, size) in [("s", 1_000_000_000), ("ms", 1_000_000), ("us", 1_000)] {
         if nanos.is_multiple_of(size) {
             return format!("{}{unit}", nanos / size);
         }
     }
     format!("{nanos}ns")
+}
+
+/// Writes a time as the duration since the beginning of the run.
+pub fn time_text(at: Instant) -> String {
+    duration_text(at.since(Instant::ZERO))
 }
 
 pub fn signed_duration_text(nanos: i64) -> String {
@@ -296,6 +316,7 @@ pub fn probability_value(probability: Probability) -> Value {
             .into_iter()
             .find(|&short| Probability::from_f64(short) == Some(probability))
     });
+
     let short = short.unwrap_or(value);
     if short.fract() == 0.0 { json!(short as u64) } else { json!(short) }
 }

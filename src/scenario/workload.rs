@@ -2,16 +2,16 @@
 
 mod kind;
 
-use elara_base::history::{Fails, functions};
+use elara_base::history::{Fails, Function, functions};
 use elara_base::primitives::names::interned;
 use elara_base::system::Description;
 use elara_simulation::client::workload::{ClientGroup, Routing, WorkloadOptions};
 use elara_workloads::{Workload, resolve};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::codec::{Codec, FLAG, NUMBER, POSITIVE_DURATION, number, number32, objects, word};
 use crate::distribution::DISTRIBUTION;
-use crate::entries::{entries, reject_duplicate};
+use crate::entries::{entries, read_entries, write_pairs};
 use crate::error::{Decoded, Problem};
 use crate::json::{Json, JsonContent, JsonEntry, shorten};
 use crate::keys::{Context, Keys, Object};
@@ -36,8 +36,10 @@ impl Named for Routing {
     ];
 }
 
+/// The maximal weight of a function in `operations`.
 pub(super) const WEIGHT_MAX: u32 = 1_000_000;
 
+/// Lists the keys that say how often clients invoke operations.
 fn pace_keys(workload: &mut WorkloadOptions, keys: &mut Keys<'_>) {
     keys.key("think", "the wait from an answer to the next operation; default exponential 20ms")
         .defaulted(&mut workload.think, DISTRIBUTION);
@@ -67,8 +69,10 @@ impl Object for WorkloadOptions {
         keys.key("consistency", "the level of this kind that is checked, such as `at-least-once`")
             .synonyms(&["level", "isolation", "guarantee"])
             .optional(&mut self.consistency, CONSISTENCY);
+
         keys.key("clients", "the clients, in groups").defaulted(&mut self.clients, GROUPS);
         keys.publish(|context| context.client_count.set(count_clients(&self.clients)));
+
         keys.key(
             "operations",
             "the functions they call, with weights; default: those of the kind or the system",
@@ -80,6 +84,7 @@ impl Object for WorkloadOptions {
             "for the system's own functions: the minimal and the maximal argument",
         )
         .omit_default(&mut self.arguments, ARGUMENTS);
+
         keys.key("keys", "how many keys there are; default 8")
             .defaulted(&mut self.keys, number::<1, { 1 << 32 }>());
         keys.key(
@@ -94,7 +99,9 @@ impl Object for WorkloadOptions {
         )
         .synonyms(&["max-txn-length"])
         .optional(&mut self.transaction_length, number::<1, 10_000>());
+
         pace_keys(self, keys);
+
         keys.key(
             "timeout",
             "when the outcome of an operation without an answer is unknown; default 1s",
@@ -107,6 +114,7 @@ impl Object for WorkloadOptions {
         .defaulted(&mut self.retry, POSITIVE_DURATION);
         keys.key("backoff", "the wait after a refusal; default 25ms")
             .defaulted(&mut self.backoff, POSITIVE_DURATION);
+
         let once =
             keys.key("once", "whether clients never repeat an update whose outcome is unknown");
         // A kind may have another default.
@@ -115,6 +123,7 @@ impl Object for WorkloadOptions {
         } else {
             once.omit_default(&mut self.once, FLAG);
         }
+
         keys.key("limit", "how many operations each client invokes at most; no limit if left out")
             .omit_none(&mut self.limit, NUMBER);
         keys.key(
@@ -124,16 +133,18 @@ impl Object for WorkloadOptions {
         .defaulted(&mut self.routing, word());
         keys.key("script", "a list of all operations, instead of random ones")
             .optional(&mut self.script, SCRIPT);
+
         keys.check(|json, context| {
-            let is_used =
-                self.script.is_none() && self.clients.iter().any(|it| it.operations.is_empty());
-            if is_used {
+            let has_group_without_operations =
+                self.clients.iter().any(|group| group.operations.is_empty());
+            if self.script.is_none() && has_group_without_operations {
                 check_operations(json, context)?;
             }
+
             let Some(kind) = json.get("kind") else { return Ok(()) };
             self.called_functions()
                 .into_iter()
-                .try_for_each(|it| check_served(kind.id, it, context))
+                .try_for_each(|function| check_served(kind.id, function, context))
         });
     }
 }
@@ -170,62 +181,62 @@ const GROUPS: Codec<Vec<ClientGroup>> = Codec {
 const OPERATIONS: Codec<Vec<(String, u32)>> = Codec::new(
     || reference("operations"),
     |json, context| read_operations(json, context.functions.get()),
-    |operations, _| {
-        let entries = operations.iter().map(|(name, weight)| (name.clone(), json!(weight)));
-        Value::Object(entries.collect())
-    },
+    |operations, _| write_pairs(operations),
 );
 
 /// Functions with the ranges of their arguments.
 const ARGUMENTS: Codec<Vec<(String, (i64, i64))>> = Codec::new(
     || schema::map(None, &schema::pair(&json!({ "type": "integer" }))),
     |json, context| {
-        let entries = entries(json, "functions with their arguments")?;
-        let read = |(index, entry): (usize, &JsonEntry)| {
-            let function = context.functions.get().read(entry.id, &entry.key)?;
-            reject_duplicate(&entries[..index], entry)?;
-            // The elements of a set are unique, unless they have a range.
-            let ignores_it = |kind: Workload| {
-                !kind.reads_every_node && kind.arguments.iter().all(|(it, _)| *it != function)
-            };
-            if functions::is_about_a_key(function) || context.workload.is_some_and(ignores_it) {
-                let problem = format!("the arguments of `{function}` cannot be set");
-                let hint = if context.workload.is_some() {
-                    "leave it out"
-                } else {
-                    "name a function of your system"
-                };
-                return Err(Problem::at_id(entry.id, problem).hint(hint));
-            }
-            Ok((function.to_owned(), range(integer(i64::MIN..=i64::MAX))(&entry.value)?))
-        };
-        entries.iter().enumerate().map(read).collect()
+        read_entries(json, "functions with their arguments", |entry| {
+            read_argument_range(entry, context)
+        })
     },
-    |arguments, _| {
-        let entries =
-            arguments.iter().map(|(name, (low, high))| (name.clone(), json!([low, high])));
-        Value::Object(entries.collect())
-    },
+    |arguments, _| write_pairs(arguments),
 );
 
-pub(super) fn function_names() -> Vec<&'static str> {
-    functions::OF_KEYS.into()
+/// Reads an entry of `arguments`: a function, with its minimal and its maximal argument.
+fn read_argument_range(entry: &JsonEntry, context: &Context<'_>) -> Decoded<(String, (i64, i64))> {
+    let function = context.functions.get().read(entry.id, &entry.key)?;
+
+    // The elements of a set are unique, unless they have a range.
+    let ignores_range = |kind: Workload| {
+        !kind.reads_every_node && kind.arguments.iter().all(|(name, _)| *name != function)
+    };
+    if functions::is_about_a_key(function) || context.workload.is_some_and(ignores_range) {
+        let problem = format!("the arguments of `{function}` cannot be set");
+        let hint = if context.workload.is_some() {
+            "leave it out"
+        } else {
+            "name a function of your system"
+        };
+        return Err(Problem::at_id(entry.id, problem).hint(hint));
+    }
+
+    Ok((function.to_owned(), range(integer(i64::MIN..=i64::MAX))(&entry.value)?))
+}
+
+/// The definition of the function with this name in the workload `kind`, or else in a standard one.
+pub(super) fn definition_of(kind: Option<&Workload>, name: &str) -> &'static Function {
+    let (_, function) = resolve(kind, name);
+    function.definition()
 }
 
 /// The functions of keys, plus the transactions and `custom` if the system has functions of its
 /// own.
 pub(super) fn functions_with(custom: &[&'static str]) -> Vec<&'static str> {
-    let transactions: &[_] = match custom {
-        [] => &[],
-        _ => &[functions::TRANSACTION, functions::REGISTER_TRANSACTION],
-    };
-    [&function_names(), transactions, custom].concat()
+    let mut names = functions::OF_KEYS.to_vec();
+    if !custom.is_empty() {
+        names.extend([functions::TRANSACTION, functions::REGISTER_TRANSACTION]);
+        names.extend(custom);
+    }
+    names
 }
 
 /// The functions that a system accepts.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Functions {
-    /// Those of the workload that the scenario names.
+    /// The functions of the workload that the scenario names.
     Of(Workload),
     /// The standard functions, and these custom ones.
     Listed(&'static [&'static str]),
@@ -242,27 +253,31 @@ impl Functions {
     /// Reads the name of a function. Errors refer to the value or key with this id.
     pub fn read(self, id: u32, name: &str) -> Decoded<&'static str> {
         let (kind, known) = match &self {
-            Self::Of(kind) if kind.drawn_functions().any(|it| it.is_called(name)) => {
-                return Ok(resolve(Some(kind), name).1.definition().name);
+            Self::Of(kind) if kind.drawn_functions().any(|function| function.is_called(name)) => {
+                return Ok(definition_of(Some(kind), name).name);
             }
-            Self::Of(kind) => (Some(kind), kind.drawn_functions().map(|it| it.name).collect()),
+            Self::Of(kind) => {
+                (Some(kind), kind.drawn_functions().map(|function| function.name).collect())
+            }
             Self::Listed(custom) => (None, functions_with(custom)),
-            Self::Any => (None, function_names()),
+            Self::Any => (None, functions::OF_KEYS.to_vec()),
         };
-        match known.iter().find(|known| **known == name) {
-            Some(&known) => Ok(known),
-            None if matches!(self, Self::Any) && !name.is_empty() => Ok(interned(name)),
-            None => {
-                let lacks =
-                    kind.map_or("unknown".to_owned(), |kind| format!("{} has no", kind.name));
-                let problem = format!("{lacks} function `{}`", shorten(name));
-                let known = known.into_iter().map(|name| KnownName {
-                    name,
-                    synonyms: resolve(kind, name).1.definition().synonyms,
-                });
-                Err(Problem::at_id(id, problem).hint(suggest::name_hint(name, known)))
-            }
+
+        if let Some(known) = known.iter().find(|known| **known == name) {
+            return Ok(known);
         }
+        if matches!(self, Self::Any) && !name.is_empty() {
+            return Ok(interned(name));
+        }
+
+        let problem = match kind {
+            Some(kind) => format!("{} has no function `{}`", kind.name, shorten(name)),
+            None => format!("unknown function `{}`", shorten(name)),
+        };
+        let known = known
+            .into_iter()
+            .map(|name| KnownName { name, synonyms: definition_of(kind, name).synonyms });
+        Err(Problem::at_id(id, problem).hint(suggest::name_hint(name, known)))
     }
 }
 
@@ -274,10 +289,10 @@ fn served_by(system: &Description) -> impl Iterator<Item = &'static str> {
 /// The defaults of the workload that a scenario names. Programs and servers need one.
 pub(super) fn defaults_of_kind(json: &Json, context: &Context<'_>) -> Decoded<WorkloadOptions> {
     let kind = context.workload.ok_or_else(|| {
-        let problem =
-            Problem::at(json.get("workload").unwrap_or(json), "the workload is not named");
+        let problem = Problem::at_key(json, "workload", "the workload is not named");
         problem.hint(r#"write "workload": { "kind": "lin-kv" }; `elara list workloads` shows all"#)
     })?;
+
     let mut workload = WorkloadOptions::of_kind(kind);
     // The checkers of transactions, logs and sessions need each value to have one writer.
     workload.once = kind.writes_per_key.is_some();
@@ -288,8 +303,9 @@ pub(super) fn defaults_of_kind(json: &Json, context: &Context<'_>) -> Decoded<Wo
 
     // A system need not have a function whose calls may all fail anyway.
     workload.operations.retain(|(name, _)| {
-        is_served(name, context) || resolve(Some(&kind), name).1.definition().fails != Fails::Freely
+        is_served(name, context) || definition_of(Some(&kind), name).fails != Fails::Freely
     });
+
     // A key can only be retired if another one can take its place.
     if context.system.get().keys_max == 1 {
         workload.writes_per_key = None;
@@ -297,12 +313,14 @@ pub(super) fn defaults_of_kind(json: &Json, context: &Context<'_>) -> Decoded<Wo
     Ok(workload)
 }
 
-/// Writes and reads. A system without writes gets its own functions instead.
+/// The default operations: writes and reads, with equal weights. A system without writes gets its
+/// own functions in their place.
 pub(super) fn default_operations(system: &Description) -> Vec<(String, u32)> {
     let serves = |function: &&str| system.standard_functions.contains(function);
     let own = if serves(&functions::WRITE) { &[] } else { system.functions };
     let standard = [functions::WRITE, functions::READ].into_iter().filter(serves);
     let names: Vec<&str> = own.iter().copied().chain(standard).collect();
+
     let names = if names.is_empty() { system.standard_functions } else { &names };
     names.iter().map(|name| ((*name).to_owned(), 1)).collect()
 }
@@ -314,14 +332,18 @@ fn check_operations(object: &Json, context: &Context<'_>) -> Decoded<()> {
     entries.iter().try_for_each(|entry| check_served(entry.id, &entry.key, context))
 }
 
+/// Whether the system may serve this function: `false` only if it is known to lack it.
 fn is_served(name: &str, context: &Context<'_>) -> bool {
     let system = context.system.get();
     match &context.workload {
-        None => !functions::STANDARD.contains(&name) || served_by(system).any(|it| it == name),
+        None => {
+            !functions::STANDARD.contains(&name) || served_by(system).any(|served| served == name)
+        }
         // The `read` of a set is not that of a key-value store.
         Some(kind) => {
-            let function = resolve(Some(kind), name).1.definition();
-            !is_built_in(system) || served_by(system).any(|it| resolve(None, it).1.is(function))
+            let function = definition_of(Some(kind), name);
+            !is_built_in(system)
+                || served_by(system).any(|served| resolve(None, served).1.is(function))
         }
     }
 }
@@ -334,8 +356,10 @@ pub(super) fn check_served(id: u32, name: &str, context: &Context<'_>) -> Decode
     }
 
     let system = context.system.get();
-    let of = context.workload.map(|it| format!(" of the workload {}", it.name)).unwrap_or_default();
-    let problem = format!("{} has no function `{name}`{of}", system.name);
+    let mut problem = format!("{} has no function `{name}`", system.name);
+    if let Some(kind) = context.workload {
+        problem = format!("{problem} of the workload {}", kind.name);
+    }
     let served: Vec<&str> = served_by(system).collect();
     Err(Problem::at_id(id, problem).hint(format!("use {}", suggest::one_of(&served))))
 }
@@ -344,18 +368,20 @@ fn count_clients(groups: &[ClientGroup]) -> u64 {
     groups.iter().map(|group| u64::from(group.count)).sum()
 }
 
+/// Reads functions with their weights, of which at least one must be positive.
 fn read_operations(json: &Json, functions: Functions) -> Decoded<Vec<(String, u32)>> {
-    let entries = entries(json, "functions with their weights").map_err(|problem| {
-        let JsonContent::List(items) = &json.content else { return problem };
-        let weights = items.iter().map(|item| format!("{}: 1", item.sketch()));
-        problem.hint(format!("write {{ {} }}", weights.collect::<Vec<_>>().join(", ")))
-    })?;
-    let mut weights = Vec::new();
-    for (index, entry) in entries.iter().enumerate() {
+    let weights = read_entries(json, "functions with their weights", |entry| {
         let function = functions.read(entry.id, &entry.key)?;
-        reject_duplicate(&entries[..index], entry)?;
-        weights.push((function.to_owned(), count32(0..=WEIGHT_MAX)(&entry.value)?));
-    }
+        Ok((function.to_owned(), count32(0..=WEIGHT_MAX)(&entry.value)?))
+    });
+
+    // If the user wrote a list of functions, the hint shows it as an object.
+    let weights = weights.map_err(|problem| {
+        let JsonContent::List(items) = &json.content else { return problem };
+        let entries = items.iter().map(|item| format!("{}: 1", item.sketch()));
+        problem.hint(format!("write {{ {} }}", entries.collect::<Vec<_>>().join(", ")))
+    })?;
+
     if weights.iter().all(|(_, weight)| *weight == 0) {
         return Err(
             Problem::at(json, "no function has a weight above 0").hint("give one the weight 1")

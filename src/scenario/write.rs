@@ -13,6 +13,7 @@ pub fn pretty(value: &Value) -> String {
 
 fn write_value(value: &Value, indent: usize, text: &mut String) {
     const WIDTH: usize = 100;
+
     let column = text.len() - text.rfind('\n').map_or(0, |newline| newline + 1);
     let inline = one_line(value);
     // The outermost object is always split, because a scenario on one line is hard to read.
@@ -20,6 +21,7 @@ fn write_value(value: &Value, indent: usize, text: &mut String) {
         text.push_str(&inline);
         return;
     }
+
     match value {
         Value::Array(items) if !items.is_empty() => {
             text.push('[');
@@ -45,6 +47,7 @@ fn write_value(value: &Value, indent: usize, text: &mut String) {
     }
 }
 
+/// Ends the previous item of a list or object, if there is one, and starts the line of the next.
 fn begin_item(index: usize, indent: usize, text: &mut String) {
     if index > 0 {
         text.push(',');
@@ -57,6 +60,7 @@ fn new_line(indent: usize, text: &mut String) {
     text.push_str(&"  ".repeat(indent));
 }
 
+/// Formats a value on one line, with spaces after commas and colons.
 pub fn one_line(value: &Value) -> String {
     match value {
         Value::Array(items) if !items.is_empty() => {

@@ -2,24 +2,26 @@
 
 use elara_base::primitives::names::interned;
 use elara_simulation::world::fault::{Intervention, Target};
-use serde_json::json;
 
-use crate::codec::{Codec, number32};
+use crate::codec::{Codec, INTERNED_TEXT, number32};
 use crate::error::{Decoded, Problem};
 use crate::json::Json;
 use crate::keys::{Context, Keys};
-use crate::schema;
 use crate::servers::{COMMAND, check_command_text};
 use crate::target::{FAULT_TARGET, TARGET};
 use crate::trigger::EXPRESSION;
 
-const INTERNED_COMMAND: Codec<&'static str> = Codec::new(
-    schema::text,
-    |json, context| (COMMAND.read)(json, context).map(|it| interned(&it)),
-    |command, _| json!(command),
-);
+const INTERNED_COMMAND: Codec<&'static str> = Codec {
+    read: |json, context| (COMMAND.read)(json, context).map(|command| interned(&command)),
+    ..INTERNED_TEXT
+};
 
-pub fn keys(target: &mut Target, intervention: &mut Intervention, keys: &mut Keys<'_>) {
+/// Lists the keys of a fault that the kernel of a node carries out.
+pub fn intervention_keys(
+    target: &mut Target,
+    intervention: &mut Intervention,
+    keys: &mut Keys<'_>,
+) {
     let name = intervention.kind().name();
     match intervention {
         Intervention::KillProcess(pattern) | Intervention::PauseProcess(pattern) => {
@@ -41,10 +43,11 @@ pub fn keys(target: &mut Target, intervention: &mut Intervention, keys: &mut Key
         }
         Intervention::ResetConnections(port) => {
             keys.key(name, "the nodes whose connections are reset").required(target, FAULT_TARGET);
+
             let mut number = port.map(u32::from);
             keys.key("port", "only those with this port at one end")
                 .optional(&mut number, number32::<1, 65_535>());
-            *port = number.map(|it| it as u16);
+            *port = number.map(|number| number as u16);
         }
         Intervention::Execute(command) => {
             keys.key(name, "the command, which has the server's directory and environment")
@@ -54,6 +57,7 @@ pub fn keys(target: &mut Target, intervention: &mut Intervention, keys: &mut Key
                 .required(target, TARGET);
         }
     }
+
     keys.check(|json, context| {
         check_host(json, *intervention, context)?;
         match (*intervention, context.deployment.get()) {

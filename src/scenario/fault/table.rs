@@ -60,8 +60,8 @@ pub const FAULTS: [FaultSpec; 26] = [
         ),
         has_duration: true,
         default_fault: || {
-            let (from, to, change) = (Target::All, Target::All, LinkChange::default());
-            Fault::Link(LinkFault { from, to, both_ways: false, change })
+            let change = LinkChange::default();
+            Fault::Link(LinkFault { from: Target::All, to: Target::All, both_ways: false, change })
         },
     },
     FaultSpec {
@@ -74,8 +74,12 @@ pub const FAULTS: [FaultSpec; 26] = [
         ),
         has_duration: false,
         default_fault: || {
-            let (from, to) = (Target::All, Target::All);
-            Fault::DropMessage(DropMessage { from, to, kind: None, nth: 1 })
+            Fault::DropMessage(DropMessage {
+                from: Target::All,
+                to: Target::All,
+                kind: None,
+                nth: 1,
+            })
         },
     },
     FaultSpec {

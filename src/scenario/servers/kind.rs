@@ -9,9 +9,9 @@ use serde_json::json;
 
 use crate::cluster::check_name;
 use crate::codec::{
-    Codec, FLAG, POSITIVE_DURATION, TEXT, number32, object, read_object, schema_of,
+    Codec, FLAG, POSITIVE_DURATION, TEXT, number32, read_object, schema_of, write_object,
 };
-use crate::entries::{Variant, read_pairs, variant, write_pairs};
+use crate::entries::{Variant, read_entries, read_pairs, variant, write_pairs};
 use crate::error::{Decoded, Problem};
 use crate::json::{Json, JsonContent, JsonEntry, shorten};
 use crate::keys::{Context, Keys, Object, join_with_and};
@@ -22,7 +22,7 @@ use crate::servers::shipped::{SHIPPED, USE};
 use crate::suggest::name_hint;
 use crate::values::{count, list_of, one_of, text};
 
-/// Each server is a real process, or several.
+/// The maximal number of servers. Each is a real process, or several.
 const SERVERS_MAX: u32 = 100;
 
 impl Object for ServerKind {
@@ -32,13 +32,15 @@ impl Object for ServerKind {
 
     fn keys(&mut self, keys: &mut Keys<'_>) {
         keys.object("the server", "Servers that run the same command.");
-        // It is expanded before the keys are read.
+
+        // `use` has been expanded before the keys are read, so its value is not needed here.
         keys.key(USE, "a shipped server, whose keys are the defaults")
             .synonyms(&["image", "from", "extends"])
             .optional(&mut None, SHIPPED);
         keys.key("count", "how many; default 1")
             .synonyms(&["nodes", "replicas", "size"])
             .defaulted(&mut self.count, number32::<1, SERVERS_MAX>());
+
         keys.key("run", "the command of the server, which must stay in the foreground")
             .synonyms(&["command", "program"])
             .required(&mut self.command.run, COMMAND);
@@ -57,6 +59,7 @@ impl Object for ServerKind {
         keys.key("environment", "the variables of the command")
             .synonyms(&["env"])
             .omit_default(&mut self.command.environment, ENVIRONMENT);
+
         keys.key(
             "versions",
             "the commands of further versions, each with its name, for the fault `upgrade`",
@@ -68,11 +71,13 @@ impl Object for ServerKind {
         )
         .synonyms(&["signal", "stop"])
         .optional(&mut self.stop_signal, STOP_SIGNAL);
+
         keys.key("files", "the files on a new disk, each with its text or its lines")
             .omit_default(&mut self.files, FILES);
         keys.key("init", "a command that prepares a new disk, such as `initdb -D data`")
             .synonyms(&["initialize", "prepare", "format"])
             .optional(&mut self.init, COMMAND);
+
         keys.key(
             "ready",
             "its readiness check: a `port`, a line of its `log`, or a \
@@ -84,6 +89,7 @@ impl Object for ServerKind {
             "the delay before a server that has ended by itself starts again; default 1s",
         )
         .defaulted(&mut self.restart, POSITIVE_DURATION);
+
         keys.key("spared", "whether the nemesis, and targets such as `any`, leave it out")
             .synonyms(&["spare", "immune", "reliable"])
             .omit_default(&mut self.is_spared, FLAG);
@@ -107,28 +113,36 @@ pub const KINDS: Codec<Vec<ServerKind>> = Codec::new(
     },
     read_kinds,
     |kinds, cluster| {
-        kinds.iter().map(|kind| (kind.name.clone(), (object().write)(kind, cluster))).collect()
+        kinds.iter().map(|kind| (kind.name.clone(), write_object(kind, cluster))).collect()
     },
 );
 
+/// Reads an entry of `servers`. Its key begins the host names of the servers, as in `db1`.
+fn read_kind(entry: &JsonEntry, context: &Context<'_>) -> Decoded<ServerKind> {
+    check_name(entry.id, "server", &entry.key)?;
+    if entry.key == "c" || entry.key.contains('_') || entry.key.len() > 60 {
+        let problem = format!("`{}1` cannot be the host name of a server", shorten(&entry.key));
+        let hint = "use at most 60 letters, digits and `-`; `c` is taken by the clients";
+        return Err(Problem::at_id(entry.id, problem).hint(hint));
+    }
+    if entry.key.eq_ignore_ascii_case("localhost") {
+        let problem = "`localhost` is the name of each machine for itself";
+        return Err(Problem::at_id(entry.id, problem).hint("give the kind another name"));
+    }
+
+    // An unknown name in `use` is reported first, because it is the reason why `run` is missing.
+    if let Some(name) = entry.value.get(USE) {
+        (SHIPPED.read)(name, context)?;
+    }
+    Ok(ServerKind { name: entry.key.clone(), ..read_object(&entry.value, context)? })
+}
+
 fn read_kinds(json: &Json, context: &Context<'_>) -> Decoded<Vec<ServerKind>> {
-    let kinds = read_pairs(json, "the kinds of servers, each with its name", |entry| {
-        check_name(entry.id, "server", &entry.key)?;
-        if entry.key == "c" || entry.key.contains('_') || entry.key.len() > 60 {
-            let problem = format!("`{}1` cannot be the host name of a server", shorten(&entry.key));
-            let hint = "use at most 60 letters, digits and `-`; `c` is taken by the clients";
-            return Err(Problem::at_id(entry.id, problem).hint(hint));
-        }
-        if entry.key.eq_ignore_ascii_case("localhost") {
-            let problem = "`localhost` is the name of each machine for itself";
-            return Err(Problem::at_id(entry.id, problem).hint("give the kind another name"));
-        }
-        // An unknown name is the reason why `run` is missing.
-        entry.value.get(USE).map(|name| (SHIPPED.read)(name, context)).transpose()?;
-        read_object::<ServerKind>(&entry.value, context)
+    let servers = read_entries(json, "the kinds of servers, each with its name", |entry| {
+        read_kind(entry, context)
     })?;
-    let servers = kinds.into_iter().map(|(name, kind)| ServerKind { name, ..kind }).collect();
     let deployment = Deployment { servers, ..Deployment::default() };
+
     if !(1..=SERVERS_MAX as usize).contains(&deployment.size()) {
         let problem = format!("there are {} servers", deployment.size());
         return Err(Problem::at(json, problem).hint(format!("declare 1 to {SERVERS_MAX}")));
@@ -137,6 +151,7 @@ fn read_kinds(json: &Json, context: &Context<'_>) -> Decoded<Vec<ServerKind>> {
         let hint = "leave `spared` out for one; for a run without faults, write \"faults\": []";
         return Err(Problem::at(json, "all kinds of servers are spared").hint(hint));
     }
+
     let mut names = Cluster::of_servers(&deployment).names;
     names.extend(deployment.servers.iter().map(|kind| kind.name.clone()));
     names.sort_by_key(|name| name.to_ascii_lowercase());
@@ -144,32 +159,37 @@ fn read_kinds(json: &Json, context: &Context<'_>) -> Decoded<Vec<ServerKind>> {
         let problem = format!("two servers or kinds would be called `{twice}`");
         return Err(Problem::at(json, problem).hint("give one of the kinds another name"));
     }
-    check_order(json, &deployment.servers)?;
+
+    check_dependencies(json, &deployment.servers)?;
     Ok(deployment.servers)
 }
 
 /// Rejects a dependency on an unknown kind, and a cycle.
-fn check_order(json: &Json, kinds: &[ServerKind]) -> Decoded<()> {
+fn check_dependencies(json: &Json, kinds: &[ServerKind]) -> Decoded<()> {
     let place = |kind: &ServerKind| {
-        json.get(&kind.name).and_then(|it| it.get("depends-on")).unwrap_or(json)
+        json.get(&kind.name).and_then(|object| object.get("depends-on")).unwrap_or(json)
     };
-    let names = || kinds.iter().map(|it| it.name.as_str());
+    let names = || kinds.iter().map(|kind| kind.name.as_str());
+
     for kind in kinds {
-        if let Some(name) = kind.depends_on.iter().find(|name| names().all(|it| it != *name)) {
+        if let Some(name) = kind.depends_on.iter().find(|name| names().all(|known| known != *name))
+        {
             let problem = format!("there is no kind of server `{}`", shorten(name));
             return Err(Problem::at(place(kind), problem).hint(name_hint(name, names())));
         }
     }
+
     // A kind is on no cycle if it waits for none of the rest, or none of the rest waits for it.
     let mut rest: Vec<&ServerKind> = kinds.iter().collect();
     while let Some(free) = rest.iter().position(|kind| {
-        rest.iter().all(|it| !kind.depends_on.contains(&it.name))
-            || rest.iter().all(|it| !it.depends_on.contains(&kind.name))
+        rest.iter().all(|other| !kind.depends_on.contains(&other.name))
+            || rest.iter().all(|other| !other.depends_on.contains(&kind.name))
     }) {
         rest.remove(free);
     }
+
     let Some(first) = rest.first() else { return Ok(()) };
-    let names = join_with_and(&rest.iter().map(|it| it.name.as_str()).collect::<Vec<_>>());
+    let names = join_with_and(&rest.iter().map(|kind| kind.name.as_str()).collect::<Vec<_>>());
     let problem = format!("the dependencies of {names} form a cycle");
     Err(Problem::at(place(first), problem).hint("remove one of them"))
 }
@@ -199,7 +219,7 @@ pub const ENVIRONMENT: Codec<Vec<(String, String)>> = Codec::new(
     |json, _| {
         read_pairs(json, "variables with their values", |entry| {
             let value = text(&entry.value)?;
-            let is_in_name = |it: char| it.is_ascii_alphanumeric() || "_.-".contains(it);
+            let is_in_name = |c: char| c.is_ascii_alphanumeric() || "_.-".contains(c);
             if entry.key.is_empty() || !entry.key.chars().all(is_in_name) || value.contains('\0') {
                 let problem = format!("\"{}\" cannot be such a variable", shorten(&entry.key));
                 return Err(Problem::at_id(entry.id, problem).hint("write \"NAME\": \"value\""));
@@ -241,6 +261,7 @@ const FILES: Codec<Vec<(String, String)>> = Codec::new(
     |pairs, _| write_pairs(pairs),
 );
 
+/// Reads the content of an entry of `files`: a text, or a list of lines. The key is its path.
 fn read_file(entry: &JsonEntry) -> Decoded<String> {
     let is_name =
         |name: &str| !["", ".", ".."].contains(&name) && !name.contains('\0') && name.len() < 256;
@@ -249,6 +270,7 @@ fn read_file(entry: &JsonEntry) -> Decoded<String> {
             format!("\"{}\" is no path below the server's directory", shorten(&entry.key));
         return Err(Problem::at_id(entry.id, problem).hint("write a path such as \"data/myid\""));
     }
+
     match &entry.value.content {
         JsonContent::List(_) => {
             let lines = list_of(|line| text(line).map(|line| format!("{line}\n")))(&entry.value)?;

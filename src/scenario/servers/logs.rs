@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use crate::Scenario;
 use crate::codec::Codec;
-use crate::entries::read_pairs;
+use crate::entries::read_entries;
 use crate::error::{Decoded, Problem};
 use crate::json::{Json, JsonContent, JsonEntry, shorten};
 use crate::schema;
@@ -28,7 +28,7 @@ pub(super) const LOGS: Codec<Vec<(LogMeaning, String)>> = Codec::new(
 );
 
 fn read_logs(json: &Json) -> Decoded<Vec<(LogMeaning, String)>> {
-    let lists = read_pairs(json, "meanings with their regular expressions", |entry| {
+    let lists = read_entries(json, "meanings with their regular expressions", |entry| {
         let meaning = read_meaning(entry)?;
         let patterns = match entry.value.content {
             JsonContent::List(_) => non_empty_list_of(read_regex)(&entry.value)?,
@@ -36,7 +36,8 @@ fn read_logs(json: &Json) -> Decoded<Vec<(LogMeaning, String)>> {
         };
         Ok(patterns.into_iter().map(|pattern| (meaning.clone(), pattern)).collect::<Vec<_>>())
     })?;
-    let patterns: Vec<_> = lists.into_iter().flat_map(|(_, patterns)| patterns).collect();
+    let patterns = lists.concat();
+
     let has = |role| patterns.iter().any(|(meaning, _)| *meaning == LogMeaning::Role(role));
     if !has(Role::Leader) && (has(Role::Follower) || has(Role::Candidate)) {
         let problem = Problem::at(json, "these roles mean nothing without a leader");
@@ -45,11 +46,13 @@ fn read_logs(json: &Json) -> Decoded<Vec<(LogMeaning, String)>> {
     Ok(patterns)
 }
 
+/// Reads a key of `logs`: a fixed meaning such as `leader`, or the name of a coverage point.
 fn read_meaning(entry: &JsonEntry) -> Decoded<LogMeaning> {
     let name = &*entry.key;
-    if let Some(meaning) = LogMeaning::FIXED.into_iter().find(|it| it.name() == name) {
+    if let Some(meaning) = LogMeaning::FIXED.into_iter().find(|meaning| meaning.name() == name) {
         return Ok(meaning);
     }
+
     if RESERVED.iter().any(|start| name.starts_with(start)) {
         let problem = format!("`{}` would be a coverage point of elara itself", shorten(name));
         return Err(Problem::at_id(entry.id, problem).hint("begin the name with another word"));
@@ -57,6 +60,7 @@ fn read_meaning(entry: &JsonEntry) -> Decoded<LogMeaning> {
     if is_coverage_point(name) {
         return Ok(LogMeaning::CoveragePoint(name.to_owned()));
     }
+
     let known = [
         KnownName { name: "leader", synonyms: &["primary", "master"] },
         KnownName { name: "follower", synonyms: &["replica", "standby", "secondary", "slave"] },
@@ -80,15 +84,17 @@ pub fn read_regex(json: &Json) -> Decoded<String> {
     })
 }
 
+/// Writes each meaning with its only pattern, or with the list of its patterns.
 fn write_logs(patterns: &[(LogMeaning, String)]) -> Value {
     let entry = |list: &[(LogMeaning, String)]| {
         let patterns = match list {
             [(_, only)] => json!(only),
             _ => list.iter().map(|(_, pattern)| json!(pattern)).collect(),
         };
-        (list[0].0.name().to_owned(), patterns)
+        let (meaning, _) = &list[0];
+        (meaning.name().to_owned(), patterns)
     };
-    patterns.chunk_by(|one, next| one.0 == next.0).map(entry).collect()
+    patterns.chunk_by(|(meaning, _), (next, _)| meaning == next).map(entry).collect()
 }
 
 impl Scenario {
@@ -96,11 +102,13 @@ impl Scenario {
     #[must_use]
     #[doc(hidden)]
     pub fn has_leaders_without_terms(&self) -> bool {
-        let kinds = self.system.deployment.iter().flat_map(|it| &it.servers);
+        // The first capture is the whole match.
+        let lacks_term =
+            |regex: Regex| regex.capture_names().skip(1).all(|name| name == Some(GROUP_CAPTURE));
+
+        let kinds = self.system.deployment.iter().flat_map(|deployment| &deployment.servers);
         kinds.flat_map(|kind| &kind.logs).any(|(meaning, pattern)| {
-            *meaning == LogMeaning::Role(Role::Leader)
-                && Regex::new(pattern)
-                    .is_ok_and(|it| it.capture_names().skip(1).all(|it| it == Some(GROUP_CAPTURE)))
+            *meaning == LogMeaning::Role(Role::Leader) && Regex::new(pattern).is_ok_and(lacks_term)
         })
     }
 }

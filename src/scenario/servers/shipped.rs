@@ -10,7 +10,6 @@ use serde_json::{Map, Value, json};
 
 use crate::codec::Codec;
 use crate::json::{IdAllocator, Json, JsonContent};
-use crate::rewrite::{entries, insert, value, wrap_text};
 use crate::schema;
 use crate::values::one_of;
 
@@ -33,42 +32,53 @@ fn names() -> Vec<&'static str> {
     SERVERS.keys().map(String::as_str).collect()
 }
 
+/// The values in `servers`: one for each kind of server.
 fn kinds(scenario: &mut Json) -> impl Iterator<Item = &mut Json> {
-    let all = value(scenario, "servers").and_then(entries).into_iter().flatten();
+    let all = scenario.get_mut("servers").and_then(Json::as_object_mut).into_iter().flatten();
     all.filter(|entry| entry.key != crate::comment::KEY).map(|entry| &mut entry.value)
 }
 
 /// Turns each kind that is only a name into an object.
 pub fn expand_names(scenario: &mut Json, ids: &mut IdAllocator) {
-    kinds(scenario).for_each(|kind| wrap_text(kind, USE, ids));
+    kinds(scenario).for_each(|kind| kind.wrap_text(USE, ids));
 }
 
 /// Gives each kind the keys of the server that it uses. The reader rejects an unknown one.
 pub fn expand(scenario: &mut Json, ids: &mut IdAllocator) {
     let mut installs = Vec::new();
     for kind in kinds(scenario) {
-        let Some(server) = kind.get(USE).and_then(|it| SERVERS.get(it.as_str()?)) else { continue };
-        installs.extend(server["install"].as_str().filter(|it| !installs.contains(it)));
+        let Some(server) = kind.get(USE).and_then(|name| SERVERS.get(name.as_str()?)) else {
+            continue;
+        };
+        if let Some(install) = server["install"].as_str()
+            && !installs.contains(&install)
+        {
+            installs.push(install);
+        }
+
         // The cluster must have formed before the user's own set-up.
         if let Some(first) = server["kind"]["setup"].as_str()
-            && let Some(JsonContent::Text(own)) = value(kind, "setup").map(|it| &mut it.content)
+            && let Some(setup) = kind.get_mut("setup")
+            && let JsonContent::Text(own) = &mut setup.content
         {
             *own = format!("{first} || exit; {own}");
         }
         add_defaults(kind, &server["kind"], ids);
     }
+
     if !installs.is_empty() {
         add_defaults(scenario, &json!({ "install": installs.join("; ") }), ids);
     }
 }
 
+/// Adds the entries of `defaults` that `object` lacks, also inside the keys in [`MERGED`].
 fn add_defaults(object: &mut Json, defaults: &Value, ids: &mut IdAllocator) {
     let origin = object.origin;
     for (key, default) in defaults.as_object().into_iter().flatten() {
-        match value(object, key) {
+        match object.get_mut(key) {
             Some(own) if MERGED.contains(&key.as_str()) => add_defaults(own, default, ids),
             Some(_) => {}
-            None => insert(object, key, Json::from_value(default.clone(), origin, ids), ids),
+            None => object.insert(key, Json::from_value(default.clone(), origin, ids), ids),
         }
     }
 }

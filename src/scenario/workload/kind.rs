@@ -10,11 +10,13 @@ use serde_json::json;
 use crate::codec::Codec;
 use crate::error::{Decoded, Problem};
 use crate::json::Json;
+use crate::keys::join_with_and;
 use crate::schema::reference;
 use crate::values::{self, text};
-use crate::{Scenario, duration_text, name_hint, one_of, parse_duration};
+use crate::{Scenario, duration_text, name_hint, parse_duration};
 
-/// Both are [read](read_kind) before all other keys, whose defaults depend on them.
+/// The kind and its level are [read](read_kind) before all other keys, whose defaults depend on
+/// them. So their codecs take them from the context.
 pub(super) const KIND: Codec<Workload> = Codec::new(
     || reference("workload"),
     |_, context| Ok(context.workload.expect("it was read first")),
@@ -39,11 +41,14 @@ pub(crate) fn read_kind(
 ) -> Decoded<(Option<Workload>, Option<Level>)> {
     let key = |name| scenario.get("workload")?.get(name);
     let Some(kind) = key("kind") else { return Ok((None, None)) };
-    let name = values::one_of("workload", known.iter().map(|it| it.name).collect())(kind)?;
-    let workload = *known.iter().find(|it| it.name == name).expect("the name is one of these");
-    let level = key("consistency")
-        .map(|json| level_named(&workload, text(json)?).map_err(|why| Problem::at(json, why)));
-    Ok((Some(workload), level.transpose()?))
+    let name =
+        values::one_of("workload", known.iter().map(|workload| workload.name).collect())(kind)?;
+    let workload =
+        *known.iter().find(|workload| workload.name == name).expect("the name is one of these");
+
+    let Some(json) = key("consistency") else { return Ok((Some(workload), None)) };
+    let level = level_named(&workload, text(json)?).map_err(|why| Problem::at(json, why))?;
+    Ok((Some(workload), Some(level)))
 }
 
 /// Finds a level of a workload by its name, such as `sequential` or `bounded-staleness=500ms`.
@@ -51,11 +56,14 @@ pub(crate) fn read_kind(
 /// # Errors
 /// The workload has no such level; the message suggests one.
 pub fn level_named(workload: &Workload, text: &str) -> Result<Level, String> {
-    let (mut name, bound) =
-        text.split_once('=').map_or((text, None), |(name, it)| (name, Some(it)));
+    let (mut name, bound) = match text.split_once('=') {
+        Some((name, bound)) => (name, Some(bound)),
+        None => (text, None),
+    };
     if data_type(workload).is_some() {
         name = Consistency::of_model(name)?.map_or(name, |level| level.name);
     }
+
     let levels = (workload.levels)();
     match levels.iter().find(|level| level.name == name) {
         Some(level) if level.bound.is_some() => match bound.and_then(parse_duration) {
@@ -74,20 +82,23 @@ pub fn level_named(workload: &Workload, text: &str) -> Result<Level, String> {
 /// The name of a level, as [`level_named`] takes it.
 #[must_use]
 pub fn level_name(level: &Level) -> String {
-    level.bound.map_or(level.name.to_owned(), |it| format!("{}={}", level.name, duration_text(it)))
+    match level.bound {
+        Some(bound) => format!("{}={}", level.name, duration_text(bound)),
+        None => level.name.to_owned(),
+    }
 }
 
 /// Why a level cannot judge calls of this function, if it cannot.
 #[must_use]
 pub fn misfit(level: &Level, function: &str) -> Option<String> {
     (!level.judges(function)).then(|| {
-        let judged = one_of(level.functions).replace(" or ", " and ");
+        let judged = join_with_and(level.functions);
         format!("the level `{}` cannot judge `{function}`, only {judged}", level.name)
     })
 }
 
-/// Whether this checker takes the results for those of some model. With a named workload, it then
-/// runs only as one of its levels.
+/// Whether this checker assumes that the operations follow a certain data model. With a named
+/// workload, such a checker runs only as one of the workload's levels.
 #[must_use]
 pub fn assumes_a_model(name: &str) -> bool {
     name == bank::ZERO_TOTAL
@@ -98,17 +109,18 @@ pub fn assumes_a_model(name: &str) -> bool {
 }
 
 impl Scenario {
-    /// The levels for which its workload is run: the stated or default one, and those whose
-    /// checkers `checks` lists. That key may switch off the checker of the first.
+    /// The consistency levels for which the workload is run: first the stated or default one, even
+    /// if `checks` switches its checker off, and then the levels whose checkers `checks` lists.
     #[must_use]
     #[doc(hidden)]
     pub fn levels(&self) -> Vec<Level> {
         let Some(kind) = self.workload.kind else { return Vec::new() };
         let mut levels = Vec::from_iter(self.workload.consistency.or_else(|| kind.default_level()));
-        for level in (kind.levels)().into_iter().filter(|level| self.checks.lists(&level.property))
-        {
+        for level in (kind.levels)() {
             let is_new = levels.iter().all(|other| other.property != level.property);
-            levels.extend(is_new.then_some(level));
+            if is_new && self.checks.lists(&level.property) {
+                levels.push(level);
+            }
         }
         levels
     }
@@ -123,11 +135,12 @@ impl Scenario {
     /// Rejects a checker or a level that does not fit the workload: it would accuse a correct
     /// system.
     pub(crate) fn check_levels(&self, json: &Json) -> Decoded<()> {
-        let (Some(kind), mut levels) = (self.workload.kind, self.levels()) else { return Ok(()) };
-        let place = |key| json.get(key).unwrap_or(json);
+        let Some(kind) = self.workload.kind else { return Ok(()) };
+        let mut levels = self.levels();
         levels.retain(|level| !self.checks.removes(&level.property));
         let hint =
             format!("set `workload.consistency`; `elara explain {}` shows the levels", kind.name);
+
         for name in self.checks.listed().iter().filter(|name| assumes_a_model(name)) {
             let problem = match levels.iter().find(|level| level.property.name == name) {
                 None => format!("the checker `{name}` does not fit the workload {}", kind.name),
@@ -138,16 +151,18 @@ impl Scenario {
                 }
                 Some(_) => continue,
             };
-            return Err(Problem::at(place("checks"), problem).hint(hint));
+            return Err(Problem::at_key(json, "checks", problem).hint(hint));
         }
-        let called =
-            self.workload.called_functions().into_iter().filter_map(|it| kind.function(it));
-        let mut misfits =
-            called.filter_map(|it| levels.iter().find_map(|level| misfit(level, it.name)));
-        misfits.next().map_or(Ok(()), |problem| {
-            Err(Problem::at(place("workload"), problem)
-                .hint(format!("leave it out of `workload.operations`, or {hint}")))
-        })
+
+        for name in self.workload.called_functions() {
+            if let Some(function) = kind.function(name)
+                && let Some(problem) = levels.iter().find_map(|level| misfit(level, function.name))
+            {
+                let hint = format!("leave it out of `workload.operations`, or {hint}");
+                return Err(Problem::at_key(json, "workload", problem).hint(hint));
+            }
+        }
+        Ok(())
     }
 
     /// The thing under test, for headings: the workload of programs and servers, or else the
@@ -155,7 +170,9 @@ impl Scenario {
     #[must_use]
     #[doc(hidden)]
     pub fn subject(&self) -> &'static str {
-        let kind = self.workload.kind.filter(|_| self.host().is_defined_by_workload);
-        kind.map_or(self.system.name(), |kind| kind.name)
+        match self.workload.kind {
+            Some(kind) if self.host().is_defined_by_workload => kind.name,
+            _ => self.system.name(),
+        }
     }
 }
