@@ -5,7 +5,7 @@
 //! is the only list of the kinds: the parser, the schema, `elara list faults` and `elara explain`
 //! read it.
 
-pub(crate) mod intervention;
+pub(crate) mod details;
 mod table;
 
 use elara_base::primitives::distribution::Distribution;
@@ -16,20 +16,19 @@ use elara_simulation::world::fault::{
 };
 
 use crate::codec::{
-    Codec, DURATION, FLAG, NUMBER, ORDINAL, POSITIVE_DURATION, PROBABILITY, TIME, word,
+    Codec, DURATION, FLAG, NUMBER, Named, ORDINAL, POSITIVE_DURATION, PROBABILITY, TIME, word,
 };
 use crate::distribution::DISTRIBUTION;
 use crate::error::{Decoded, Problem};
+use crate::fault::details::{
+    LOSES, clock_keys, cpu_keys, disk_keys, drop_keys, intervention_keys, link_keys, point_keys,
+};
 pub use crate::fault::table::FAULTS;
-use crate::fault_kind::find_spec;
-use crate::fault_objects::{clock_keys, cpu_keys, disk_keys, drop_keys, link_keys, point_keys};
-use crate::json::{Json, JsonContent};
+use crate::json::{Json, JsonContent, JsonEntry, shorten};
 use crate::keys::{KeySchema, Keys, ObjectSchema};
-use crate::losses::LOSES;
 use crate::maintenance::{administer_keys, damage_keys, grace_key, upgrade_keys};
-use crate::named::Named;
 use crate::schema::{self, reference};
-use crate::suggest::KnownName;
+use crate::suggest::{self, KnownName};
 use crate::systems::distinct_nodes;
 use crate::target::{self, FAULT_TARGET};
 use crate::trigger::{self, TRIGGER};
@@ -115,9 +114,7 @@ pub(super) fn fault_keys(fault: &mut Fault, keys: &mut Keys<'_>) {
             MachineFault::Freeze => {
                 keys.key(name, "the machines to freeze").required(target, FAULT_TARGET);
             }
-            MachineFault::Kernel(intervention) => {
-                intervention::intervention_keys(target, intervention, keys)
-            }
+            MachineFault::Kernel(intervention) => intervention_keys(target, intervention, keys),
             MachineFault::SlowCpu(handler) => keys
                 .key(name, "the nodes, and how slow they are")
                 .nested(|keys| cpu_keys(target, handler, keys)),
@@ -311,4 +308,65 @@ const AT: Codec<Instant> = Codec {
 pub(super) fn spec_of(fault: &Fault) -> &'static FaultSpec {
     let spec = FAULTS.iter().find(|spec| spec.name == fault.kind().name());
     spec.expect("every kind of fault is in the table")
+}
+
+/// The only fault name that is also a key of other faults. `{"kill": ..., "restart": ...}` is a
+/// misspelled crash, not a restart.
+const RESTART: &str = "restart";
+
+/// The kind of fault that the object's keys name. The error suggests the kind that was meant.
+pub(super) fn find_spec(json: &Json, timing: Timing) -> Decoded<&'static FaultSpec> {
+    let JsonContent::Object(entries) = &json.content else {
+        let problem = Problem::expected(json, "an object (a fault)");
+        let hint = json.as_str().and_then(lookup).map(|spec| example_hint(spec, timing));
+        return Err(problem.hint(hint.unwrap_or_default()));
+    };
+
+    let exact = FAULTS.iter().find(|spec| entries.iter().any(|entry| entry.key == spec.name));
+    if let Some(spec) = exact.filter(|spec| spec.name != RESTART) {
+        return Ok(spec);
+    }
+
+    // A synonym of another fault takes precedence over `restart`.
+    for entry in entries.iter().filter(|entry| entry.key != RESTART) {
+        if let Some(spec) = lookup(&entry.key) {
+            return Err(unknown_key(entry, spec.name));
+        }
+    }
+    if let Some(spec) = exact {
+        return Ok(spec);
+    }
+
+    let names = FAULTS.map(|spec| spec.name);
+    for entry in entries {
+        if let Some(similar) = suggest::nearest(&entry.key, names) {
+            return Err(unknown_key(entry, similar));
+        }
+    }
+
+    // The name may be a value, as in `{"kind": "crash"}`.
+    let hint = match entries.iter().find_map(|entry| lookup(entry.value.as_str()?)) {
+        Some(spec) => example_hint(spec, timing),
+        None => format!("add one of {}", suggest::one_of(&names)),
+    };
+    Err(Problem::at(json, "the fault does not say what goes wrong").hint(hint))
+}
+
+fn unknown_key(entry: &JsonEntry, intended: &str) -> Problem {
+    let problem = format!("unknown key `{}` in a fault", shorten(&entry.key));
+    Problem::at_id(entry.id, problem).hint(format!("did you mean `{intended}`?"))
+}
+
+/// Finds a kind of fault by its name or a synonym.
+fn lookup(word: &str) -> Option<&'static FaultSpec> {
+    FAULTS.iter().find(|spec| spec.known_name().matches(word))
+}
+
+/// A hint that shows the fault's example, adapted to the timeline or the nemesis.
+fn example_hint(spec: &FaultSpec, timing: Timing) -> String {
+    let example = match timing {
+        Timing::Scheduled => spec.example.to_owned(),
+        Timing::Generated => spec.example.replacen("\"at\"", "\"every\"", 1),
+    };
+    format!("write it as {example}")
 }

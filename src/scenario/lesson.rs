@@ -6,12 +6,11 @@ use elara_base::primitives::time::Instant;
 use regex_lite::Regex;
 use serde_json::Value;
 
-use crate::codec::{Codec, DURATION, TEXT, TIME, objects, words};
+use crate::codec::{Codec, DURATION, Named, TEXT, TIME, objects, words};
 use crate::entries::{read_pairs, write_pairs};
 use crate::error::{Decoded, Problem};
 use crate::json::{Json, JsonEntry};
 use crate::keys::{Keys, Object};
-use crate::named::Named;
 use crate::schema;
 use crate::values::{list_of, non_empty_list_of, text};
 

@@ -19,21 +19,16 @@ mod distribution;
 mod entries;
 mod error;
 pub mod fault;
-mod fault_kind;
-mod fault_objects;
 mod fixed;
-mod header;
 mod inputs;
 mod json;
 pub mod expectations;
 mod keys;
 pub mod known;
 mod lesson;
-mod losses;
 mod machine;
 mod maintenance;
 mod messages;
-mod named;
 pub mod nemesis;
 mod network;
 mod overrides;
@@ -46,7 +41,6 @@ mod script;
 pub mod seed;
 mod servers;
 mod steps;
-mod subject;
 mod suggest;
 mod syntax;
 pub mod systems;
@@ -65,8 +59,8 @@ use std::time::Duration;
 use elara_base::book::lesson::Lesson;
 use elara_base::primitives::random::Probability;
 use elara_base::primitives::time::Instant;
-use elara_base::system::Description;
 use elara_base::system::inputs::RecordedInputs;
+use elara_base::system::{Description, HostProfile};
 use elara_checkers::ServiceLevel;
 use elara_simulation::client::step::Step;
 use elara_simulation::client::workload::WorkloadOptions;
@@ -77,28 +71,32 @@ use elara_simulation::world::nemesis::{FaultWindow, HealScope, Nemesis};
 use elara_simulation::world::options::{
     ClockOptions, CpuOptions, DiskOptions, Limits, NetworkOptions,
 };
+use elara_workloads::commands::COMMANDS;
 use serde_json::Value;
 
 use crate::book::descriptions;
-use crate::codec::{Codec, DURATION, PROBABILITY, TEXT, number, object, objects, word};
-use crate::error::{Document, Problem, decode_text};
+use crate::codec::{
+    Codec, DURATION, POSITIVE_DURATION, PROBABILITY, TEXT, number, object, objects, word,
+};
+use crate::error::{Decoded, Document, Problem, decode_text};
 pub use crate::error::{ErrorLocation, ScenarioError, SourceExcerpt, too_large};
 use crate::expectations::{
     CHECKS, Checks, EXPECTATION, Expectation, PairedRun, RecordedFailure, WatchedMinority,
 };
 use crate::fault::TIMELINE;
 pub use crate::fixed::path_covers;
-use crate::header::{read_name, read_version};
+use crate::json::Json;
 pub use crate::keys::KeySchema;
-use crate::keys::{Keys, Object};
+use crate::keys::{Context, Keys, Object};
 use crate::known::KnownFailure;
 use crate::nemesis::NEMESIS;
 use crate::reading::{parse_tree, read};
+use crate::roles::NAMED_ROLES;
 use crate::seed::SEED;
 pub use crate::suggest::{KnownName, did_you_mean, name_hint, one_of};
-use crate::systems::{COVERAGE_POINTS, PATTERNS, SystemChoice};
-use crate::values::duration_up_to;
+use crate::systems::{COVERAGE_POINTS, PATTERNS, SYSTEM, SystemChoice};
 pub use crate::values::{duration_text, parse_duration};
+use crate::values::{duration_up_to, text};
 
 /// The version of the format, the value of the key `elara`.
 const FORMAT_VERSION: u64 = 1;
@@ -344,6 +342,13 @@ impl Scenario {
         without
     }
 
+    /// The kind of host that runs its nodes.
+    #[must_use]
+    #[doc(hidden)]
+    pub const fn host(&self) -> HostProfile {
+        self.system.description.host
+    }
+
     /// The time window in which random faults begin.
     #[must_use]
     #[doc(hidden)]
@@ -398,6 +403,75 @@ impl Scenario {
             .omit_default(&mut self.limits, object());
         self.expectation_keys(keys);
         keys.check(|json, _| self.check_steps(json));
+    }
+
+    /// Lists the keys that say what runs, and for how long. A scenario has either `servers` and
+    /// `clients`, or `system` and `cluster`.
+    fn system_keys(&mut self, keys: &mut Keys<'_>) {
+        self.server_keys(keys);
+        // The schema describes the keys of both forms.
+        let has_servers = self.system.deployment.is_some() && !matches!(keys, Keys::Describe(_));
+
+        let cluster =
+            keys.key("cluster", "the nodes and their regions; for servers, only `regions`");
+        if has_servers {
+            cluster.amended(|keys| self.region_keys(keys));
+        } else {
+            cluster.required(&mut self.cluster, object());
+        }
+
+        let duration = keys
+            .key("duration", "the time of the faults and the load; for servers, 10s by default")
+            .synonyms(&["time", "time-limit", "length"]);
+        if has_servers {
+            duration.defaulted(&mut self.duration, POSITIVE_DURATION);
+        } else {
+            duration.required(&mut self.duration, POSITIVE_DURATION);
+        }
+        keys.publish(|context| {
+            context.with_regions.set(self.cluster.clone()).expect("a scenario has one cluster");
+            context.duration.set(self.duration);
+            self.calm = calm_default(self.duration);
+        });
+
+        if !has_servers {
+            keys.key("system", "the system under test").required(&mut self.system, SYSTEM);
+            keys.check(|json, context| self.set_system_defaults(json, context));
+        }
+
+        keys.key(
+            "recovery",
+            "the limit for each wait after the faults; default 120s, and 60s for programs",
+        )
+        .synonyms(&["quiet", "settle", "grace"])
+        .defaulted(&mut self.recovery, POSITIVE_DURATION);
+
+        keys.key("roles", "names for the nodes that have a role at a time, for faults and scripts")
+            .synonyms(&["bind", "bindings"])
+            .omit_default(&mut self.cluster.roles, NAMED_ROLES);
+        keys.publish(|context| {
+            context.with_roles.set(self.cluster.clone()).expect("a scenario has one cluster");
+        });
+    }
+
+    /// Sets the defaults that depend on the system, in a scenario without real servers.
+    fn set_system_defaults(&mut self, json: &Json, context: &Context<'_>) -> Decoded<()> {
+        if context.workload == Some(COMMANDS) {
+            let problem = "the workload `commands` needs a scenario with `servers` and `clients`";
+            let hint = "name another one; `elara list workloads` shows all";
+            return Err(Problem::at_key(json, "workload", problem).hint(hint));
+        }
+
+        let description = self.system.description;
+        self.recovery = description.host.default_recovery();
+        self.disk = DiskOptions::of(description.file_system);
+
+        if context.workload.is_some() || description.host.is_defined_by_workload {
+            self.workload = workload::defaults_of_kind(json, context)?;
+        } else if json.get("workload").is_some() {
+            self.workload.operations = workload::default_operations(description);
+        }
+        Ok(())
     }
 
     fn fault_keys(&mut self, keys: &mut Keys<'_>) {
@@ -469,7 +543,27 @@ impl Scenario {
 const VERSION: Codec<u64> =
     Codec { read: |json, _| read_version(json), ..number::<FORMAT_VERSION, FORMAT_VERSION>() };
 const NAME: Codec<String> = Codec { read: |json, _| read_name(json), ..TEXT };
-const CALM: Codec<Duration> = Codec {
-    read: |json, context| duration_up_to(json, context.duration.get()),
-    ..DURATION
-};
+const CALM: Codec<Duration> =
+    Codec { read: |json, context| duration_up_to(json, context.duration.get()), ..DURATION };
+
+fn read_version(json: &Json) -> Decoded<u64> {
+    if json.as_number() == Some(&FORMAT_VERSION.to_string()) {
+        return Ok(FORMAT_VERSION);
+    }
+
+    let problem = format!("unknown version of the format: {}", json.describe());
+    Err(Problem::at(json, problem).hint(format!("this elara reads version {FORMAT_VERSION}")))
+}
+
+/// Reads the name of a scenario, which must fit on a line.
+fn read_name(json: &Json) -> Decoded<String> {
+    const LENGTH_MAX: usize = 200;
+
+    let name = text(json)?;
+    let is_too_long = name.chars().count() > LENGTH_MAX;
+    if name.trim().is_empty() || name.chars().any(char::is_control) || is_too_long {
+        let expected = format!("a name of 1 to {LENGTH_MAX} characters");
+        return Err(Problem::expected(json, expected));
+    }
+    Ok(name.to_owned())
+}

@@ -4,10 +4,9 @@ use elara_base::primitives::file_system::FileSystem;
 use elara_simulation::world::options::{ClockOptions, CpuOptions, DiskOptions, Limits};
 use serde_json::json;
 
-use crate::codec::{Codec, DURATION, FLAG, NANOS, ORDINAL, PROBABILITY, SIZE, word};
+use crate::codec::{Codec, DURATION, FLAG, NANOS, Named, ORDINAL, PROBABILITY, SIZE, word};
 use crate::distribution::{DISTRIBUTION, value_or_range};
 use crate::keys::{Keys, Object};
-use crate::named::Named;
 use crate::schema::{self, reference};
 use crate::values::{integer, signed_duration, signed_duration_text};
 

@@ -10,12 +10,11 @@ use elara_base::system::deployment::ServerKind;
 use elara_simulation::world::fault::{DamageKind, Fault, FileDamage, Target, Upgrade};
 use serde_json::json;
 
-use crate::codec::{Codec, POSITIVE_DURATION, SIZE, word};
+use crate::codec::{Codec, Named, POSITIVE_DURATION, SIZE, word, write_named};
 use crate::distribution::DISTRIBUTION;
 use crate::error::{Decoded, Problem};
 use crate::json::Json;
 use crate::keys::{Context, Keys};
-use crate::named::{Named, write_named};
 use crate::servers::{COMMAND, check_command_text};
 use crate::suggest::name_hint;
 use crate::systems::ShellCommand;

@@ -5,13 +5,12 @@ use elara_simulation::world::cluster::Cluster;
 use elara_simulation::world::fault::{Partition, PartitionMode, PartitionShape, Target};
 use serde_json::{Value, json};
 
-use crate::codec::{Codec, POSITIVE_DURATION};
+use crate::codec::{Codec, Named, POSITIVE_DURATION, names, read_named, write_named};
 use crate::distribution::DISTRIBUTION;
 use crate::entries::{Variant, variant};
 use crate::error::{Decoded, Problem};
 use crate::json::{Json, JsonContent};
 use crate::keys::{Context, Keys};
-use crate::named::{Named, names, read_named, write_named};
 use crate::schema::{self, reference};
 use crate::target::{self, TARGET};
 use crate::values::{non_empty_list_of, one_of};

@@ -1,17 +1,15 @@
 //! The keys `servers`, `setup` and `clients`. They take the place of `system` and of the cluster's
 //! `nodes`, and change some defaults, so that a short file tests something.
 
-mod date;
-mod demands;
 mod kind;
 mod logs;
 pub mod shipped;
-mod environment;
 
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use elara_base::primitives::distribution::Distribution;
 use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::notice::NoticeKind;
 use elara_base::system::Description;
 use elara_base::system::deployment::{CommandLine, Deployment, PLACEHOLDERS, Placeholders};
 use elara_simulation::client::workload::{ClientGroup, Routing, WorkloadOptions};
@@ -19,10 +17,10 @@ use elara_simulation::world::cluster::Cluster;
 use elara_simulation::world::nemesis::{HealScope, Nemesis};
 use elara_simulation::world::options::DiskOptions;
 use elara_workloads::commands::COMMANDS;
+use serde_json::json;
 
-use crate::Scenario;
 use crate::cluster::{REGIONS, SPARED};
-use crate::codec::{POSITIVE_DURATION, TEXT, number32};
+use crate::codec::{Codec, FLAG, Named, POSITIVE_DURATION, TEXT, number32, words};
 use crate::error::{Decoded, Problem};
 use crate::json::{Json, JsonContent};
 use crate::keys::{Context, Keys};
@@ -31,7 +29,9 @@ pub use crate::servers::kind::COMMAND;
 use crate::servers::kind::{ENVIRONMENT, KINDS};
 pub use crate::servers::logs::read_regex;
 use crate::suggest::did_you_mean;
+use crate::values::{list_of, one_of};
 use crate::workload::defaults_of_kind;
+use crate::{Scenario, schema};
 
 const SETUP_TIMEOUT_DEFAULT: Duration = Duration::from_secs(60);
 
@@ -70,9 +70,9 @@ impl Scenario {
         keys.key("setup-timeout", "the time in which the cluster must form; default 60s")
             .defaulted(&mut deployment.setup_timeout, POSITIVE_DURATION);
         keys.key("date", "the day, or the time in UTC, at which the machines start")
-            .optional(&mut deployment.date, date::DATE);
-        demands::verdict_keys(&mut deployment, keys);
-        environment::swarm_keys(&mut deployment, keys);
+            .optional(&mut deployment.date, DATE);
+        verdict_keys(&mut deployment, keys);
+        swarm_keys(&mut deployment, keys);
 
         let mut count = None;
         keys.key("clients", "the program of the clients").nested(|keys| {
@@ -239,4 +239,84 @@ pub fn check_command_text(json: &Json, deployment: &Deployment) -> Decoded<()> {
         }
     }
     Ok(())
+}
+
+impl Named for NoticeKind {
+    const TYPE_NAME: &'static str = "notice";
+    const NAMES: &'static [(&'static str, Self)] = &Self::ALL;
+}
+
+/// Lists `check` and `forbid`, which add to the checks of the workload.
+fn verdict_keys(deployment: &mut Deployment, keys: &mut Keys<'_>) {
+    keys.key("check", "a command that is repeated after the faults; it must succeed in `recovery`")
+        .optional(&mut deployment.check, COMMAND);
+    keys.key("forbid", "the notices that are violations, such as `killed-client` and `exit`")
+        .omit_default(&mut deployment.forbid, words());
+}
+
+/// The paths of the settings that a swarm can draw for real servers.
+const DRAWABLE: [&str; 11] = [
+    "setup-synced",
+    "network.delay",
+    "network.client-delay",
+    "disk.sync",
+    "clients.count",
+    "workload.think",
+    "workload.eager",
+    "workload.keys",
+    "workload.operations",
+    "workload.timeout",
+    "duration",
+];
+
+const DRAWN: Codec<Vec<&'static str>> = Codec::new(
+    || schema::list(&schema::one_of(&DRAWABLE)),
+    |json, _| list_of(one_of("key that can be drawn", DRAWABLE.to_vec()))(json),
+    |keys, _| json!(keys),
+);
+
+/// Lists `setup-synced` and `drawn`. A swarm draws those settings that a file does not state. A
+/// file that elara writes states all of them, so it needs the list `drawn`.
+fn swarm_keys(deployment: &mut Deployment, keys: &mut Keys<'_>) {
+    keys.key("setup-synced", "whether all disks are synced at the end of the set-up")
+        .omit_default(&mut deployment.is_setup_synced, FLAG);
+
+    keys.check(|json, _| {
+        let is_stated = |key: &str| value_at(json, key).is_some();
+        deployment.drawn = DRAWABLE.into_iter().filter(|key| !is_stated(key)).collect();
+        if is_stated("workload.clients") {
+            deployment.drawn.retain(|key| *key != "clients.count");
+        }
+        Ok(())
+    });
+    keys.key("drawn", "the keys whose values a swarm draws; default: those that are not stated")
+        .defaulted(&mut deployment.drawn, DRAWN);
+}
+
+/// The time for a date that has none. It is late, so that the certificates of that day are valid.
+const TIME_OF_DAY: &str = "T23:55:00Z";
+
+/// The wall clock at the start of a run, as the time since the Unix epoch.
+const DATE: Codec<Duration> = Codec::new(
+    schema::text,
+    |json, _| {
+        json.as_str().and_then(parse_date).ok_or_else(|| {
+            Problem::expected(json, "a date from 1980 to 2199")
+                .hint("write \"2030-01-31\", or \"2030-01-31T12:00:00Z\"")
+        })
+    },
+    |date, _| {
+        let text = humantime::format_rfc3339(UNIX_EPOCH + *date).to_string();
+        json!(text.trim_end_matches(TIME_OF_DAY))
+    },
+);
+
+fn parse_date(text: &str) -> Option<Duration> {
+    // A clock has 63 bits of nanoseconds, and faults move it in both directions.
+    if !text.is_ascii() || !("1980".."2200").contains(&text) {
+        return None;
+    }
+
+    let with_time = if text.contains('T') { text.into() } else { format!("{text}{TIME_OF_DAY}") };
+    humantime::parse_rfc3339(&with_time).ok()?.duration_since(UNIX_EPOCH).ok()
 }

@@ -8,13 +8,15 @@ use elara_simulation::world::cluster::NodeName;
 use elara_simulation::world::fault::{DiskAction, EventFilter, Fault, Trigger};
 use serde_json::json;
 
-use crate::codec::{Codec, INTERNED_TEXT, ORDINAL, read_object, schema_of, word, write_object};
+use crate::codec::{
+    Codec, INTERNED_TEXT, Named, ORDINAL, names, read_named, read_object, schema_of, word,
+    write_named, write_object,
+};
 use crate::entries::{Variant, variant};
 use crate::error::{Decoded, Problem};
 use crate::json::Json;
 use crate::keys::{Context, Keys, Object};
 use crate::maintenance::PATH_PATTERN;
-use crate::named::{Named, names, read_named, write_named};
 use crate::roles::NODE_NAME;
 use crate::schema;
 use crate::servers::read_regex;

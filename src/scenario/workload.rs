@@ -9,13 +9,14 @@ use elara_simulation::client::workload::{ClientGroup, Routing, WorkloadOptions};
 use elara_workloads::{Workload, resolve};
 use serde_json::json;
 
-use crate::codec::{Codec, FLAG, NUMBER, POSITIVE_DURATION, number, number32, objects, word};
+use crate::codec::{
+    Codec, FLAG, NUMBER, Named, POSITIVE_DURATION, number, number32, objects, word,
+};
 use crate::distribution::DISTRIBUTION;
 use crate::entries::{entries, read_entries, write_pairs};
 use crate::error::{Decoded, Problem};
 use crate::json::{Json, JsonContent, JsonEntry, shorten};
 use crate::keys::{Context, Keys, Object};
-use crate::named::Named;
 use crate::schema::{self, reference};
 use crate::script::SCRIPT;
 use crate::suggest::{self, KnownName};

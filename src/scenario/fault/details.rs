@@ -1,26 +1,34 @@
-//! The faults whose value is an object: links, single messages, disks, clocks, processors.
+//! The keys of faults with many details: links, single messages, disks, clocks, processors,
+//! processes, and the losses of a power failure.
 
 use std::time::Duration;
 
 use elara_base::primitives::fault_kind::FaultKind;
+use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::names::interned;
 use elara_base::system::Description;
+use elara_simulation::world::cluster::Cluster;
 use elara_simulation::world::fault::{
-    ClockFault, DiskFault, DropMessage, LinkChange, LinkFault, Target,
+    ClockFault, DiskFault, DropMessage, Intervention, LinkChange, LinkFault, Loss, Target,
 };
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::codec::{
-    Codec, DURATION, FLAG, ORDINAL, POSITIVE_DURATION, PROBABILITY, SIGNED_DURATION, TEXT, number32,
+    Codec, DURATION, FLAG, INTERNED_TEXT, ORDINAL, POSITIVE_DURATION, PROBABILITY, SIGNED_DURATION,
+    TEXT, number32,
 };
+use crate::entries::read_entries;
 use crate::error::{Decoded, Problem};
-use crate::json::Json;
+use crate::json::{Json, JsonContent, shorten};
 use crate::keys::{Context, Keys};
 use crate::machine::DRIFT_MAX;
 use crate::network::{change_keys, link_ends};
 use crate::schema::{self, reference};
+use crate::servers::{COMMAND, check_command_text};
 use crate::suggest;
-use crate::target::{self, TARGET};
-use crate::values::{integer, non_empty_list_of, one_of};
+use crate::target::{self, FAULT_TARGET, TARGET};
+use crate::trigger::EXPRESSION;
+use crate::values::{integer, list_of, non_empty_list_of, one_of, text};
 
 const TARGETS: Codec<Vec<Target>> = Codec::new(
     || schema::pair(&reference("target")),
@@ -170,4 +178,119 @@ pub fn cpu_keys(target: &mut Target, handler: &mut Duration, keys: &mut Keys<'_>
     keys.object("the slow processor", "The nodes, and how slow they are.");
     keys.key("nodes", "the nodes").required(target, TARGET);
     keys.key("handler", "how long each handler takes").required(handler, POSITIVE_DURATION);
+}
+
+const INTERNED_COMMAND: Codec<&'static str> = Codec {
+    read: |json, context| (COMMAND.read)(json, context).map(|command| interned(&command)),
+    ..INTERNED_TEXT
+};
+
+/// Lists the keys of a fault that the kernel of a node carries out.
+pub fn intervention_keys(
+    target: &mut Target,
+    intervention: &mut Intervention,
+    keys: &mut Keys<'_>,
+) {
+    let name = intervention.kind().name();
+    match intervention {
+        Intervention::KillProcess(pattern) | Intervention::PauseProcess(pattern) => {
+            keys.key(name, "the nodes, on each of which one process is affected")
+                .required(target, FAULT_TARGET);
+            keys.key(
+                "matching",
+                "a regular expression over command lines; of several, one is drawn",
+            )
+            .synonyms(&["process", "name", "pattern"])
+            .required(pattern, EXPRESSION);
+        }
+        Intervention::PauseThread(pattern) => {
+            keys.key(name, "the nodes, on each of which one thread is paused")
+                .required(target, FAULT_TARGET);
+            keys.key("matching", "a regular expression over the command line of its process")
+                .synonyms(&["process", "name", "pattern"])
+                .required(pattern, EXPRESSION);
+        }
+        Intervention::ResetConnections(port) => {
+            keys.key(name, "the nodes whose connections are reset").required(target, FAULT_TARGET);
+
+            let mut number = port.map(u32::from);
+            keys.key("port", "only those with this port at one end")
+                .optional(&mut number, number32::<1, 65_535>());
+            *port = number.map(|number| number as u16);
+        }
+        Intervention::Execute(command) => {
+            keys.key(name, "the command, which has the server's directory and environment")
+                .required(command, INTERNED_COMMAND);
+            keys.key("on", "the servers, on each of which it runs")
+                .synonyms(&["server", "target", "nodes", "node"])
+                .required(target, TARGET);
+        }
+    }
+
+    keys.check(|json, context| {
+        check_host(json, *intervention, context)?;
+        match (*intervention, context.deployment.get()) {
+            (Intervention::Execute(_), Some(deployment)) => {
+                check_command_text(json.get(name).unwrap_or(json), deployment)
+            }
+            _ => Ok(()),
+        }
+    });
+}
+
+/// Rejects an intervention that the nodes of the scenario cannot carry out.
+pub fn check_host(json: &Json, intervention: Intervention, context: &Context<'_>) -> Decoded<()> {
+    let host = context.system.get().host;
+    if host.can_have(intervention.kind()) {
+        return Ok(());
+    }
+
+    let (needed, other) = match intervention {
+        Intervention::ResetConnections(_) => ("nodes with TCP connections", "partition"),
+        Intervention::PauseProcess(_) | Intervention::PauseThread(_) => ("real processes", "pause"),
+        Intervention::KillProcess(_) => ("real servers", "crash"),
+        Intervention::Execute(_) => ("real servers", "damage"),
+    };
+    let hint = if host.has_tcp && intervention.is_pause() {
+        format!("use `{other}`, or run the service with `traced`")
+    } else {
+        format!("use `{other}`, or describe the cluster with `servers` and `clients`")
+    };
+    Err(Problem::at(json, format!("`{}` needs {needed}", intervention.kind())).hint(hint))
+}
+
+/// The key `loses` of a power failure: some nodes, each with the unsynced changes that it loses.
+pub const LOSES: Codec<Vec<(NodeId, Vec<Loss>)>> = Codec::new(
+    || schema::map(None, &schema::list(&schema::text())),
+    |json, context| read_losses(json, context.cluster()),
+    |loses, cluster| {
+        let name = |node: NodeId| {
+            cluster.names.get(node.index()).cloned().unwrap_or_else(|| node.to_string())
+        };
+        Value::Object(loses.iter().map(|(node, losses)| (name(*node), json!(losses))).collect())
+    },
+);
+
+fn read_losses(json: &Json, cluster: &Cluster) -> Decoded<Vec<(NodeId, Vec<Loss>)>> {
+    if matches!(json.content, JsonContent::List(_) | JsonContent::Text(_)) {
+        let hint =
+            format!(r#"name the node, as in {{ "{}": ["rename count.new"] }}"#, cluster.names[0]);
+        return Err(Problem::expected(json, "an object (the losses of each node)").hint(hint));
+    }
+
+    read_entries(json, "the losses of each node", |entry| {
+        let node = cluster.node(&entry.key).ok_or_else(|| {
+            let problem = format!("there is no node `{}` in the cluster", shorten(&entry.key));
+            let names = cluster.names.iter().map(String::as_str);
+            Problem::at_id(entry.id, problem).hint(suggest::name_hint(&entry.key, names))
+        })?;
+        Ok((node, list_of(read_loss)(&entry.value)?))
+    })
+}
+
+fn read_loss(json: &Json) -> Decoded<Loss> {
+    let text = text(json)?;
+    text.parse().map_err(|hint: String| {
+        Problem::at(json, format!("`{}` is not a loss", shorten(text))).hint(hint)
+    })
 }
