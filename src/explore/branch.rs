@@ -11,23 +11,34 @@
 //! The branch has none of the later faults, which were written for another future. The action's
 //! fault lasts until another action undoes it, or until the horizon ends.
 
-mod operations;
-mod past;
-
+use std::mem::take;
 use std::time::Duration;
 
+use elara_base::history::{HistoryEvent, Operation, Phase, Value, functions};
 use elara_base::primitives::distribution::Distribution;
 use elara_base::primitives::ids::NodeId;
+use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_base::primitives::time::Instant;
 use elara_base::trace::{Absence, Endpoint, Event, Fact, Stop};
+use elara_checkers::registry::checks_performance;
 use elara_run::report::{FaultSpan, RunReport};
 use elara_scenario::Scenario;
+use elara_scenario::expectations::{Checks, Expectation};
+use elara_simulation::client::script::{ScriptedOperation, script_from_trace};
+use elara_simulation::client::workload::ClientGroup;
+use elara_simulation::world::cluster::NodeName;
 use elara_simulation::world::fault::{
     Fault, MachineFault, Partition, PartitionMode, PartitionShape, PowerFailure, ProcessEffect,
     ScheduledFault, Target,
 };
 use elara_simulation::world::network::fates::{ExplicitFate, LinkEnd, MessageFate};
 use serde::{Deserialize, Serialize};
+
+/// The time for which an action has its effect: enough for a few elections.
+const HORIZON: Duration = Duration::from_secs(3);
+
+/// The name of the checker of a scenario's service level.
+const SERVICE_LEVEL: &str = "service-level";
 
 /// After a total power failure, the machines boot one by one within this span.
 const POWER_RETURNS: [Duration; 2] = [Duration::from_millis(500), Duration::from_millis(1_500)];
@@ -118,6 +129,7 @@ pub fn branch(
         _ => branch.take(action)?,
     };
     branch.keep_past();
+
     let mut scenario = branch.scenario;
     scenario.faults.extend(faults);
     scenario.validate().map_err(|error| error.problem)?;
@@ -170,6 +182,7 @@ impl<'a> Branch<'a> {
         node.ok_or_else(|| format!("there is no node `{name}`"))
     }
 
+    /// The node with this name, if its state allows the action. The error names its state.
     fn node_if(
         &self,
         name: &str,
@@ -205,6 +218,7 @@ impl<'a> Branch<'a> {
         }
     }
 
+    /// The events before the action.
     fn past(&self) -> &'a [Event] {
         let trace = &self.run.recording.trace;
         &trace[..trace.partition_point(|event| event.at < self.at)]
@@ -229,10 +243,13 @@ impl<'a> Branch<'a> {
         let elapsed = self.at.since(span.from);
         let lasts = self.scenario.faults[span.index as usize].lasts.replace(elapsed);
         let left = lasts.map(|lasts| lasts.saturating_sub(elapsed));
-        let rest = rest.into_iter().filter(|_| left != Some(Duration::ZERO));
-        rest.map(|fault| ScheduledFault::new(self.at, fault).lasting(left)).collect()
+        if left == Some(Duration::ZERO) {
+            return Vec::new();
+        }
+        rest.into_iter().map(|fault| ScheduledFault::new(self.at, fault).lasting(left)).collect()
     }
 
+    /// Ends each fault that pauses this node, and pauses its other nodes again.
     fn resume(&mut self, node: NodeId) -> Vec<ScheduledFault> {
         let mut faults = Vec::new();
         for span in self.active_faults().into_iter().filter(|span| span.nodes.contains(&node)) {
@@ -281,6 +298,7 @@ impl<'a> Branch<'a> {
         faults.ok_or_else(|| "no link between these nodes is cut".into())
     }
 
+    /// Loses a message in flight. `names` are its sender and its receiver.
     fn drop_message(&mut self, names: [&String; 2], number: u64) -> Result<(), String> {
         let has_names = |ends: [Endpoint; 2]| {
             ends.map(|end| self.run.overview.endpoint_name(end)).each_ref() == names
@@ -291,10 +309,12 @@ impl<'a> Branch<'a> {
             }
             _ => None,
         });
+
         let is_in_flight = |sent: &Event| self.past().iter().all(|end| end.cause != sent.number);
         let Some((sent, ends)) = sent.filter(|(sent, _)| is_in_flight(sent)) else {
             return Err("this message is not in flight".into());
         };
+
         let [from, to] = ends.map(|end| LinkEnd::from_endpoint(end, self.scenario.cluster.size()));
         let fate = ExplicitFate::LostAfter(self.at.since(sent.at));
         let fates = &mut self.scenario.network.fates;
@@ -311,4 +331,266 @@ const fn cut(shape: PartitionShape) -> Fault {
 
 fn power_failure(target: Target, restart: Option<Distribution>) -> Fault {
     Fault::PowerFailure(PowerFailure { restart, ..PowerFailure::of(target, Duration::ZERO) })
+}
+
+impl Branch<'_> {
+    /// Keeps all that the run did before the action, and replaces its future by the horizon.
+    ///
+    /// No fault can begin in the recovery phase, so a branch moves that phase behind its horizon. A
+    /// scenario cannot state the probes of that phase. So if it has begun, the branch keeps only
+    /// its healing, and takes the action right after that.
+    fn keep_past(&mut self) {
+        self.remove_later_faults();
+        let recovery = self.scenario.chaos().to;
+        if recovery < self.at && !self.scenario.faults.is_empty() {
+            let heal = Fault::Heal { target: Target::All };
+            self.scenario.faults.push(ScheduledFault::new(recovery, heal));
+        }
+
+        self.set_horizon();
+        self.remove_expectations();
+        self.note_action();
+    }
+
+    /// Records the time of the action. The scenario no longer has the run that it expects or
+    /// records, so it forgets both.
+    fn note_action(&mut self) {
+        if self.scenario.failure.take().is_some() {
+            self.scenario.about.clear();
+        }
+        self.scenario.expect = Expectation::Ok;
+        self.scenario.branches.retain(|earlier| *earlier < self.at);
+        self.scenario.branches.push(self.at);
+    }
+
+    /// Removes the faults that have not begun, and the fates of messages that have not been sent.
+    fn remove_later_faults(&mut self) {
+        let mut begun = SortedSet::new();
+        let mut last_sent = SortedMap::new();
+        let link_end = |end| LinkEnd::from_endpoint(end, self.scenario.cluster.size());
+        for event in self.past() {
+            match event.fact {
+                Fact::FaultBegan { index, .. } => _ = begun.insert(index),
+                Fact::Sent { from, to, number, .. } => {
+                    _ = last_sent.insert([from, to].map(link_end), number);
+                }
+                _ => {}
+            }
+        }
+
+        let scenario = &mut self.scenario;
+        for (index, mut fault) in (0..).zip(take(&mut scenario.faults)) {
+            // A random fault that was due hurried eager clients, even if it did not begin.
+            let has_hurried = scenario.workload.eager && fault.at < self.at;
+            if begun.contains(&index) || (has_hurried && fault.can_be_held_back) {
+                // Its random choices depend on its index, unless it names a stream.
+                if scenario.faults.len() != index as usize {
+                    fault.stream_id.get_or_insert(index.into());
+                }
+                scenario.faults.push(fault);
+            }
+        }
+
+        scenario.network.fates.retain(|fate| {
+            let link = [fate.from, fate.to];
+            last_sent.get(&link).is_some_and(|last| fate.number <= *last)
+        });
+    }
+
+    /// Ends the scenario one horizon after the action, with the operations that checkers need.
+    fn set_horizon(&mut self) {
+        let scenario = &mut self.scenario;
+        let roles = scenario.cluster.roles.iter().map(|role| role.at);
+        // A request may have to wait until its client has given up the last one.
+        let horizon = HORIZON.max(scenario.workload.timeout);
+        let end = roles.fold(self.at + horizon, Ord::max);
+
+        let last_moment = |end: Instant| Instant::from_nanos(end.as_nanos().saturating_sub(1));
+        let old_last_moment = last_moment(scenario.chaos().to);
+        scenario.duration = end.since(Instant::ZERO);
+        scenario.calm = scenario.calm.min(scenario.duration);
+
+        if let Some(script) = &mut scenario.workload.script {
+            // The operations that an earlier action has added below move with the horizon.
+            for entry in script.iter_mut() {
+                if entry.at == old_last_moment && entry.at > self.at {
+                    entry.at = last_moment(end);
+                }
+            }
+            script.retain(|entry| entry.at < end);
+        }
+
+        for operation in self.missing_operations() {
+            let entry = ScriptedOperation { client: 0, at: last_moment(end), to: None, operation };
+            let script = self.scenario.workload.script.get_or_insert_default();
+            if !script.contains(&entry) {
+                script.push(entry);
+            }
+        }
+    }
+
+    /// Removes the checks of performance, which hold only for the original faults. Turns the
+    /// default checkers on, because an action may break other properties than a lesson is about.
+    fn remove_expectations(&mut self) {
+        let scenario = &mut self.scenario;
+        scenario.coverage.clear();
+        scenario.watch = None;
+        scenario.availability = None;
+
+        if let Checks::Only(names) = &mut scenario.checks {
+            scenario.checks = Checks::Also(take(names));
+        }
+        if let Checks::Also(names) = &mut scenario.checks {
+            names.retain(|name| !checks_performance(name));
+            if names.is_empty() {
+                scenario.checks = Checks::Default;
+            }
+        }
+
+        // The view of latency draws the service level, so it stays if its checker can be removed.
+        if scenario.service_level.is_some() {
+            let unchecked = Checks::AllBut(vec![SERVICE_LEVEL.into()]);
+            if [&Checks::Default, &unchecked].contains(&&scenario.checks) {
+                scenario.checks = unchecked;
+            } else {
+                scenario.service_level = None;
+            }
+        }
+    }
+}
+
+/// The reads and writes of actions. They imitate the run's own operations, so they fit any system:
+/// a write is an increment of a counter, a message for a log, or a transfer in a bank.
+impl Branch<'_> {
+    fn client_count(&self) -> u32 {
+        self.scenario.workload.groups().count() as u32
+    }
+
+    /// The operations of the run, the nearest to the action first.
+    fn examples(&self) -> Vec<Operation> {
+        let trace = &self.run.recording.trace;
+        let mut script = script_from_trace(trace, self.client_count(), self.run.final_reads_from());
+        let workload = &self.scenario.workload;
+        script.extend(workload.script.iter().flatten().map(|entry| workload.resolved(entry)));
+        script.sort_by_key(|entry| entry.at.as_nanos().abs_diff(self.at.as_nanos()));
+        script.into_iter().map(|entry| entry.operation).collect()
+    }
+
+    /// A write like the nearest one, with new values: many checkers need them to be unique.
+    fn next_write(&self) -> Operation {
+        let mut writes = self.examples();
+        writes.retain(|operation| !is_query(operation));
+        let mut last = writes.iter().map(|write| write.value.highest_number()).max().unwrap_or(0);
+        let mut new_value = || {
+            last = (last / 10 + 1).saturating_mul(10);
+            Value::Int(last)
+        };
+
+        let simple = writes.iter().find(|write| write.value.as_int().is_some());
+        let Some(write) = simple.or(writes.first()) else {
+            return Operation::new(functions::WRITE, Value::Int(0), new_value());
+        };
+
+        let value = match &write.value {
+            Value::Int(_) => new_value(),
+            // The steps of a transaction are lists of a function, a key and a value.
+            Value::List(steps) => Value::list(steps.iter().map(|step| match step.elements() {
+                [function, key, Value::Int(_)] => {
+                    Value::list([function.clone(), key.clone(), new_value()])
+                }
+                _ => step.clone(),
+            })),
+            other => other.clone(),
+        };
+        Operation { value, ..write.clone() }
+    }
+
+    /// A read that would show the next write.
+    fn next_read(&self) -> Operation {
+        let write = self.next_write();
+        let mut reads = self.examples().into_iter().filter(is_query);
+        let read = reads.find(|read| read.key == write.key);
+        read.or_else(|| write.final_reads().into_iter().next())
+            .unwrap_or_else(|| Operation::new(functions::READ, write.key, Value::Nil))
+    }
+
+    /// The operations that a script lacks for a verdict of all checkers: an update, and a read of a
+    /// register, because checkers of registers ignore a system's own functions.
+    fn missing_operations(&self) -> Vec<Operation> {
+        let Some(script) = &self.scenario.workload.script else { return Vec::new() };
+        let mut missing = Vec::new();
+        if self.client_count() == 0 {
+            return missing;
+        }
+
+        if script.iter().all(|entry| is_query(&entry.operation)) {
+            missing.push(self.next_write());
+        }
+
+        let read = self.next_read();
+        let standard = self.scenario.system.description.standard_functions;
+        let is_own = !functions::is_read(&read.function);
+        if standard.contains(&functions::READ) && is_own && read.key != Value::Nil {
+            missing.push(Operation::new(functions::READ, read.key, Value::Nil));
+        }
+        missing
+    }
+
+    /// Adds an operation to the script. A random workload first becomes a script of its past.
+    fn send(&mut self, operation: Operation, to: NodeId) {
+        let at = self.at;
+        if self.scenario.workload.script.is_none() {
+            self.scenario.workload.script =
+                Some(script_from_trace(self.past(), self.client_count(), at));
+        }
+        if self.client_count() == 0 {
+            let group = ClientGroup { count: 1, near: None, operations: Vec::new(), routing: None };
+            self.scenario.workload.clients = vec![group];
+        }
+
+        let client = self.best_client(to);
+        let invoked = script_from_trace(self.past(), self.client_count(), at);
+        let invoked = invoked.iter().filter(|entry| entry.client == client).count();
+        let script = self.scenario.workload.script.get_or_insert_default();
+
+        // The operation must not queue behind those with which its client has fallen behind.
+        let mut due = 0;
+        script.retain(|entry| {
+            if entry.client != client || entry.at >= at {
+                return true;
+            }
+            due += 1;
+            due <= invoked
+        });
+
+        script.push(ScriptedOperation { client, at, to: Some(NodeName::Fixed(to)), operation });
+        script.sort_by_key(|entry| entry.at);
+    }
+
+    /// A client that waits for no answer, if there is one; among those, one near the node.
+    fn best_client(&self, node: NodeId) -> u32 {
+        let is_busy = |client| {
+            let mut history = self.past().iter().rev().filter_map(|event| match &event.fact {
+                Fact::History(line) => Some(&**line),
+                _ => None,
+            });
+            let latest = history.find(|line| line.client.0 == client);
+            matches!(latest, Some(HistoryEvent { phase: Phase::Invoke, .. }))
+        };
+
+        let workload = &self.scenario.workload;
+        let regions = &self.scenario.cluster.regions;
+        let region = regions.iter().position(|region| region.nodes.contains(&node));
+        let cost = |&(client, group): &(u32, usize)| {
+            (is_busy(client), workload.clients[group].near != region)
+        };
+        (0..).zip(workload.groups()).min_by_key(cost).expect("there is a client").0
+    }
+}
+
+/// Whether an operation only reads. A system does not say that of its own functions, so we assume
+/// it of those without an argument.
+fn is_query(operation: &Operation) -> bool {
+    operation.is_read()
+        || (operation.value == Value::Nil && operation.function != functions::DELETE)
 }
