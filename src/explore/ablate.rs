@@ -152,14 +152,17 @@ pub fn ablate(
     for pair in &scenario.ablations {
         rows.push(run_without_patterns(system, scenario, pair, options)?);
     }
+
     let violations = rows.iter().filter_map(|row| row.off_result.as_ref());
     let seeds = violations.map(|violation| violation.seed).fold(options.seeds.max(1), u64::max);
     let on = run_with_all_patterns(system, scenario, seeds, options)?;
+
     for row in &mut rows {
         let is_repeatable = row.off_result.as_ref().is_some_and(|off| off.difference.is_none());
         row.as_expected = on.problem.is_empty() && is_repeatable;
         row.on = on.clone();
     }
+
     if (options.stop)() { Ok(Vec::new()) } else { Ok(rows) }
 }
 
@@ -181,6 +184,7 @@ fn run_with_all_patterns(
     };
     let sweep = sweep_with_observer(system, scenario, &sweep_options, &mut observer)
         .map_err(|aborted| aborted.error)?;
+
     Ok(RunsWithPattern {
         runs: sweep.runs,
         violations: sweep.violations,
@@ -190,6 +194,7 @@ fn run_with_all_patterns(
     })
 }
 
+/// The first reason why a sweep is not as expected; empty if there is none.
 fn first_problem(sweep: &SweepReport) -> String {
     if let Some(cause) = sweep.causes.first() {
         return format!("seed {}: {}", cause.example.seed, cause.headline());
@@ -212,6 +217,7 @@ fn run_without_patterns(
         if (options.stop)() {
             return Break(Ok(None));
         }
+
         let run_options = RunOptions {
             seed: Some(index + 1),
             without: pair.off.clone(),
@@ -223,18 +229,23 @@ fn run_without_patterns(
             Err(error) => Break(Err(error)),
         }
     };
+
     let mut also = SortedSet::new();
-    let end = options.pool.in_order(pair.within_seeds, work, |_, run| {
+    let mut count_run = |run: &RunReport| {
         (options.ended)();
         also.extend(run.conclusive_violations().map(|violation| violation.checker.clone()));
+    };
+    let end = options.pool.in_order(pair.within_seeds, work, |_, run| {
+        count_run(&run);
         Continue(())
     });
+
     let run = end.break_value().transpose()?.flatten();
     if let Some(run) = &run {
-        (options.ended)();
-        also.extend(run.conclusive_violations().map(|violation| violation.checker.clone()));
+        count_run(run);
     }
     also.retain(|checker| !pair.violates.contains(checker));
+
     let naive = scenario.system.description.ablations.iter();
     let naive = naive.filter(|ablation| pair.off.iter().any(|off| off == ablation.name));
     Ok(AblationRow {
@@ -257,6 +268,7 @@ fn expected_violation<'a>(run: &'a RunReport, pair: &PairedRun) -> Option<&'a Vi
     run.conclusive_violations().find(|violation| pair.violates.contains(&violation.checker))
 }
 
+/// Describes a run that has the expected violation, if possible in the words of its explanation.
 fn describe(
     system: &dyn System,
     scenario: &Scenario,
@@ -273,6 +285,7 @@ fn describe(
             // The explanation is about a worse violation.
             _ => run.words().resolve(&violation.found.message),
         });
+
     let off = pair.off.join(" --without ");
     let replay = format!("{command} --without {off} --seed {}", run.seed);
     Ok(RunWithoutPattern {

@@ -35,7 +35,7 @@ use serde::{Deserialize, Serialize};
 use crate::account::Account;
 use crate::failure::Failure;
 
-/// The failures of each cause that are reduced.
+/// The number of failures of each cause that are reduced.
 pub const SAMPLE_SIZE: usize = 5;
 
 /// The cause of a failure in which clients got a wrong answer, but no internal rule was broken.
@@ -58,9 +58,10 @@ pub struct CauseReport {
     /// violation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub first_broken: Option<String>,
-    /// The explanation of the example, one sentence each; that of its reduced run, if there is one.
+    /// The sentences that explain the example, or its reduced run if there is one.
     pub explanation: Vec<String>,
-    /// Those among them that rest on further runs: about the faults, and a missing fsync.
+    /// The sentences of the explanation that rest on further runs: about the faults, and a missing
+    /// fsync.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub diagnosis: Vec<String>,
     /// The command that replays the reduced run, if that was saved.
@@ -103,7 +104,8 @@ impl CauseReport {
         self.reduced.as_ref().unwrap_or(&self.example.replay)
     }
 
-    /// That command with its label, and then the one for the original run, which needs no file.
+    /// The labelled commands that replay the explained run and, if that was reduced, the original
+    /// run, which needs no file.
     #[must_use]
     #[doc(hidden)]
     pub fn replay_lines(&self) -> Vec<String> {
@@ -168,6 +170,7 @@ impl<T> Samples<T> {
         }
     }
 
+    /// Removes a failure from its sample, and returns its data.
     pub fn take(&mut self, failure: &Failure) -> Option<T> {
         self.0.get_mut(&failure.cause)?.remove(&rank(failure))
     }
@@ -203,6 +206,7 @@ pub fn group_of<'a>(
         let needs = example.needs.as_ref();
         let fits = needs.is_some_and(|needs| may_be_the_same(own, needs));
 
+        // The criteria, the most important first. `false` sorts before `true`.
         (
             example.seed != failure.seed,
             needs != Some(own),
@@ -223,31 +227,41 @@ pub(super) fn group(
 ) -> Vec<CauseReport> {
     let mut ranked: Vec<&mut Failure> = failures.iter_mut().collect();
     ranked.sort_by(|one, other| (&one.cause, rank(one)).cmp(&(&other.cause, rank(other))));
+
     let mut examples: Vec<Failure> = Vec::new();
-    for all in ranked.chunk_by_mut(|one, next| one.cause == next.cause) {
-        all.iter_mut().skip(SAMPLE_SIZE).for_each(|failure| failure.needs = None);
-        let sample = all.iter().filter_map(|failure| Some((&**failure, failure.needs.as_ref()?)));
-        let distinct = sample.clone().filter(|(failure, needs)| {
-            !sample.clone().any(|(other, theirs)| {
-                if theirs == *needs {
-                    rank(other) < rank(failure)
-                } else {
-                    !is_shard
-                        && other.severity <= failure.severity
-                        && may_be_the_same(needs, theirs)
-                }
-            })
-        });
-        let unreduced = all[0].needs.is_none().then_some(&*all[0]);
-        examples.extend(distinct.map(|(failure, _)| failure).chain(unreduced).cloned());
+    for of_cause in ranked.chunk_by_mut(|one, next| one.cause == next.cause) {
+        for failure in of_cause.iter_mut().skip(SAMPLE_SIZE) {
+            failure.needs = None;
+        }
+
+        for failure in of_cause.iter().filter(|failure| failure.needs.is_some()) {
+            if !of_cause.iter().any(|other| represents(other, failure, is_shard)) {
+                examples.push(Failure::clone(failure));
+            }
+        }
+        if of_cause[0].needs.is_none() {
+            examples.push(of_cause[0].clone());
+        }
     }
+
     let report = |example: &Failure| CauseReport::new(0, example.clone(), account(example));
     let mut reports: Vec<CauseReport> = examples.iter().map(report).collect();
     for failure in failures {
         reports[group_of(failure, examples.iter()).expect("each cause has an example")].runs += 1;
     }
+
     reports.sort_by_key(|report| (report.example.severity, Reverse(report.runs)));
     reports
+}
+
+/// Whether `example` can stand for another reduced failure of the same cause, so that this needs no
+/// group of its own.
+fn represents(example: &Failure, failure: &Failure, is_shard: bool) -> bool {
+    let (Some(example_needs), Some(needs)) = (&example.needs, &failure.needs) else { return false };
+    if example_needs == needs {
+        return rank(example) < rank(failure);
+    }
+    !is_shard && example.severity <= failure.severity && may_be_the_same(needs, example_needs)
 }
 
 /// The cause of a failure whose first broken rule is this one.

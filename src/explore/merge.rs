@@ -33,6 +33,7 @@ pub fn merge(reports: &[ShardReport]) -> Result<SweepReport, String> {
         check_same_sweep(first, other)?;
     }
     check_all_shards(reports)?;
+
     let mut merged = first.report.clone();
     merged.shard = None;
     for other in others {
@@ -41,10 +42,12 @@ pub fn merge(reports: &[ShardReport]) -> Result<SweepReport, String> {
     for part in reports {
         keep_doubts(&mut merged, part);
     }
+
+    // The groups are formed anew. Each takes its explanation from the shard that ran its example.
     merged.causes = group(&mut merged.failures, false, |_| Account::default());
     for cause in &mut merged.causes {
         let mut groups = reports.iter().flat_map(|shard| &shard.report.causes);
-        // Only a report that was edited lacks it.
+        // The example is missing only if somebody has edited a report.
         if let Some(own) = groups.find(|group| group.example.seed == cause.example.seed) {
             *cause =
                 CauseReport { runs: cause.runs, example: cause.example.clone(), ..own.clone() };
@@ -69,14 +72,16 @@ pub fn fingerprint_notice(reports: &[ShardReport]) -> Option<String> {
 }
 
 fn check_same_sweep(one: &ShardReport, other: &ShardReport) -> Result<(), String> {
-    let (a, b) = (&one.report, &other.report);
+    let a = &one.report;
+    let b = &other.report;
     let differs = |property: &str, left: &str, right: &str| {
-        let (one, other) = (&one.file, &other.file);
         Err(format!(
-            "{one} and {other} are of different sweeps: {property} {left} and {right}; merge the \
-             shards of one sweep"
+            "{} and {} are of different sweeps: {property} {left} and {right}; merge the shards of \
+             one sweep",
+            one.file, other.file
         ))
     };
+
     if a.elara != b.elara {
         return differs("elara", &a.elara, &b.elara);
     }
@@ -84,8 +89,8 @@ fn check_same_sweep(one: &ShardReport, other: &ShardReport) -> Result<(), String
         return differs("the scenarios", &a.title(), &b.title());
     }
     if a.scenario_digest != b.scenario_digest {
-        let (left, right) = (&a.scenario_digest, &b.scenario_digest);
-        return differs("two versions of the scenario, with the digests", left, right);
+        let property = "two versions of the scenario, with the digests";
+        return differs(property, &a.scenario_digest, &b.scenario_digest);
     }
     if a.without != b.without {
         let off = |without: &[String]| match without {
@@ -100,6 +105,7 @@ fn check_same_sweep(one: &ShardReport, other: &ShardReport) -> Result<(), String
     Ok(())
 }
 
+/// Checks that each shard is there exactly once.
 fn check_all_shards(reports: &[ShardReport]) -> Result<(), String> {
     let count = shard(&reports[0]).of;
     let mut shards: SortedMap<u64, &ShardReport> = SortedMap::new();
@@ -118,6 +124,7 @@ fn check_all_shards(reports: &[ShardReport]) -> Result<(), String> {
             return Err(format!("{} and {file} are both shard {shard}; name one", other.file));
         }
     }
+
     match (1..=count).find(|index| !shards.contains_key(index)) {
         None => Ok(()),
         Some(missing) => Err(format!(
@@ -130,8 +137,8 @@ fn shard(part: &ShardReport) -> Shard {
     part.report.shard.unwrap_or(Shard::WHOLE)
 }
 
-/// Makes the merged report no better than one of its shards, though the runs of the others may
-/// outnumber its doubts.
+/// Keeps the merged report from passing if this shard does not pass alone. Otherwise the runs of
+/// the other shards could outnumber its unknown ones.
 fn keep_doubts(merged: &mut SweepReport, part: &ShardReport) {
     if !merged.as_expected() {
         return;
@@ -154,21 +161,25 @@ fn add_shard(merged: &mut SweepReport, part: &SweepReport) {
     merged.unknown += part.unknown;
     merged.remembered.runs += part.remembered.runs;
     merged.remembered.failures += part.remembered.failures;
+
     merged.failures.extend(part.failures.iter().cloned());
     merged.failures.sort_by_key(|failure| failure.seed);
     merged.unknown_because_cut |= part.unknown_because_cut;
     for (reason, runs) in &part.unknown_because {
         merged.add_unknown_reason(reason, *runs);
     }
+
     merged.run_twice += part.run_twice;
     merged.not_deterministic.extend(&part.not_deterministic);
     merged.not_deterministic.sort_unstable();
     merged.differences.extend(part.differences.clone());
+
     merged.exposure.add(&part.exposure);
     merged.fingerprint.add(&part.fingerprint);
     merged.events += part.events;
     merged.virtual_ns += part.virtual_ns;
     merged.wall_ns = merged.wall_ns.max(part.wall_ns);
+
     for (sum, more) in [
         (&mut merged.known, &part.known),
         (&mut merged.caveats, &part.caveats),
@@ -181,6 +192,7 @@ fn add_shard(merged: &mut SweepReport, part: &SweepReport) {
             *sum.entry(name.clone()).or_default() += runs;
         }
     }
+
     for (checker, runs) in &part.checkers {
         merged.checkers.entry(checker.clone()).or_default().add(runs);
     }
@@ -190,6 +202,7 @@ fn add_shard(merged: &mut SweepReport, part: &SweepReport) {
             None => drop(merged.metrics.insert(key.clone(), runs.clone())),
         }
     }
+
     // A program may have declared a coverage point in only some of the shards.
     merged.never_reached.extend(part.never_reached.iter().cloned());
     merged.never_reached.retain(|point| !merged.coverage.contains_key(point));

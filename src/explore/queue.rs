@@ -6,6 +6,7 @@ use elara_base::primitives::sorted::SortedSet;
 
 use crate::seeds::{Seeds, Shard};
 
+/// The seeds of one shard, in the order in which they run.
 #[derive(Clone, Debug)]
 pub(super) struct SeedQueue {
     seeds: Seeds,
@@ -49,6 +50,7 @@ impl SeedQueue {
         if let Some(&seed) = self.remembered.get(position as usize) {
             return Some(QueuedRun { seed, in_range: self.seeds.contains(seed) });
         }
+
         let index = position - self.remembered.len() as u64;
         let seed = self.seeds.from + index * self.shard.of + self.shard.index - 1;
         let is_remembered = self.remembered.binary_search(&seed).is_ok();
@@ -56,7 +58,10 @@ impl SeedQueue {
     }
 
     const fn seeds_in_shard(&self) -> u64 {
-        let (count, of, index) = (self.seeds.count(), self.shard.of, self.shard.index);
+        let count = self.seeds.count();
+        let Shard { index, of } = self.shard;
+
+        // The first shards each take one seed of the remainder.
         count / of + if count % of >= index { 1 } else { 0 }
     }
 }

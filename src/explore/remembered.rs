@@ -75,6 +75,7 @@ pub fn with_failures(
     if let Some(first_new) = all.get_mut(entries.len()) {
         first_new.fingerprint = fingerprint.clone();
     }
+
     all.sort_by_key(|entry| entry.seed);
     all.dedup_by_key(|entry| entry.seed);
     all

@@ -49,14 +49,16 @@ impl Seeds {
         let number = |text: &str| {
             text.trim().parse::<u64>().map_err(|_| format!("expected {SEEDS_EXPECTED}"))
         };
-        let seeds = match text.split_once("..") {
+        // The end is exclusive, and `None` if it overflows.
+        let (from, end) = match text.split_once("..") {
             None => (1, number(text)?.checked_add(1)),
             Some((from, to)) => match to.strip_prefix('=') {
                 Some(to) => (number(from)?, number(to)?.checked_add(1)),
                 None => (number(from)?, Some(number(to)?)),
             },
         };
-        let (from, Some(end)) = seeds else {
+
+        let Some(end) = end else {
             return Err(format!("the last seed is at most {}", u64::MAX - 1));
         };
         if text.trim() == "0" {
@@ -68,6 +70,7 @@ impl Seeds {
         if end - from > SEEDS_MAX {
             return Err(format!("a sweep has at most {SEEDS_MAX} seeds"));
         }
+
         Ok(Self { from, to: end - 1 })
     }
 

@@ -96,7 +96,7 @@ pub struct SweepReport {
     /// The number of runs in which the nemesis held back each kind of fault, to keep the system's
     /// assumptions.
     pub held_back: SortedMap<String, u64>,
-    /// All that the system has been through.
+    /// Counts of the faults, leader changes and other stress in all runs.
     #[doc(hidden)]
     pub exposure: Exposure,
     /// The number of runs with each kind of notice.
@@ -227,7 +227,7 @@ impl SweepReport {
         format!("{} with {}", self.scenario, self.setting.join(" "))
     }
 
-    /// Why it has not done what was asked, as a clause. To reach its time limit is to finish.
+    /// Why the sweep is unfinished, as a clause. One that reaches its time limit is finished.
     #[must_use]
     pub fn unfinished(&self) -> Option<String> {
         let runs = self.runs + self.remembered.runs;
@@ -268,12 +268,12 @@ impl SweepReport {
             RunVerdict::Violation => self.violations += 1,
             RunVerdict::Unknown => self.unknown += 1,
         }
-        for name in &run.known {
-            *self.known.entry(name.clone()).or_default() += 1;
+
+        count_each(&mut self.known, &run.known);
+        if run.verdict == RunVerdict::Ok {
+            count_each(&mut self.caveats, &run.caveats);
         }
-        for caveat in run.caveats.iter().filter(|_| run.verdict == RunVerdict::Ok) {
-            *self.caveats.entry(caveat.clone()).or_default() += 1;
-        }
+
         for (key, measured) in run.metrics.by_key() {
             self.metrics
                 .entry(key)
@@ -283,35 +283,33 @@ impl SweepReport {
         self.exposure.add(&run.exposure);
         self.events += run.events;
         self.virtual_ns += run.virtual_ns;
-        for (runs, names) in [
-            (&mut self.faults, &run.faults),
-            (&mut self.held_back, &run.held_back),
-            (&mut self.coverage, &run.coverage),
-        ] {
-            for name in names.keys() {
-                *runs.entry(name.clone()).or_default() += 1;
-            }
-        }
+
+        count_each(&mut self.faults, run.faults.keys());
+        count_each(&mut self.held_back, run.held_back.keys());
+        count_each(&mut self.coverage, run.coverage.keys());
         for reasons in run.notices.chunk_by(|one, next| one.kind == next.kind) {
             *self.notices.entry(reasons[0].kind.to_owned()).or_default() += 1;
         }
+
         self.never_reached.extend(run.never_reached.iter().cloned());
         self.never_reached.retain(|point| !self.coverage.contains_key(point));
-        let held =
-            run.held.iter().map(|name| (name, CheckerRuns { held: 1, ..Default::default() }));
+
+        for name in &run.held {
+            self.checkers.entry(name.clone()).or_default().held += 1;
+        }
         let failed: SortedSet<&String> =
             run.conclusive_violations().map(|found| &found.checker).collect();
-        let failed =
-            failed.into_iter().map(|name| (name, CheckerRuns { failed: 1, ..Default::default() }));
-        let vacuous = run.nothing_to_check.iter().map(|(name, why)| {
+        for name in failed {
+            self.checkers.entry(name.clone()).or_default().failed += 1;
+        }
+        for (name, why) in &run.nothing_to_check {
             let why = Some(why.clone());
-            (name, CheckerRuns { nothing_to_check: 1, why, ..Default::default() })
-        });
-        for (name, verdict) in held.chain(failed).chain(vacuous) {
-            self.checkers.entry(name.clone()).or_default().add(&verdict);
+            let vacuous = CheckerRuns { nothing_to_check: 1, why, ..Default::default() };
+            self.checkers.entry(name.clone()).or_default().add(&vacuous);
         }
     }
 
+    /// Notes why a run is unknown or not deterministic, if it is.
     pub(super) fn add_problems(&mut self, run: &RunReport) {
         if run.verdict == RunVerdict::Unknown && !run.as_expected {
             let mut forms = SortedSet::new();
@@ -342,21 +340,38 @@ impl SweepReport {
     /// the smallest seed. If there are too many, the last form in alphabetical order is dropped, so
     /// the result does not depend on the order of the runs.
     pub(super) fn add_unknown_reason(&mut self, reason: &str, mut runs: UnknownReason) {
-        let (all, own, mut words) = (&mut self.unknown_because, form(reason), reason.to_owned());
-        let alike = all.iter().find(|(known, _)| *known == reason || form(known) == own);
+        let all = &mut self.unknown_because;
+        let own_form = form(reason);
+        let mut words = reason.to_owned();
+
+        let alike = all.iter().find(|(known, _)| *known == reason || form(known) == own_form);
         if let Some((known, earlier)) = alike.map(|(known, runs)| (known.clone(), *runs)) {
             all.remove(&known);
             runs.runs += earlier.runs;
             runs.tolerance = runs.tolerance.min(earlier.tolerance);
-            (runs.first_seed, words) = (runs.first_seed, words).min((earlier.first_seed, known));
+            if (earlier.first_seed, &known) < (runs.first_seed, &words) {
+                runs.first_seed = earlier.first_seed;
+                words = known;
+            }
         }
         all.insert(words, runs);
+
         if all.len() > REASONS_MAX
             && let Some(last) = all.keys().max_by_key(|known| form(known)).cloned()
         {
             all.remove(&last);
             self.unknown_because_cut = true;
         }
+    }
+}
+
+/// Adds one to the count of each name.
+fn count_each<'a>(
+    counts: &mut SortedMap<String, u64>,
+    names: impl IntoIterator<Item = &'a String>,
+) {
+    for name in names {
+        *counts.entry(name.clone()).or_default() += 1;
     }
 }
 
