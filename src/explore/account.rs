@@ -7,12 +7,12 @@ use elara_explanation::Explanation;
 use elara_run::RunError;
 use elara_run::options::RunOptions;
 use elara_run::repeat::{Repeater, Repetition};
-use elara_run::report::{RunReport, ViolationReport};
+use elara_run::report::RunReport;
 use elara_run::systems::System;
 use elara_scenario::Scenario;
 
 use crate::diagnosis::{DiagnosisEffort, add_diagnosis};
-use crate::failure::{first_broken, violations_by_harm};
+use crate::failure::{first_broken, worst_violation};
 use crate::reduction::ReducedRun;
 
 /// The problem of a run that was expected to have a violation.
@@ -28,13 +28,13 @@ pub struct Account {
     /// The sentences of the explanation, then the other checkers that found violations, and why the
     /// run was stopped, if it was.
     pub explanation: Vec<String>,
-    /// Those among them that rest on further runs.
+    /// The sentences of the explanation that rest on further runs.
     pub diagnosis: Vec<String>,
 }
 
 impl Account {
-    /// The account of a run of this scenario, or of its `reduced` run. Repeats that with its trace.
-    /// If the repetition differs, `run` records that, and the account has the checkers' own words.
+    /// Repeats a run of this scenario, or its `reduced` run, with a trace, and explains it. If the
+    /// repetition differs, `run` records that, and the account has the checkers' own words.
     ///
     /// # Errors
     /// If this machine can no longer run the nodes.
@@ -52,6 +52,7 @@ impl Account {
             traced(system, scenario, run)?
         };
         let Some(traced) = traced else { return Ok(Self::of(run, None)) };
+
         let (scenario, mut explanation) = match reduced {
             Some(reduced) => (&reduced.scenario, reduced.explanation(&traced)),
             None => (scenario, Explanation::of_first(scenario, &traced)),
@@ -60,6 +61,7 @@ impl Account {
             let effort = DiagnosisEffort::Brief;
             add_diagnosis(system, scenario, &traced, explanation, (effort, &|| false))?;
         }
+
         Ok(Self::of(&traced, explanation.as_ref()))
     }
 
@@ -67,24 +69,24 @@ impl Account {
     /// checkers' own words.
     #[must_use]
     pub fn of(run: &RunReport, explanation: Option<&Explanation>) -> Self {
-        let violations = violations_by_harm(run);
-        let Some((worst, first)) = violations.first().zip(first_broken(run)) else {
+        let Some((worst, first)) = worst_violation(run).zip(first_broken(run)) else {
             let explanation = vec![NOT_FOUND.to_owned()];
             return Self { message: NOT_FOUND.to_owned(), explanation, ..Self::default() };
         };
-        let words = |violation: &ViolationReport| violation.message.clone();
+
         let (checker, message, mut lines) = if let Some(explanation) = explanation {
             (&explanation.checker, explanation.violation.clone(), explanation.lines())
         } else {
-            let head = format!("{}: {}", worst.checker, words(worst));
-            let facts = worst.evidence.iter().map(|fact| format!("  {fact}"));
-            (&worst.checker, words(worst), [head].into_iter().chain(facts).collect())
+            let mut lines = vec![format!("{}: {}", worst.checker, worst.message)];
+            lines.extend(worst.evidence.iter().map(|fact| format!("  {fact}")));
+            (&worst.checker, worst.message.clone(), lines)
         };
         lines.extend(also_violated(run, checker));
         lines.extend(run.state_lines());
         lines.extend(run.stopped.as_ref().map(|stop| format!("Note: {stop}.")));
+
         let first_broken =
-            (first.checker != *checker).then(|| format!("{}: {}", first.checker, words(first)));
+            (first.checker != *checker).then(|| format!("{}: {}", first.checker, first.message));
         let diagnosis =
             explanation.map(|explanation| explanation.experiments.clone()).unwrap_or_default();
         Self { message, first_broken, explanation: lines, diagnosis }
@@ -114,6 +116,7 @@ pub(super) fn traced(
     if run.conclusive_violations().next().is_none() {
         return Ok(None);
     }
+
     let options = RunOptions::default().explaining(run);
     Ok(match Repeater::new(system, scenario).repeat(run, &options)? {
         Repetition::Same(traced) => Some(traced),

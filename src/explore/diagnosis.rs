@@ -17,7 +17,6 @@ mod unwritten;
 
 use std::time::Duration;
 
-use elara_base::node::unsynced::Loss;
 use elara_base::primitives::distribution::Distribution;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::time::Instant;
@@ -30,7 +29,7 @@ use elara_crash_test::step::DiskStep;
 use elara_crash_test::subject::{CrashPoint, StateVerdict, Subject};
 use elara_explanation::Explanation;
 use elara_run::options::RunOptions;
-use elara_run::report::{Fact, RunReport};
+use elara_run::report::{Fact, NodePowerLoss, RunReport};
 use elara_run::systems::System;
 use elara_run::{RunError, expand};
 use elara_scenario::Scenario;
@@ -40,7 +39,7 @@ use crate::diagnosis::states::StateTrials;
 use crate::diagnosis::steps::StepMoment;
 use crate::diagnosis::subject::{ScenarioSubject, SubjectMode};
 use crate::losses::{self, listed_outage};
-use crate::trials::TrialBudget;
+use crate::trials::{TrialBudget, event_cost};
 
 /// The work of a brief diagnosis, in events of nodes in Rust: a fraction of a second.
 const BRIEF_EVENTS: u64 = 600_000;
@@ -52,8 +51,10 @@ const BRIEF_RUNS_MAX: u64 = 100;
 const RUNS_MAX: u64 = 2_000;
 /// The runs of a diagnosis of real servers. Each takes seconds, and they follow each other.
 const SERVER_RUNS_MAX: u64 = 21;
-/// The number of nodes that are diagnosed, and of further losses that are named.
+/// The number of nodes that are diagnosed.
 const NODES_MAX: usize = 3;
+/// The number of losses that a sentence names.
+const NAMED_LOSSES_MAX: usize = 3;
 
 /// The delays of a restart that tell the effect of a loss from that of its timing.
 const RESTART_DELAYS: [Duration; 3] =
@@ -69,11 +70,6 @@ pub enum DiagnosisEffort {
     Whole,
 }
 
-/// The processor time of an event, roughly, as a multiple of that of a node in Rust.
-pub(crate) fn event_cost(system: &dyn System) -> u64 {
-    if system.description().host.has_slow_events() { 20 } else { 1 }
-}
-
 /// Adds [`Explanation::experiments`] to the explanation of a run of this scenario, if its violation
 /// needs a loss. Returns the finding, if a mistake was found.
 ///
@@ -86,7 +82,7 @@ pub fn add_diagnosis(
     explanation: &mut Explanation,
     (effort, stop): (DiagnosisEffort, &(dyn Fn() -> bool + Sync)),
 ) -> Result<Option<CrashFinding>, RunError> {
-    let explained = run.conclusive_violations().find(|it| it.checker == explanation.checker);
+    let explained = run.conclusive_violations().find(|found| found.checker == explanation.checker);
     let Some((violation, runs)) = explained.zip(runs_max(system, run, effort)) else {
         return Ok(None);
     };
@@ -95,7 +91,7 @@ pub fn add_diagnosis(
     let events = (effort == DiagnosisEffort::Brief).then(|| 3 * BRIEF_EVENTS / event_cost(system));
     let budget = TrialBudget { runs, events, ..TrialBudget::until(stop) };
     StateTrials::scope(system, Some(&violation.failure_id()), budget, |trials| {
-        add_experiments(trials, (scenario, run), explanation, effort)
+        add_experiments(trials, scenario, run, explanation, effort)
     })
 }
 
@@ -114,30 +110,28 @@ fn runs_max(system: &dyn System, run: &RunReport, effort: DiagnosisEffort) -> Op
     }
 }
 
+/// Does the work of [`add_diagnosis`], within the budget of these trials.
 fn add_experiments(
     trials: &StateTrials<'_>,
-    (scenario, run): (&Scenario, &RunReport),
+    scenario: &Scenario,
+    run: &RunReport,
     explanation: &mut Explanation,
     effort: DiagnosisEffort,
 ) -> Option<CrashFinding> {
     let has_slow_start = run.overview.host().has_slow_start();
     let expanded = expand(scenario, run);
     let scenario = Scenario { seed: run.seed, without: run.without.clone(), ..expanded };
+
     // A later power failure may cause the same failure again, but the explanation is not about that
     // one.
-    let all = &run.overview.power_losses;
     let mut lost = losses::of_run(&scenario, run);
-    lost.retain(|it| {
-        listed_outage(all, it.fault, it.node).is_some_and(|it| all[it].at <= explanation.at)
-    });
+    lost.retain(|loss| outage_of(run, loss).is_some_and(|outage| outage.at <= explanation.at));
+
     if run.overview.host().is_black_box() {
-        explanation.experiments.extend(unwritten::next_durable_file(
-            trials,
-            &scenario,
-            run,
-            explanation,
-        ));
+        let sentence = unwritten::next_durable_file(trials, &scenario, run, explanation);
+        explanation.experiments.extend(sentence);
     }
+
     // A rule that is broken before any loss points to another bug.
     let first_mistake = explanation.first_mistake().map_or(explanation.at, |step| step.at);
     if !may_explain(explanation, run, &lost, first_mistake)
@@ -145,6 +139,7 @@ fn add_experiments(
     {
         return None;
     }
+
     let cause = LossCause::reduced(trials, &scenario, lost.clone())?;
     if !may_explain(explanation, run, &cause.losses, explanation.at)
         || cause.has_faulty_disk()
@@ -152,6 +147,7 @@ fn add_experiments(
     {
         return None;
     }
+
     let is_cause_known = !trials.has_ended();
     let diagnosis = match cause.diagnose(effort) {
         Some((diagnosis, _)) if !trials.has_ended() => Some(diagnosis),
@@ -162,20 +158,30 @@ fn add_experiments(
     if trials.has_ended() && !(has_slow_start && is_cause_known) {
         return None;
     }
-    let preface = if diagnosis.as_ref().is_some_and(|it| it.losses.is_empty()) {
-        Some("Further runs show that it needs no loss at all if power fails earlier.")
-    } else {
+
+    let sentences = &mut explanation.experiments;
+    let is_reduced = losses::of_run(&cause.scenario, &cause.run) != lost;
+    if diagnosis.as_ref().is_some_and(|diagnosis| diagnosis.losses.is_empty()) {
+        sentences
+            .push("Further runs show that it needs no loss at all if power fails earlier.".into());
+    } else if is_reduced || effort == DiagnosisEffort::Brief {
         // Unless the run was shrunk, the sentences are about an earlier power failure, or a smaller
         // loss.
-        let is_reduced = losses::of_run(&cause.scenario, &cause.run) != lost;
-        (is_reduced || effort == DiagnosisEffort::Brief)
-            .then_some("Further runs show the cause in its simplest form.")
-    };
-    let finding = diagnosis.map(|it| it.finding);
-    let lines =
-        finding.as_ref().map_or_else(|| Vec::from_iter(cause.needs(None)), |it| it.lines(false));
-    explanation.experiments.extend(preface.map(str::to_owned).into_iter().chain(lines));
+        sentences.push("Further runs show the cause in its simplest form.".into());
+    }
+
+    let finding = diagnosis.map(|diagnosis| diagnosis.finding);
+    match &finding {
+        Some(finding) => sentences.extend(finding.lines(false)),
+        None => sentences.extend(cause.describe_losses(None)),
+    }
     finding
+}
+
+/// The outage of a run in which this loss has happened.
+fn outage_of<'a>(run: &'a RunReport, loss: &ListedLoss) -> Option<&'a NodePowerLoss> {
+    let all = &run.overview.power_losses;
+    all.get(listed_outage(all, loss.fault, loss.node)?)
 }
 
 /// Whether any of these losses can be the cause. If a rule was broken, the loss must come by
@@ -189,9 +195,8 @@ fn may_explain(
     let shown =
         explanation.steps.iter().filter_map(|step| run.recording.event(*step.events.first()?));
     let first_claim = shown.filter(|event| event.claim().is_some()).map(|event| event.at).min();
-    let all = &run.overview.power_losses;
-    let mut outages = lost.iter().filter_map(|it| all.get(listed_outage(all, it.fault, it.node)?));
-    outages.any(|outage| {
+
+    lost.iter().filter_map(|loss| outage_of(run, loss)).any(|outage| {
         explanation.first_mistake().is_none_or(|mistake| {
             let may_forget = first_claim.is_none_or(|claimed| claimed <= outage.at);
             outage.at <= until && (may_forget || mistake.node == Some(outage.node))
@@ -202,10 +207,10 @@ fn may_explain(
 /// A failure with only the losses that it needs.
 pub(crate) struct LossCause<'a> {
     trials: &'a StateTrials<'a>,
-    /// The scenario that lists them.
+    /// The scenario that lists these losses.
     pub scenario: Scenario,
     pub losses: Vec<ListedLoss>,
-    /// Its run, with its events.
+    /// The run of that scenario, with its events.
     pub run: RunReport,
 }
 
@@ -217,8 +222,9 @@ impl<'a> LossCause<'a> {
         lost: Vec<ListedLoss>,
     ) -> Option<Self> {
         let losses = reduce(lost, false, &mut |lists| {
-            lists.iter().position(|it| trials.fails(&losses::with_only(scenario, it)))
+            lists.iter().position(|list| trials.fails(&losses::with_only(scenario, list)))
         })?;
+
         let scenario = losses::with_only(scenario, &losses);
         let options = RunOptions { keep_events: true, ..RunOptions::default() };
         let run = trials.report(&scenario, options)?;
@@ -228,7 +234,7 @@ impl<'a> LossCause<'a> {
     /// Whether a disk has lost data that it had reported as synced. An added sync would only hide
     /// that.
     pub fn has_faulty_disk(&self) -> bool {
-        self.run.overview.power_losses.iter().any(|it| it.loss.was_reported_durable)
+        self.run.overview.power_losses.iter().any(|outage| outage.loss.was_reported_durable)
     }
 
     /// Whether the failure also happens without the losses, if power only returns a little later. A
@@ -236,12 +242,15 @@ impl<'a> LossCause<'a> {
     fn is_chance(&self) -> bool {
         let Some(first) = self.losses.first() else { return false };
         let mut lossless = losses::with_only(&self.scenario, &[]);
-        let restart = losses::power_failure(&mut lossless, first.fault).and_then(|it| it.restart);
+        let restart =
+            losses::power_failure(&mut lossless, first.fault).and_then(|failure| failure.restart);
+
         let count =
             if self.run.overview.host().has_slow_start() { 1 } else { RESTART_DELAYS.len() };
         RESTART_DELAYS[..count].iter().any(|delay| {
             let failure = losses::power_failure(&mut lossless, first.fault).expect("it has losses");
-            failure.restart = restart.map(|it| Distribution::Constant(it.upper_bound() + *delay));
+            failure.restart =
+                restart.map(|downtime| Distribution::Constant(downtime.upper_bound() + *delay));
             self.trials.fails(&lossless)
         })
     }
@@ -250,18 +259,20 @@ impl<'a> LossCause<'a> {
     pub fn diagnose(&self, effort: DiagnosisEffort) -> Option<(CrashDiagnosis, Scenario)> {
         let all = steps::of_run(&self.run);
         let mut outages: Vec<(usize, NodeId)> =
-            self.losses.iter().rev().map(|it| (it.fault, it.node)).collect();
+            self.losses.iter().rev().map(|loss| (loss.fault, loss.node)).collect();
         outages.dedup();
         // Without a loss, only a single node can be blamed.
         if outages.is_empty() && self.scenario.cluster.size() == 1 {
-            outages.extend(
-                self.run.overview.power_losses.first().map(|it| (it.index as usize, it.node)),
-            );
+            let first = self.run.overview.power_losses.first();
+            outages.extend(first.map(|outage| (outage.index as usize, outage.node)));
         }
+
         let subjects =
             outages.into_iter().filter_map(|(fault, node)| self.subject(&all, fault, node));
         let mut subjects: Vec<ScenarioSubject<'_>> = subjects.collect();
-        subjects.sort_by_key(|subject| !subject.moments.iter().any(|it| it.is_reply));
+        // The nodes that have answered a client come first.
+        subjects.sort_by_key(|subject| !subject.moments.iter().any(|moment| moment.is_reply));
+
         // Each run of servers takes seconds.
         let count = if self.run.overview.host().has_slow_start() { 1 } else { NODES_MAX };
         subjects.into_iter().take(count).find_map(|subject| self.diagnose_node(subject, effort))
@@ -276,40 +287,49 @@ impl<'a> LossCause<'a> {
         node: NodeId,
     ) -> Option<ScenarioSubject<'a>> {
         let position = listed_outage(&self.run.overview.power_losses, fault, node)?;
-        let outages =
-            self.run.recording.trace.iter().filter(|it| matches!(it.fact, Fact::DiskLost { .. }));
-        let own = outages.take(position + 1).filter(|it| it.node == Some(node));
-        let (from, to) = own.fold((0, 0), |(_, last), event| (last, event.number));
-        let own = all.iter().filter(|(it, _)| it.node == node && (from..to).contains(&it.event));
+        let trace = &self.run.recording.trace;
+        let outages = trace.iter().filter(|event| matches!(event.fact, Fact::DiskLost { .. }));
+        let mut events = 0..0;
+        for outage in outages.take(position + 1).filter(|event| event.node == Some(node)) {
+            events = events.end..outage.number;
+        }
+
+        let own =
+            all.iter().filter(|(moment, _)| moment.node == node && events.contains(&moment.event));
         let (moments, steps): (Vec<StepMoment>, Vec<DiskStep>) = own.cloned().unzip();
+        if steps.is_empty() || steps.iter().any(|step| step.error.is_some()) {
+            return None;
+        }
+
         // At another step, a role such as `leader` may be another node.
         let mut scenario = self.scenario.clone();
         let span = self.run.overview.faults.iter().find(|span| span.index as usize == fault)?;
         let failure = losses::power_failure(&mut scenario, fault)?;
         failure.target = Target::of(&span.nodes);
         failure.loses.retain(|(node, _)| span.nodes.contains(node));
-        let is_sound = !steps.is_empty() && steps.iter().all(|step| step.error.is_none());
-        let trials = self.trials;
+
         let mode = SubjectMode::Diagnosis;
-        is_sound.then_some(ScenarioSubject { trials, scenario, fault, mode, moments, steps })
+        Some(ScenarioSubject { trials: self.trials, scenario, fault, mode, moments, steps })
     }
 
+    /// The mistake of the subject's node, and the scenario that shows it; `None` if the runs prove
+    /// no mistake.
     fn diagnose_node(
         &self,
         mut subject: ScenarioSubject<'_>,
         effort: DiagnosisEffort,
     ) -> Option<(CrashDiagnosis, Scenario)> {
-        let outage = (subject.fault, subject.moments[0].node);
-        let own = self.losses.iter().filter(|it| (it.fault, it.node) == outage);
-        let own: Vec<Loss> = own.map(|it| it.loss.clone()).collect();
+        let node = subject.moments[0].node;
+        let own = losses::of_node(&self.losses, subject.fault, node);
         let file_system = self.scenario.disk.file_system;
         let point = CrashPoint { steps: subject.steps.len(), file_system, added_sync: None };
         if !matches!(subject.test(&point, &own).verdict, StateVerdict::Failed(_)) {
             subject.mode = SubjectMode::DiagnosisAtMoment;
         }
         let mut diagnosis = diagnose(&subject, &point, &own)?;
-        // The other mistakes are concluded from the last step and the losses of one disk, which
-        // must then be all that matters.
+
+        // All mistakes but a missing sync are concluded from the last step and the losses of one
+        // disk, which must then be all that matters.
         let is_alone = own.len() == self.losses.len() && subject.mode == SubjectMode::Diagnosis;
         let is_proven = match diagnosis.finding.mistake {
             Mistake::MissingSync => true,
@@ -325,40 +345,51 @@ impl<'a> LossCause<'a> {
         if !is_proven {
             return None;
         }
+
         if effort == DiagnosisEffort::Whole {
             diagnosis = diagnosis.with_places(&subject);
         }
-        diagnosis.finding.explanation.extend(self.needs(Some(outage)));
+        diagnosis.finding.explanation.extend(self.describe_losses(Some((subject.fault, node))));
         let scenario = subject.scenario_at(&diagnosis.point, &diagnosis.losses);
         Some((diagnosis, scenario))
     }
 
     /// The sentence about the losses, except for those of one node in one fault; `None` if there
     /// are no others.
-    pub fn needs(&self, except: Option<(usize, NodeId)>) -> Option<String> {
-        let all = &self.run.overview.power_losses;
+    pub fn describe_losses(&self, except: Option<(usize, NodeId)>) -> Option<String> {
         let mut clauses = Vec::new();
         for own in
             self.losses.chunk_by(|one, next| (one.fault, one.node) == (next.fault, next.node))
         {
-            let (fault, node) = (own[0].fault, own[0].node);
-            let outage = listed_outage(all, fault, node).filter(|_| Some((fault, node)) != except);
-            let own: Vec<Loss> = own.iter().map(|it| it.loss.clone()).collect();
-            let own = outage.into_iter().flat_map(|it| loss_clauses(&all[it].loss.unsynced, &own));
+            let ListedLoss { fault, node, .. } = own[0];
+            let Some(outage) = outage_of(&self.run, &own[0]) else { continue };
+            if except == Some((fault, node)) {
+                continue;
+            }
+
             // A node may lose the same thing twice.
             let is_repeated =
                 self.losses.iter().any(|other| other.node == node && other.fault != fault);
-            let when = outage.filter(|_| is_repeated).map_or_else(String::new, |outage| {
-                format!(" ({})", format_duration(all[outage].at.since(Instant::ZERO)))
-            });
+            let when = if is_repeated {
+                format!(" ({})", format_duration(outage.at.since(Instant::ZERO)))
+            } else {
+                String::new()
+            };
+
             let name = self.scenario.cluster.name(node);
-            clauses.extend(own.map(|clause| format!("at {name}{when}, {clause}")));
+            for clause in loss_clauses(&outage.loss.unsynced, &losses::of_node(own, fault, node)) {
+                clauses.push(format!("at {name}{when}, {clause}"));
+            }
         }
-        let (count, also) = (clauses.len(), if except.is_some() { " also" } else { "" });
-        let noun = if count == 1 { "this loss".to_owned() } else { format!("{count} losses") };
-        clauses.truncate(NODES_MAX);
-        let among = if count > NODES_MAX { ", among them" } else { "" };
-        (count > 0)
-            .then(|| format!("The violation{also} needs {noun}{among}: {}.", clauses.join("; ")))
+
+        let noun = match clauses.len() {
+            0 => return None,
+            1 => "this loss".to_owned(),
+            count if count <= NAMED_LOSSES_MAX => format!("{count} losses"),
+            count => format!("{count} losses, among them"),
+        };
+        clauses.truncate(NAMED_LOSSES_MAX);
+        let also = if except.is_some() { " also" } else { "" };
+        Some(format!("The violation{also} needs {noun}: {}.", clauses.join("; ")))
     }
 }

@@ -35,7 +35,7 @@ pub struct Failure {
     /// The classes of the faults before its violation, such as `network` or `clock`.
     #[serde(default, skip_serializing_if = "SortedSet::is_empty")]
     pub faults: SortedSet<FaultClass>,
-    /// Those with which it still fails when reruns remove the others; `None` if none were made.
+    /// The classes of faults that remain after reduction; `None` if the failure was not reduced.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub needs: Option<SortedSet<FaultClass>>,
     /// Whether the run has no violation, though its scenario expects one.
@@ -55,12 +55,12 @@ pub struct Failure {
 }
 
 impl Failure {
-    /// The predicate for a number of such runs. One that only lacks its expected violation has not
-    /// failed in the usual sense.
+    /// The words that complete "3 runs ..." for these failures. A run that only lacks its expected
+    /// violation has not failed in the usual sense.
     #[must_use]
     #[doc(hidden)]
     pub fn predicate(failures: &[Self]) -> &'static str {
-        match failures.iter().filter(|it| it.lacks_violation).count() {
+        match failures.iter().filter(|failure| failure.lacks_violation).count() {
             0 => "failed",
             lacking if lacking == failures.len() => "had no violation",
             _ => "did not end as expected",
@@ -73,6 +73,7 @@ impl Failure {
         if !run.fails() {
             return None;
         }
+
         let base = Self {
             seed: run.seed,
             stopped: run.stopped.clone(),
@@ -80,6 +81,7 @@ impl Failure {
             replay: run.replay.clone(),
             ..Self::default()
         };
+
         let violations = violations_by_harm(run);
         let Some((worst, first_broken)) = violations.first().zip(first_broken(run)) else {
             let Expectation::Violation(checker) = &run.overview.expect else {
@@ -88,6 +90,7 @@ impl Failure {
             let cause = format!("no violation of {checker}");
             return Some(Self { checker: checker.clone(), cause, lacks_violation: true, ..base });
         };
+
         Some(Self {
             checker: worst.checker.clone(),
             severity: worst.severity(),
@@ -103,10 +106,9 @@ impl Failure {
 /// The first broken internal rule, preferably not an incidental one; if there is none, the first
 /// violation.
 pub(super) fn first_broken(run: &RunReport) -> Option<&ViolationReport> {
-    let violations = violations_by_harm(run).into_iter();
-    violations.min_by_key(|it| {
-        let is_incidental = it.property.category == Category::Incidental;
-        (it.severity() != Severity::InternalRule, is_incidental, it.at_ns)
+    violations_by_harm(run).into_iter().min_by_key(|violation| {
+        let is_incidental = violation.property.category == Category::Incidental;
+        (violation.severity() != Severity::InternalRule, is_incidental, violation.at_ns)
     })
 }
 
@@ -116,6 +118,11 @@ pub(super) fn violations_by_harm(run: &RunReport) -> Vec<&ViolationReport> {
     let mut violations: Vec<_> = run.conclusive_violations().collect();
     violations.sort_by_key(|violation| violation.severity().min(Severity::NoAnswer));
     violations
+}
+
+/// The violation that harms clients most.
+pub(super) fn worst_violation(run: &RunReport) -> Option<&ViolationReport> {
+    violations_by_harm(run).first().copied()
 }
 
 /// The scenario that replays this failing run of `scenario`, with its seed, drawn faults, ablations
@@ -131,6 +138,7 @@ pub fn failure_scenario(scenario: &Scenario, run: &RunReport) -> Option<Scenario
         // The replay must end at the same event.
         explicit.limits.events = Some(run.events.max(1));
     }
+
     // Paired runs do not matter for the replay.
     let explicit = Scenario {
         seed: run.seed,
@@ -139,7 +147,8 @@ pub fn failure_scenario(scenario: &Scenario, run: &RunReport) -> Option<Scenario
         skips_impossible_steps: explicit.steps.is_some(),
         ..explicit
     };
-    let id = match violations_by_harm(run).first() {
+
+    let id = match worst_violation(run) {
         Some(worst) => worst.failure_id(),
         // The run lacks the violation that its scenario expects.
         None => FailureId { checker: failure.checker, signature: None },
@@ -178,15 +187,21 @@ pub fn sanitize_file_name(scenario: &str) -> String {
 /// with the run's digest.
 #[must_use]
 pub fn file_name(run: &RunReport) -> String {
+    file_stem(run) + ".json"
+}
+
+/// The [`file_name`] without its extension.
+pub(crate) fn file_stem(run: &RunReport) -> String {
     let off: String =
         run.without.iter().flat_map(|pattern| ["-without-", pattern.as_str()]).collect();
     let mut name = format!("{}-seed-{}{off}", sanitize_file_name(&run.scenario), run.seed);
+
     if name.len() > NAME_MAX {
         let end = (0..=NAME_MAX).rev().find(|&end| name.is_char_boundary(end));
         name.truncate(end.expect("0 is a character boundary"));
         name = format!("{name}-{}", run.digest);
     }
-    name + ".json"
+    name
 }
 
 /// The file name of the record of a failing variation of this record.

@@ -1,5 +1,7 @@
-//! The losses of power failures as lists in a scenario.
+//! Converts between the data that the power failures of a run have lost, and the explicit lists of
+//! losses in a scenario.
 
+use elara_base::node::unsynced::Loss;
 use elara_base::primitives::ids::NodeId;
 use elara_crash_test::reduction::ListedLoss;
 use elara_run::report::{NodePowerLoss, RunReport};
@@ -14,23 +16,30 @@ pub(crate) fn power_failure(scenario: &mut Scenario, index: usize) -> Option<&mu
     }
 }
 
-/// The position in `all` of the outage to which the list of a fault applies: the node's first one.
+/// The position in `all` of the first outage that this fault has caused at this node. A fault may
+/// hit a node again, but its list of losses applies only to the first time.
 pub(crate) fn listed_outage(all: &[NodePowerLoss], fault: usize, node: NodeId) -> Option<usize> {
-    all.iter().position(|it| (it.index as usize, it.node) == (fault, node))
+    all.iter().position(|outage| outage.index as usize == fault && outage.node == node)
 }
 
 /// The losses of a run that its scenario could list, in order.
 pub(crate) fn of_run(scenario: &Scenario, run: &RunReport) -> Vec<ListedLoss> {
     let all = &run.overview.power_losses;
     let mut losses = Vec::new();
-    for (position, NodePowerLoss { index, node, loss, .. }) in all.iter().enumerate() {
-        let (fault, node) = (*index as usize, *node);
+    for (position, &NodePowerLoss { index, node, ref loss, .. }) in all.iter().enumerate() {
+        let fault = index as usize;
         let is_power_failure = matches!(scenario.faults[fault].fault, Fault::PowerFailure(_));
         if is_power_failure && listed_outage(all, fault, node) == Some(position) {
             losses.extend(loss.losses.iter().cloned().map(|loss| ListedLoss { fault, node, loss }));
         }
     }
     losses
+}
+
+/// The losses of one node in one power failure.
+pub(crate) fn of_node(losses: &[ListedLoss], fault: usize, node: NodeId) -> Vec<Loss> {
+    let own = losses.iter().filter(|listed| listed.fault == fault && listed.node == node);
+    own.map(|listed| listed.loss.clone()).collect()
 }
 
 /// The scenario in which power failures have these losses, and no others.
@@ -40,11 +49,8 @@ pub(crate) fn with_only(scenario: &Scenario, losses: &[ListedLoss]) -> Scenario 
         let Some(failure) = power_failure(&mut listed, index) else { continue };
         let cluster = &scenario.cluster;
         let nodes = failure.target.nodes(cluster).unwrap_or_else(|| cluster.nodes().collect());
-        let list = |node| {
-            let own = losses.iter().filter(|it| (it.fault, it.node) == (index, node));
-            (node, own.map(|it| it.loss.clone()).collect())
-        };
-        failure.loses = nodes.into_iter().map(list).collect();
+        failure.loses =
+            nodes.into_iter().map(|node| (node, of_node(losses, index, node))).collect();
     }
     listed
 }

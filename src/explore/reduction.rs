@@ -20,20 +20,19 @@ use elara_explanation::faults::why_no_effect;
 use elara_run::minimize::minimize;
 use elara_run::options::RunOptions;
 use elara_run::pool::Pool;
-use elara_run::report::{FaultOrigin, FaultSpan, RunRecording, RunReport};
+use elara_run::report::{FaultOrigin, FaultSpan, RunRecording, RunReport, ViolationReport};
 use elara_run::systems::System;
 use elara_run::{RunError, expand, run_valid};
 use elara_scenario::Scenario;
 use elara_simulation::world::fault::{Fault, FaultClass};
 use elara_simulation::world::nemesis::HealScope;
 
-use crate::diagnosis::event_cost;
-use crate::failure::{Failure, failure_scenario, file_name, violations_by_harm};
+use crate::failure::{Failure, failure_scenario, file_stem, worst_violation};
 use crate::shrink::explicit::fix_stream_ids;
 use crate::shrink::forms::{in_steps, mostly_waits};
 use crate::shrink::times::end_soon_after;
 use crate::shrink::{ShrinkError, ShrinkOptions, for_single_run, shrink_run};
-use crate::trials::{MakeCandidate, StopRequest, TrialBudget, Trials};
+use crate::trials::{MakeCandidate, StopRequest, TrialBudget, Trials, event_cost, has_script};
 
 /// The work for one failure, in events of nodes in Rust: about a second.
 const EVENTS: u64 = 2_000_000;
@@ -56,6 +55,7 @@ pub struct ReducedRun {
     pub was_stopped: bool,
     /// The number of faults before the violation in the original run.
     faults_before: usize,
+    /// The number of steps before shrinking; 0 if no steps were shrunk.
     steps_before: usize,
     reruns: u64,
     reruns_max: u64,
@@ -63,7 +63,7 @@ pub struct ReducedRun {
 
 /// The time of the worst violation of a run, in nanoseconds.
 fn violated_at(run: &RunReport) -> u64 {
-    violations_by_harm(run).first().map_or(0, |worst| worst.at_ns)
+    worst_violation(run).map_or(0, |worst| worst.at_ns)
 }
 
 /// The faults and the repairs that have begun by the worst violation of a run.
@@ -72,27 +72,22 @@ fn spans(run: &RunReport) -> impl Iterator<Item = &FaultSpan> {
     run.overview.faults.iter().filter(move |span| span.from.as_nanos() <= end)
 }
 
-/// The same without the repairs, and without faults that have had no effect.
-fn faults(run: &RunReport) -> impl Iterator<Item = &FaultSpan> {
+/// The faults that have taken effect by the worst violation of a run, without repairs.
+fn effective_faults(run: &RunReport) -> impl Iterator<Item = &FaultSpan> {
     spans(run)
         .filter(|span| !span.fault.is_repair() && why_no_effect(&run.overview, span).is_none())
 }
 
-/// The nodes that the recovery phase has switched off by then.
+/// The nodes that the recovery phase has switched off by the worst violation of a run.
 fn switched_off(run: &RunReport) -> impl Iterator<Item = &NodeId> {
     spans(run).filter(|span| span.origin == FaultOrigin::RecoveryPhase).flat_map(|span| &span.nodes)
-}
-
-/// The class of each fault by then.
-fn classes(run: &RunReport) -> impl Iterator<Item = FaultClass> {
-    faults(run).map(|span| span.fault.traits().class)
 }
 
 /// The classes of the faults before the worst violation of a run.
 pub(crate) fn fault_classes(run: &RunReport) -> SortedSet<FaultClass> {
     // Steps delay and lose messages.
     let of_steps = (step_count(run) > 0).then_some(FaultClass::Network);
-    classes(run).chain(of_steps).collect()
+    effective_faults(run).map(|span| span.fault.traits().class).chain(of_steps).collect()
 }
 
 fn step_count(run: &RunReport) -> usize {
@@ -109,15 +104,18 @@ impl ReducedRun {
         system: &dyn System,
         scenario: &Scenario,
         run: &RunReport,
-        (pool, stop): (Pool, &(dyn Fn() -> bool + Sync)),
+        pool: Pool,
+        stop: StopRequest<'_>,
     ) -> Result<Option<Self>, RunError> {
-        let worst = violations_by_harm(run).first().map(|worst| worst.failure_id());
+        let worst = worst_violation(run).map(ViolationReport::failure_id);
         let Some((worst, Failure { cause, .. })) = worst.zip(Failure::of(run)) else {
             return Ok(None);
         };
+
         let expanded = for_single_run(&expand(scenario, run));
         let mut listed = Scenario { seed: run.seed, without: run.without.clone(), ..expanded };
         fix_stream_ids(&mut listed);
+
         if run.overview.stop_at.is_some() && listed.steps.is_none() {
             // The reruns that pass must not take much longer than the one that has failed.
             let stopped = run.overview.scenario_time(Instant::from_nanos(run.virtual_ns));
@@ -126,12 +124,13 @@ impl ReducedRun {
             listed = end_soon_after(end)(&listed).unwrap_or(listed);
             listed.calm = listed.calm.min(listed.duration);
         }
+
         let reruns_max = match EVENTS / (run.events * event_cost(system)).max(1) {
             // The start of a server takes long, however few events it has.
             _ if run.overview.host().has_slow_start() => RERUNS_MIN,
             affordable => affordable.clamp(RERUNS_MIN, RERUNS_MAX),
         };
-        let faults_before = classes(run).count();
+        let faults_before = effective_faults(run).count();
         let best = Self {
             scenario: listed,
             run: run.clone(),
@@ -142,8 +141,8 @@ impl ReducedRun {
             reruns: 0,
             reruns_max,
         };
-        let has_script = system.description().other_hosts.iter().any(|host| host.is_script);
-        let keeps_stated = has_script || scenario.watch.is_some();
+
+        let keeps_stated = has_script(system) || scenario.watch.is_some();
         let budget = TrialBudget { runs: reruns_max, pool, ..TrialBudget::until(stop) };
         let mut reduced = Trials::scope(system, Some(&worst), budget, |trials| {
             let mut reducer = Reducer { trials, cause, keeps_stated, best };
@@ -155,7 +154,7 @@ impl ReducedRun {
             Self { reruns: trials.runs(), needs: fault_classes(&reducer.best.run), ..reducer.best }
         })?;
 
-        reduced.shrink_steps(system, (pool, stop))?;
+        reduced.shrink_steps(system, pool, stop)?;
         reduced.was_stopped = stop();
         if reduced.reruns == 0 || !reduced.make_record(system, scenario, &run.replay)? {
             return Ok(None);
@@ -167,10 +166,11 @@ impl ReducedRun {
     fn shrink_steps(
         &mut self,
         system: &dyn System,
-        (pool, stop): (Pool, StopRequest<'_>),
+        pool: Pool,
+        stop: StopRequest<'_>,
     ) -> Result<(), RunError> {
-        let found = violations_by_harm(&self.run)[0];
-        let listed = in_steps(system, (&self.scenario, &self.run), found, stop)?;
+        let found = worst_violation(&self.run).expect("the run fails");
+        let listed = in_steps(system, &self.scenario, &self.run, found, stop)?;
         let listed = listed.as_ref().map_or(&self.scenario, |(listed, _)| listed);
         let Some(steps) = &listed.steps else { return Ok(()) };
 
@@ -232,8 +232,7 @@ impl ReducedRun {
     /// A name for its file. The digest tells apart the settings of a sweep.
     #[must_use]
     pub fn file_name(&self) -> String {
-        let name = file_name(&self.run);
-        format!("{}-{:.6}.json", name.trim_end_matches(".json"), self.run.digest)
+        format!("{}-{:.6}.json", file_stem(&self.run), self.run.digest)
     }
 
     /// Its explanation, from a repetition with a trace.
@@ -243,23 +242,26 @@ impl ReducedRun {
         Some(Explanation { experiments: vec![self.sentence()], ..explanation })
     }
 
-    /// The experiment and its result.
+    /// The sentence that tells how this run differs from the original one.
     fn sentence(&self) -> String {
-        let (seed, before) =
-            (self.run.seed, count_of(self.faults_before as u64, "fault") + " before the violation");
+        let seed = self.run.seed;
+
+        // The number of reruns matters only if they are slow or were cut short.
         let stopped = if self.was_stopped { "stopped after " } else { "" };
-        // Cheap reruns are nobody's concern, but a reader may want to spend more of the others.
         let cost = if self.was_stopped || self.run.overview.host().has_slow_events() {
             format!(" ({stopped}{} of at most {})", count_of(self.reruns, "rerun"), self.reruns_max)
         } else {
             String::new()
         };
+
         if self.steps_before > 0 {
             let kept = step_count(&self.run);
             let all = count_of(self.steps_before as u64, "step");
             return format!("This is seed {seed}, shrunk from {all} to {kept}{cost}.");
         }
-        match classes(&self.run).count() {
+
+        let before = count_of(self.faults_before as u64, "fault") + " before the violation";
+        match effective_faults(&self.run).count() {
             0 => format!("This is seed {seed} without its {before}: it still fails{cost}."),
             kept if kept < self.faults_before => {
                 format!(
@@ -273,6 +275,7 @@ impl ReducedRun {
     }
 }
 
+/// The search for a run with fewer faults.
 struct Reducer<'a> {
     trials: &'a Trials<'a>,
     /// The cause that a rerun must have: its first broken rule.
@@ -295,31 +298,36 @@ impl Reducer<'_> {
         }
     }
 
-    /// Tries no faults, and then each class alone, that of the latest fault first.
+    /// Tries no faults, and then each class alone, beginning with the class of the latest fault.
     fn remove_classes(&mut self) {
-        let (scenario, run) = (self.best.scenario.clone(), self.best.run.clone());
+        let scenario = self.best.scenario.clone();
+        let run = &self.best.run;
+
         let mut classes: Vec<FaultClass> = Vec::new();
-        for span in faults(&run) {
+        for span in effective_faults(run) {
             classes.retain(|known| *known != span.fault.traits().class);
             classes.insert(0, span.fault.traits().class);
         }
-        let of_classes = |kept: &[FaultClass]| -> Vec<u32> {
-            let is_kept = |fault: &Fault| {
-                kept.contains(&fault.traits().class) || fault.is_repair() && !kept.is_empty()
-            };
-            spans(&run).filter(|span| is_kept(&span.fault)).map(|span| span.index).collect()
-        };
-        // Half of the reruns are left for the single faults.
-        let alone =
-            classes.chunks(1).filter(|_| classes.len() > 1).take(self.best.reruns_max as usize / 2);
-        let lists: Vec<Vec<u32>> = [&[][..]].into_iter().chain(alone).map(of_classes).collect();
+
+        let mut lists = vec![Vec::new()];
+        if classes.len() > 1 {
+            // Half of the reruns are left for the single faults.
+            classes.truncate(self.best.reruns_max as usize / 2);
+            for class in classes {
+                let is_kept = |fault: &Fault| fault.traits().class == class || fault.is_repair();
+                let kept = spans(run).filter(|span| is_kept(&span.fault));
+                lists.push(kept.map(|span| span.index).collect());
+            }
+        }
         self.keep_first_list(&scenario, lists.len(), &|index| lists[index].clone());
     }
 
+    /// Removes halves of the remaining faults, then quarters, and so on down to single ones.
     fn remove_single_faults(&mut self) {
         let scenario = self.best.scenario.clone();
         let listed = spans(&self.best.run).filter(|span| span.origin == FaultOrigin::Schedule);
         let mut all: Vec<u32> = listed.map(|span| span.index).collect();
+
         // `minimize` removes from the end, and the earliest faults are the likeliest to be idle.
         all.reverse();
         minimize(all.len(), &mut |count, list| {
@@ -354,14 +362,16 @@ impl Reducer<'_> {
         let valid = |index| make(index).filter(|candidate| candidate.validate().is_ok());
         let stop_at = self.best.run.overview.stop_at.clone();
         let options = RunOptions { stop_at, ..RunOptions::default() };
+
         let (index, (candidate, run)) =
-            self.trials.first((count, &valid), &options, |candidate, run, _| {
+            self.trials.first(count, &valid, &options, |candidate, run, _| {
                 Ok(self.is_alike(&run).then_some((candidate, run)))
             })?;
 
         // A rerun may fail later than the best one, and so after more faults.
-        if classes(&run).count() <= classes(&self.best.run).count() {
-            (self.best.scenario, self.best.run) = (candidate, run);
+        if effective_faults(&run).count() <= effective_faults(&self.best.run).count() {
+            self.best.scenario = candidate;
+            self.best.run = run;
         }
         Some(index)
     }
@@ -374,7 +384,7 @@ impl Reducer<'_> {
             return false;
         }
 
-        let worst = violations_by_harm(run).first().map(|worst| worst.failure_id());
+        let worst = worst_violation(run).map(ViolationReport::failure_id);
         worst.as_ref() == self.trials.failure
             && Failure::of(run).is_some_and(|failure| failure.cause == self.cause)
     }

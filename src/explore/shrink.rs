@@ -46,7 +46,6 @@ mod passes;
 pub(crate) mod roles;
 mod runner;
 pub(crate) mod simplify;
-mod size;
 mod slow;
 mod steps;
 pub(crate) mod times;
@@ -62,16 +61,15 @@ use elara_run::minimize;
 use elara_run::options::RunOptions;
 use elara_run::pool::Pool;
 use elara_run::repeat::{Repeater, Repetition};
-use elara_run::report::{RunReport, StopCause, ViolationReport, ViolationStatus};
+use elara_run::report::{FaultOrigin, RunReport, StopCause, ViolationReport, ViolationStatus};
 use elara_run::systems::System;
 use elara_run::{expand, run_valid};
 use elara_scenario::Scenario;
 use elara_scenario::expectations::{Expectation, RecordedFailure};
 pub use error::ShrinkError;
-pub use size::Size;
 
 use crate::diagnosis::{DiagnosisEffort, add_diagnosis};
-use crate::failure::{file_name, violations_by_harm};
+use crate::failure::{file_stem, violations_by_harm};
 use crate::shrink::explained::{ExplainedRun, explain_run};
 use crate::shrink::harsher::FaultOrigins;
 use crate::shrink::runner::{CandidateRunner, FailingRun, violation_by};
@@ -119,6 +117,47 @@ impl Default for ShrinkOptions<'_> {
             command: String::new(),
             stop: &|| false,
             watch: &|_| {},
+        }
+    }
+}
+
+/// The size of a run: the measures by which a shrunk run is compared with the original one.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Size {
+    /// The number of faults in the schedule, or among the steps.
+    pub faults: usize,
+    /// The number of steps, if the run is stepped.
+    pub steps: Option<usize>,
+    /// The number of operations in the script; without a script, those that clients invoked before
+    /// the final reads.
+    pub operations: usize,
+    /// The number of clients.
+    pub clients: u32,
+    /// The number of nodes.
+    pub nodes: usize,
+    /// The virtual time of the run, in nanoseconds.
+    pub virtual_ns: u64,
+    /// The number of events.
+    pub events: u64,
+}
+
+impl Size {
+    fn of(scenario: &Scenario, run: &RunReport) -> Self {
+        // A client may retry an operation many times, but the script has it once.
+        let script = scenario.workload.script.as_ref();
+        let unlisted = run.overview.faults.iter().filter(|span| {
+            matches!(span.origin, FaultOrigin::Step | FaultOrigin::Script)
+                && !span.fault.is_repair()
+        });
+
+        Self {
+            faults: scenario.faults.len() + unlisted.count(),
+            steps: scenario.steps.as_ref().map(Vec::len),
+            operations: script.map_or_else(|| run.invoked().count(), Vec::len),
+            clients: lists::client_count(scenario),
+            nodes: scenario.cluster.size(),
+            virtual_ns: run.virtual_ns,
+            events: run.events,
         }
     }
 }
@@ -220,7 +259,7 @@ pub(crate) fn shrink_run(
     may_change_form: bool,
 ) -> Result<Shrunk, ShrinkError> {
     scenario.validate().map_err(|error| ShrinkError::Run(error.into()))?;
-    let recorded = scenario.failure.as_ref().map(|failure| failure.id.checker.clone());
+
     let Scenario { calm, skips_impossible_steps, .. } = *scenario;
     let drawing = Scenario { calm, skips_impossible_steps, ..for_single_run(scenario) };
     let options_with_history = RunOptions { keep_history: true, ..RunOptions::default() };
@@ -228,6 +267,7 @@ pub(crate) fn shrink_run(
     if original.was_stopped_by(StopCause::Interrupted) {
         return Err(ShrinkError::Stopped);
     }
+
     let mut start = for_single_run(&expand(&drawing, &original));
     // A new failure must not shrink to a known one. But a known one alone can be shrunk too.
     if !std::mem::take(&mut original.known).is_empty() {
@@ -236,26 +276,29 @@ pub(crate) fn shrink_run(
             violation.status = ViolationStatus::Counts;
         }
     }
+
     let violated = violated_checkers(&original);
+    let recorded = scenario.failure.as_ref().map(|failure| failure.id.checker.clone());
     let requested = options.checker.clone().or(recorded);
     let checkers = requested.clone().map_or_else(|| violated.clone(), |checker| vec![checker]);
     let before = Size::of(&start, &original);
-    let name = file_name(&original);
+    let stem = file_stem(&original);
 
     if may_change_form
         && let Some(found) = checkers.first().and_then(|first| violation_by(&original, first))
-        && let Some(better) = forms::better_form(system, (&start, &original), found, options.stop)?
+        && let Some(better) = forms::better_form(system, &start, &original, found, options.stop)?
     {
         (start, original) = better;
     }
 
     for checker in &checkers {
         let Some(best) =
-            FailingRun::original((system, &start), &mut original, checker, options.stop)?
+            FailingRun::original(system, &start, &mut original, checker, options.stop)?
         else {
             continue;
         };
         let failure = violation_by(&best.report, checker).expect("the run fails").failure_id();
+
         // The original run is the first.
         let runs = options.runs_max.saturating_sub(1);
         let budget = TrialBudget { runs, pool: options.pool, ..TrialBudget::until(options.stop) };
@@ -263,12 +306,13 @@ pub(crate) fn shrink_run(
             let Some(runner) = CandidateRunner::new(trials, &best, options)? else {
                 return Ok(None);
             };
-            let mut shrinker = Shrinker::new(runner, (&start, &original), best, &name, options);
+            let mut shrinker = Shrinker::new(runner, &start, &original, best, &stem, options);
             shrinker.show_progress();
             passes::run_all(&mut shrinker, system);
             shrinker.runner.check_errors()?;
             shrinker.finish(system, &violated, before).map(Some)
         })??;
+
         if let Some(mut shrunk) = shrunk {
             let failure = shrunk.scenario.failure.as_mut().expect("it is a record");
             failure.origin = scenario.origin_settings();
@@ -308,6 +352,11 @@ fn violated_checkers(report: &RunReport) -> Vec<String> {
     violations_by_harm(report).into_iter().map(|violation| violation.checker.clone()).collect()
 }
 
+/// The number of operations in the script; 0 without a script.
+fn script_length(scenario: &Scenario) -> usize {
+    scenario.workload.script.as_ref().map_or(0, Vec::len)
+}
+
 /// A simplification of a scenario; `None` if it changes nothing or is impossible.
 type ScenarioEdit = Box<dyn Fn(&Scenario) -> Option<Scenario> + Sync>;
 
@@ -329,23 +378,23 @@ struct Shrinker<'a> {
     best: FailingRun,
     /// The number of seeds to try each candidate with.
     seeds: u64,
-    /// The limit of that number, for all passes.
+    /// The limit of `seeds`, whatever a pass asks for.
     seeds_max: u64,
     file_name: String,
     options: &'a ShrinkOptions<'a>,
 }
 
 impl<'a> Shrinker<'a> {
-    /// `run` is that of the `original` scenario with all checkers, and `name` its file name.
+    /// `run` is the run of the `original` scenario with all checkers, and `stem` its [`file_stem`].
     fn new(
         mut runner: CandidateRunner<'a>,
-        (original, run): (&'a Scenario, &RunReport),
+        original: &'a Scenario,
+        run: &RunReport,
         best: FailingRun,
-        name: &str,
+        stem: &str,
         options: &'a ShrinkOptions<'a>,
     ) -> Self {
         runner.limit_events(run.events);
-        let stem = name.strip_suffix(".json").unwrap_or(name);
         let file_name = format!("{stem}-{}.json", runner.checker());
         let origins = FaultOrigins::of(original);
         Self { original, origins, runner, best, seeds: 1, seeds_max: u64::MAX, file_name, options }
@@ -370,6 +419,11 @@ impl<'a> Shrinker<'a> {
         self.report().overview.scenario_time(Instant::from_nanos(self.violation().at_ns))
     }
 
+    /// Tries one change, and keeps it if the scenario still fails. Returns whether it did.
+    fn apply(&mut self, change: impl Fn(&mut Scenario) + Sync + 'static) -> bool {
+        self.apply_all(vec![edit(change)])
+    }
+
     /// Tries each edit in order, and keeps those with which the scenario still fails. Returns
     /// whether it kept any.
     #[expect(clippy::needless_pass_by_value, reason = "each caller makes its list for this call")]
@@ -385,15 +439,18 @@ impl<'a> Shrinker<'a> {
 
     /// Like [`apply_all`](Self::apply_all), but first tries all edits in one run.
     fn apply_together(&mut self, edits: Vec<ScenarioEdit>) -> bool {
-        let all = edits.iter().fold(self.best().clone(), |it, edit| edit(&it).unwrap_or(it));
-        self.keep_first([all]) || self.apply_all(edits)
+        let mut combined = self.best().clone();
+        for edit in &edits {
+            combined = edit(&combined).unwrap_or(combined);
+        }
+        self.keep_first([combined]) || self.apply_all(edits)
     }
 
     /// Keeps the first of these scenarios that still fails, unless the best one comes before.
     /// Returns whether there is one.
     fn keep_first(&mut self, candidates: impl IntoIterator<Item = Scenario>) -> bool {
         let mut distinct = Vec::new();
-        for candidate in candidates.into_iter().take_while(|it| it != self.best()) {
+        for candidate in candidates.into_iter().take_while(|candidate| candidate != self.best()) {
             if !distinct.contains(&candidate) {
                 distinct.push(candidate);
             }
@@ -406,17 +463,22 @@ impl<'a> Shrinker<'a> {
         self.first_failing(edits.len(), &|scenario, index| edits[index](scenario)).is_some()
     }
 
-    /// Removes as many of `len` items as possible. `keep` reduces a scenario to the given indices.
+    /// Removes as many items of a list as possible. `store` puts a shorter list into a scenario.
     /// Returns whether it removed any.
-    fn minimize(&mut self, len: usize, keep: impl Fn(&mut Scenario, &[usize]) + Sync) -> bool {
-        let kept = minimize::minimize(len, &mut |count, list| {
+    fn minimize<T: Clone + Sync>(
+        &mut self,
+        items: &[T],
+        store: impl Fn(&mut Scenario, Vec<T>) + Sync,
+    ) -> bool {
+        let kept = minimize::minimize(items.len(), &mut |count, list| {
             self.first_failing(count, &|scenario, index| {
+                let kept = list(index).into_iter().map(|position| items[position].clone());
                 let mut smaller = scenario.clone();
-                keep(&mut smaller, &list(index));
+                store(&mut smaller, kept.collect());
                 Some(smaller)
             })
         });
-        kept.len() < len
+        kept.len() < items.len()
     }
 
     /// Makes the first failing candidate the new best, and returns its index. Each candidate is
@@ -430,27 +492,34 @@ impl<'a> Shrinker<'a> {
         let others = (1..).filter(|seed| *seed != best.seed);
         let seed_count = self.seeds.min(self.seeds_max) as usize;
         let seeds: Vec<u64> = [best.seed].into_iter().chain(others).take(seed_count).collect();
+
         let with_seed = |index: usize| {
-            // Edits know nothing of roles. There are some only if the failure needs them.
-            let is_valid = |it: &Scenario| it.cluster.roles.is_empty() || it.validate().is_ok();
-            let candidate = make(best, index / seeds.len()).filter(is_valid)?;
+            let candidate = make(best, index / seeds.len())?;
+            // Edits ignore named roles, and may break them. Roles remain only if the failure needs
+            // them.
+            if !candidate.cluster.roles.is_empty() && candidate.validate().is_err() {
+                return None;
+            }
             Some(Scenario { seed: seeds[index % seeds.len()], ..candidate })
         };
-        let found = self.runner.first_failing(count * seeds.len(), &with_seed);
-        let index = found.map(|(index, failing)| {
-            let index = index / seeds.len();
+
+        let mut kept = None;
+        if let Some((index, failing)) = self.runner.first_failing(count * seeds.len(), &with_seed) {
             self.origins.follow(&self.best.scenario.faults, &failing.scenario.faults);
             self.best = failing;
-            index
-        });
+            kept = Some(index / seeds.len());
+        }
         self.show_progress();
-        index
+        kept
     }
 
     fn show_progress(&self) {
-        let (runs, best, file_name) = (self.runner.runs(), self.best(), &self.file_name);
-        let size = Size::of(best, self.report());
-        (self.options.watch)(ShrinkProgress { runs, size, best, file_name });
+        (self.options.watch)(ShrinkProgress {
+            runs: self.runner.runs(),
+            size: Size::of(self.best(), self.report()),
+            best: self.best(),
+            file_name: &self.file_name,
+        });
     }
 
     /// Runs the best scenario as a replay would, and records the failure.
@@ -464,12 +533,14 @@ impl<'a> Shrinker<'a> {
         let failure = self.violation().failure_id();
         let checker = failure.checker.clone();
         let mut scenario = self.best.scenario.clone();
+
         let traced = RunOptions { keep_trace: true, ..RunOptions::default().explained() };
         let (Repetition::Same(report) | Repetition::CutShort(report)) =
             Repeater::new(system, &scenario).repeat(&mut self.best.report, &traced)?
         else {
             return Err(ShrinkError::NotDeterministic(Box::new(self.best.report)));
         };
+
         let budget =
             TrialBudget { pool: self.options.pool, ..TrialBudget::until(self.options.stop) };
         let variations =
@@ -484,6 +555,7 @@ impl<'a> Shrinker<'a> {
             variations,
             ..RecordedFailure::default()
         });
+
         let ExplainedRun { report, mut explanation } = explain_run(&scenario, report, &checker)?;
         let effort = (DiagnosisEffort::Whole, self.options.stop);
         let finding = add_diagnosis(system, &scenario, &report, &mut explanation, effort)?;
@@ -493,6 +565,7 @@ impl<'a> Shrinker<'a> {
         scenario.about =
             [explanation.summary(), explanation.experiments.clone()].concat().join(" ");
         scenario.inputs = record_inputs(&report);
+
         let after = Size::of(&scenario, &report);
         let also = violated.iter().filter(|name| **name != checker).cloned().collect();
         let runs = self.runner.runs();

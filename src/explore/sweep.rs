@@ -35,6 +35,7 @@ use crate::reduction::ReducedRun;
 use crate::seeds::{Seeds, Shard};
 use crate::summary::{CheckerRuns, Stopped, SweepReport};
 
+/// One seed in this many is run twice, to check determinism.
 const RERUN_ONE_IN: u64 = 20;
 
 /// A sweep stops if its first runs, this many, have all failed in their set-up.
@@ -136,14 +137,18 @@ pub fn sweep_with_observer(
     let queue =
         SeedQueue::new(options.seeds, options.shard.unwrap_or(Shard::WHOLE), &options.remembered);
     let mut report = empty_report(system, scenario, options);
+
     let stop = observer.stop;
-    // The failures that have been found, and wait for the runs before them.
+    // Failing runs wait here until all earlier runs are consumed, so that an early end of the sweep
+    // does not lose them.
     let waiting = Mutex::new(SortedMap::new());
     let lock = || waiting.lock().expect("nothing panics under this lock");
     let work = |position| {
         let finished = run_at(system, scenario, options, queue.run_at(position), stop)?;
-        if let Some(failing) = finished.as_ref().filter(|finished| finished.run.fails()) {
-            lock().insert(position, failing.clone());
+        if let Some(finished) = &finished
+            && finished.run.fails()
+        {
+            lock().insert(position, finished.clone());
         }
         ControlFlow::Continue(finished)
     };
@@ -154,37 +159,45 @@ pub fn sweep_with_observer(
     // If the machine fails in a rerun, the failure is still reported, but the sweep ends.
     let mut rerun_error = None;
     let mut consume = |finished: FinishedRun| {
-        failed_setups += u64::from(has_failed_setup(&finished.run));
+        if has_failed_setup(&finished.run) {
+            failed_setups += 1;
+        }
+
         let mut failure = Failure::of(&finished.run);
-        let ended = EndedRun {
+        (observer.ended)(EndedRun {
             run: &finished.run,
             failure: failure.as_mut(),
             runs: queue.runs(),
             usage: finished.usage,
-        };
-        (observer.ended)(ended);
-        // Remembered failures do not count, so that the sweep goes on to find others.
-        new_failures +=
-            u64::from(failure.is_some() && !options.remembered.contains(&finished.queued.seed));
+        });
+
         if let Some(failure) = &mut failure {
+            // Remembered failures do not count, so that the sweep goes on to find others.
+            if !options.remembered.contains(&finished.queued.seed) {
+                new_failures += 1;
+            }
             samples.offer(failure, |failure| {
                 let run = finished.run.clone();
                 if !options.reduces || failure.lacks_violation || run.difference.is_some() {
                     return (run, None);
                 }
-                let is_stopped = || stop().is_some();
-                let reduced = ReducedRun::of(system, scenario, &run, (options.pool, &is_stopped));
+
+                let reduced =
+                    ReducedRun::of(system, scenario, &run, options.pool, &|| stop().is_some());
                 let reduced = reduced.unwrap_or_else(|error| {
                     rerun_error = Some(error);
                     None
                 });
-                let finished = reduced.as_ref().filter(|reduced| !reduced.was_stopped);
-                let needs = finished.map(|reduced| reduced.needs.clone());
-                failure.needs = needs.or_else(|| failure.faults.is_empty().then(SortedSet::new));
+                failure.needs = match &reduced {
+                    Some(reduced) if !reduced.was_stopped => Some(reduced.needs.clone()),
+                    _ if failure.faults.is_empty() => Some(SortedSet::new()),
+                    _ => None,
+                };
                 (run, reduced)
             });
         }
         record(&mut report, finished, failure);
+
         if let Some(error) = rerun_error.take() {
             return ControlFlow::Break(Err(error));
         }
@@ -211,21 +224,35 @@ pub fn sweep_with_observer(
     }
 
     report.checkers.retain(|_, runs| runs.held + runs.failed + runs.nothing_to_check > 0);
+    let explanation_error = add_causes(system, scenario, &mut report, samples);
+    conclude(report, &queue, rerun_error.or(explanation_error), end)
+}
+
+/// Groups the failures by cause, and reruns the example of each group to explain it. Returns the
+/// first error of such a rerun. An example that cannot be rerun keeps the checkers' own words.
+fn add_causes(
+    system: &dyn System,
+    scenario: &Scenario,
+    report: &mut SweepReport,
+    mut samples: Samples<(RunReport, Option<ReducedRun>)>,
+) -> Option<RunError> {
+    let mut first_error = None;
     let mut failures = std::mem::take(&mut report.failures);
-    report.causes = group(&mut failures, options.shard.is_some(), |example| {
+    report.causes = group(&mut failures, report.shard.is_some(), |example| {
         let (mut run, mut reduced) = samples.take(example).expect("an example is in its sample");
         let account = Account::repeating(system, scenario, &mut run, reduced.as_mut());
         let account = account.unwrap_or_else(|error| {
-            rerun_error.get_or_insert(error);
+            first_error.get_or_insert(error);
             Account::of(&run, None)
         });
+
         report.add_difference(&run);
         report.reduced.extend(reduced.map(|reduced| (run.seed, reduced)));
         report.examples.insert(run.seed, run);
         account
     });
     report.failures = failures;
-    conclude(report, &queue, rerun_error, end)
+    first_error
 }
 
 fn has_failed_setup(run: &RunReport) -> bool {
@@ -244,9 +271,8 @@ fn conclude(
     // If the last run reaches the limit, the sweep is complete, not stopped.
     let is_complete = report.runs + report.remembered.runs == queue.runs();
     match (end.break_value().transpose(), rerun_error) {
-        (Ok(stopped), None) => {
-            Ok(SweepReport { stopped: stopped.filter(|_| !is_complete), ..report })
-        }
+        (Ok(_), None) if is_complete => Ok(report),
+        (Ok(stopped), None) => Ok(SweepReport { stopped, ..report }),
         (Err(error), _) | (_, Some(error)) => {
             report.stopped = Some(Stopped::Error);
             Err(AbortedSweep { error, report: Box::new(report) })
@@ -254,6 +280,8 @@ fn conclude(
     }
 }
 
+/// The report before the first run. It already lists the checkers and coverage points that are
+/// declared, so that it can tell which of them no run reaches.
 fn empty_report(system: &dyn System, scenario: &Scenario, options: &SweepOptions) -> SweepReport {
     let description = system.description();
     let coverage_points = description.reachable_coverage_points().map(str::to_owned);
@@ -263,6 +291,7 @@ fn empty_report(system: &dyn System, scenario: &Scenario, options: &SweepOptions
         let runs = CheckerRuns { is_declared: true, ..CheckerRuns::default() };
         ((*checker).to_owned(), runs)
     });
+
     SweepReport {
         elara: env!("CARGO_PKG_VERSION").to_owned(),
         scenario: scenario.name.clone(),
@@ -285,6 +314,7 @@ fn empty_report(system: &dyn System, scenario: &Scenario, options: &SweepOptions
 struct FinishedRun {
     queued: QueuedRun,
     run: RunReport,
+    /// Whether the run was repeated to its end, to check determinism.
     was_compared: bool,
     usage: Option<ProcessorUsage>,
 }
@@ -314,6 +344,7 @@ fn run_at(
     }
 }
 
+/// Runs one seed, and repeats it if it is among those that check determinism.
 fn run_queued(
     system: &dyn System,
     scenario: &Scenario,
@@ -322,13 +353,13 @@ fn run_queued(
     stop: &(dyn Fn() -> bool + Sync),
 ) -> Result<FinishedRun, RunError> {
     let seed = queued.seed;
-    let without = options.without.clone();
     let run_options = RunOptions {
         seed: Some(seed),
-        without,
+        without: options.without.clone(),
         stops_at_wrong_answer: options.stops_runs_early,
         ..RunOptions::default()
     };
+
     let is_repeated = is_run_twice(seed) || options.repeats_first && seed == options.seeds.from;
     let run = || {
         let (run, usage) = measure_usage(|| run_until(system, scenario, &run_options, stop));
@@ -336,11 +367,13 @@ fn run_queued(
         if !options.command.is_empty() {
             run.replay = format!("{} --seed {seed}", options.command);
         }
+
         let repeater = Repeater { system, scenario, stop };
         let was_compared = is_repeated
             && !matches!(repeater.repeat(&mut run, &run_options)?, Repetition::CutShort(_));
         Ok(FinishedRun { queued, run, was_compared, usage })
     };
+
     catch_unwind(AssertUnwindSafe(run))
         .unwrap_or_else(|panic| panic!("the run of seed {seed} panicked: {}", panic_text(&*panic)))
 }
@@ -350,16 +383,23 @@ pub(crate) fn is_run_twice(seed: u64) -> bool {
     Digest::of(&("run twice", seed)).is_multiple_of(RERUN_ONE_IN)
 }
 
+/// Adds a run to the report.
 fn record(report: &mut SweepReport, finished: FinishedRun, failure: Option<Failure>) {
     if finished.queued.in_range {
         report.add_run(&finished.run);
     } else {
         report.remembered.runs += 1;
-        report.remembered.failures += u64::from(failure.is_some());
+        if failure.is_some() {
+            report.remembered.failures += 1;
+        }
     }
-    report.run_twice += u64::from(finished.was_compared);
+
+    if finished.was_compared {
+        report.run_twice += 1;
+    }
     report.fingerprint.add(&fingerprint(&finished.run));
     report.add_problems(&finished.run);
+
     if let Some(failure) = failure {
         report.add_failure(failure);
         report.first_failure.get_or_insert_with(|| Box::new(finished.run));

@@ -26,6 +26,7 @@ use elara_scenario::expectations::Expectation;
 use elara_scenario::{Scenario, seed};
 
 use crate::seeds::Seeds;
+use crate::summary::UnknownReason;
 use crate::sweep::{AbortedSweep, SweepObserver, SweepOptions, is_run_twice, sweep_with_observer};
 pub use crate::testing::counterexample::ShrinkBudget;
 use crate::testing::counterexample::explain_run;
@@ -97,6 +98,7 @@ pub fn expect_ok_on(system: &dyn System, scenario: &Scenario, seeds: RangeInclus
         assert!(run.as_expected, "seed {seed} is unknown: {}", run.unknown_because.join("; "));
         return;
     }
+
     let (from, to) = seeds.into_inner();
     assert!(from <= to, "the range of seeds is empty, so the test would run nothing");
     let scenario = &expecting_ok(scenario);
@@ -106,6 +108,7 @@ pub fn expect_ok_on(system: &dyn System, scenario: &Scenario, seeds: RangeInclus
         failures_max: NonZeroU64::new(1),
         ..SweepOptions::default()
     };
+
     let name = &scenario.name;
     let mut observer = SweepObserver { stop: &|| None, ended: &mut |_| {} };
     let mut report = match sweep_with_observer(system, scenario, &options, &mut observer) {
@@ -126,9 +129,10 @@ pub fn expect_ok_on(system: &dyn System, scenario: &Scenario, seeds: RangeInclus
     }
     let runs = report.runs;
     if let Some((text, reason)) = report.doubts().next() {
-        let (unknown, seed) = (reason.runs, reason.first_seed);
+        let UnknownReason { runs: unknown, first_seed: seed, .. } = reason;
         panic!("{unknown} of {runs} runs of {name} are unknown, with seed {seed} first: {text}");
     }
+
     let is_unreached = |name: &&str| report.checkers.get(*name).is_some_and(|runs| runs.held == 0);
     expect_reached(&coverage_points(system).filter(is_unreached).collect::<Vec<_>>(), runs);
 }
@@ -148,6 +152,7 @@ pub fn hold(
     let scenario = &expecting_ok(record.as_ref().unwrap_or(scenario));
     let options = &RunOptions::default();
     let cannot_run = |error| format!("cannot run {}: {error}", scenario.name);
+
     let is_replay = chosen_seed().is_some();
     let run = if is_replay {
         run_explained(system, scenario, options, &|| false)
@@ -158,6 +163,7 @@ pub fn hold(
     if !is_replay && is_run_twice(run.seed) {
         Repeater::new(system, scenario).repeat(&mut run, options).map_err(cannot_run)?;
     }
+
     match (run.fails(), &run.difference) {
         (true, _) => Err(counterexample::report(system, scenario, run, budget)),
         (_, Some(difference)) => Err(not_deterministic(system, run.seed, difference)),
@@ -171,8 +177,8 @@ fn expecting_ok(scenario: &Scenario) -> Scenario {
 }
 
 fn not_deterministic(system: &dyn System, seed: u64, difference: &str) -> String {
-    let notice = system.machine_notice().map(|it| format!("\nnotice: {it}")).unwrap_or_default();
-    format!("{}{notice}", difference_notice(seed, difference))
+    let notice = system.machine_notice().map(|notice| format!("\nnotice: {notice}"));
+    difference_notice(seed, difference) + &notice.unwrap_or_default()
 }
 
 /// The names of the invariants that must be true sometimes.
@@ -210,6 +216,7 @@ pub fn chosen_seed() -> Option<u64> {
     Some(seed.unwrap_or_else(|| panic!("{SEED_VARIABLE} must be {}", seed::EXPECTED)))
 }
 
+/// The file that `ELARA_RECORD` names.
 fn chosen_record() -> Option<String> {
     let file = env::var_os(RECORD_VARIABLE).filter(|file| !file.is_empty())?;
     Some(file.to_string_lossy().into_owned())
@@ -226,11 +233,13 @@ pub fn replay_on(system: &dyn System, file: &str) -> RunReport {
     let scenario = load_for(system, file);
     let recorded = scenario.failure.as_ref();
     let recorded = recorded.unwrap_or_else(|| panic!("{file} is not a recorded failure"));
+
     let replayed = run_on(system, &scenario, &RunOptions::default()).and_then(|mut run| {
         let mismatch = Repeater::new(system, &scenario).replay_mismatch(&mut run, recorded)?;
         Ok((run, mismatch))
     });
     let (mut run, mismatch) = replayed.unwrap_or_else(|error| panic!("cannot run {file}: {error}"));
+
     if let Some(reason) = mismatch {
         let mut now = match run.verdict {
             RunVerdict::Violation => explain_run(system, &scenario, &mut run, None),

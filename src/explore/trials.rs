@@ -1,8 +1,8 @@
 //! Runs the candidates of a search: scenarios that may or may not have a known failure.
 //!
 //! Shrinking, reduction, diagnosis and variations make their own candidates, and add their own
-//! conditions. What they share is here: the test for the same failure, the budget, the cache, and
-//! the order of parallel results.
+//! conditions. This module has their common parts: the test for the same failure, the budget, the
+//! cache, and the order of parallel results.
 //!
 //! No result depends on the number of threads. Candidates run in parallel, but they are counted and
 //! cached in their order. Those after the one that ends a search are cancelled and forgotten.
@@ -29,6 +29,20 @@ pub(crate) type StopRequest<'a> = &'a (dyn Fn() -> bool + Sync);
 
 /// Makes the candidate with this index; `None` if there is none.
 pub(crate) type MakeCandidate<'a> = &'a (dyn Fn(usize) -> Option<Scenario> + Sync);
+
+/// The processor time of an event of a real program, roughly, in events of a node in Rust.
+const PROGRAM_EVENT_COST: u64 = 20;
+
+/// The processor time of an event of this system, in events of a node in Rust.
+pub(crate) fn event_cost(system: &dyn System) -> u64 {
+    if system.description().host.has_slow_events() { PROGRAM_EVENT_COST } else { 1 }
+}
+
+/// Whether a test script runs beside the nodes. Its assertions may rely on all that the scenario
+/// states, even on its faults, so candidates must keep that.
+pub(crate) fn has_script(system: &dyn System) -> bool {
+    system.description().other_hosts.iter().any(|host| host.is_script)
+}
 
 /// The work that a search may do.
 #[derive(Clone, Copy)]
@@ -61,7 +75,7 @@ pub(crate) struct Trial {
 pub(crate) enum TrialVerdict {
     Reproduced,
     Gone,
-    /// It lacks the failure, but that proves nothing, for this reason: a clause.
+    /// The run lacks the failure, but that proves nothing. The text is a clause that says why.
     Unchecked(String),
 }
 
@@ -103,6 +117,7 @@ impl<'a, T: Send + Sync> Trials<'a, T> {
             Ledger { runs: 0, events: 0, rejected: SortedSet::new(), cached: SortedMap::new() };
         let ledger = Mutex::new(ledger);
         let trials = Self { system, failure, budget, ledger, machine_error: OnceLock::new() };
+
         let result = search(&trials);
         trials.check_machine().map(|()| result)
     }
@@ -195,7 +210,8 @@ impl<'a, T: Send + Sync> Trials<'a, T> {
     /// run again, so `accept` must not become more lenient from call to call.
     pub fn first<A: Send>(
         &self,
-        (count, make): (usize, MakeCandidate<'_>),
+        count: usize,
+        make: MakeCandidate<'_>,
         options: &RunOptions,
         accept: impl Fn(Scenario, RunReport, StopRequest<'_>) -> Result<Option<A>, Ended> + Sync,
     ) -> Option<(usize, A)> {
@@ -209,6 +225,7 @@ impl<'a, T: Send + Sync> Trials<'a, T> {
             if self.ledger().rejected.contains(&digest) {
                 return Ok(Continue(None));
             }
+
             let Trial { verdict, run } = self.run_until(&candidate, options, cancel)?;
             if verdict == TrialVerdict::Reproduced
                 && let Some(accepted) = accept(candidate, run, cancel)?
@@ -217,6 +234,7 @@ impl<'a, T: Send + Sync> Trials<'a, T> {
             }
             Ok(Continue(Some(digest)))
         };
+
         let found = self.in_order(count, work, |rejected| {
             // A candidate may occur twice, and even run twice in parallel, but counts once.
             let mut ledger = self.ledger();
@@ -225,7 +243,10 @@ impl<'a, T: Send + Sync> Trials<'a, T> {
             }
             if ledger.runs < self.budget.runs { Continue(()) } else { Break(()) }
         });
-        self.ledger().runs += u64::from(found.is_some());
+
+        if found.is_some() {
+            self.ledger().runs += 1;
+        }
         found
     }
 
@@ -259,6 +280,7 @@ impl<'a, T: Send + Sync> Trials<'a, T> {
             last_needed.fetch_min(index as usize, Ordering::Relaxed);
             value
         };
+
         let end = self.budget.pool.in_order(
             count as u64,
             |index| {

@@ -48,7 +48,8 @@ pub fn vanished_failure<'a>(
 ) -> Option<&'a RecordedFailure> {
     let has_passed = !replay.fails() && !replay.is_partial() && replay.difference.is_none();
     let failure = record.failure.as_ref()?;
-    // It may have been added to `known` since.
+
+    // A replay also passes if its failure has been added to `known` since it was recorded.
     let is_there = replay.digest == failure.digest
         && Recurrence::in_run(replay, &failure.id) >= Some(Recurrence::Moved);
     (has_passed && !is_there && record.expect == Expectation::Ok).then_some(failure)
@@ -69,8 +70,9 @@ pub fn search(
     let count =
         if system.description().host.has_slow_events() { VARIATIONS } else { VARIATIONS_MAX };
     let mut found = Trials::scope(system, Some(&failure.id), TrialBudget::until(stop), |trials| {
-        run_variations(trials, (record, &failure.id), count, ended)
+        run_variations(trials, record, &failure.id, count, ended)
     })?;
+
     found.report.recorded = failure.variations;
     // A shrunk record of a panic has no checker.
     let is_doubt =
@@ -88,13 +90,15 @@ pub(crate) fn failure_rate(
     budget: TrialBudget<'_>,
 ) -> Result<Option<FailureRate>, RunError> {
     let report = Trials::scope(system, Some(failure), budget, |trials| {
-        run_variations(trials, (scenario, failure), sample_size(system), &mut |_| {}).report
+        run_variations(trials, scenario, failure, sample_size(system), &mut |_| {}).report
     })?;
+
     // The code is the recorded one, so a panic at another line is another bug.
     let failed = if report.recurrence == Some(Recurrence::Same) { report.failed } else { 0 };
     Ok((report.runs > 0).then_some(FailureRate { failed, runs: report.runs }))
 }
 
+/// The number of variations from which a failure rate is measured.
 fn sample_size(system: &dyn System) -> u64 {
     if system.description().host.has_slow_events() { SAMPLE_OF_PROGRAMS } else { VARIATIONS }
 }
@@ -109,17 +113,22 @@ fn is_checked(Trial { verdict, run }: &Trial, checker: &str) -> bool {
     }
 }
 
+/// Runs up to `count` variations. Ends early if the failure is back and its rate is measured, or if
+/// the budget of events is spent.
 fn run_variations(
     trials: &Trials<'_>,
-    (record, failure): (&Scenario, &FailureId),
+    record: &Scenario,
+    failure: &FailureId,
     count: u64,
     ended: &mut dyn FnMut(bool),
 ) -> Variations {
     let around = Neighbourhood::new(trials, record, &failure.checker);
     let variation = |number: usize| around.variation(number as u64);
+
     let mut found = Variations::default();
     found.report.failure = failure.clone();
     let mut events = 0;
+
     trials.each(count as usize, variation, |scenario, trial| {
         let run = &trial.run;
         let report = &mut found.report;
@@ -128,17 +137,21 @@ fn run_variations(
         let is_unrelated =
             around.origin_of(report.runs).is_some() && recurrence == Some(Recurrence::Other);
         let fails = run.fails() && !is_unrelated;
+
         ended(fails);
         events += run.events;
         report.runs += 1;
 
         if fails {
+            // Only the failures that are most like the recorded one count.
             if recurrence > report.recurrence {
                 report.recurrence = recurrence;
                 report.failed = 0;
                 found.failing = Some((scenario, trial.run));
             }
-            report.failed += u64::from(recurrence == report.recurrence);
+            if recurrence == report.recurrence {
+                report.failed += 1;
+            }
         } else if !is_checked(&trial, &failure.checker) {
             report.unknown += 1;
         }
@@ -151,6 +164,7 @@ fn run_variations(
             Continue(())
         }
     });
+
     found.report.interrupted = found.report.runs < count && trials.has_ended();
     found
 }

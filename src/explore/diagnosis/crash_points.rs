@@ -19,7 +19,7 @@ use elara_crash_test::step::DiskStep;
 use elara_crash_test::subject::Complaint;
 use elara_explanation::Explanation;
 use elara_run::options::RunOptions;
-use elara_run::report::{RunReport, StopCause, ViolationStatus};
+use elara_run::report::{StopCause, ViolationReport, ViolationStatus};
 use elara_run::systems::System;
 use elara_run::{expand, run_until, run_valid};
 use elara_scenario::Scenario;
@@ -29,27 +29,24 @@ use elara_simulation::world::nemesis::HealScope;
 use crate::diagnosis::states::{StateTrials, complaint};
 use crate::diagnosis::steps::{self, ARMING_UNIT, StepMoment};
 use crate::diagnosis::subject::{OUTAGE, ScenarioSubject, SubjectMode};
-use crate::diagnosis::{DiagnosisEffort, LossCause, event_cost};
-use crate::failure::{failure_scenario, file_name, violations_by_harm};
+use crate::diagnosis::{DiagnosisEffort, LossCause};
+use crate::failure::{failure_scenario, file_stem, worst_violation};
 use crate::losses;
 use crate::shrink::explicit::fix_stream_ids;
 use crate::shrink::for_single_run;
 use crate::shrink::forms::timed_twin;
 use crate::shrink::times::end_at;
-use crate::trials::TrialBudget;
+use crate::trials::{TrialBudget, event_cost};
 
 /// Without an end, a test has about this number of crash points for nodes in Rust, and fewer for
 /// programs.
 const POINTS_DEFAULT: u64 = 2_000;
 
-/// The number of events in which these are looked for.
+/// Without an end, a test looks for its crash points in this number of events.
 const EVENTS_DEFAULT: u64 = 200_000;
 
 /// A state is a whole run, so a scenario gets only this part of the budget of a command.
 const STATE_COST: u64 = 4;
-
-/// The number of digits of its digest in the name of a record.
-const DIGITS: usize = 6;
 
 /// The result of [`crash_test_scenario`].
 #[derive(Clone, Debug)]
@@ -73,8 +70,9 @@ pub fn crash_test_scenario(
     options: &CrashOptions<'_>,
 ) -> Result<ScenarioCrashReport, String> {
     scenario.validate().map_err(|error| error.to_string())?;
-    let (mut base, failure) =
-        without_power_failures(&with_drawn_faults(system, scenario, options)?, options.file_system);
+    let drawn = with_drawn_faults(system, scenario, options)?;
+    let (mut base, failure) = without_power_failures(&drawn, options.file_system);
+
     let mut remarks = Vec::new();
     let failure = failure.unwrap_or_else(|| {
         remarks.push(
@@ -83,7 +81,8 @@ pub fn crash_test_scenario(
         );
         PowerFailure::of(Target::All, OUTAGE)
     });
-    let (steps, end) = match record(system, &base, &failure.target, until, options) {
+
+    let (steps, end) = match record_steps(system, &base, &failure.target, until, options) {
         Err(_) if (options.stop)() => {
             let mut report = options.empty_report(scenario.name.clone());
             report.doubts.push("The test was stopped before its first crash point.".to_owned());
@@ -97,10 +96,12 @@ pub fn crash_test_scenario(
             "The test covers the first {end} of the scenario's {whole}; `--until` sets that time."
         ));
     }
+
     base.faults.insert(0, ScheduledFault::new(Instant::ZERO, Fault::PowerFailure(failure)));
     let base = losses::with_only(&base, &[]);
     let has_steps = !steps.is_empty();
     let (moments, steps) = steps.into_iter().unzip();
+
     // The search stops between two states, so that each state that it counts has a verdict.
     let result = StateTrials::scope(system, None, TrialBudget::until(&|| false), |trials| {
         let mode = SubjectMode::Search;
@@ -110,12 +111,11 @@ pub fn crash_test_scenario(
         search(system, &subject, &CrashOptions { stop, budget, ..*options })
     });
     let mut result = result.map_err(|error| error.message)?;
+
     result.report.remarks.append(&mut remarks);
     if !has_steps {
-        result
-            .report
-            .doubts
-            .push("No node has taken a step, so there is no crash point.".to_owned());
+        let doubt = "No node has taken a step, so there is no crash point.";
+        result.report.doubts.push(doubt.to_owned());
     }
     Ok(result)
 }
@@ -132,10 +132,13 @@ fn with_drawn_faults(
     }
 
     let mut scenario = scenario.clone();
-    scenario.system.deployment.iter_mut().for_each(|it| it.drawn.clear());
+    if let Some(deployment) = &mut scenario.system.deployment {
+        deployment.drawn.clear();
+    }
     if scenario.nemesis.is_none() {
         return Ok(scenario);
     }
+
     let run = run_valid(system, &scenario, &RunOptions::default(), options.stop);
     let run = run.map_err(|error| error.message)?;
 
@@ -156,9 +159,14 @@ fn without_power_failures(
     let mut base = for_single_run(scenario);
     fix_stream_ids(&mut base);
     base.disk.file_system = file_system;
+
     // These are promises about the faults that the scenario has stated.
-    (base.watch, base.service_level, base.availability) = Default::default();
+    base.watch = None;
+    base.service_level = None;
+    base.availability = None;
+
     base.tail = base.system.deployment.as_ref().map(|_| HealScope::All);
+
     let failures = base.faults.iter().filter_map(|scheduled| match &scheduled.fault {
         Fault::PowerFailure(failure) => Some((scheduled.at, failure)),
         _ => None,
@@ -171,12 +179,14 @@ fn without_power_failures(
         };
         PowerFailure::of(target, OUTAGE)
     });
+
     base.faults.retain(|scheduled| !matches!(scheduled.fault, Fault::PowerFailure(_)));
     (base, first)
 }
 
-/// The steps of the nodes that the target may hit, and the time up to which these are all.
-fn record(
+/// Runs the scenario without power failures. Returns the steps of the nodes that the target may
+/// hit, and the time up to which that list is complete.
+fn record_steps(
     system: &dyn System,
     base: &Scenario,
     target: &Target,
@@ -188,31 +198,34 @@ fn record(
     let events_max = until.is_none().then(|| EVENTS_DEFAULT / event_cost(system));
     let traced = RunOptions { keep_events: true, events_max, ..RunOptions::default() };
     let run = run_until(system, &scenario, &traced, options.stop).map_err(|error| error.message)?;
-    if let Some(found) = violations_by_harm(&run).first() {
-        let (checker, message) = (&found.checker, &found.message);
+
+    if let Some(ViolationReport { checker, message, .. }) = worst_violation(&run) {
         return Err(format!(
             "it fails without a power failure, so fix that first: {message} ({checker})"
         ));
     }
-    if let Some(stop) =
-        run.stopped.as_ref().filter(|stop| until.is_some() || stop.cause != StopCause::Events)
+    if let Some(stop) = &run.stopped
+        && (until.is_some() || stop.cause != StopCause::Events)
     {
         return Err(format!("its steps cannot be recorded: {stop}"));
     }
+
     let nodes = target.nodes(&base.cluster);
     let mut steps = steps::of_run(&run);
     steps.retain(|(moment, _)| nodes.as_ref().is_none_or(|nodes| nodes.contains(&moment.node)));
-    let beyond =
-        steps.get((POINTS_DEFAULT / event_cost(system)) as usize).filter(|_| until.is_none());
+
     let time = |at| run.overview.scenario_time(at);
-    let end =
-        beyond.map_or(time(Instant::from_nanos(run.virtual_ns)), |(moment, _)| moment.armed_at);
+    let end = match steps.get((POINTS_DEFAULT / event_cost(system)) as usize) {
+        Some((first_left_out, _)) if until.is_none() => first_left_out.armed_at,
+        _ => time(Instant::from_nanos(run.virtual_ns)),
+    };
     // A burst of steps at the start is tested as a whole.
     let end = end.max(Instant::ZERO + ARMING_UNIT);
     steps.retain(|(moment, _)| time(moment.at) < end);
     Ok((steps, end.since(Instant::ZERO).min(scenario.duration)))
 }
 
+/// Tests the states of all crash points, and keeps a record for each group of failures.
 fn search(
     system: &dyn System,
     subject: &ScenarioSubject<'_>,
@@ -225,10 +238,14 @@ fn search(
         lock().push((case.clone(), record));
         Some(explained)
     });
+
     // The other nodes lose all or nothing, so most states of a cluster are not even counted.
-    report.untried_states.take_if(|_| subject.scenario.cluster.size() > 1);
+    if subject.scenario.cluster.size() > 1 {
+        report.untried_states = None;
+    }
+
     let record = |case: &CrashCase| {
-        lock().iter().find(|(it, _)| it == case).expect("it was explained").1.clone()
+        lock().iter().find(|(known, _)| known == case).expect("it was explained").1.clone()
     };
     let records = report.groups.iter().map(|group| record(&group.case)).collect();
     ScenarioCrashReport { report, records }
@@ -244,7 +261,8 @@ fn explain(
     let point = options.point(case.crash.at);
     let (scenario, _) = subject.decide(&point, &case.crash.loses);
     let first = subject.trials.report(&scenario, RunOptions::default())?;
-    let failure = violations_by_harm(&first).first()?.failure_id();
+    let failure = worst_violation(&first)?.failure_id();
+
     let diagnose = |trials: &StateTrials<'_>| {
         let cause = LossCause::reduced(trials, &scenario, losses::of_run(&scenario, &first))?;
         let diagnosed =
@@ -260,17 +278,17 @@ fn explain(
         StateTrials::scope(system, Some(&failure), TrialBudget::until(&stop), diagnose)
             .map_err(|error| subject.trials.abort(error))
             .ok()??;
+
     let traced = RunOptions { keep_events: true, ..RunOptions::default() };
-    let run: RunReport = subject.trials.report(&scenario, traced)?;
+    let run = subject.trials.report(&scenario, traced)?;
     let found = run.violation_of(&failure)?;
     let explanation = Explanation::of(&scenario, &run, found);
     let message =
         if explanation.checker == found.checker { &explanation.violation } else { &found.message };
     diagnosis.finding.complaint = complaint(&run, found, message);
     scenario.about = diagnosis.finding.lines(true).join(" ");
-    let name = file_name(&run);
-    let stem = name.strip_suffix(".json").unwrap_or(&name);
-    let name = format!("{stem}-crash-{}.json", &run.digest[..DIGITS]);
+
+    let name = format!("{}-crash-{:.6}.json", file_stem(&run), run.digest);
     let known = match &found.status {
         ViolationStatus::Known(name) => Some(name.clone()),
         ViolationStatus::Counts | ViolationStatus::Excused(_) => None,
@@ -287,17 +305,21 @@ fn unexplained(
     trials: &StateTrials<'_>,
     checker: &str,
 ) -> CrashFinding {
-    let (moment, step) = (subject.moments[case.crash.at - 1], &subject.steps[case.crash.at - 1]);
-    let (name, number) = (
-        subject.scenario.cluster.name(moment.node),
+    let last_step = case.crash.at - 1;
+    let when = format!(
+        "Power failed after step {}, in which {} {}.",
         with_thousands_separators(case.crash.at as u64),
+        subject.scenario.cluster.name(subject.moments[last_step].node),
+        subject.steps[last_step].clause()
     );
-    let needs = cause.needs(None);
+
+    let needs = cause.describe_losses(None);
     let conclusion = match (&needs, cause.has_faulty_disk()) {
         (_, true) => "A disk has lost data that it had reported as synced.",
         (None, _) => "No fsync is missing: the violation needs no loss.",
         (Some(_), _) => "No single fsync was found with which the violation goes.",
     };
+
     let fails_on = |file_system: &FileSystem| {
         let mut scenario = cause.scenario.clone();
         scenario.disk.file_system = *file_system;
@@ -306,13 +328,7 @@ fn unexplained(
     CrashFinding {
         mistake: if cause.losses.is_empty() { Mistake::NoLoss } else { Mistake::Unexplained },
         signature: format!("{checker}: {conclusion}"),
-        explanation: [format!(
-            "Power failed after step {number}, in which {name} {}.",
-            step.clause()
-        )]
-        .into_iter()
-        .chain(needs)
-        .collect(),
+        explanation: [when].into_iter().chain(needs).collect(),
         likeness: Likeness::default(),
         complaint: Complaint::default(),
         conclusion: conclusion.to_owned(),

@@ -11,7 +11,7 @@ use elara_run::options::RunOptions;
 use elara_run::report::{NO_UPDATE, NodePowerLoss, RunReport, ViolationReport};
 use elara_scenario::Scenario;
 
-use crate::failure::violations_by_harm;
+use crate::failure::worst_violation;
 use crate::losses::listed_outage;
 use crate::trials::{Ended, Trial, TrialVerdict, Trials};
 
@@ -36,6 +36,7 @@ impl StateTrials<'_> {
         matches!(self.test(scenario, None).tested.verdict, StateVerdict::Failed(_))
     }
 
+    /// Judges a scenario, in which one node may make an extra sync. The result is cached.
     pub fn test(
         &self,
         scenario: &Scenario,
@@ -72,7 +73,7 @@ impl StateTrials<'_> {
         };
         match (verdict, self.failure) {
             (TrialVerdict::Reproduced, Some(failure)) => failed(run.violation_of(failure)),
-            (TrialVerdict::Reproduced, None) => failed(violations_by_harm(run).first().copied()),
+            (TrialVerdict::Reproduced, None) => failed(worst_violation(run)),
             (TrialVerdict::Gone, Some(_)) => StateVerdict::Passed,
             (TrialVerdict::Unchecked(reason), Some(_)) => StateVerdict::Unknown(reason.clone()),
             (_, None) => {
@@ -84,10 +85,10 @@ impl StateTrials<'_> {
 
 /// A violation as the objection to a state.
 pub(crate) fn complaint(run: &RunReport, found: &ViolationReport, message: &str) -> Complaint {
-    let ended = run.symptoms.iter().find(|it| it.symptoms.has_ended);
+    let ended = run.symptoms.iter().find(|node| node.symptoms.has_ended);
     Complaint {
         message: format!("Violation: {message} ({}).", found.checker),
-        output: ended.map(|it| it.symptoms.standard_error.clone()).unwrap_or_default(),
+        output: ended.map(|node| node.symptoms.standard_error.clone()).unwrap_or_default(),
     }
 }
 
@@ -104,11 +105,13 @@ fn doubt_about_recovery(run: &RunReport) -> Option<String> {
     if let Some(reason) = run.unknown_because.iter().find(is_doubt) {
         return Some(reason.clone());
     }
+
     let overview = &run.overview;
     let is_down = |node: &_| overview.health.absence(*node, Instant::MAX).is_some();
     if let Some(node) = overview.cluster.nodes().find(is_down) {
         return Some(format!("{} is down at the end", overview.name(node)));
     }
+
     let mut healed = overview.phases.iter().skip_while(|phase| phase.stage != Stage::Recovery);
     let has_served = healed.any(|phase| phase.operations.ok > 0);
     (!has_served && !run.unknown_because.is_empty())

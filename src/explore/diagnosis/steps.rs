@@ -29,6 +29,7 @@ pub(crate) struct StepMoment {
     /// A fault that is due at `armed_at` with this trigger begins right after the step.
     pub trigger: Trigger,
     pub armed_at: Instant,
+    /// Whether the step sends an answer to a client.
     pub is_reply: bool,
     /// The code that has called the disk.
     pub caller: Option<&'static Location<'static>>,
@@ -40,6 +41,7 @@ struct NodeCounts<'a> {
     armed_at: Instant,
     /// The number of its actions since `armed_at`.
     actions: u64,
+    /// The number of its latest call of the disk.
     last_call: u64,
     last_vote: Option<&'a Event>,
 }
@@ -49,11 +51,11 @@ pub(crate) fn of_run(run: &RunReport) -> Vec<(StepMoment, DiskStep)> {
     let words = run.words();
     let has_client_programs = run.overview.host().has_client_programs;
     let answers = answers(&words, has_client_programs);
+
     let mut nodes: SortedMap<NodeId, NodeCounts<'_>> = SortedMap::new();
     let mut steps = Vec::new();
-    for event in
-        run.recording.trace.iter().take_while(|it| it.fact != Fact::PhaseBegan(Stage::Recovery))
-    {
+    let trace = &run.recording.trace;
+    for event in trace.iter().take_while(|event| event.fact != Fact::PhaseBegan(Stage::Recovery)) {
         let Some(node) = event.node else { continue };
         let counts = nodes.entry(node).or_default();
         if matches!(event.fact, Fact::Claimed(Claim::Vote { .. })) {
@@ -62,16 +64,21 @@ pub(crate) fn of_run(run: &RunReport) -> Vec<(StepMoment, DiskStep)> {
         if !Trigger::is_action(&event.fact) {
             continue;
         }
-        let (at, unit) = (event.at, nanos(ARMING_UNIT));
+
+        let at = event.at;
+        let unit = nanos(ARMING_UNIT);
         let armed_at = Instant::from_nanos(run.overview.scenario_time(at).as_nanos() / unit * unit);
         counts.actions = if armed_at == counts.armed_at { counts.actions + 1 } else { 1 };
         counts.armed_at = armed_at;
+
         let is_reply = match event.fact {
             Fact::Sent { .. } if has_client_programs => answers.contains_key(&event.number),
             Fact::Sent { to, .. } => to.0 as usize >= run.overview.cluster.size(),
             _ => false,
         };
+
         let mut caller = None;
+        let promise = |clause| DiskStep::acknowledgement(clause, counts.last_call);
         let step = match &event.fact {
             Fact::Disk { action, error, file, .. } => {
                 let file = file.get().expect("a kept event has its file");
@@ -80,15 +87,14 @@ pub(crate) fn of_run(run: &RunReport) -> Vec<(StepMoment, DiskStep)> {
                 DiskStep::of_operation(*action, *error, file)
             }
             // Nothing tells which other packets of a real server promise anything.
-            _ if has_client_programs => {
-                answers.get(&event.number).map(|it| counts.promise(it.clone()))
-            }
-            _ if is_reply => reply_clause(&words, &answers, event).map(|it| counts.promise(it)),
-            _ => message_clause(&words, counts.last_vote, event).map(|it| DiskStep {
-                kind: DiskStepKind::Send(it),
-                ..counts.promise(String::new())
+            _ if has_client_programs => answers.get(&event.number).cloned().map(promise),
+            _ if is_reply => reply_clause(&words, &answers, event).map(promise),
+            _ => message_clause(&words, counts.last_vote, event).map(|clause| DiskStep {
+                kind: DiskStepKind::Send(clause),
+                ..promise(String::new())
             }),
         };
+
         let trigger = Trigger::Action { node, nth: counts.actions };
         let moment =
             StepMoment { node, at, event: event.number, trigger, armed_at, is_reply, caller };
@@ -97,24 +103,24 @@ pub(crate) fn of_run(run: &RunReport) -> Vec<(StepMoment, DiskStep)> {
     steps
 }
 
-impl NodeCounts<'_> {
-    const fn promise(&self, clause: String) -> DiskStep {
-        DiskStep::acknowledgement(clause, self.last_call)
-    }
-}
-
 /// The clause of each reply that has completed an operation, by the event in which it was sent.
 fn answers(words: &Words<'_>, has_client_programs: bool) -> SortedMap<u64, String> {
     let index = words.index();
     let answer = |operation: &TracedOperation<'_>| {
-        let (result, (end, _)) = (operation.succeeded()?, operation.end?);
+        let result = operation.succeeded()?;
+        let (end, _) = operation.end?;
         let sent = if has_client_programs {
             // A read of a server is no step: each step costs the diagnosis further runs.
-            let is_update = !operation.invoked.operation.is_read();
-            sent_answer(words, operation).filter(|_| is_update)?.number
+            if operation.invoked.operation.is_read() {
+                return None;
+            }
+            sent_answer(words, operation)?.number
         } else {
-            index.event(end.cause).filter(|it| matches!(it.fact, Fact::Delivered { .. }))?.cause
+            let arrival = index.event(end.cause)?;
+            let Fact::Delivered { .. } = arrival.fact else { return None };
+            arrival.cause
         };
+
         let request = words.request(result.request);
         let clause = match operations::answer(&operation.invoked.operation, &result.operation) {
             Some(answer) => format!("answered {request} with {answer}"),
@@ -146,6 +152,7 @@ fn message_clause(words: &Words<'_>, last_vote: Option<&Event>, sent: &Event) ->
         let Fact::Claimed(Claim::Vote { candidate, .. }) = vote.fact else { return false };
         Endpoint::from(candidate) == to && vote.cause == sent.cause
     });
+
     let receiver = words.endpoint(to);
     let clause = match (is_vote, words.index().has_promises()) {
         (true, true) => format!("sent {receiver} its promise"),

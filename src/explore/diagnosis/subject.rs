@@ -25,8 +25,8 @@ pub(crate) const OUTAGE: Duration = Duration::from_millis(100);
 pub(crate) enum SubjectMode {
     /// The diagnosis of one node. The other nodes lose what the scenario lists.
     Diagnosis,
-    /// The same, but after the last step the power fails at its original moment, which the failure
-    /// needs.
+    /// Like `Diagnosis`, but after the last step the power fails at its original moment, which the
+    /// failure needs.
     DiagnosisAtMoment,
     /// The search through the steps of all nodes. The run ends soon after the recovery. If the node
     /// that has taken the last step loses something, the others lose all that they can: a replica
@@ -43,11 +43,13 @@ pub(crate) struct ScenarioSubject<'a> {
     /// The index of the power failure among the faults.
     pub fault: usize,
     pub mode: SubjectMode,
+    /// For each of the `steps`, its place in the run.
     pub moments: Vec<StepMoment>,
     pub steps: Vec<DiskStep>,
 }
 
 impl ScenarioSubject<'_> {
+    /// The moment of the last step before a crash point.
     fn moment(&self, point: &CrashPoint) -> Option<StepMoment> {
         self.moments[..point.steps].last().copied()
     }
@@ -58,36 +60,42 @@ impl ScenarioSubject<'_> {
         let moment = self.moment(point).expect("the point follows a step");
         let mut scenario = self.scenario.clone();
         scenario.disk.file_system = point.file_system;
-        let moves = self.mode != SubjectMode::DiagnosisAtMoment || point.steps < self.steps.len();
+
         let failure = power_failure(&mut scenario, self.fault).expect("it is a power failure");
         if failure.target == Target::TriggerNode {
             failure.target = Target::Node(moment.node);
             failure.loses = vec![(moment.node, Vec::new())];
         }
-        let is_spread = self.mode == SubjectMode::Search && !losses.is_empty();
-        let harmless = is_spread.then(|| self.run(point, &self.scenario_at(point, &[])));
+
+        // In a search, the other nodes lose all that they can. A run without losses shows how much.
+        let others_lose_all = self.mode == SubjectMode::Search && !losses.is_empty();
+        let lossless = others_lose_all.then(|| self.run(point, &self.scenario_at(point, &[])));
         for (node, listed) in &mut failure.loses {
             if *node == moment.node {
                 *listed = losses.to_vec();
-            } else if let Some(outage) =
-                harmless.as_ref().and_then(|it| it.outage(self.fault, *node))
+            } else if let Some(lossless) = &lossless
+                && let Some(outage) = lossless.outage(self.fault, *node)
             {
                 *listed = outage.loss.unsynced.all();
             }
         }
-        if moves {
-            (failure.within, failure.aim) = (Duration::ZERO, Duration::ZERO);
+
+        if self.mode != SubjectMode::DiagnosisAtMoment || point.steps < self.steps.len() {
+            failure.within = Duration::ZERO;
+            failure.aim = Duration::ZERO;
             let scheduled = &mut scenario.faults[self.fault];
-            (scheduled.at, scheduled.trigger) = (moment.armed_at, Some(moment.trigger));
+            scheduled.at = moment.armed_at;
+            scheduled.trigger = Some(moment.trigger);
             scheduled.can_be_held_back = false;
         }
+
         if self.mode == SubjectMode::Search {
             end_at(&mut scenario, moment.armed_at.since(Instant::ZERO) + OUTAGE);
         }
         scenario
     }
 
-    /// The scenario that decides about a state, and its run.
+    /// The scenario in which power fails at this point with these losses, and its run.
     pub fn decide(&self, point: &CrashPoint, losses: &[Loss]) -> (Scenario, Arc<TestedState>) {
         let scenario = self.scenario_at(point, losses);
         let rerun = self.run(point, &scenario);
@@ -127,10 +135,11 @@ impl Subject for ScenarioSubject<'_> {
         };
         let Some(moment) = self.moment(point) else { return unknown(0, "no step has happened") };
         let (_, rerun) = self.decide(point, losses);
+
         // An added sync shortens later ones, and the two file systems sync different things.
         let keeps_time = self.mode == SubjectMode::Search;
         let outage = rerun.outage(self.fault, moment.node);
-        if outage.is_some_and(|it| it.at == moment.at || !keeps_time)
+        if outage.is_some_and(|outage| outage.at == moment.at || !keeps_time)
             || matches!(rerun.tested.verdict, StateVerdict::Unknown(_))
         {
             return rerun.tested.clone();
@@ -149,6 +158,7 @@ impl Subject for ScenarioSubject<'_> {
             let caller = caller.filter(|caller| !is_async(caller.file()));
             return caller.map(|caller| format!("{}:{}", caller.file(), caller.line()));
         }
+
         place_of_disk_call(node, self.steps[step].call, || {
             _ = self.trials.report(&self.scenario, RunOptions::default());
         })

@@ -31,13 +31,17 @@ pub(super) fn next_durable_file(
     run: &RunReport,
     explanation: &Explanation,
 ) -> Option<String> {
-    let (words, missed) =
-        (run.words(), explanation.missed.filter(|_| scenario.cluster.size() == 1)?);
-    let update = words.index().operation(missed)?;
+    if scenario.cluster.size() != 1 {
+        return None;
+    }
+
+    let words = run.words();
+    let update = words.index().operation(explanation.missed?)?;
     let sent = sent_answer(&words, update)?;
     let server = sent.node?;
-    let outage =
-        run.overview.power_losses.iter().find(|it| it.node == server && it.at >= sent.at)?;
+    let outages = &run.overview.power_losses;
+    let outage = outages.iter().find(|outage| outage.node == server && outage.at >= sent.at)?;
+
     let mut since =
         words.index().after(update.begin.number).iter().take_while(|event| event.at <= outage.at);
     let has_written =
@@ -45,24 +49,24 @@ pub(super) fn next_durable_file(
     if has_written || !outage.loss.losses.is_empty() {
         return None;
     }
+
     let mut powered = Scenario { duration: scenario.duration + PATIENCE, ..scenario.clone() };
     fix_stream_ids(&mut powered);
     powered.faults.remove(outage.index as usize);
     let other =
         trials.report(&powered, RunOptions { keep_events: true, ..RunOptions::default() })?;
+
+    // The further run tells something only if it acknowledges the update in the same way.
     let other_words = other.words();
     let same = other_words.index().operation(update.invoked.request)?;
-    let same_sent =
-        sent_answer(&other_words, same).filter(|it| (it.at, it.node) == (sent.at, sent.node))?;
-    let own = other_words.index().after(same_sent.number).iter().filter(|it| it.node == sent.node);
-    let mut written = SortedSet::new();
-    let (sync, path) =
-        own.take_while(|it| !matches!(it.fact, Fact::Stopped(_))).find_map(|event| {
-            written.extend(path_of(event, DiskAction::Write));
-            path_of(event, DiskAction::Sync)
-                .filter(|path| written.contains(path))
-                .map(|path| (event, path))
-        })?;
+    let same_sent = sent_answer(&other_words, same)?;
+    if same_sent.at != sent.at || same_sent.node != sent.node {
+        return None;
+    }
+
+    let later = other_words.index().after(same_sent.number);
+    let (sync, path) = first_synced_write(later.iter().filter(|event| event.node == sent.node))?;
+
     Some(format!(
         "The power failure loses nothing that {} had written. In a further run without it, the \
          next file that the server writes and syncs is {}, {} after the acknowledgement.",
@@ -70,6 +74,21 @@ pub(super) fn next_durable_file(
         shown_path(path),
         format_duration(sync.at.since(sent.at))
     ))
+}
+
+/// The first sync of a file that was written among these events of a node, and the file's path.
+/// `None` if the node stops before that.
+fn first_synced_write<'a>(events: impl Iterator<Item = &'a Event>) -> Option<(&'a Event, &'a str)> {
+    let mut written = SortedSet::new();
+    for event in events.take_while(|event| !matches!(event.fact, Fact::Stopped(_))) {
+        written.extend(path_of(event, DiskAction::Write));
+        if let Some(path) = path_of(event, DiskAction::Sync)
+            && written.contains(&path)
+        {
+            return Some((event, path));
+        }
+    }
+    None
 }
 
 /// The file of an event, if that is a successful disk operation of this kind.

@@ -50,6 +50,7 @@ pub(super) fn explain_run(
             violated: violated_checkers(&report),
         });
     };
+
     let explanation = Explanation::of(scenario, &report, found);
     Ok(ExplainedRun { report, explanation })
 }

@@ -37,10 +37,11 @@ pub(super) fn faults_and_operations(shrinker: &Shrinker<'_>) -> Vec<ScenarioEdit
     let spans = &shrinker.report().overview.faults;
     let effective: Vec<usize> = spans.iter().map(|span| span.index as usize).collect();
     let script = script(shrinker);
+
     vec![
         edit(fix_stream_ids),
         edit(move |scenario| {
-            scenario.workload.script = scenario.workload.script.take().or(Some(script.clone()));
+            scenario.workload.script.get_or_insert_with(|| script.clone());
         }),
         edit(move |scenario| {
             let mut index = 0;
@@ -57,29 +58,39 @@ pub(super) fn faults_and_operations(shrinker: &Shrinker<'_>) -> Vec<ScenarioEdit
 
 /// Replaces the named roles by their nodes, and removes all that names one which was never bound.
 pub(super) fn fix_roles(shrinker: &mut Shrinker<'_>) {
-    let (mut scenario, overview) = (shrinker.best().clone(), &shrinker.report().overview);
+    let mut scenario = shrinker.best().clone();
+    let overview = &shrinker.report().overview;
     for role in 0..std::mem::take(&mut scenario.cluster.roles).len() as u32 {
         fix_stream_ids(&mut scenario);
-        let bound = overview.roles.iter().find(|it| it.index == role);
-        let bound = bound.map(|it| (overview.scenario_time(it.at), &it.nodes));
+        let binding = overview.roles.iter().find(|binding| binding.index == role);
+        let bound = binding.map(|binding| (overview.scenario_time(binding.at), &binding.nodes));
+
         let end = scenario.chaos().to;
         scenario.faults.retain_mut(|fault| {
-            if let Some((at, nodes)) = bound.filter(|it| it.0 < end && fault.names_role(role)) {
+            if let Some((at, nodes)) = bound
+                && at < end
+                && fault.names_role(role)
+            {
                 fault.bind(role, nodes);
                 fault.at = fault.at.max(at);
             }
             !fault.names_role(role)
         });
+
         let Some(script) = &mut scenario.workload.script else { continue };
         let name = Some(NodeName::Role(role));
         script.retain_mut(|entry| {
-            if let Some((at, nodes)) = bound.filter(|_| entry.to == name) {
-                (entry.to, entry.at) = (Some(NodeName::Fixed(nodes[0])), entry.at.max(at));
+            if let Some((at, nodes)) = bound
+                && entry.to == name
+            {
+                entry.to = Some(NodeName::Fixed(nodes[0]));
+                entry.at = entry.at.max(at);
             }
             entry.to != name
         });
     }
-    shrinker.keep_first([scenario].into_iter().filter(|it| it.validate().is_ok()));
+
+    shrinker.keep_first(scenario.validate().is_ok().then_some(scenario));
 }
 
 /// Gives each fault a fixed random stream, so that its draws stay the same when other faults are
@@ -99,11 +110,13 @@ pub(super) fn script(shrinker: &Shrinker<'_>) -> Vec<ScriptedOperation> {
         let servers = best.cluster.served().count() as u32;
         let to = |client: u32| Some(NodeId(client % servers));
         let invoked = shrinker.report().invoked();
-        let entries = invoked.filter_map(|(_, it)| ScriptedOperation::of(it, to(it.client.0)));
+        let entries =
+            invoked.filter_map(|(_, event)| ScriptedOperation::of(event, to(event.client.0)));
         let time = |at| shrinker.report().overview.scenario_time(at);
         let entries = entries.map(|entry| ScriptedOperation { at: time(entry.at), ..entry });
         return entries.filter(|entry| entry.at < best.chaos().to).collect();
     }
+
     let Some(report) = shrinker.runner.run_with_trace(&shrinker.best) else { return Vec::new() };
     script_from_trace(&report.recording.trace, client_count(best), best.chaos().to)
 }
@@ -117,20 +130,24 @@ pub(super) fn fix_message_fates(shrinker: &mut Shrinker<'_>, system: &dyn System
     if network.without_randomness(delay) == *network {
         return false;
     }
+
     let options = RunOptions { keep_trace: true, ..RunOptions::default() };
     let Ok(run) = run_valid(system, &random.scenario, &options, shrinker.options.stop) else {
         return false;
     };
+
     let mut explicit = network.without_randomness(delay);
     let end = Instant::from_nanos(run.virtual_ns);
     explicit.fates = fates_from_trace(&run.recording.trace, random.scenario.cluster.size(), end);
     if system.description().host.has_slow_events() && explicit.fates.len() > FATES_OF_PROGRAMS_MAX {
         return false;
     }
-    if !shrinker.apply_all(vec![edit(move |scenario| scenario.network = explicit.clone())]) {
+
+    if !shrinker.apply(move |scenario| scenario.network = explicit.clone()) {
         return false;
     }
     lists::remove_fates(shrinker);
+
     // A long list explains less than a probability.
     let is_short = shrinker.best().network.fates.len() <= MESSAGES_MAX;
     if !is_short {
@@ -146,10 +163,13 @@ pub(super) fn fix_losses(shrinker: &mut Shrinker<'_>) -> bool {
     if shrinker.report().overview.power_losses.is_empty() {
         return false;
     }
+
     let lost = losses::of_run(&before, shrinker.report());
     reduce(lost, before.host().has_slow_start(), &mut |lists| {
-        let all: Vec<Scenario> = lists.iter().map(|it| losses::with_only(&before, it)).collect();
-        let known = all.iter().position(|it| it == shrinker.best());
+        let all: Vec<Scenario> =
+            lists.iter().map(|list| losses::with_only(&before, list)).collect();
+        // The best scenario is known to fail, so only the candidates before it need a run.
+        let known = all.iter().position(|candidate| candidate == shrinker.best());
         let count = known.unwrap_or(all.len());
         shrinker.first_failing(count, &|_, index| Some(all[index].clone())).or(known)
     });
@@ -159,18 +179,24 @@ pub(super) fn fix_losses(shrinker: &mut Shrinker<'_>) -> bool {
 /// Replaces roles, random shapes and triggers by the actual nodes and times, or only by the nodes
 /// if the failure needs the trigger.
 pub(super) fn fix_fault_targets(shrinker: &mut Shrinker<'_>) {
+    let overview = &shrinker.report().overview;
     let mut edits: Vec<ScenarioEdit> = Vec::new();
-    for FaultSpan { index, fault, from, .. } in shrinker.report().overview.scheduled_faults() {
-        let (index, fault, from) =
-            (*index as usize, fault.clone(), shrinker.report().overview.scenario_time(*from));
-        let resolved = fault.clone();
+    for span in overview.scheduled_faults() {
+        let index = span.index as usize;
+        let from = overview.scenario_time(span.from);
+
+        let fault = span.fault.clone();
         edits.push(edit(move |scenario| {
             let scheduled = &mut scenario.faults[index];
-            (scheduled.fault, scheduled.at, scheduled.trigger) = (resolved.clone(), from, None);
+            scheduled.fault = fault.clone();
+            scheduled.at = from;
+            scheduled.trigger = None;
             if let Some(failure) = losses::power_failure(scenario, index) {
                 failure.aim = Duration::ZERO;
             }
         }));
+
+        let fault = span.fault.clone();
         edits.push(edit(move |scenario| scenario.faults[index].fault = fault.clone()));
     }
     shrinker.apply_all(edits);
@@ -190,11 +216,15 @@ pub(super) fn all_fault_targets(shrinker: &Shrinker<'_>) -> ScenarioEdit {
 /// begins this long after its moment.
 pub(super) fn with_fault_times(shrinker: &Shrinker<'_>, margin: Duration) -> Scenario {
     let mut scenario = shrinker.best().clone();
-    for FaultSpan { index, fault, from, .. } in shrinker.report().overview.scheduled_faults() {
-        let (index, from) = (*index as usize, shrinker.report().overview.scenario_time(*from));
+    let overview = &shrinker.report().overview;
+    for span in overview.scheduled_faults() {
+        let index = span.index as usize;
+        let from = overview.scenario_time(span.from);
+
         let scheduled = &mut scenario.faults[index];
         if scheduled.trigger.take().is_some() {
-            (scheduled.fault, scheduled.at) = (fault.clone(), from + margin);
+            scheduled.fault = span.fault.clone();
+            scheduled.at = from + margin;
         } else if scheduled.at < from {
             scheduled.at = from + margin;
         }

@@ -37,7 +37,8 @@ type Form = (Scenario, RunReport);
 /// Another form of a run that has the same failure, if that form explains it better.
 pub(super) fn better_form(
     system: &dyn System,
-    (scenario, run): (&Scenario, &RunReport),
+    scenario: &Scenario,
+    run: &RunReport,
     found: &ViolationReport,
     stop: StopRequest<'_>,
 ) -> Result<Option<Form>, RunError> {
@@ -50,7 +51,7 @@ pub(super) fn better_form(
     {
         return Ok(Some(timed));
     }
-    in_steps(system, (scenario, run), found, stop)
+    in_steps(system, scenario, run, found, stop)
 }
 
 /// The scenario to shrink next, if the result of `original` may read better in the other form.
@@ -71,14 +72,15 @@ pub(super) fn second_attempt(
     }
 
     let Some(found) = violation_by(&shrunk.report, &shrunk.checker) else { return Ok(None) };
-    let listed = in_steps(system, (&shrunk.scenario, &shrunk.report), found, stop)?;
+    let listed = in_steps(system, &shrunk.scenario, &shrunk.report, found, stop)?;
     Ok(listed.map(|(scenario, _)| scenario))
 }
 
 /// A list of steps that has the failure of a timed run, or of the recovery phase of a stepped one.
 pub(crate) fn in_steps(
     system: &dyn System,
-    (scenario, run): (&Scenario, &RunReport),
+    scenario: &Scenario,
+    run: &RunReport,
     found: &ViolationReport,
     stop: StopRequest<'_>,
 ) -> Result<Option<Form>, RunError> {
@@ -99,7 +101,7 @@ pub(crate) fn in_steps(
         if steps.len() > STEPS_MAX || !steps.iter().any(|step| matches!(step, Step::Deliver(_))) {
             break;
         }
-        if let Some((listed, run)) = with_failure(system, listing(scenario, steps), found, stop)?
+        if let Some((listed, run)) = with_failure(system, with_steps(scenario, steps), found, stop)?
             && fails_among_steps(&run, &found.checker)
         {
             return Ok(Some((listed, run)));
@@ -125,15 +127,17 @@ fn may_delay(scenario: &Scenario) -> bool {
 }
 
 /// The scenario with these steps in place of its faults, its load and its random network.
-fn listing(scenario: &Scenario, steps: Vec<Step>) -> Scenario {
+fn with_steps(scenario: &Scenario, steps: Vec<Step>) -> Scenario {
     let mut listed = scenario.clone();
     listed.steps = Some(steps);
     listed.skips_impossible_steps = true;
     listed.faults.clear();
     listed.cluster.roles.clear();
+
     listed.workload.script = None;
     listed.workload.rate = None;
     listed.workload.eager = false;
+
     listed.network =
         listed.network.without_randomness(listed.network.link.delay.tenth_percentile());
     listed.network.fates.clear();

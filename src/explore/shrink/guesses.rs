@@ -30,9 +30,11 @@ pub(super) fn keep_suspects(shrinker: &mut Shrinker<'_>) -> bool {
     for event in &mut history {
         event.at = shrinker.report().overview.scenario_time(event.at);
     }
+
     let calls = Call::all(&history, script);
     let mut scripts = guesses(&calls, &shrinker.violation().found, best.faults.is_empty());
     scripts.retain(|guess| guess.len() < script.len());
+
     shrinker.keep_first(scripts.into_iter().map(|guess| {
         let mut candidate = best.clone();
         candidate.workload.script = Some(guess);
@@ -45,7 +47,7 @@ struct Call<'a> {
     invocation: &'a HistoryEvent,
     /// `None` for an operation that the client has added, such as a final read.
     entry: Option<&'a ScriptedOperation>,
-    /// `Invoke` if it has not ended.
+    /// [`Phase::Invoke`] if the operation has not ended.
     outcome: Phase,
     ended: Instant,
 }
@@ -53,23 +55,37 @@ struct Call<'a> {
 impl<'a> Call<'a> {
     /// The operations of a history, in the order of their invocations.
     fn all(history: &'a [HistoryEvent], script: &'a [ScriptedOperation]) -> Vec<Self> {
+        // The entries that each client has yet to invoke, the next one last.
         let mut scripts: SortedMap<u32, Vec<&ScriptedOperation>> = SortedMap::new();
-        script.iter().rev().for_each(|entry| scripts.entry(entry.client).or_default().push(entry));
-        let (mut calls, mut pending) = (Vec::<Self>::new(), SortedMap::new());
+        for entry in script.iter().rev() {
+            scripts.entry(entry.client).or_default().push(entry);
+        }
+
+        let mut calls: Vec<Self> = Vec::new();
+        let mut pending = SortedMap::new();
         for event in history {
             if event.phase == Phase::Invoke {
-                let is_it = |entry: &mut &ScriptedOperation| {
-                    let (listed, invoked) = (&entry.operation, &event.operation);
+                let invoked = &event.operation;
+                let is_invoked = |entry: &mut &ScriptedOperation| {
+                    let listed = &entry.operation;
                     entry.at <= event.at
-                        && (&listed.function, &listed.key) == (&invoked.function, &invoked.key)
+                        && listed.function == invoked.function
+                        && listed.key == invoked.key
                         && (listed.value == invoked.value || listed.value == Value::Nil)
                 };
-                let entry = scripts.get_mut(&event.client.0).and_then(|rest| rest.pop_if(is_it));
+                let entry =
+                    scripts.get_mut(&event.client.0).and_then(|rest| rest.pop_if(is_invoked));
+
                 pending.insert(event.client, calls.len());
-                let (outcome, ended) = (Phase::Invoke, Instant::MAX);
-                calls.push(Self { invocation: event, entry, outcome, ended });
+                calls.push(Self {
+                    invocation: event,
+                    entry,
+                    outcome: Phase::Invoke,
+                    ended: Instant::MAX,
+                });
             } else if let Some(index) = pending.remove(&event.client) {
-                (calls[index].outcome, calls[index].ended) = (event.phase, event.at);
+                calls[index].outcome = event.phase;
+                calls[index].ended = event.at;
             }
         }
         calls
@@ -89,9 +105,8 @@ impl<'a> Call<'a> {
         Some(ScriptedOperation { at: self.invocation.at, ..self.entry?.clone() })
     }
 
-    /// Like [`scripted`](Self::scripted), but a compare-and-set, which depends on the updates
-    /// before it, becomes a read if its answer is the wrong one, and otherwise the write that it
-    /// has been.
+    /// Like [`scripted`](Self::scripted), but replaces a compare-and-set, which depends on earlier
+    /// updates. It becomes a read if its answer `is_wrong`, or else a write if it has succeeded.
     fn unconditional(&self, is_wrong: bool) -> Option<ScriptedOperation> {
         let mut entry = self.scripted()?;
         let Operation { function, key, value } = entry.operation.clone();
@@ -111,43 +126,50 @@ impl<'a> Call<'a> {
 type Selection = SortedSet<usize>;
 
 /// The scripts to try, the shortest first. None if the violation names no operation.
-fn guesses(calls: &[Call<'_>], violation: &Violation, is_calm: bool) -> Vec<Script> {
+fn guesses(calls: &[Call<'_>], violation: &Violation, has_no_faults: bool) -> Vec<Script> {
     let position =
-        |request: &RequestId| calls.iter().position(|it| it.invocation.request == *request);
+        |request: &RequestId| calls.iter().position(|call| call.invocation.request == *request);
     let in_evidence = violation.evidence.iter().filter_map(|evidence| evidence.request.as_ref());
     let mut named = violation.requests.iter().chain(in_evidence).filter_map(position).peekable();
     let Some(&wrong) = named.peek() else { return Vec::new() };
+
     let mut suspects: Selection = violation.requests.iter().filter_map(position).collect();
     suspects.extend(last_updates(calls, wrong).chain([wrong]));
     let named: Selection = named.chain(suspects.iter().copied()).collect();
 
-    let keys: SortedSet<Operation> = named.iter().flat_map(|&it| calls[it].keys()).collect();
-    let first = suspects.first().map_or(Instant::ZERO, |&it| calls[it].invocation.at);
+    let keys: SortedSet<Operation> = named.iter().flat_map(|&index| calls[index].keys()).collect();
+    let first = suspects.first().map_or(Instant::ZERO, |&index| calls[index].invocation.at);
     let is_recent = |call: &Call<'_>| call.invocation.at + PRELUDE >= first;
     let with = |kept: &Selection, is_kept: &dyn Fn(&Call<'_>) -> bool| -> Selection {
-        (0..calls.len()).filter(|it| kept.contains(it) || is_kept(&calls[*it])).collect()
+        (0..calls.len()).filter(|index| kept.contains(index) || is_kept(&calls[*index])).collect()
     };
-    let is_in_prelude = |it: &Call<'_>| is_recent(it) && it.invocation.at < first;
+
+    // The first guesses replace each compare-and-set. The others keep all operations as they are.
     let simplified = [
         suspects.clone(),
         with_earlier(calls, &suspects, |own| own.next()),
         with_earlier(calls, &suspects, |own| own.next_back()),
-        with(&suspects, &|it| is_in_prelude(it) && it.may_update()),
+        with(&suspects, &|call| is_recent(call) && call.invocation.at < first && call.may_update()),
     ];
     let literal = [
         named.clone(),
         with_earlier(calls, &named, |own| own.next()),
-        with(&named, &|it| it.keys().iter().any(|key| keys.contains(key))),
+        with(&named, &|call| call.keys().iter().any(|key| keys.contains(key))),
         with(&named, &is_recent),
-        with(&named, &|it| it.may_update()),
+        with(&named, &|call| call.may_update()),
     ];
+
     let simplified = simplified.iter().map(|kept| {
-        kept.iter().filter_map(|&it| calls[it].unconditional(it == wrong)).collect::<Script>()
+        kept.iter().filter_map(|&index| calls[index].unconditional(index == wrong)).collect()
     });
-    let script = |kept: &Selection| kept.iter().filter_map(|&it| calls[it].scripted()).collect();
+    let script =
+        |kept: &Selection| kept.iter().filter_map(|&index| calls[index].scripted()).collect();
     let mut scripts: Vec<Script> = simplified.chain(literal.iter().map(script)).collect();
+
     // Without a fault, the failure is probably a race.
-    scripts.extend(is_calm.then(|| at_once(script(&named))));
+    if has_no_faults {
+        scripts.push(at_once(script(&named)));
+    }
     scripts.sort_by_key(Vec::len);
     scripts
 }
@@ -156,9 +178,10 @@ fn guesses(calls: &[Call<'_>], violation: &Violation, is_calm: bool) -> Vec<Scri
 fn last_updates<'a>(calls: &'a [Call<'_>], position: usize) -> impl Iterator<Item = usize> + 'a {
     let call = &calls[position];
     call.keys().into_iter().filter_map(move |key| {
-        calls[..position].iter().rposition(|it| {
-            let is_acknowledged = it.outcome == Phase::Ok && it.ended <= call.invocation.at;
-            is_acknowledged && it.may_update() && it.keys().contains(&key)
+        calls[..position].iter().rposition(|earlier| {
+            let is_acknowledged =
+                earlier.outcome == Phase::Ok && earlier.ended <= call.invocation.at;
+            is_acknowledged && earlier.may_update() && earlier.keys().contains(&key)
         })
     })
 }
@@ -171,13 +194,16 @@ fn with_earlier(
     choose: fn(&mut dyn DoubleEndedIterator<Item = usize>) -> Option<usize>,
 ) -> Selection {
     let mut clients = SortedSet::new();
-    let firsts = kept.iter().filter(|&&it| calls[it].entry.is_some());
-    let earlier =
-        firsts.filter(|&&it| clients.insert(calls[it].invocation.client)).filter_map(|&first| {
-            let client = calls[first].invocation.client;
-            choose(&mut (0..first).filter(|&it| calls[it].invocation.client == client))
-        });
-    earlier.chain(kept.iter().copied()).collect()
+    let mut extended = kept.clone();
+    for &position in kept {
+        let client = calls[position].invocation.client;
+        if calls[position].entry.is_some() && clients.insert(client) {
+            let mut earlier =
+                (0..position).filter(|&index| calls[index].invocation.client == client);
+            extended.extend(choose(&mut earlier));
+        }
+    }
+    extended
 }
 
 /// The script in which all clients begin at the same time.

@@ -15,12 +15,17 @@ use elara_simulation::world::fault::{
 pub(super) fn settings(old: &Scenario, new: &Scenario) -> Vec<String> {
     let mut found = Vec::new();
     let mut add = |key: &str, is_harsher: bool, old: &dyn Display, new: &dyn Display| {
-        found.extend(is_harsher.then(|| format!("{key} {new} (was {old})")));
+        if is_harsher {
+            found.push(format!("{key} {new} (was {old})"));
+        }
     };
+
     for (name, old, new) in limits(old, new) {
         add(&format!("system.options.{name}"), new < old, &old, &new);
     }
-    let (old_link, new_link) = (old.network.link, new.network.link);
+
+    let old_link = old.network.link;
+    let new_link = new.network.link;
     let shown = |chance: Probability| (chance.as_f64() * 1e6).round() / 1e6;
     for (key, old, new) in [
         ("network.loss", old_link.loss, new_link.loss),
@@ -29,19 +34,27 @@ pub(super) fn settings(old: &Scenario, new: &Scenario) -> Vec<String> {
     ] {
         add(key, new > old, &shown(old), &shown(new));
     }
+
     if new.faults.iter().any(|scheduled| matches!(scheduled.fault, Fault::PowerFailure(_))) {
-        let (old, new) = (old.disk, new.disk);
+        let old = old.disk;
+        let new = new.disk;
         add("disk.tearing", new.tearing > old.tearing, &shown(old.tearing), &shown(new.tearing));
-        let (old, new) = (old.survival, new.survival);
-        add("disk.survival", new < old, &shown(old), &shown(new));
+        add(
+            "disk.survival",
+            new.survival < old.survival,
+            &shown(old.survival),
+            &shown(new.survival),
+        );
     }
+
     for (key, old, new) in [
         ("network.delay", old_link.delay, new_link.delay),
         ("disk.access", old.disk.access, new.disk.access),
         ("disk.sync", old.disk.sync, new.disk.sync),
     ] {
         let up_to = if matches!(old, Distribution::Constant(_)) { "" } else { "up to " };
-        let (old, new) = (old.upper_bound(), new.upper_bound());
+        let old = old.upper_bound();
+        let new = new.upper_bound();
         add(key, new > old, &format!("{up_to}{}", duration_text(old)), &duration_text(new));
     }
 
@@ -79,6 +92,7 @@ impl FaultOrigins {
     /// Follows an edit. It may change faults, remove some, or sort them.
     pub fn follow(&mut self, old: &[ScheduledFault], new: &[ScheduledFault]) {
         let origin = |(index, fault): (usize, &ScheduledFault)| {
+            // A fault that has changed is recognised by its random stream.
             let has_stream =
                 |at: &usize| fault.stream_id == old[*at].stream_id.or(Some(*at as u64));
             let unchanged = old.iter().position(|other| other == fault);
@@ -90,13 +104,14 @@ impl FaultOrigins {
 
     /// The faults that are harsher in `new`.
     pub fn harsher(&self, old: &Scenario, new: &Scenario) -> Vec<String> {
-        let pairs = self.0.iter().map(|&origin| &old.faults[origin]).zip(&new.faults);
-        let described = pairs.enumerate().filter_map(|(index, (was, is))| {
-            let changes = changes(was, is, new).join(" and ");
-            (!changes.is_empty())
-                .then(|| format!("faults[{index}] ({}) now {changes}", is.fault.kind()))
-        });
-        described.collect()
+        let mut found = Vec::new();
+        for (index, (&origin, scheduled)) in self.0.iter().zip(&new.faults).enumerate() {
+            let changes = changes(&old.faults[origin], scheduled, new).join(" and ");
+            if !changes.is_empty() {
+                found.push(format!("faults[{index}] ({}) now {changes}", scheduled.fault.kind()));
+            }
+        }
+        found
     }
 }
 
@@ -106,6 +121,7 @@ fn changes(old: &ScheduledFault, new: &ScheduledFault, scenario: &Scenario) -> V
     let time_left = scenario.chaos().to.since(new.at);
     let would_restart = restart(old).is_some_and(|delay| delay.tenth_percentile() < time_left);
     let would_end = old.lasts.is_some_and(|lasts| lasts < time_left);
+
     let mut changes = vec![
         (would_restart && restart(new).is_none(), "lasts until the recovery phase"),
         (would_end && new.lasts > old.lasts, "lasts longer"),
@@ -130,6 +146,7 @@ fn changes(old: &ScheduledFault, new: &ScheduledFault, scenario: &Scenario) -> V
         }
         _ => {}
     }
+
     changes.into_iter().filter_map(|(applies, text)| applies.then_some(text)).collect()
 }
 

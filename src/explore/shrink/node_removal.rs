@@ -18,20 +18,25 @@ pub(super) fn without_node(scenario: &Scenario, removed: NodeId) -> Option<Scena
     if members == 1 || removed.index() >= members || !scenario.cluster.roles.is_empty() {
         return None;
     }
+
     let mut smaller = scenario.clone();
     if scenario.system.description.host.first_node_number.is_some() {
         smaller.cluster.names.remove(members - 1);
     } else {
         smaller.cluster.names.remove(removed.index());
     }
+
     smaller.cluster.spared = renumber(&scenario.cluster.spared, removed);
-    smaller.cluster.members().find(|node| !smaller.cluster.spared.contains(node))?;
+    if smaller.cluster.members().all(|node| smaller.cluster.spared.contains(&node)) {
+        return None;
+    }
     for region in &mut smaller.cluster.regions {
         region.nodes = renumber(&region.nodes, removed);
         if region.nodes.is_empty() {
             return None;
         }
     }
+
     for (_, value) in &mut smaller.system.options {
         match value {
             OptionValue::Node(node) => *node = new_id(*node, removed)?,
@@ -44,6 +49,7 @@ pub(super) fn without_node(scenario: &Scenario, removed: NodeId) -> Option<Scena
             _ => {}
         }
     }
+
     for entry in smaller.workload.script.iter_mut().flatten() {
         // Clients of the removed node choose another one.
         entry.to = entry.to.and_then(|node| new_id(node.fixed()?, removed)).map(NodeName::Fixed);
@@ -69,18 +75,21 @@ pub(super) fn without_node(scenario: &Scenario, removed: NodeId) -> Option<Scena
 pub(super) fn map_link_ends(scenario: &mut Scenario, rename: impl Fn(LinkEnd) -> Option<LinkEnd>) {
     scenario.network.fates.retain_mut(|fate| match (rename(fate.from), rename(fate.to)) {
         (Some(from), Some(to)) => {
-            (fate.from, fate.to) = (from, to);
+            fate.from = from;
+            fate.to = to;
             true
         }
         _ => false,
     });
 }
 
+/// The fault in a cluster without this node; `None` if it needs the node.
 fn fault_without(scheduled: &ScheduledFault, removed: NodeId) -> Option<ScheduledFault> {
     let mut fault = scheduled.fault.clone();
     for target in fault.targets_mut() {
         *target = target_without(target, removed)?;
     }
+
     if let Fault::Partition(Partition { shape: PartitionShape::Pairs(pairs), .. }) = &mut fault {
         let kept =
             pairs.iter().filter_map(|&(a, b)| Some((new_id(a, removed)?, new_id(b, removed)?)));
@@ -89,10 +98,12 @@ fn fault_without(scheduled: &ScheduledFault, removed: NodeId) -> Option<Schedule
             return None;
         }
     }
+
     if let Fault::PowerFailure(failure) = &mut fault {
         let renamed = |(node, losses)| Some((new_id(node, removed)?, losses));
         failure.loses = failure.loses.drain(..).filter_map(renamed).collect();
     }
+
     let mut trigger = scheduled.trigger;
     if let Some(
         Trigger::Action { node, .. } | Trigger::Event { node: Some(NodeName::Fixed(node)), .. },
@@ -103,6 +114,7 @@ fn fault_without(scheduled: &ScheduledFault, removed: NodeId) -> Option<Schedule
     Some(ScheduledFault { fault, trigger, ..scheduled.clone() })
 }
 
+/// The target in a cluster without this node; `None` if nothing is left of it.
 fn target_without(target: &Target, removed: NodeId) -> Option<Target> {
     let remaining = |targets: &[Target]| {
         let kept = targets.iter().filter_map(|target| target_without(target, removed));

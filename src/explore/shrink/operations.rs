@@ -7,7 +7,7 @@ use elara_base::primitives::distribution::Distribution;
 use elara_base::primitives::sorted::SortedSet;
 use elara_simulation::client::script::ScriptedOperation;
 
-use crate::shrink::{ScenarioEdit, Shrinker, edit, explicit};
+use crate::shrink::{ScenarioEdit, Shrinker, edit, explicit, script_length};
 
 /// A script with at most this many operations is short enough to read.
 const SHORT_SCRIPT_MAX: usize = 12;
@@ -19,14 +19,20 @@ const SLOW_DISKS: [Duration; 2] = [Duration::from_millis(1), Duration::from_mill
 /// Removes the operations that the failure does not need: whole clients and whole keys, then pieces
 /// of the script.
 pub(super) fn remove_unneeded(shrinker: &mut Shrinker<'_>) -> bool {
-    let Some(script) = shrinker.best().workload.script.clone() else { return false };
-    let clients: SortedSet<u32> = script.iter().map(|it| it.client).collect();
-    let keys: SortedSet<Value> = script.iter().map(|it| it.operation.key.clone()).collect();
-    let by_client =
-        clients.into_iter().rev().map(|client| remove_operations(move |it| it.client == client));
-    let by_key =
-        keys.into_iter().rev().map(|key| remove_operations(move |it| it.operation.key == key));
+    let Some(script) = &shrinker.best().workload.script else { return false };
+    let clients: SortedSet<u32> = script.iter().map(|entry| entry.client).collect();
+    let keys: SortedSet<Value> = script.iter().map(|entry| entry.operation.key.clone()).collect();
+
+    let by_client = clients
+        .into_iter()
+        .rev()
+        .map(|client| remove_operations(move |entry| entry.client == client));
+    let by_key = keys
+        .into_iter()
+        .rev()
+        .map(|key| remove_operations(move |entry| entry.operation.key == key));
     let changed = shrinker.apply_all(by_client.chain(by_key).collect());
+
     let shorter =
         keep_last_operations(shrinker) | remove_pieces(shrinker) | try_substitutes(shrinker);
     remove_assigned_logs(shrinker) || shorter || changed
@@ -35,17 +41,20 @@ pub(super) fn remove_unneeded(shrinker: &mut Shrinker<'_>) -> bool {
 /// Removes single logs from the assignments of consumers. Each keeps at least one.
 fn remove_assigned_logs(shrinker: &mut Shrinker<'_>) -> bool {
     let is_assignment =
-        |it: &ScriptedOperation| it.operation.function == functions::LIST_COMMITTED_OFFSETS;
+        |entry: &ScriptedOperation| entry.operation.function == functions::LIST_COMMITTED_OFFSETS;
     let script = shrinker.best().workload.script.iter().flatten();
-    let assigned =
-        script.filter(|it| is_assignment(it)).flat_map(|it| it.operation.value.elements());
-    let logs: SortedSet<Value> = assigned.cloned().collect();
+    let assignments = script.filter(|entry| is_assignment(entry));
+    let logs: SortedSet<Value> =
+        assignments.flat_map(|entry| entry.operation.value.elements()).cloned().collect();
+
     let without = |log: Value| {
         edit(move |scenario| {
             let script = scenario.workload.script.iter_mut().flatten();
-            for value in script.filter(|it| is_assignment(it)).map(|it| &mut it.operation.value) {
-                if value.elements().iter().any(|other| *other != log) {
-                    *value = Value::list(value.elements().iter().filter(|it| **it != log).cloned());
+            for entry in script.filter(|entry| is_assignment(entry)) {
+                let mut assigned = entry.operation.value.elements().to_vec();
+                assigned.retain(|other| *other != log);
+                if !assigned.is_empty() {
+                    entry.operation.value = Value::list(assigned);
                 }
             }
         })
@@ -72,21 +81,19 @@ fn keep_last_operations(shrinker: &mut Shrinker<'_>) -> bool {
         }
         changed = true;
     }
+
     shrinker.seeds = seeds;
     changed
 }
 
 fn is_short(shrinker: &Shrinker<'_>) -> bool {
-    shrinker.best().workload.script.as_ref().is_none_or(|script| script.len() <= SHORT_SCRIPT_MAX)
+    script_length(shrinker.best()) <= SHORT_SCRIPT_MAX
 }
 
 /// Removes ever smaller pieces of the script, until no single operation can be left out.
 pub(super) fn remove_pieces(shrinker: &mut Shrinker<'_>) -> bool {
     let script = shrinker.best().workload.script.clone().unwrap_or_default();
-    shrinker.minimize(script.len(), |scenario, kept| {
-        let kept = kept.iter().map(|&index| script[index].clone());
-        scenario.workload.script = Some(kept.collect());
-    })
+    shrinker.minimize(&script, |scenario, kept| scenario.workload.script = Some(kept))
 }
 
 /// Most operations of a long script only pass the time or fill the log, so none can be removed
@@ -101,11 +108,13 @@ fn try_substitutes(shrinker: &mut Shrinker<'_>) -> bool {
     let actual_times = edit(move |scenario| scenario.workload.script = Some(script.clone()));
     let slow_disks = SLOW_DISKS
         .map(|access| edit(move |scenario| scenario.disk.access = Distribution::Constant(access)));
+
     let mut shorter = false;
     for substitute in std::iter::once(actual_times).chain(slow_disks) {
         if is_short(shrinker) {
             break;
         }
+
         let best = shrinker.best.clone();
         if shrinker.apply_all(vec![substitute]) && remove_pieces(shrinker) {
             shorter = true;

@@ -2,9 +2,8 @@
 
 use elara_run::systems::System;
 
-use crate::shrink::{
-    Shrinker, edit, explicit, lists, operations, roles, simplify, slow, steps, times,
-};
+use crate::shrink::{Shrinker, explicit, lists, operations, roles, simplify, slow, steps, times};
+use crate::trials::has_script;
 
 /// The maximal number of rounds, in case two edits undo each other.
 const ROUNDS_MAX: usize = 20;
@@ -29,24 +28,27 @@ pub(super) fn run_all(shrinker: &mut Shrinker<'_>, system: &dyn System) {
     try_fifo_tasks(shrinker);
 }
 
+/// Tries to run async tasks in tokio's plain order.
 fn try_fifo_tasks(shrinker: &mut Shrinker<'_>) {
     if shrinker.best().host().has_tasks {
-        shrinker.apply_all(vec![edit(|scenario| scenario.cpu.fifo_tasks = true)]);
+        shrinker.apply(|scenario| scenario.cpu.fifo_tasks = true);
     }
 }
 
+/// The passes for a run whose faults and operations have times.
 fn run_timed(shrinker: &mut Shrinker<'_>, system: &dyn System) {
     explicit::fix_roles(shrinker);
-    // The assertions of a script may rely on all that the scenario states, even on its faults.
-    if system.description().other_hosts.iter().any(|host| host.is_script) {
-        shrinker.apply_all(vec![edit(explicit::fix_stream_ids)]);
+    if has_script(system) {
+        shrinker.apply(explicit::fix_stream_ids);
         while lists::remove_random_faults(shrinker) {}
         return;
     }
+
     if system.description().host.has_slow_events() {
         shrinker.seeds_max = SEEDS_OF_PROGRAMS;
         slow::cut(shrinker);
     }
+
     // However short a run of servers is, it has their start and their set-up.
     if shrinker.best().host().has_slow_start() {
         slow::finish(shrinker);
@@ -59,6 +61,7 @@ fn run_timed(shrinker: &mut Shrinker<'_>, system: &dyn System) {
 fn run_passes(shrinker: &mut Shrinker<'_>, system: &dyn System) {
     while times::drop_end(shrinker) {}
     shrinker.apply_all(explicit::faults_and_operations(shrinker));
+
     // Long runs are slow, so large cuts come before the passes that try single items. A cut can
     // hide a failure that depends on chance, so each is tried with several seeds.
     shrinker.seeds = SEEDS_PER_CANDIDATE;
@@ -69,6 +72,7 @@ fn run_passes(shrinker: &mut Shrinker<'_>, system: &dyn System) {
     times::remove_idle_time(shrinker);
     operations::remove_unneeded(shrinker);
     run_rounds(shrinker);
+
     // Losses name files, whose numbers may change with each operation that is removed. So they stay
     // random until now.
     if explicit::fix_losses(shrinker) {
@@ -77,6 +81,7 @@ fn run_passes(shrinker: &mut Shrinker<'_>, system: &dyn System) {
     if explicit::fix_message_fates(shrinker, system) {
         run_rounds(shrinker);
     }
+
     simplify::restore_limits(shrinker);
     explicit::fix_fault_targets(shrinker);
     simplify::normalize(shrinker);
@@ -109,6 +114,8 @@ fn run_rounds(shrinker: &mut Shrinker<'_>) {
         if shrinker.runner.must_stop() {
             break;
         }
+
+        // No pass has made progress, so more seeds are tried before the search gives up.
         if shrinker.seeds == SEEDS_PER_CANDIDATE {
             shrinker.seeds = SEEDS_FOR_LISTS;
             if !(lists::remove_faults(shrinker) | operations::remove_unneeded(shrinker)) {

@@ -27,6 +27,7 @@ pub(crate) fn with_role(fault: &Fault, role: &Target) -> Option<Fault> {
     Some(changed)
 }
 
+/// Replaces the victim of each fault by a role, if more seeds fail with that.
 pub(super) fn name_victims(shrinker: &mut Shrinker<'_>) {
     if shrinker.report().overview.leaders.is_empty() || shrinker.best().host().has_slow_events() {
         return;

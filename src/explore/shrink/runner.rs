@@ -42,6 +42,7 @@ enum Visibility {
     StillRead,
     /// Later writes have replaced all lost ones, so no final read misses them.
     Overwritten,
+    /// Nothing hides the harm.
     Shown,
 }
 
@@ -50,7 +51,8 @@ impl FailingRun {
     /// this checker. `whole` is its run with all checkers. `None` if the checker finds nothing, or
     /// if the search must stop.
     pub fn original(
-        (system, scenario): (&dyn System, &Scenario),
+        system: &dyn System,
+        scenario: &Scenario,
         whole: &mut RunReport,
         checker: &str,
         stop: StopRequest<'_>,
@@ -66,15 +68,17 @@ impl FailingRun {
 
         let mut only = scenario.clone();
         // The explanation of the record must still know which checkers do not fit the system.
-        if !matches!(&only.checks, Checks::AllBut(off) if !off.iter().any(|it| it == checker)) {
+        if !matches!(&only.checks, Checks::AllBut(off) if !off.iter().any(|name| name == checker)) {
             only.checks = Checks::Only(vec![checker.to_owned()]);
         }
+
         let found = with_all.as_ref().and_then(|failing| violation_by(&failing.report, checker));
         let failure = found.map(ViolationReport::failure_id);
         let budget = TrialBudget::until(stop);
         let alone = Trials::<()>::scope(system, failure.as_ref(), budget, |trials| {
             trials.run(&only, &options)
         })?;
+
         Ok(match alone {
             Ok(trial) if has_new_failure(&trial, checker) => {
                 Some(Self { scenario: only, report: trial.run })
@@ -85,6 +89,7 @@ impl FailingRun {
         })
     }
 
+    /// Whether the run is stepped, and ends before its recovery phase begins.
     fn ends_among_steps(&self) -> bool {
         self.scenario.steps.is_some() && self.report.overview.health.recovery_since().is_none()
     }
@@ -94,16 +99,15 @@ impl FailingRun {
         let Some(loss) = found.filter(|found| found.severity() == Severity::DataLoss) else {
             return Visibility::Shown;
         };
-        if is_still_read(
-            &self.report.recording.history,
-            self.report.final_reads_from(),
-            &loss.found,
-        ) {
+
+        let history = &self.report.recording.history;
+        if is_still_read(history, self.report.final_reads_from(), &loss.found) {
             return Visibility::StillRead;
         }
+
         let lost: SortedSet<_> = loss.found.requests.iter().collect();
         let mut harmed_keys = SortedSet::new();
-        for event in self.report.recording.history.iter().filter(|event| event.phase == Phase::Ok) {
+        for event in history.iter().filter(|event| event.phase == Phase::Ok) {
             if lost.contains(&event.request) {
                 harmed_keys.insert(&event.operation.key);
             } else if matches!(&*event.operation.function, functions::WRITE | functions::DELETE) {
@@ -124,11 +128,12 @@ pub(super) struct CandidateRunner<'a> {
     /// Otherwise they may fail for another reason, such as a checker that does not fit the shrunk
     /// scenario.
     needs_ablations: bool,
-    /// That of the best run so far. No candidate may show its harm less well.
+    /// How well the best run so far shows its harm. No candidate may show it less well.
     visibility: Visibility,
     /// Whether the original run [fails among its steps](is_among_steps).
     fails_among_steps: bool,
-    /// Whether it even ends there. The first events of a recovery phase have the same time.
+    /// Whether the original run also ends before its recovery phase. The time alone cannot tell,
+    /// because that phase begins at the time of the last step.
     ends_among_steps: bool,
     /// The virtual time and the events of the original run, until its violation.
     original_length: (u64, u64),
@@ -204,7 +209,7 @@ impl<'a> CandidateRunner<'a> {
             return None;
         }
         let (index, accepted) =
-            self.trials.first((count, make), &self.run_options, |scenario, report, cancel| {
+            self.trials.first(count, make, &self.run_options, |scenario, report, cancel| {
                 let failing = FailingRun { scenario, report };
                 if !self.is_fair(&failing, cancel)? {
                     return Ok(None);
@@ -237,8 +242,8 @@ impl<'a> CandidateRunner<'a> {
     /// the repetition differs, the search ends.
     pub fn run_with_trace(&self, failing: &FailingRun) -> Option<RunReport> {
         let options = RunOptions { keep_trace: true, ..self.run_options.clone() };
-        let (system, scenario) = (self.trials.system, &failing.scenario);
-        let repeater = Repeater { system, scenario, stop: self.options.stop };
+        let system = self.trials.system;
+        let repeater = Repeater { system, scenario: &failing.scenario, stop: self.options.stop };
         self.or_end(repeat(repeater, &mut failing.report.clone(), &options))?
     }
 

@@ -16,28 +16,33 @@ use elara_simulation::world::fault::{
 };
 use elara_simulation::world::options::{ClockOptions, CpuOptions, DiskOptions};
 
+use crate::shrink::times::whole_millis;
 use crate::shrink::{ScenarioEdit, Shrinker, edit, harsher};
+
+/// The rates per million to which rare faults of messages are raised, the highest first.
+const RAISED_RATES: [u64; 4] = [500_000, 300_000, 100_000, 30_000];
 
 /// Removes all randomness from the network and the machines at once.
 pub(super) fn remove_randomness(shrinker: &mut Shrinker<'_>) -> bool {
-    shrinker.apply_all(vec![
-        edit(|it| {
-            remove_loss(it);
-            constant_network_delay(it);
-            it.disk = constant_disk_times(it.disk);
-            it.clock = ClockOptions::default();
+    let changed = shrinker.apply_all(vec![
+        edit(|scenario| {
+            remove_loss(scenario);
+            constant_network_delay(scenario);
+            constant_disk_times(scenario);
+            scenario.clock = ClockOptions::default();
         }),
         edit(remove_loss),
         edit(constant_network_delay),
-    ]) | raise_loss(shrinker)
+    ]);
+    raise_loss(shrinker) || changed
 }
 
 /// Raises the loss, duplication and corruption rates that the failure needs: a rare loss would need
 /// a long run.
 fn raise_loss(shrinker: &mut Shrinker<'_>) -> bool {
-    let edits = [500_000, 300_000, 100_000, 30_000].map(Probability::per_million).map(|raised| {
-        edit(move |it| {
-            let link = &mut it.network.link;
+    let edits = RAISED_RATES.map(Probability::per_million).map(|raised| {
+        edit(move |scenario| {
+            let link = &mut scenario.network.link;
             for chance in [&mut link.loss, &mut link.duplication, &mut link.corruption] {
                 if !chance.is_never() {
                     *chance = raised.max(*chance);
@@ -52,31 +57,33 @@ fn raise_loss(shrinker: &mut Shrinker<'_>) -> bool {
 pub(super) fn environment(shrinker: &mut Shrinker<'_>) -> bool {
     let regions = shrinker.best().network.regions.len();
     let changed = remove_randomness(shrinker);
-    let mut edits: Vec<ScenarioEdit> = vec![
-        edit(|it| it.network.regions.clear()),
-        edit(|it| it.network.link.bandwidth = None),
-        edit(|it| it.network.link.queue_bytes = None),
-        edit(|it| {
-            let DiskOptions { survival, tearing, file_system, .. } = it.disk;
-            it.disk = DiskOptions { survival, tearing, ..DiskOptions::of(file_system) };
+
+    let mut edits = vec![
+        edit(|scenario| scenario.network.regions.clear()),
+        edit(|scenario| scenario.network.link.bandwidth = None),
+        edit(|scenario| scenario.network.link.queue_bytes = None),
+        edit(|scenario| {
+            let DiskOptions { survival, tearing, file_system, .. } = scenario.disk;
+            scenario.disk = DiskOptions { survival, tearing, ..DiskOptions::of(file_system) };
         }),
-        edit(|it| it.disk = constant_disk_times(it.disk)),
-        edit(|it| it.disk.tearing = Probability::NEVER),
-        edit(|it| it.disk.survival = Probability::NEVER),
-        edit(|it| it.clock = ClockOptions::default()),
-        edit(|it| it.clock.drift_ppm = (0, 0)),
-        edit(|it| it.clock.offset = (0, 0)),
-        edit(|it| it.cpu.handler = CpuOptions::default().handler),
-        edit(|it| it.tail = None),
+        edit(constant_disk_times),
+        edit(|scenario| scenario.disk.tearing = Probability::NEVER),
+        edit(|scenario| scenario.disk.survival = Probability::NEVER),
+        edit(|scenario| scenario.clock = ClockOptions::default()),
+        edit(|scenario| scenario.clock.drift_ppm = (0, 0)),
+        edit(|scenario| scenario.clock.offset = (0, 0)),
+        edit(|scenario| scenario.cpu.handler = CpuOptions::default().handler),
+        edit(|scenario| scenario.tail = None),
     ];
-    edits.extend((0..regions).rev().map(|index| {
-        edit(move |it| {
-            if index < it.network.regions.len() {
-                it.network.regions.remove(index);
+    for index in (0..regions).rev() {
+        edits.push(edit(move |scenario| {
+            if index < scenario.network.regions.len() {
+                scenario.network.regions.remove(index);
             }
-        })
-    }));
-    edits.extend(workload_edits());
+        }));
+    }
+
+    edits.push(edit_workload(reset_unused_settings));
     if !has_fixed_clients(shrinker.best()) {
         edits.extend(client_edits());
     }
@@ -109,41 +116,44 @@ pub(super) fn restore_limits(shrinker: &mut Shrinker<'_>) {
     shrinker.apply_all(edits.collect());
 }
 
+/// Sets each limit to the lowest power of two with which the scenario still fails.
 fn lower_limits(shrinker: &mut Shrinker<'_>, include_defaults: bool) -> bool {
     let mut changed = false;
     for option in shrinker.best().system.description.options {
         let (OptionKind::Limit(default) | OptionKind::Size(default)) = option.kind else {
             continue;
         };
+
         let config =
             shrinker.best().system.config(&[]).expect("only an unknown pattern is an error");
         let current = config.number(option.name);
         if current == default && !include_defaults {
             continue;
         }
-        let counts = (0..u64::BITS).map(|power| 1 << power).take_while(|&count| count < current);
-        let edits: Vec<ScenarioEdit> = counts
-            .map(|count| {
-                edit(move |it| {
-                    it.system.options.retain(|(name, _)| name != option.name);
-                    let value = match option.kind {
-                        OptionKind::Size(_) => OptionValue::Size(count),
-                        _ => OptionValue::Count(count),
-                    };
-                    it.system.options.push((option.name.to_owned(), value));
-                })
-            })
-            .collect();
+
+        let mut edits = Vec::new();
+        for count in (0..u64::BITS).map(|power| 1 << power).take_while(|&count| count < current) {
+            edits.push(edit(move |scenario| {
+                let value = match option.kind {
+                    OptionKind::Size(_) => OptionValue::Size(count),
+                    _ => OptionValue::Count(count),
+                };
+                scenario.system.options.retain(|(name, _)| name != option.name);
+                scenario.system.options.push((option.name.to_owned(), value));
+            }));
+        }
         changed |= shrinker.apply_first(&edits);
     }
     changed
 }
 
 fn remove_loss(scenario: &mut Scenario) {
-    let changes = scenario.network.regions.iter_mut().map(|region| &mut region.change);
-    for change in changes {
-        (change.loss, change.duplication, change.corruption) = (None, None, None);
+    for region in &mut scenario.network.regions {
+        region.change.loss = None;
+        region.change.duplication = None;
+        region.change.corruption = None;
     }
+
     let link = &mut scenario.network.link;
     link.loss = Probability::NEVER;
     link.duplication = Probability::NEVER;
@@ -157,30 +167,35 @@ fn constant_network_delay(scenario: &mut Scenario) {
     }
 }
 
-fn constant_disk_times(disk: DiskOptions) -> DiskOptions {
-    DiskOptions { access: constant(disk.access), sync: constant(disk.sync), ..disk }
+fn constant_disk_times(scenario: &mut Scenario) {
+    scenario.disk.access = constant(scenario.disk.access);
+    scenario.disk.sync = constant(scenario.disk.sync);
 }
 
-/// Removes properties that a script does not use.
-fn workload_edits() -> Vec<ScenarioEdit> {
-    vec![edit(|it| {
-        if it.workload.script.is_none() {
-            return;
-        }
-        let defaults = it.workload.kind.map(WorkloadOptions::of_kind).unwrap_or_default();
-        // The file must not name functions that the system does not have.
-        let is_about_a_key = |(function, _): &(String, u32)| functions::is_about_a_key(function);
-        if it.workload.kind.is_none() && it.workload.operations.iter().all(is_about_a_key) {
-            it.workload.operations = defaults.operations;
-        }
-        it.workload.keys = defaults.keys;
-        it.workload.writes_per_key = defaults.writes_per_key;
-        it.workload.transaction_length = defaults.transaction_length;
-        it.workload.think = defaults.think;
-        it.workload.rate = defaults.rate;
-        it.workload.limit = defaults.limit;
-        it.workload.clients.iter_mut().for_each(|group| group.operations.clear());
-    })]
+fn edit_workload(change: fn(&mut WorkloadOptions)) -> ScenarioEdit {
+    edit(move |scenario| change(&mut scenario.workload))
+}
+
+/// Resets the settings for random operations, if a script has replaced those.
+fn reset_unused_settings(workload: &mut WorkloadOptions) {
+    if workload.script.is_none() {
+        return;
+    }
+    let defaults = workload.kind.map(WorkloadOptions::of_kind).unwrap_or_default();
+
+    // The file must not name functions that the system does not have.
+    let is_about_a_key = |(function, _): &(String, u32)| functions::is_about_a_key(function);
+    if workload.kind.is_none() && workload.operations.iter().all(is_about_a_key) {
+        workload.operations = defaults.operations;
+    }
+
+    workload.keys = defaults.keys;
+    workload.writes_per_key = defaults.writes_per_key;
+    workload.transaction_length = defaults.transaction_length;
+    workload.think = defaults.think;
+    workload.rate = defaults.rate;
+    workload.limit = defaults.limit;
+    workload.clients.iter_mut().for_each(|group| group.operations.clear());
 }
 
 /// Clients with a fixed node make one attempt and always reach their node. If they had less time,
@@ -192,41 +207,42 @@ fn has_fixed_clients(scenario: &Scenario) -> bool {
 /// Removes the regions, the targets and the time limits of clients.
 fn client_edits() -> Vec<ScenarioEdit> {
     vec![
-        edit(|it| it.workload.routing = WorkloadOptions::default().routing),
-        edit(|it| it.workload.clients.iter_mut().for_each(|group| group.routing = None)),
-        edit(|it| it.workload.clients.iter_mut().for_each(|group| group.near = None)),
-        edit(|it| it.workload.timeout = WorkloadOptions::default().timeout),
-        edit(|it| it.workload.retry = WorkloadOptions::default().retry),
-        edit(|it| it.workload.backoff = WorkloadOptions::default().backoff),
+        edit_workload(|workload| workload.routing = WorkloadOptions::default().routing),
+        edit_workload(|workload| {
+            workload.clients.iter_mut().for_each(|group| group.routing = None);
+        }),
+        edit_workload(|workload| workload.clients.iter_mut().for_each(|group| group.near = None)),
+        edit_workload(|workload| workload.timeout = WorkloadOptions::default().timeout),
+        edit_workload(|workload| workload.retry = WorkloadOptions::default().retry),
+        edit_workload(|workload| workload.backoff = WorkloadOptions::default().backoff),
     ]
 }
 
 /// Simplifies each fault.
 pub(super) fn faults(shrinker: &mut Shrinker<'_>) -> bool {
-    let indices = 0..shrinker.best().faults.len();
-    let nodes: Vec<Target> = shrinker.best().cluster.nodes().map(Target::Node).collect();
-    let edits = indices.flat_map(|index| {
-        let fault = &shrinker.best().faults[index];
-        let mut edits = duration_edits(index, fault);
+    let best = shrinker.best();
+    let mut edits = Vec::new();
+    for (index, scheduled) in best.faults.iter().enumerate() {
+        edits.extend(duration_edits(index, scheduled));
         edits.extend(property_edits(index));
-        if let Fault::Partition(partition) = &fault.fault
-            && !has_fixed_clients(shrinker.best())
+
+        // A partition with a complex shape may only need to isolate one node.
+        if let Fault::Partition(partition) = &scheduled.fault
+            && !has_fixed_clients(best)
             && !matches!(
                 partition.shape,
                 PartitionShape::Isolate(_) | PartitionShape::Sides(_) | PartitionShape::OneWay(..)
             )
         {
-            edits.extend(nodes.iter().cloned().map(|node| {
-                edit_fault(index, move |it| {
-                    if let Fault::Partition(partition) = &mut it.fault {
-                        partition.shape = PartitionShape::Isolate(node.clone());
+            for node in best.cluster.nodes() {
+                edits.push(edit_fault(index, move |scheduled| {
+                    if let Fault::Partition(partition) = &mut scheduled.fault {
+                        partition.shape = PartitionShape::Isolate(Target::Node(node));
                     }
-                })
-            }));
+                }));
+            }
         }
-        edits
-    });
-    let edits: Vec<ScenarioEdit> = edits.collect();
+    }
     shrinker.apply_all(edits)
 }
 
@@ -247,18 +263,18 @@ fn edit_fault(index: usize, change: impl Fn(&mut ScheduledFault) + Sync + 'stati
     })
 }
 
+/// Edits that shorten a fault, the shortest first. Once one is kept, the others change nothing.
 fn duration_edits(index: usize, scheduled: &ScheduledFault) -> Vec<ScenarioEdit> {
     let Some(lasts) = scheduled.lasts else { return Vec::new() };
-    let parts = [1, 2, 4, 6].map(|eighths| lasts * eighths / 8);
-    let shorter = |part: Duration| {
-        let part = Duration::from_millis(part.as_millis() as u64);
-        edit_fault(index, move |it| {
-            if !part.is_zero() && it.lasts == Some(lasts) {
-                it.lasts = Some(part);
+    let edits = [1, 2, 4, 6].map(|eighths| {
+        let part = whole_millis(lasts * eighths / 8);
+        edit_fault(index, move |scheduled| {
+            if !part.is_zero() && scheduled.lasts == Some(lasts) {
+                scheduled.lasts = Some(part);
             }
         })
-    };
-    parts.into_iter().map(shorter).collect()
+    });
+    edits.into()
 }
 
 /// Edits that remove a fault's properties one by one, or make them constant.
@@ -271,13 +287,15 @@ fn property_edits(index: usize) -> Vec<ScenarioEdit> {
         keep_main_effect,
         plain_partition,
     ];
+
     let mut edits: Vec<ScenarioEdit> = Vec::new();
     for change in changes {
-        edits.push(edit_fault(index, move |it| change(&mut it.fault)));
+        edits.push(edit_fault(index, move |scheduled| change(&mut scheduled.fault)));
     }
     for keep_one in DISK_EDITS {
-        edits.push(edit_fault(index, move |it| {
-            if let Fault::Machine { effect: MachineFault::Disk(effect), .. } = &mut it.fault {
+        edits.push(edit_fault(index, move |scheduled| {
+            if let Fault::Machine { effect: MachineFault::Disk(effect), .. } = &mut scheduled.fault
+            {
                 keep_one(effect);
             }
         }));
@@ -336,29 +354,22 @@ fn plain_partition(fault: &mut Fault) {
 /// Each edit makes one kind of disk fault certain and removes the others, or limits the damage to
 /// one bit and one sector.
 const DISK_EDITS: [fn(&mut DiskFault); 6] = [
-    |it| make_certain(it.sync_failure, it, |sync_failure, none| DiskFault { sync_failure, ..none }),
-    |it| make_certain(it.lying_sync, it, |lying_sync, none| DiskFault { lying_sync, ..none }),
-    |it| make_certain(it.read_error, it, |read_error, none| DiskFault { read_error, ..none }),
-    |it| make_certain(it.write_error, it, |write_error, none| DiskFault { write_error, ..none }),
-    |it| {
-        make_certain(it.misdirected_write, it, |misdirected_write, none| DiskFault {
-            misdirected_write,
-            ..none
-        });
-    },
-    |it| {
-        it.bit_rot = it.bit_rot.map(|bits| bits.min(1));
-        it.latent_sectors = it.latent_sectors.map(|sectors| sectors.min(1));
+    |disk| make_certain(disk, |disk| &mut disk.sync_failure),
+    |disk| make_certain(disk, |disk| &mut disk.lying_sync),
+    |disk| make_certain(disk, |disk| &mut disk.read_error),
+    |disk| make_certain(disk, |disk| &mut disk.write_error),
+    |disk| make_certain(disk, |disk| &mut disk.misdirected_write),
+    |disk| {
+        disk.bit_rot = disk.bit_rot.map(|bits| bits.min(1));
+        disk.latent_sectors = disk.latent_sectors.map(|sectors| sectors.min(1));
     },
 ];
 
-fn make_certain(
-    chance: Option<Probability>,
-    effect: &mut DiskFault,
-    only: fn(Option<Probability>, DiskFault) -> DiskFault,
-) {
-    if chance.is_some() {
-        *effect = only(Some(Probability::ALWAYS), DiskFault::default());
+/// If the fault has the effect that `chance` selects, makes it certain and removes all others.
+fn make_certain(disk: &mut DiskFault, chance: fn(&mut DiskFault) -> &mut Option<Probability>) {
+    if chance(disk).is_some() {
+        *disk = DiskFault::default();
+        *chance(disk) = Some(Probability::ALWAYS);
     }
 }
 
@@ -371,6 +382,7 @@ pub(super) fn constant(distribution: Distribution) -> Distribution {
         Distribution::LogNormal { median, .. } => median,
         Distribution::Pareto { minimum, .. } => minimum,
     };
+
     let digit = 10_u64.pow(nanos(middle).max(1).ilog10());
     Distribution::Constant(Duration::from_nanos((nanos(middle) + digit / 2) / digit * digit))
 }
@@ -388,41 +400,50 @@ fn intern(seen: &mut Vec<Value>, value: &Value) -> i64 {
 /// resets targets, stream ids and the seed.
 pub(super) fn normalize(shrinker: &mut Shrinker<'_>) {
     shrinker.apply_all(vec![
-        edit(|it| {
-            let script = it.workload.script.iter_mut().flatten();
-            let mut seen = Vec::new();
-            let mut rename = |key: &Value| Value::Int(intern(&mut seen, key));
-            for Operation { function, key, value } in script.map(|entry| &mut entry.operation) {
-                // Transactions have their keys in their steps.
-                if *key != Value::Nil {
-                    *key = rename(key);
-                } else if function == functions::LIST_COMMITTED_OFFSETS {
-                    *value = Value::list(value.elements().iter().map(&mut rename));
-                }
-            }
-        }),
-        edit(|it| {
-            let script = it.workload.script.iter_mut().flatten();
-            let mut seen = Vec::new();
-            for Operation { function, value, .. } in script.map(|entry| &mut entry.operation) {
-                if [functions::WRITE, functions::APPEND, functions::SEND].contains(&&**function) {
-                    *value = (10 * (intern(&mut seen, value) + 1)).into();
-                }
-            }
-        }),
-        edit(|it| {
-            if let Some(script) = &mut it.workload.script {
+        edit_workload(renumber_keys),
+        edit_workload(renumber_values),
+        edit_workload(|workload| {
+            if let Some(script) = &mut workload.script {
                 script.sort_by_key(|entry| (entry.at, entry.client));
             }
         }),
-        edit(|it| it.workload.script.iter_mut().flatten().for_each(|entry| entry.to = None)),
-        edit(|it| it.faults.sort_by_key(|fault| fault.at)),
-        edit(|it| it.faults.iter_mut().for_each(|fault| fault.stream_id = None)),
-        edit(|it| it.seed = 1),
+        edit_workload(|workload| {
+            workload.script.iter_mut().flatten().for_each(|entry| entry.to = None);
+        }),
+        edit(|scenario| scenario.faults.sort_by_key(|fault| fault.at)),
+        edit(|scenario| scenario.faults.iter_mut().for_each(|fault| fault.stream_id = None)),
+        edit(|scenario| scenario.seed = 1),
         // Listed losses need no odds.
-        edit(|it| {
-            let DiskOptions { survival, tearing, .. } = DiskOptions::of(it.disk.file_system);
-            it.disk = DiskOptions { survival, tearing, ..it.disk };
+        edit(|scenario| {
+            let DiskOptions { survival, tearing, .. } = DiskOptions::of(scenario.disk.file_system);
+            scenario.disk = DiskOptions { survival, tearing, ..scenario.disk };
         }),
     ]);
+}
+
+/// Renames the keys of the script to 0, 1, 2 and so on.
+fn renumber_keys(workload: &mut WorkloadOptions) {
+    let mut seen = Vec::new();
+    let mut rename = |key: &Value| Value::Int(intern(&mut seen, key));
+
+    for entry in workload.script.iter_mut().flatten() {
+        let Operation { function, key, value } = &mut entry.operation;
+        // Transactions have their keys in their steps.
+        if *key != Value::Nil {
+            *key = rename(key);
+        } else if function == functions::LIST_COMMITTED_OFFSETS {
+            *value = Value::list(value.elements().iter().map(&mut rename));
+        }
+    }
+}
+
+/// Renames the written values of the script to 10, 20, 30 and so on.
+fn renumber_values(workload: &mut WorkloadOptions) {
+    let mut seen = Vec::new();
+    for entry in workload.script.iter_mut().flatten() {
+        let Operation { function, value, .. } = &mut entry.operation;
+        if [functions::WRITE, functions::APPEND, functions::SEND].contains(&&**function) {
+            *value = (10 * (intern(&mut seen, value) + 1)).into();
+        }
+    }
 }

@@ -18,15 +18,15 @@ use std::time::Duration;
 use elara_base::primitives::random::Probability;
 use elara_base::primitives::time::Instant;
 use elara_scenario::Scenario;
-use elara_simulation::world::fault::Fault;
 
 use crate::losses::power_failure;
-use crate::shrink::{Shrinker, edit, explicit, guesses, lists, operations, simplify, times};
+use crate::shrink::{
+    Shrinker, edit, explicit, guesses, lists, operations, script_length, simplify, times,
+};
 
 /// The number of the latest faults that are tried alone, before the list is halved.
 const SINGLE_FAULTS: usize = 3;
-/// Of a script that is no longer than this, single operations are removed as quickly as the result
-/// is guessed.
+/// A script this short needs no guesses: removing its operations one by one is as quick.
 const FEW_OPERATIONS: usize = 3;
 /// A fault that waits for its moment is first tried this much later, so that it no longer depends
 /// on the delay of a packet.
@@ -39,37 +39,41 @@ pub(super) fn cut(shrinker: &mut Shrinker<'_>) {
     let history = &shrinker.report().recording.history;
     let set_up = history.first().map_or(Instant::ZERO, |first| first.at);
     let set_up = shrinker.report().overview.scenario_time(set_up);
+
     let mut edits = explicit::faults_and_operations(shrinker);
     edits.push(times::end_soon_after(shrinker.violation_time()));
     shrinker.apply_together(edits);
+
     detach_faults(shrinker);
-    if guess_faults(shrinker) | (shrinker.best().faults.len() > 1 && lists::remove_faults(shrinker))
-    {
+    let mut has_fewer_faults = guess_faults(shrinker);
+    if shrinker.best().faults.len() > 1 {
+        has_fewer_faults |= lists::remove_faults(shrinker);
+    }
+    if has_fewer_faults {
         shrinker.apply_all(vec![times::end_soon_after(shrinker.violation_time())]);
     }
-    while operation_count(shrinker) > FEW_OPERATIONS && guesses::keep_suspects(shrinker) {}
+
+    while script_length(shrinker.best()) > FEW_OPERATIONS && guesses::keep_suspects(shrinker) {}
     times::close_long_gaps(shrinker, set_up);
 }
 
-/// Finishes the failure of real servers. Their number stays, because their commands and their
-/// set-up depend on it.
+/// The last passes for real servers. Their number stays, because their commands and their set-up
+/// depend on it.
 pub(super) fn finish(shrinker: &mut Shrinker<'_>) {
-    if operation_count(shrinker) > FEW_OPERATIONS {
+    if script_length(shrinker.best()) > FEW_OPERATIONS {
         operations::remove_pieces(shrinker);
     }
+
     let edits = vec![
         explicit::all_fault_targets(shrinker),
         edit(simplify::plain_faults),
         edit(|scenario| times::round_all(scenario, Duration::from_millis(1))),
     ];
     shrinker.apply_together(edits);
+
     lists::remove_idle_clients(shrinker);
     while lists::remove_faults(shrinker) | operations::remove_pieces(shrinker) {}
     explicit::fix_losses(shrinker);
-}
-
-fn operation_count(shrinker: &Shrinker<'_>) -> usize {
-    shrinker.best().workload.script.as_ref().map_or(0, Vec::len)
 }
 
 /// Makes faults independent of the operations that will be removed. A trigger or an aim counts the
@@ -77,18 +81,18 @@ fn operation_count(shrinker: &Shrinker<'_>) -> usize {
 /// file, so power failures lose all that is unsynced.
 fn detach_faults(shrinker: &mut Shrinker<'_>) {
     let losing_all = |mut scenario: Scenario| {
-        if scenario.faults.iter().any(|it| matches!(it.fault, Fault::PowerFailure(_))) {
-            (scenario.disk.survival, scenario.disk.tearing) =
-                (Probability::NEVER, Probability::NEVER);
-        }
         for index in 0..scenario.faults.len() {
             if let Some(failure) = power_failure(&mut scenario, index) {
                 failure.loses.clear();
+                scenario.disk.survival = Probability::NEVER;
+                scenario.disk.tearing = Probability::NEVER;
             }
         }
         scenario
     };
-    let [later, at_once] = [MARGIN, MARGIN_MIN].map(|it| explicit::with_fault_times(shrinker, it));
+
+    let later = explicit::with_fault_times(shrinker, MARGIN);
+    let at_once = explicit::with_fault_times(shrinker, MARGIN_MIN);
     let as_it_is = shrinker.best().clone();
     shrinker.keep_first([
         losing_all(later),
@@ -98,11 +102,13 @@ fn detach_faults(shrinker: &mut Shrinker<'_>) {
     ]);
 }
 
-/// Most failures need no fault, or the last one before them. Returns whether it removed any.
+/// Tries no fault, each of the latest alone, and the last two, which is all that most failures
+/// need. Returns whether it removed any.
 fn guess_faults(shrinker: &mut Shrinker<'_>) -> bool {
     let best = shrinker.best().clone();
     let mut all = best.faults.clone();
     all.sort_by_key(|fault| fault.at);
+
     let single = all.iter().rev().take(SINGLE_FAULTS).map(|fault| vec![fault.clone()]);
     let last_two = all[all.len().saturating_sub(2)..].to_vec();
     let lists = [Vec::new()].into_iter().chain(single).chain([last_two]);

@@ -22,7 +22,7 @@ use elara_simulation::client::step::{Firings, MessageName, PlayedStep, Step};
 use crate::shrink::forms::length_of;
 pub(super) use crate::shrink::steps::nodes::renamed;
 pub(super) use crate::shrink::steps::trace::from_trace;
-use crate::shrink::{Shrinker, edit, lists, simplify};
+use crate::shrink::{Shrinker, lists, simplify};
 
 /// The passes that try all pairs of steps are for lists of at most this length.
 const SHORT_LIST_MAX: usize = 64;
@@ -49,11 +49,11 @@ pub(super) fn run_passes(shrinker: &mut Shrinker<'_>) {
     // Three nodes of which one is called n5 would look like a part of a cluster.
     let names = shrinker.original.cluster.names[..shrinker.best().cluster.size()].to_vec();
     if shrinker.best().cluster.regions.is_empty() {
-        shrinker.apply_all(vec![edit(move |scenario| scenario.cluster.names.clone_from(&names))]);
+        shrinker.apply(move |scenario| scenario.cluster.names.clone_from(&names));
     }
 
     let duration = length_of(shrinker.report());
-    shrinker.apply_all(vec![edit(move |scenario| scenario.duration = duration)]);
+    shrinker.apply(move |scenario| scenario.duration = duration);
     list_played(shrinker);
 }
 
@@ -92,6 +92,7 @@ fn played(shrinker: &Shrinker<'_>) -> Vec<Step> {
     all.map(explicit).collect()
 }
 
+/// Replaces the listed steps by those that were [`played`].
 fn list_played(shrinker: &mut Shrinker<'_>) {
     let steps = Some(played(shrinker));
     shrinker.keep_first([Scenario { steps, ..shrinker.best().clone() }]);
@@ -121,6 +122,7 @@ fn at_each_position(
         }
         count = (count - 1 - index).min(steps.len().div_ceil(stride));
     }
+
     shrinker.best = best;
     steps.len() < length
 }
@@ -135,6 +137,7 @@ fn remove_silent_timers(shrinker: &mut Shrinker<'_>) {
     shrinker.keep_first([Scenario { steps, ..shrinker.best().clone() }]);
 }
 
+/// Removes ever smaller, overlapping pieces of the list, and then each step with its effects.
 fn remove_pieces(shrinker: &mut Shrinker<'_>) -> bool {
     let mut is_shorter = false;
     let mut size = played(shrinker).len();
@@ -186,6 +189,7 @@ fn take_shortcuts(shrinker: &mut Shrinker<'_>) -> bool {
     is_shorter
 }
 
+/// Tries a short list without each range of steps, and without each pair of steps.
 fn remove_ranges_and_pairs(shrinker: &mut Shrinker<'_>) -> bool {
     let length = played(shrinker).len();
     if length > SHORT_LIST_MAX {
@@ -230,6 +234,7 @@ fn deliver_promptly(shrinker: &mut Shrinker<'_>) {
             if position != late || next == late {
                 return None;
             }
+
             let mut order: Vec<usize> = (0..steps.len()).collect();
             order[next..=late].rotate_right(1);
             Some(in_order(steps, &order))

@@ -7,7 +7,7 @@ use elara_base::primitives::sorted::SortedSet;
 use elara_base::primitives::time::{Instant, nanos};
 use elara_scenario::Scenario;
 
-use crate::shrink::{ScenarioEdit, Shrinker, edit};
+use crate::shrink::{ScenarioEdit, Shrinker, edit, script_length};
 
 /// Shorter gaps are not worth removing.
 const GAP_MIN: Duration = Duration::from_millis(20);
@@ -15,11 +15,13 @@ const GAP_MIN: Duration = Duration::from_millis(20);
 const LONG_RUN: Duration = Duration::from_secs(4);
 /// The time to elect a leader, left at the start of a run whose beginning was removed.
 const ELECTION_TIME: Duration = Duration::from_secs(1);
-/// See [`healed_at`].
+/// The time for which clients go on after faults are cut short. See [`healed_at`].
 const LOAD_AFTER_HEALING: Duration = Duration::from_secs(1);
 /// If a scenario has more times than this, only long gaps are removed, and operations are rounded
 /// together.
 const TIMES_MAX: usize = 80;
+/// A gap is long if this many of them would fill the run.
+const LONG_GAPS_PER_RUN: u32 = 50;
 /// The time that a slow run keeps after its violation, and of each gap. Operations will come later
 /// or take longer when others are gone, and the end of the faults must not overtake them.
 const SLACK: Duration = Duration::from_millis(500);
@@ -38,8 +40,7 @@ const UNITS: [Duration; 4] = [
 /// Ends the run immediately after the violation, or as early as possible if it is only found at the
 /// end.
 pub(super) fn drop_end(shrinker: &mut Shrinker<'_>) -> bool {
-    let scenario = shrinker.best();
-    let duration = scenario.duration;
+    let duration = shrinker.best().duration;
     let end = shrinker.violation_time().since(Instant::ZERO) + Duration::from_millis(1);
     let end = round_up(end, Duration::from_millis(10));
     let mut ends = vec![end];
@@ -64,9 +65,8 @@ pub(crate) fn end_soon_after(violation: Instant) -> ScenarioEdit {
     })
 }
 
-/// Tries a slow run without the whole seconds of its longest gaps:
-/// periodic work, such as a sync once a second, then keeps its phase. Nothing moves before the end
-/// of the set-up.
+/// Shortens the longest gaps of a slow run by whole seconds, so that periodic work, such as a sync
+/// once a second, keeps its phase. Nothing moves before the end of the set-up.
 pub(super) fn close_long_gaps(shrinker: &mut Shrinker<'_>, set_up: Instant) {
     let times: Vec<Instant> = event_times(shrinker.best()).into_iter().collect();
     let gaps = times.windows(2).filter(|two| two[1] > set_up).map(|two| {
@@ -76,9 +76,11 @@ pub(super) fn close_long_gaps(shrinker: &mut Shrinker<'_>, set_up: Instant) {
     let mut gaps: Vec<(Duration, Instant)> = gaps.filter(|(by, _)| *by >= SAVING_MIN).collect();
     gaps.sort_unstable_by_key(|&gap| Reverse(gap));
     gaps.truncate(GAPS_MAX);
+
     // Gaps are removed from the end, so that earlier times stay valid.
     gaps.sort_unstable_by_key(|&(_, at)| Reverse(at));
-    let to_edit = |(by, at)| -> ScenarioEdit { Box::new(move |it| move_earlier(it, at, by)) };
+    let to_edit =
+        |(by, at)| -> ScenarioEdit { Box::new(move |scenario| move_earlier(scenario, at, by)) };
     shrinker.apply_all(gaps.into_iter().map(to_edit).collect());
 }
 
@@ -88,6 +90,7 @@ fn ending_at(scenario: &Scenario, duration: Duration) -> Option<Scenario> {
     if duration >= scenario.duration || duration.is_zero() {
         return None;
     }
+
     let mut shorter = scenario.clone();
     end_at(&mut shorter, duration);
     if let Some(watch) = &mut shorter.watch {
@@ -119,20 +122,20 @@ fn healed_at(scenario: &Scenario, healing: Duration) -> Option<Scenario> {
 
 /// Sets the length of a scenario, and removes the faults and the operations that come later.
 pub(crate) fn end_at(scenario: &mut Scenario, duration: Duration) {
+    let end = Instant::ZERO + duration;
     scenario.duration = duration;
-    scenario.faults.retain(|fault| fault.at <= Instant::ZERO + duration);
+    scenario.faults.retain(|fault| fault.at <= end);
     if let Some(script) = &mut scenario.workload.script {
-        script.retain(|entry| entry.at < Instant::ZERO + duration);
+        script.retain(|entry| entry.at < end);
     }
-    scenario.cluster.roles.retain(|role| role.at <= Instant::ZERO + duration);
+    scenario.cluster.roles.retain(|role| role.at <= end);
 }
 
 /// Removes the beginning: the last events before the violation often suffice.
 pub(super) fn drop_beginning(shrinker: &mut Shrinker<'_>) -> bool {
-    let violation_time = shrinker.violation_time();
-    let elapsed = violation_time.since(Instant::ZERO);
+    let elapsed = shrinker.violation_time().since(Instant::ZERO);
     let edits = [15, 14, 12, 8, 4].map(|sixteenths| -> ScenarioEdit {
-        let by = Duration::from_millis((elapsed * sixteenths / 16).as_millis() as u64);
+        let by = whole_millis(elapsed * sixteenths / 16);
         Box::new(move |scenario| starting_at(scenario, Instant::ZERO + by))
     });
     elapsed >= LONG_RUN && shrinker.apply_first(&edits)
@@ -143,6 +146,7 @@ fn starting_at(scenario: &Scenario, begin: Instant) -> Option<Scenario> {
     let mut shorter = scenario.clone();
     shorter.faults.retain(|fault| fault.at >= begin);
     shorter.workload.script.as_mut()?.retain(|entry| entry.at >= begin);
+
     let first = event_times(&shorter).into_iter().find(|at| *at > Instant::ZERO)?;
     let by = first.since(Instant::ZERO).checked_sub(ELECTION_TIME)?;
     move_earlier(&shorter, first, by)
@@ -152,18 +156,23 @@ fn starting_at(scenario: &Scenario, begin: Instant) -> Option<Scenario> {
 pub(super) fn remove_idle_time(shrinker: &mut Shrinker<'_>) -> bool {
     let scenario = shrinker.best();
     let event_times: Vec<Instant> = event_times(scenario).into_iter().collect();
-    let gap_min = if event_times.len() <= TIMES_MAX { GAP_MIN } else { scenario.duration / 50 };
+    let gap_min = if event_times.len() <= TIMES_MAX {
+        GAP_MIN
+    } else {
+        scenario.duration / LONG_GAPS_PER_RUN
+    };
     let gaps = event_times.windows(2).map(|two| (two[1], two[1].since(two[0])));
     let gaps = gaps.filter(|(_, gap)| *gap >= gap_min.max(GAP_MIN));
+
     let parts = |(at, gap): (Instant, Duration)| {
         [8, 6, 4, 2, 1].map(|eighths| -> ScenarioEdit {
-            let by = Duration::from_millis((gap * eighths / 8).as_millis() as u64);
+            let by = whole_millis(gap * eighths / 8);
             Box::new(move |scenario| move_earlier(scenario, at, by))
         })
     };
+
     // Gaps are removed from the end, so that earlier times stay valid.
-    let edits: Vec<ScenarioEdit> = gaps.rev().flat_map(parts).collect();
-    shrinker.apply_all(edits)
+    shrinker.apply_all(gaps.rev().flat_map(parts).collect())
 }
 
 /// All times that a scenario refers to.
@@ -184,6 +193,7 @@ fn move_earlier(scenario: &Scenario, from: Instant, by: Duration) -> Option<Scen
     if by.is_zero() || !event_times.contains(&from) || from.since(*before) < by {
         return None;
     }
+
     let shifted = |at: Instant| {
         if at < from { at } else { Instant::from_nanos(at.as_nanos() - nanos(by)) }
     };
@@ -203,14 +213,17 @@ pub(crate) fn map_times(scenario: &mut Scenario, shifted: impl Fn(Instant) -> In
         entry.at = shifted(entry.at);
     }
     if let Some(watch) = &mut scenario.watch {
-        (watch.from, watch.to) = (shifted(watch.from), shifted(watch.to));
+        watch.from = shifted(watch.from);
+        watch.to = shifted(watch.to);
     }
 }
 
 /// Rounds times to whole seconds, or as coarsely as possible.
 pub(super) fn round(shrinker: &mut Shrinker<'_>) {
     let faults = shrinker.best().faults.len();
-    let operations = shrinker.best().workload.script.as_ref().map_or(0, Vec::len);
+    let operations = script_length(shrinker.best());
+
+    // All times are tried at once, and then one by one.
     let mut edits: Vec<ScenarioEdit> = Vec::new();
     for unit in UNITS {
         edits.push(edit(move |scenario| round_all(scenario, unit)));
@@ -233,10 +246,9 @@ pub(super) fn round(shrinker: &mut Shrinker<'_>) {
 
 /// Rounds all times of a scenario.
 pub(super) fn round_all(scenario: &mut Scenario, unit: Duration) {
-    let operations = scenario.workload.script.as_ref().map_or(0, Vec::len);
     round_end(scenario, unit);
     (0..scenario.faults.len()).for_each(|index| round_fault(scenario, index, unit));
-    (0..operations).for_each(|index| round_operation(scenario, index, unit));
+    (0..script_length(scenario)).for_each(|index| round_operation(scenario, index, unit));
 }
 
 fn round_end(scenario: &mut Scenario, unit: Duration) {
@@ -259,6 +271,11 @@ fn round_operation(scenario: &mut Scenario, index: usize, unit: Duration) {
 fn round_instant(at: Instant, unit: Duration) -> Instant {
     let unit = nanos(unit);
     Instant::from_nanos((at.as_nanos() + unit / 2) / unit * unit)
+}
+
+/// Rounds down to milliseconds.
+pub(super) const fn whole_millis(span: Duration) -> Duration {
+    Duration::from_millis(span.as_millis() as u64)
 }
 
 fn round_up(span: Duration, unit: Duration) -> Duration {

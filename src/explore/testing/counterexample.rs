@@ -91,6 +91,7 @@ pub(super) fn report(
     lines.join("\n")
 }
 
+/// The part of the message that explains a shrunk run.
 fn shrunk_lines(shrunk: &Shrunk) -> Vec<String> {
     let mut lines = shrunk.explanation();
     lines.extend(also_violated(&shrunk.report, &shrunk.explanation.checker));
@@ -102,6 +103,7 @@ fn shrunk_lines(shrunk: &Shrunk) -> Vec<String> {
         .concat()
 }
 
+/// Whether a failure may be shrunk or reduced: not in a replay, and only if it is deterministic.
 fn may_rerun(run: &RunReport, budget: ShrinkBudget) -> bool {
     budget.runs > 0 && chosen_seed().is_none() && run.difference.is_none()
 }
@@ -116,7 +118,7 @@ fn reduce(
         return Ok(None);
     }
     let start = WallClock::now();
-    ReducedRun::of(system, scenario, run, (Pool::default(), &|| start.elapsed() >= budget.time))
+    ReducedRun::of(system, scenario, run, Pool::default(), &|| start.elapsed() >= budget.time)
 }
 
 /// `None` if the run is not shrunk. Real servers only have their faults reduced, because each
@@ -130,6 +132,7 @@ fn try_shrink(
     if !may_rerun(run, budget) || system.description().host.has_slow_start() {
         return Ok(None);
     }
+
     let start = WallClock::now();
     let options = ShrinkOptions {
         runs_max: budget.runs,
@@ -137,6 +140,7 @@ fn try_shrink(
         stop: &|| start.elapsed() >= budget.time,
         ..ShrinkOptions::default()
     };
+
     match shrink(system, &Scenario { seed: run.seed, ..scenario.clone() }, &options) {
         Ok(shrunk) => return Ok(Some(shrunk)),
         Err(ShrinkError::Run(error)) => return Err(error),
@@ -168,6 +172,7 @@ pub(super) fn explain_run(
     } else {
         Account::of(run, Explanation::of_first(scenario, run).as_ref()).explanation
     };
+
     lines.extend(last_words(reduced.as_ref().map_or(run, |reduced| &reduced.run)));
     lines
 }
@@ -208,15 +213,17 @@ fn counterexample(shrunk: &Shrunk) -> Vec<String> {
     };
     let mut lines =
         vec![format!("counterexample: {} ({shrunk} from {})", size(after), size(before))];
+
     let faults = scenario.faults.iter().map(|fault| format_fault(fault, &scenario.cluster));
     lines.extend(faults.map(|fault| format!("  {fault}")));
     if scenario.faults.len() > FAULTS_MAX {
-        lines.splice(
-            FAULTS_MAX..,
-            [format!("  and {} more", scenario.faults.len() + 1 - FAULTS_MAX)],
-        );
+        let rest = scenario.faults.len() + 1 - FAULTS_MAX;
+        lines.splice(FAULTS_MAX.., [format!("  and {rest} more")]);
     }
-    lines.extend((!harsher.is_empty()).then(|| format!("made harsher: {}", harsher.join("; "))));
+
+    if !harsher.is_empty() {
+        lines.push(format!("made harsher: {}", harsher.join("; ")));
+    }
     lines
 }
 
@@ -226,8 +233,10 @@ fn test_command(variable: &str, value: &str) -> String {
     let Some(test) = test_name() else {
         return format!("{setting} {}", command_of_this_test());
     };
+
     let package = env::var_os("CARGO_PKG_NAME").map(|name| format!(" -p {}", name.display()));
-    let (package, target) = (package.unwrap_or_default(), example_option().unwrap_or_default());
+    let package = package.unwrap_or_default();
+    let target = example_option().unwrap_or_default();
     format!("{setting} cargo test{package}{target} {test}")
 }
 
@@ -255,8 +264,13 @@ pub(super) fn replay_hint(system: &dyn System, record: &Scenario, file: &str) ->
     let is_plain = system.invariants().is_empty() && system.description().other_hosts.is_empty();
     let is_program = !record.system.commands().is_empty();
     let is_for_elara = is_built_in(record.system.description) || is_program && is_plain;
-    let own = || env::var_os(COMMAND_VARIABLE)?.into_string().ok();
-    match is_for_elara.then(|| "elara".to_owned()).or_else(own) {
+
+    let program = if is_for_elara {
+        Some("elara".to_owned())
+    } else {
+        env::var_os(COMMAND_VARIABLE).and_then(|command| command.into_string().ok())
+    };
+    match program {
         Some(program) => format!("run it with `{program} replay {}`", quoted(file)),
         None => {
             "for `elara::testing::expect_fixed`, or the `replay` of your own command line".into()

@@ -24,6 +24,7 @@ pub fn record_files(path: &Path) -> io::Result<Vec<PathBuf>> {
     if !path.is_dir() {
         return Ok(vec![path.to_owned()]);
     }
+
     let mut files = Vec::new();
     for entry in fs::read_dir(path)? {
         let entry = entry?;
@@ -32,6 +33,7 @@ pub fn record_files(path: &Path) -> io::Result<Vec<PathBuf>> {
             files.push(entry.path());
         }
     }
+
     if files.is_empty() {
         return Err(io::Error::other("it has no .json file; put a recorded failure into it"));
     }
@@ -51,29 +53,34 @@ pub fn record_files(path: &Path) -> io::Result<Vec<PathBuf>> {
 pub fn expect_fixed(system: &dyn System, path: &str) {
     let files =
         record_files(path.as_ref()).unwrap_or_else(|error| panic!("cannot read {path}: {error}"));
+
     let mut problems = Vec::new();
     for file in files {
         let file = file.to_string_lossy();
         let lines =
             problem(system, &file).unwrap_or_else(|error| vec![format!("cannot be run: {error}")]);
-        problems.extend((!lines.is_empty()).then(|| format!("{file}: {}", lines.join("\n"))));
+        if !lines.is_empty() {
+            problems.push(format!("{file}: {}", lines.join("\n")));
+        }
     }
     assert!(problems.is_empty(), "{}", problems.join("\n\n"));
 }
 
-/// The lines about a record whose bug may not be fixed.
+/// The lines that say why the bug of a record may not be fixed; none if it is fixed.
 #[track_caller]
 fn problem(system: &dyn System, file: &str) -> Result<Vec<String>, RunError> {
     let record = load_for(system, file);
     let Some(failure) = &record.failure else {
         return Ok(vec!["not a recorded failure; test a scenario with `expect_ok_on`".to_owned()]);
     };
+
     let scenario = &expecting_ok(&record);
     let mut run = run_on(system, scenario, &RunOptions::default())?;
     Repeater::new(system, scenario).repeat(&mut run, &RunOptions::default())?;
     if let Some(difference) = run.difference_notice() {
         return Ok(vec![difference]);
     }
+
     if run.fails()
         && let Some(recurrence) = Recurrence::in_run(&run, &failure.id)
     {
@@ -82,6 +89,7 @@ fn problem(system: &dyn System, file: &str) -> Result<Vec<String>, RunError> {
         lines.push(format!("{verdict} ({})", replay_hint(system, scenario, file)));
         return Ok(lines);
     }
+
     let found = search(system, (scenario, failure), &run, &|| false, &mut |_| {})?;
     let mut lines = found.report.lines();
     match (found.report.verdict(), found.failing) {

@@ -24,7 +24,7 @@ use crate::shrink::explicit::fix_stream_ids;
 use crate::shrink::for_single_run;
 use crate::shrink::roles::with_role;
 use crate::shrink::times::{event_times, map_times};
-use crate::trials::{Ended, Trial, Trials};
+use crate::trials::{Ended, Trial, Trials, has_script};
 
 /// A shrunk run ends at its violation, which may now come this much later.
 const SLACK: Duration = Duration::from_secs(2);
@@ -37,9 +37,13 @@ const SEARCH_EVERY: u64 = 4;
 const DISTANCE_POWER_MAX: u64 = 6;
 /// The number of draws for a variation that is valid and new. After them, only its seed is new.
 const DRAWS_MAX: usize = 8;
+/// New seeds are drawn below this limit.
+const SEED_LIMIT: u64 = 1 << 32;
 
+/// Makes the variations of one record.
 pub(super) struct Neighbourhood<'a> {
     trials: &'a Trials<'a>,
+    /// The recorded scenario, which the variations edit.
     centre: Scenario,
     /// The scenario that has found the failure.
     origin: Option<Scenario>,
@@ -52,18 +56,20 @@ pub(super) struct Neighbourhood<'a> {
 
 impl<'a> Neighbourhood<'a> {
     pub fn new(trials: &'a Trials<'a>, record: &Scenario, checker: &str) -> Self {
-        let system = trials.system;
         let mut centre = for_single_run(record);
         fix_stream_ids(&mut centre);
-        let has_script = system.description().other_hosts.iter().any(|host| host.is_script);
-        let is_rigid = has_script || checks_performance(checker);
+
+        let is_rigid = has_script(trials.system) || checks_performance(checker);
         let has_bounds = centre.watch.is_some()
             || centre.service_level.is_some()
             || centre.availability.is_some();
         if has_bounds && !is_rigid {
-            (centre.watch, centre.service_level, centre.availability) = (None, None, None);
+            centre.watch = None;
+            centre.service_level = None;
+            centre.availability = None;
             centre.checks = Checks::Only(vec![checker.to_owned()]);
         }
+
         // The summary of a shrunk record is about that run alone.
         centre.about.clear();
         let moments = vec![OnceLock::new(); centre.faults.len() + 1];
@@ -84,27 +90,35 @@ impl<'a> Neighbourhood<'a> {
     pub fn variation(&self, number: u64) -> Scenario {
         let random = &mut Stream::new(self.centre.seed, Purpose::Variation, number, 0);
         if let Some(origin) = self.origin_of(number) {
-            return Scenario { seed: random.below(1 << 32), ..origin.clone() };
+            return Scenario { seed: random.below(SEED_LIMIT), ..origin.clone() };
         }
 
         // A scan must leave out no event, so the origin's seeds do not take its turns.
         let turn = if self.origin.is_some() { number - number / SEARCH_EVERY } else { number };
-        let scanned = turn.is_multiple_of(SCAN_EVERY).then(|| self.scan(turn / SCAN_EVERY));
+        let scanned =
+            if turn.is_multiple_of(SCAN_EVERY) { self.scan(turn / SCAN_EVERY) } else { None };
         let drawn = (0..DRAWS_MAX).map(|_| self.draw(random));
-        let mut all = scanned.flatten().into_iter().chain(drawn);
+        let mut all = scanned.into_iter().chain(drawn);
         let found = all.find(|scenario| *scenario != self.centre && scenario.validate().is_ok());
+
         let seed = if self.centre.watch.is_some() { self.centre.seed } else { number };
         found.unwrap_or_else(|| Scenario { seed, ..self.centre.clone() })
     }
 
-    /// The faults take turns, the last one first. Most edits add work, so most moves go forward:
-    /// by 1, 2, -1, 3, 4, -2 ... events.
+    /// Moves one fault across some events. The faults take turns, the last one first. Most edits of
+    /// the code add work, so most moves go forward: by 1, 2, -1, 3, 4, -2 ... events.
     fn scan(&self, turn: u64) -> Option<Scenario> {
         let faults = self.centre.faults.len() as u64;
-        let round = turn.checked_div(faults).filter(|_| !self.is_rigid)? as isize;
+        if faults == 0 || self.is_rigid {
+            return None;
+        }
+
+        let round = (turn / faults) as isize;
         let fault = (faults - 1 - turn % faults) as usize;
         let distance = if round % 3 == 2 { -(round / 3) - 1 } else { round - round / 3 + 1 };
-        let (mut scenario, from) = (self.centre.clone(), self.centre.faults[fault].at);
+
+        let mut scenario = self.centre.clone();
+        let from = scenario.faults[fault].at;
         match trigger_count(&mut scenario.faults[fault].trigger) {
             Some(count) => *count = count.checked_add_signed(distance as i64)?,
             None => {
@@ -114,25 +128,28 @@ impl<'a> Neighbourhood<'a> {
         Some(scenario)
     }
 
+    /// Applies a random combination of edits. The result may be invalid or unchanged.
     fn draw(&self, random: &mut Stream) -> Scenario {
         let mut scenario = self.centre.clone();
         // With another seed, the watched minority could have the leader.
         if scenario.watch.is_some() {
             vary_delays(&mut scenario, random);
         } else if self.is_rigid || one_in(2, random) {
-            scenario.seed = random.below(1 << 32);
+            scenario.seed = random.below(SEED_LIMIT);
         }
         if self.is_rigid {
             return scenario;
         }
+
         if one_in(2, random) {
             aim_at_triggers(&mut scenario);
         }
         vary_ticks(&mut scenario, random);
         // Not always, because a stale final read must come early.
         if one_in(2, random) {
-            scenario.duration += slack(random);
+            heal_later(&mut scenario, random);
         }
+
         for _ in 0..random.below(3) {
             self.move_any(&mut scenario, random);
         }
@@ -152,7 +169,9 @@ impl<'a> Neighbourhood<'a> {
         }
         random.shuffle(&mut times);
         let Some(at) = times.pop() else { return };
-        let (from, moments) = (*at, self.moments(self.centre.faults.len()));
+
+        let from = *at;
+        let moments = self.moments(self.centre.faults.len());
         match across(moments, from, distance(random)) {
             Some(to) if one_in(2, random) => *at = to,
             Some(to) => move_all_from(scenario, from, to),
@@ -160,6 +179,8 @@ impl<'a> Neighbourhood<'a> {
         }
     }
 
+    /// The times of all events in a run without this fault and the later ones. The first call makes
+    /// that run.
     fn moments(&self, fault: usize) -> &[Instant] {
         self.moments[fault].get_or_init(|| {
             let mut scenario = self.centre.clone();
@@ -167,12 +188,14 @@ impl<'a> Neighbourhood<'a> {
             if let Some(first_removed) = self.centre.faults.get(fault) {
                 scenario.faults.retain(|other| other.at < first_removed.at);
             }
+
             let options = RunOptions { keep_events: true, ..RunOptions::default() };
             let run = match self.trials.run(&scenario, &options) {
                 Ok(Trial { run, .. }) => run,
                 // Then no further variation is run either.
                 Err(Ended) => return Vec::new(),
             };
+
             let times =
                 run.recording.trace.iter().map(|event| run.overview.scenario_time(event.at));
             let mut times: Vec<_> = times.collect();
@@ -189,16 +212,19 @@ fn one_in(count: u64, random: &mut Stream) -> bool {
 /// A number of events: mostly few, and mostly forward.
 fn distance(random: &mut Stream) -> isize {
     let limit = 2 << random.below(DISTANCE_POWER_MAX);
-    (1 + random.below(limit)) as isize * if one_in(3, random) { -1 } else { 1 }
+    let events = 1 + random.below(limit) as isize;
+    if one_in(3, random) { -events } else { events }
 }
 
 /// A time just after the moment that is `distance` moments away from `from`.
 fn across(moments: &[Instant], from: Instant, distance: isize) -> Option<Instant> {
     let passed = moments.partition_point(|moment| *moment < from).checked_add_signed(distance)?;
-    let (last, next) = (*moments.get(passed.checked_sub(1)?)?, *moments.get(passed)?);
+    let last = *moments.get(passed.checked_sub(1)?)?;
+    let next = *moments.get(passed)?;
     Some(last + (next.since(last) / 2).min(Duration::from_millis(1)))
 }
 
+/// Shifts everything at or after `from`, so that `from` lands on `to`.
 fn move_all_from(scenario: &mut Scenario, from: Instant, to: Instant) {
     map_times(scenario, |at| if at < from { at } else { to + at.since(from) });
 }
@@ -214,6 +240,7 @@ fn move_faults_from(scenario: &mut Scenario, from: Instant, to: Instant) {
     }
 }
 
+/// The number of events that a trigger waits for, if it counts any.
 fn trigger_count(trigger: &mut Option<Trigger>) -> Option<&mut u64> {
     match trigger.as_mut()? {
         Trigger::DiskOperation(nth) | Trigger::Action { nth, .. } | Trigger::Event { nth, .. } => {
@@ -234,7 +261,8 @@ fn aim_at_triggers(scenario: &mut Scenario) {
     }
 }
 
-/// A node that counts ticks or reads its clock may now need longer for a timeout.
+/// Prolongs the waits among the steps by up to half. A node that counts ticks or reads its clock
+/// may now need longer for a timeout.
 fn vary_ticks(scenario: &mut Scenario, random: &mut Stream) {
     let Some(steps) = &mut scenario.steps else { return };
     let percent = 100 + 10 * random.below(6) as u32;
@@ -257,20 +285,21 @@ fn stretch(scenario: &mut Scenario, random: &mut Stream) {
     map_times(scenario, |at| at + more * times.partition_point(|earlier| *earlier < at) as u32);
 }
 
-fn slack(random: &mut Stream) -> Duration {
-    let limit = SLACK / (1 << (2 * random.below(4)));
-    random.duration(limit / 4, limit)
-}
-
+/// Prolongs the run by up to [`SLACK`], on one of four scales.
 fn heal_later(scenario: &mut Scenario, random: &mut Stream) {
-    scenario.duration += slack(random);
+    let limit = SLACK / (1 << (2 * random.below(4)));
+    scenario.duration += random.duration(limit / 4, limit);
 }
 
 /// Scales the delays of messages, and makes constant ones random again. Shorter delays make up for
 /// an added round trip.
 fn vary_delays(scenario: &mut Scenario, random: &mut Stream) {
-    let (percent, jitter) = (25 + random.below(100) as u32, random.below(3) as u32);
-    let (may_grow, network) = (scenario.watch.is_none(), &mut scenario.network);
+    let percent = 25 + random.below(100) as u32;
+    // In quarters of the delay, to each side.
+    let jitter = random.below(3) as u32;
+    let may_grow = scenario.watch.is_none();
+
+    let network = &mut scenario.network;
     let of_regions = network.regions.iter_mut().filter_map(|region| region.change.delay.as_mut());
     for delay in of_regions.chain([&mut network.link.delay]).chain(&mut network.client_delay) {
         let (low, high) = match *delay {
@@ -279,6 +308,7 @@ fn vary_delays(scenario: &mut Scenario, random: &mut Stream) {
             Distribution::Uniform(low, high) => (low, high),
             _ => continue,
         };
+
         let limit = if may_grow { Duration::MAX } else { delay.upper_bound() };
         let [low, high] = [low, high].map(|end| limit.min(end * percent / 100));
         *delay = Distribution::Uniform(low, high);
@@ -291,9 +321,11 @@ fn vary_faults(scenario: &mut Scenario, random: &mut Stream) {
         if one_in(2, random) {
             continue;
         }
+
         if let Some(count) = trigger_count(&mut fault.trigger) {
             *count = count.saturating_add_signed(distance(random) as i64).max(1);
         }
+
         let downtime = match fault.fault.restart_mut() {
             Some(Some(Distribution::Constant(delay))) => Some(delay),
             _ => None,
@@ -304,7 +336,7 @@ fn vary_faults(scenario: &mut Scenario, random: &mut Stream) {
     }
 }
 
-/// A list of losses names files and offsets, which the new code may not have.
+/// Makes listed losses random again. They name files and offsets, which the new code may not have.
 fn redraw_losses(scenario: &mut Scenario, random: &mut Stream) {
     let survival =
         if one_in(2, random) { Probability::NEVER } else { DiskOptions::default().survival };
@@ -317,7 +349,8 @@ fn redraw_losses(scenario: &mut Scenario, random: &mut Stream) {
     }
 }
 
-/// A fate names its message by a number, which grows with each message that is added before it.
+/// Moves some fates to nearby messages. A fate names its message by a number, which grows with each
+/// message that is added before it.
 fn renumber_fates(scenario: &mut Scenario, random: &mut Stream) {
     for fate in &mut scenario.network.fates {
         if one_in(2, random) {

@@ -71,7 +71,7 @@ pub(crate) fn renamed(steps: &[Step], new_id: impl Fn(NodeId) -> Option<NodeId>)
     without(&steps, |position| !is_kept[position])
 }
 
-/// Returns whether the step still makes sense.
+/// Gives the nodes of a step their new ids. Returns whether the step still makes sense.
 fn rename(step: &mut Step, new_id: impl Fn(NodeId) -> Option<NodeId>) -> bool {
     if let Step::Reconfigure { members, .. } = step {
         members.retain(|member| new_id(*member).is_some());

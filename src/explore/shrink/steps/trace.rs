@@ -34,6 +34,7 @@ pub(crate) fn from_trace(run: &RunReport, end: Instant, interrupts: bool) -> Vec
     reader.numbered()
 }
 
+/// Turns the events of a trace into steps, one event after the other.
 struct TraceReader<'a> {
     run: &'a RunReport,
     index: TraceIndex<'a>,
@@ -44,6 +45,7 @@ struct TraceReader<'a> {
     latest: SortedMap<NodeId, LatestStep>,
     /// The sends of the messages that have arrived.
     arrived: SortedSet<u64>,
+    /// The requests that have reached a node. If one arrives again, that is a retry.
     requested: SortedSet<RequestId>,
 }
 
@@ -75,11 +77,14 @@ impl TraceReader<'_> {
             self.origins.insert(event.number, origin);
         }
         if let (Fact::Disk { .. }, Some(latest)) = (&event.fact, self.latest.get_mut(&node)) {
-            latest.disk_waits += u32::from(event.at > latest.now);
+            if event.at > latest.now {
+                latest.disk_waits += 1;
+            }
             latest.now = event.at;
         }
     }
 
+    /// The step that an event of this node begins, if it begins one.
     fn step_of(&mut self, node: NodeId, event: &Event) -> Option<Step> {
         match event.fact {
             Fact::Sent { to, kind: HELLO, number: 1.., .. } if node.0 < to.0 => {
@@ -115,10 +120,12 @@ impl TraceReader<'_> {
         }
     }
 
+    /// The step that delivers the message of this send event.
     fn delivery(&mut self, sent: &Event) -> Option<Step> {
         let Fact::Sent { from, to, kind, .. } = sent.fact else { return None };
         let is_copy = !self.arrived.insert(sent.number);
 
+        // One handler may send a node several messages of a kind. The step skips the earlier ones.
         let earlier = self.index.before(sent.number).iter().rev();
         let is_sibling = |other: &&Event| match other.fact {
             Fact::Sent { to: end, kind: name, .. } if (end, name) == (to, kind) => {
@@ -137,6 +144,7 @@ impl TraceReader<'_> {
         }))
     }
 
+    /// The step in which a request reaches a node: a first attempt, a retry or a reconfiguration.
     fn request(&mut self, client: u32, to: NodeId, id: RequestId) -> Option<Step> {
         let invoked = self.index.operation(id).map(|operation| operation.invoked);
         if client as usize >= self.run.overview.clients.len() {
@@ -146,6 +154,7 @@ impl TraceReader<'_> {
             let members = ids.filter_map(|id| Some(NodeId(id.as_int()? as u32))).collect();
             return Some(Step::Reconfigure { to, members });
         }
+
         if !self.requested.insert(id) {
             return Some(Step::Retry { client, to });
         }
