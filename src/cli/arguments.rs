@@ -31,7 +31,6 @@ use crate::new::NewArguments;
 use crate::playground::PlaygroundArguments;
 use crate::registry::EntryKind;
 use crate::tap::ALL_NODES;
-use crate::watch::WatchArguments;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -39,7 +38,6 @@ Examples:
   elara new my-cluster                       write a scenario to start from
   elara run my.json --seed 7                 run your own, with another seed
   elara playground my.json                   ... as an animation in the browser
-  elara watch my.json                        ... and again after each change
   elara run my.json --without pre-vote       ... with one pattern off
   elara run my.json --set network.loss=0.05  ... with one field changed
   elara sweep my.json --seeds 1000           look for a seed that fails, on all cores
@@ -120,8 +118,6 @@ pub enum Command {
     Run(RunArguments),
     /// Animate lessons in the browser, and inject faults with a click
     Playground(PlaygroundArguments),
-    /// Run scenarios again whenever they or their programs change
-    Watch(WatchArguments),
     /// Run a failure again, and tell whether its bug is fixed
     Replay(ReplayArguments),
     /// Run scenarios under many seeds, on all cores
@@ -173,7 +169,7 @@ impl Command {
         }
     }
 
-    /// `watch` returns `None`, because its `run` subprocess opens the page.
+    /// The page that `--open` asks for, and when to open it.
     pub fn page_to_open(&self) -> Option<(PathBuf, Open)> {
         let (page, browser) = match self {
             Self::Run(args) => (&args.output.report, args.output.browser),

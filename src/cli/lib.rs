@@ -44,7 +44,6 @@ mod sweep;
 mod tap;
 mod terminal;
 mod trust;
-mod watch;
 mod workloads;
 
 use std::ffi::OsString;
@@ -217,7 +216,6 @@ fn execute(command: Command, program: &Program<'_>) -> Result<Exit, Failure> {
             Err(Failure::Other("in WebAssembly, this program only answers the playground".into()))
         }
         Command::Run(arguments) => run::run(&arguments, program),
-        Command::Watch(arguments) => watch::watch(&arguments.run, program),
         Command::Replay(arguments) => run::replay(&arguments, program),
         Command::Sweep(arguments) => sweep::sweep(&arguments, program),
         Command::CrashTest(arguments) => crash_test::crash_test(&arguments, program),

@@ -77,14 +77,6 @@ impl Terminal {
         stdout().is_terminal()
     }
 
-    /// Clears the screen, if there is one. What was printed before stays in the scrollback.
-    pub fn clear() {
-        if Self::is_interactive() {
-            // The terminal may be gone.
-            let _ = print_unchanged("\x1b[2J\x1b[H");
-        }
-    }
-
     /// Prints why a command failed, with the line of the scenario that the error is about.
     pub fn print_failure(&self, failure: &Failure, program: &str) {
         let text = with_program_name(program, &failure.to_string());
@@ -119,11 +111,6 @@ impl Terminal {
         }
         print_to_stderr(&text);
     }
-}
-
-fn print_unchanged(text: &str) -> io::Result<()> {
-    let mut out = stdout().lock();
-    out.write_all(text.as_bytes()).and_then(|()| out.flush())
 }
 
 /// Makes all that is written [`printable`].

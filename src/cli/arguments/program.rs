@@ -138,11 +138,6 @@ impl ProgramArguments {
         self.node.is_some() || self.bin.is_some()
     }
 
-    /// The command or the file, as it was given.
-    pub fn command(&self) -> Option<String> {
-        self.node.clone().or_else(|| Some(self.bin.as_ref()?.display().to_string()))
-    }
-
     /// The test that the options describe. `rest` are the arguments of the executable file.
     pub fn test(&self, rest: &[String]) -> Result<Test, String> {
         let command = match (&self.node, &self.bin) {

@@ -15,7 +15,6 @@ fn without_arguments_and_with_help_the_examples_come_first() {
         &["run", "--help"],
         &["replay", "--help"],
         &["new", "--help"],
-        &["watch", "--help"],
         &["ablate", "--help"],
         &["compare", "--help"],
         &["explain", "--help"],

@@ -1,5 +1,7 @@
 //! The program from outside: its commands, its output and its files.
 
+#[cfg(target_os = "linux")]
+mod browser;
 mod check_claims;
 mod check_cli;
 mod check_workloads;
@@ -20,5 +22,3 @@ mod playground;
 mod sweep_cli;
 #[cfg(target_os = "linux")]
 mod trust;
-#[cfg(target_os = "linux")]
-mod watch;

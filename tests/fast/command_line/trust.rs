@@ -21,7 +21,6 @@ fn no_command_runs_a_foreign_file_without_a_terminal() {
         &["run", "own.json", "foreign.json"],
         &["run", "-"],
         &["run", "foreign.json", "--set", "duration=2s", "--set", "workload=unique-ids"],
-        &["watch", "foreign.json"],
         &["sweep", "foreign.json", "--keep", "found", "--shard", "1/2"],
         &["shrink", "foreign.json", "--against", ELARA],
         &["compare", "own.json", "foreign.json"],
