@@ -68,7 +68,6 @@ Examples:
   elara replay regressions/
   elara replay my.json --seed 7
   elara replay failure.json -v --trace trace.jsonl
-  elara replay failure.json --against ./elara-1.2
 ";
 
 const EXPLAIN_EXAMPLES: &str = "\
@@ -247,18 +246,10 @@ pub struct ReplayArguments {
     /// An override with which the seed failed (repeatable)
     #[arg(long, value_name = "PATH=VALUE", requires = "seed")]
     pub set: Vec<String>,
-    /// Also run it with another program, such as an older version (a path), and show where the runs
-    /// differ
-    #[arg(long, value_name = "PROGRAM")]
-    pub against: Option<PathBuf>,
     /// Stop at a virtual time, and leave the processes of a node or a client to a debugger, as in
     /// n1@2.5s
-    #[arg(
-        long,
-        value_name = "NODE@TIME",
-        value_parser = parse_breakpoint,
-        conflicts_with_all = ["against", "strace"]
-    )]
+    #[arg(long, value_name = "NODE@TIME", value_parser = parse_breakpoint)]
+    #[arg(conflicts_with = "strace")]
     pub debug: Option<(String, Instant)>,
     #[command(flatten)]
     pub output: OutputArguments,

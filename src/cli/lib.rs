@@ -29,7 +29,6 @@ mod merge;
 mod new;
 mod next;
 mod node;
-mod other_program;
 mod program;
 pub mod patterns;
 mod playground;

@@ -312,10 +312,6 @@ pub fn whole(run: RunReport) -> Result<RunReport, Failure> {
     }
 }
 
-fn traced_options(job: &Job<'_>) -> RunOptions {
-    RunOptions { keep_trace: true, ..job.options.clone() }
-}
-
 /// The explanation of the first violation, or of one that a broken assumption explains. It needs
 /// the trace, so the run is repeated if it has none.
 fn build_explanation(

@@ -10,9 +10,7 @@ use std::sync::Mutex;
 use std::time::{Duration, Instant as WallClock};
 
 use elara_base::primitives::time::nanos;
-use elara_explore::shrink::{
-    OtherProgram, ShrinkError, ShrinkOptions, Shrunk, shrink as shrink_failure,
-};
+use elara_explore::shrink::{ShrinkError, ShrinkOptions, Shrunk, shrink as shrink_failure};
 use elara_report::Exit;
 use elara_report::page::RunPage;
 use elara_report::scene::Scene;
@@ -29,7 +27,7 @@ use crate::program::Program;
 use crate::progress::ShrinkBar;
 use crate::run::write_page;
 use crate::terminal::Terminal;
-use crate::{Failure, files, interrupt, other_program};
+use crate::{Failure, files, interrupt};
 
 /// Shrinks a failure, writes it to a file, and prints its explanation.
 pub fn shrink(arguments: &ShrinkArguments, program: &Program<'_>) -> Result<Exit, Failure> {
@@ -80,12 +78,8 @@ fn timed_shrink(
     let start = WallClock::now();
     let bar = ShrinkBar::new(&scenario.name);
     let is_out_of_time = || arguments.time.is_some_and(|time| start.elapsed() >= time);
-    let against = arguments.against.as_ref().map(|program| {
-        move |scenario: &Scenario, checker: &str| other_program::fails(program, scenario, checker)
-    });
     let saved = Mutex::new(SavedBest::default());
     let options = ShrinkOptions {
-        against: against.as_ref().map(|fails| fails as &OtherProgram<'_>),
         checker: arguments.checker.clone(),
         runs_max: arguments.runs,
         pool: arguments.jobs.map_or_else(Pool::default, Pool::new),

@@ -21,7 +21,7 @@ use crate::Failure;
 use crate::terminal::{Terminal, is_ci, printable};
 
 /// With the value 1, all commands run without a question.
-pub const TRUST_VARIABLE: &str = "ELARA_TRUST";
+const TRUST_VARIABLE: &str = "ELARA_TRUST";
 
 /// The maximal number of characters of a scenario's commands that are shown at once. More could
 /// scroll their beginning off the screen.

@@ -82,10 +82,6 @@ pub const RUNS_MAX_DEFAULT: u64 = 20_000;
 const NEEDS_TASK_ORDER: &str = "With the tasks in tokio's plain order (`cpu.fifo-tasks`), this run \
     does not fail in this way. So it may be a race between tasks.";
 
-/// Returns whether this checker finds a violation when another program runs this scenario, or why
-/// that program cannot run it.
-pub type OtherProgram<'a> = dyn Fn(&Scenario, &str) -> Result<bool, String> + Sync + 'a;
-
 /// The options of shrinking.
 pub struct ShrinkOptions<'a> {
     /// The checker that must find a violation. `None`: the one of the recorded failure, or else the
@@ -93,8 +89,6 @@ pub struct ShrinkOptions<'a> {
     pub checker: Option<String>,
     /// The maximal number of runs.
     pub runs_max: u64,
-    /// Another program, such as an older version, in which candidates must not fail.
-    pub against: Option<&'a OtherProgram<'a>>,
     /// The threads for candidates. The result does not depend on their number.
     pub pool: Pool,
     /// The command that found the failure, for the record.
@@ -112,7 +106,6 @@ impl Default for ShrinkOptions<'_> {
         Self {
             checker: None,
             runs_max: RUNS_MAX_DEFAULT,
-            against: None,
             pool: Pool::default(),
             command: String::new(),
             stop: &|| false,
@@ -222,9 +215,8 @@ impl Shrunk {
 /// Shrinks a failing run of this scenario, with its seed and its ablations.
 ///
 /// # Errors
-/// If the scenario cannot be run, here or in the other program; if the run does not fail, or fails
-/// in the other program too; if the nodes are not deterministic; if this machine fails in any run;
-/// or if it is stopped before the failure is reproduced.
+/// If the scenario cannot be run; if the run does not fail; if the nodes are not deterministic; if
+/// this machine fails in any run; or if it is stopped before the failure is reproduced.
 pub fn shrink(
     system: &dyn System,
     scenario: &Scenario,
@@ -303,7 +295,7 @@ pub(crate) fn shrink_run(
         let runs = options.runs_max.saturating_sub(1);
         let budget = TrialBudget { runs, pool: options.pool, ..TrialBudget::until(options.stop) };
         let shrunk = Trials::scope(system, Some(&failure), budget, |trials| {
-            let Some(runner) = CandidateRunner::new(trials, &best, options)? else {
+            let Some(runner) = CandidateRunner::new(trials, &best, options) else {
                 return Ok(None);
             };
             let mut shrinker = Shrinker::new(runner, &start, &original, best, &stem, options);
@@ -320,16 +312,11 @@ pub(crate) fn shrink_run(
         }
     }
 
-    let seed = scenario.seed;
+    if checkers.iter().any(|checker| violated.contains(checker)) && (options.stop)() {
+        return Err(ShrinkError::Stopped);
+    }
     let verdict = original.verdict;
-    let violated_checker = checkers.into_iter().find(|checker| violated.contains(checker));
-    Err(match violated_checker {
-        Some(_) if (options.stop)() => ShrinkError::Stopped,
-        Some(checker) if options.against.is_some() => {
-            ShrinkError::FailsInOtherProgram { seed, checker }
-        }
-        _ => ShrinkError::DoesNotFail { seed, checker: requested, verdict, violated },
-    })
+    Err(ShrinkError::DoesNotFail { seed: scenario.seed, checker: requested, verdict, violated })
 }
 
 /// Removes the parts of a scenario that only sweeps, paired runs and lessons need.

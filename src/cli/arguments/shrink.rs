@@ -17,7 +17,6 @@ Examples:
   elara shrink failure.json -o shorter.json
   elara shrink west-coast-partition --without majority-quorum --checker durability
   elara shrink my.json --seed 7 --for 10m --runs 100000
-  elara shrink failure.json --against ./elara-1.2
 ";
 
 #[derive(Args, Debug)]
@@ -39,10 +38,6 @@ pub struct ShrinkArguments {
     /// violation harms clients most
     #[arg(long, value_name = "CHECKER")]
     pub checker: Option<String>,
-    /// Find a scenario that fails here, but not with another program, such as an older version (a
-    /// path)
-    #[arg(long, value_name = "PROGRAM")]
-    pub against: Option<PathBuf>,
     /// Where to write the counterexample; default: a file in this folder, named after scenario,
     /// seed, patterns and checker
     #[arg(short, long, value_name = "FILE", help_heading = OUTPUT)]

@@ -1,7 +1,5 @@
 //! `elara replay`: repeats a failure, and after a change of the code tells whether it is fixed.
 
-use std::path::Path;
-
 use elara_base::book::lesson::Lesson;
 use elara_base::command_line::quoted;
 use elara_explore::failure::{failure_scenario, variation_file_name};
@@ -9,7 +7,7 @@ use elara_explore::testing::{FOLDER, record_files};
 use elara_explore::variations::{VARIATIONS, Variations, search, vanished_failure};
 use elara_report::Exit;
 use elara_run::inputs::{changed_inputs, fingerprint};
-use elara_run::repeat::{Repetition, ReplayMismatch};
+use elara_run::repeat::ReplayMismatch;
 use elara_run::report::{RunReport, RunVerdict};
 use elara_run::variations::Recurrence;
 use elara_scenario::Scenario;
@@ -21,12 +19,12 @@ use crate::next::ScenarioSource;
 use crate::program::Program;
 use crate::progress::SweepBar;
 use crate::run::{
-    Explained, FirstRun, Job, check_writable, first_run, repeat_job, repeater, report_run,
-    run_each, run_options, traced_options, whole,
+    Explained, FirstRun, Job, check_writable, first_run, repeater, report_run, run_each,
+    run_options,
 };
 use crate::seed_file::SeedFile;
 use crate::terminal::Terminal;
-use crate::{Failure, debugging, files, interrupt, other_program};
+use crate::{Failure, debugging, files, interrupt};
 
 /// Replays recorded failures, or a seed. All files are read before the first one runs.
 pub fn replay(arguments: &ReplayArguments, program: &Program<'_>) -> Result<Exit, Failure> {
@@ -56,14 +54,11 @@ pub fn replay(arguments: &ReplayArguments, program: &Program<'_>) -> Result<Exit
         }
         let mut first = first_run(job, output, program)?;
         let least_exit = compare_with_record(job, &mut first.0, program)?;
-        let other = arguments.against.as_ref().filter(|_| !first.0.is_partial());
-        let difference = other.map(|binary| difference_on(binary, job, &mut first.0)).transpose();
         let (explained, exit) = match vanished_failure(&job.scenario, &first.0) {
             Some(failure) => report_variations(job, failure, first, output, program)?,
             None => report_run(job, first, output, LogArguments::default(), program)?,
         };
-        let noticed = difference.map(|text| text.inspect(|text| program.terminal.notice(text)));
-        Ok((explained, noticed.and(exit).map(|exit| exit.more_severe(least_exit))))
+        Ok((explained, exit.map(|exit| exit.more_severe(least_exit))))
     })
 }
 
@@ -160,17 +155,6 @@ fn report_variations(
         LogArguments::default(),
         program,
     )
-}
-
-/// The first difference between a run and the same one in another program.
-fn difference_on(binary: &Path, job: &Job<'_>, run: &mut RunReport) -> Result<String, Failure> {
-    let (Repetition::Same(traced) | Repetition::CutShort(traced)) =
-        repeat_job(job, run, &traced_options(job))?
-    else {
-        return Err(Failure::NotDeterministic(run.difference_notice().unwrap_or_default()));
-    };
-    other_program::describe_difference(binary, &job.scenario, &whole(traced)?)
-        .map_err(Failure::Other)
 }
 
 fn replay_job<'a>(

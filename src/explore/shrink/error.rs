@@ -22,15 +22,6 @@ pub enum ShrinkError {
         /// The checkers that found violations.
         violated: Vec<String>,
     },
-    /// The checker also finds a violation in the other program.
-    FailsInOtherProgram {
-        /// The seed.
-        seed: u64,
-        /// The checker.
-        checker: String,
-    },
-    /// The other program cannot run the scenario, or a candidate.
-    OtherProgram(String),
     /// A run has failed, and its repetition has differed. This is the failing run.
     NotDeterministic(Box<RunReport>),
     /// The trace of the shrunk run is too long for an explanation; with the fix.
@@ -54,16 +45,10 @@ impl fmt::Display for ShrinkError {
                 "the verdict on seed {seed} is unknown, and only a proven violation can be shrunk; \
                  `elara run` shows the reason"
             ),
-            Self::FailsInOtherProgram { seed, checker } => write!(
-                f,
-                "{checker} finds a violation with seed {seed} in the other program too, so the \
-                 cause is not what differs between the two; leave `--against` out, or try another \
-                 seed"
-            ),
             Self::NotDeterministic(run) => {
                 write!(f, "{}\n{run}", run.difference_notice().unwrap_or_default())
             }
-            Self::OtherProgram(message) | Self::TraceFull(message) => f.write_str(message),
+            Self::TraceFull(message) => f.write_str(message),
             Self::Stopped => {
                 f.write_str("stopped before the failure was reproduced; allow more time")
             }

@@ -142,13 +142,12 @@ pub(super) struct CandidateRunner<'a> {
 }
 
 impl<'a> CandidateRunner<'a> {
-    /// A runner for simpler forms of the `original` run. `None` if the other program has its
-    /// failure too, or if the search must stop.
+    /// A runner for simpler forms of the `original` run. `None` if the search must stop.
     pub fn new(
         trials: &'a Trials<'a>,
         original: &FailingRun,
         options: &'a ShrinkOptions<'a>,
-    ) -> Result<Option<Self>, ShrinkError> {
+    ) -> Option<Self> {
         let checker = &trials.failure.expect("shrinking looks for one failure").checker;
         let scenario = &original.scenario;
         let mut runner = Self {
@@ -165,13 +164,10 @@ impl<'a> CandidateRunner<'a> {
         };
 
         if !scenario.without.is_empty() {
-            let Ok(fails) = runner.fails_with_patterns(scenario, options.stop) else {
-                return Ok(None);
-            };
-            runner.needs_ablations = !fails;
+            runner.needs_ablations = !runner.fails_with_patterns(scenario, options.stop).ok()?;
         }
 
-        Ok(runner.passes_in_other_program(scenario)?.then_some(runner))
+        Some(runner)
     }
 
     /// The number of runs: the original one and the candidates.
@@ -208,17 +204,11 @@ impl<'a> CandidateRunner<'a> {
         if self.must_stop() {
             return None;
         }
-        let (index, accepted) =
+        let (index, failing) =
             self.trials.first(count, make, &self.run_options, |scenario, report, cancel| {
                 let failing = FailingRun { scenario, report };
-                if !self.is_fair(&failing, cancel)? {
-                    return Ok(None);
-                }
-                // An error of the other program ends the search at this candidate too.
-                let passes = self.passes_in_other_program(&failing.scenario);
-                Ok(passes.map(|passes| passes.then_some(failing)).transpose())
+                Ok(self.is_fair(&failing, cancel)?.then_some(failing))
             })?;
-        let failing = self.or_end(accepted)?;
         self.visibility = failing.visibility(self.checker);
         if self.fails_among_steps {
             // A candidate that passes would spend most of its time in the recovery phase.
@@ -285,18 +275,6 @@ impl<'a> CandidateRunner<'a> {
         let sound = Scenario { without: Vec::new(), ..scenario.clone() };
         let trial = self.trials.run_until(&sound, &self.run_options, cancel)?;
         Ok(violation_by(&trial.run, self.checker).is_some())
-    }
-
-    /// Whether the checker finds no violation at all in the other program, if there is one. Another
-    /// failure there could hide this one.
-    fn passes_in_other_program(&self, scenario: &Scenario) -> Result<bool, ShrinkError> {
-        let Some(fails) = self.options.against else { return Ok(true) };
-        match fails(scenario, self.checker) {
-            Ok(fails) => Ok(!fails),
-            // Ctrl-C may have stopped the other program too.
-            Err(_) if (self.options.stop)() => Ok(false),
-            Err(message) => Err(ShrinkError::OtherProgram(message)),
-        }
     }
 }
 

@@ -11,13 +11,13 @@ mod compare;
 mod crash_test;
 #[cfg(target_os = "linux")]
 mod first_disks;
+mod killed_shrink;
 #[cfg(target_os = "linux")]
 mod logs;
 #[cfg(target_os = "linux")]
 mod maintenance;
 #[cfg(target_os = "linux")]
 mod new_server;
-mod other_program;
 mod playground;
 mod sweep_cli;
 #[cfg(target_os = "linux")]

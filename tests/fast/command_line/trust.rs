@@ -16,13 +16,12 @@ fn no_command_runs_a_foreign_file_without_a_terminal() {
     user.write("own.json", &failure_file(""));
     let lines: &[&[&str]] = &[
         &["replay", "foreign.json"],
-        &["replay", "foreign.json", "--against", ELARA],
         &["run", "foreign.json", "--drawn", "copy.json", "--report", "run.html"],
         &["run", "own.json", "foreign.json"],
         &["run", "-"],
         &["run", "foreign.json", "--set", "duration=2s", "--set", "workload=unique-ids"],
         &["sweep", "foreign.json", "--keep", "found", "--shard", "1/2"],
-        &["shrink", "foreign.json", "--against", ELARA],
+        &["shrink", "foreign.json"],
         &["compare", "own.json", "foreign.json"],
         // One of the two runs is without the `--set`.
         &["compare", "foreign.json", "--set", SET_OWN],

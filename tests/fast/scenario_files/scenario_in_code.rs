@@ -42,7 +42,6 @@ fn a_function_that_is_misspelt_in_code_is_refused_by_whoever_runs_the_scenario()
     let options = ShrinkOptions {
         checker: None,
         runs_max: 1,
-        against: None,
         pool: elara_run::pool::Pool::default(),
         command: String::new(),
         stop: &|| false,

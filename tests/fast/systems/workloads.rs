@@ -95,7 +95,6 @@ fn a_run_with_transactions_shrinks_to_those_that_it_needs() {
     let options = ShrinkOptions {
         checker: None,
         runs_max: 20_000,
-        against: None,
         pool: Pool::default(),
         command: String::new(),
         stop: &|| false,

@@ -7,7 +7,7 @@ use std::process::{Child, Stdio};
 
 use crate::common::stderr;
 use crate::common::user::{
-    ELARA, FIX, FOREIGN, OWN, User, assert_refused, assert_runs, failure_file, mode,
+    FIX, FOREIGN, OWN, User, assert_refused, assert_runs, failure_file, mode,
 };
 
 #[test]
@@ -87,9 +87,7 @@ fn a_missing_or_unusable_store_only_costs_a_question() {
         assert!(stderr(&assert_runs(command)).contains("was not saved as accepted"));
     }
     assert_refused(&mut user.elara(&["run", "own.json"]));
-    // The other program does not need the store.
-    let mut on = user.elara(&["replay", "foreign.json", "--trust", "--against", ELARA]);
-    assert!(stderr(&assert_runs(on.env_remove("HOME"))).contains("runs it in the same way"));
+    assert_runs(user.elara(&["replay", "foreign.json", "--trust"]).env_remove("HOME"));
 
     assert_runs(&mut user.elara(&drawn));
     fs::set_permissions(user.store(), Permissions::from_mode(0o666)).expect("it is ours");

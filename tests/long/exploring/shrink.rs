@@ -139,7 +139,6 @@ fn shrunk_with(
     let options = ShrinkOptions {
         checker: None,
         runs_max,
-        against: None,
         pool: pool(jobs),
         command: "elara run busy.json".into(),
         stop: &|| false,
@@ -357,7 +356,6 @@ fn an_interrupted_search_returns_the_best_scenario_so_far() {
     let options = ShrinkOptions {
         checker: Some("recipe".into()),
         runs_max: u64::MAX,
-        against: None,
         pool: pool(1),
         command: String::new(),
         stop: &|| STOPPED.load(std::sync::atomic::Ordering::Relaxed),
@@ -378,7 +376,6 @@ fn a_run_that_does_not_fail_cannot_be_shrunk() {
     let options = ShrinkOptions {
         checker: Some("durability".into()),
         runs_max: 100,
-        against: None,
         pool: pool(1),
         command: String::new(),
         stop: &|| false,
