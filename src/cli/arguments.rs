@@ -13,7 +13,7 @@ use std::path::PathBuf;
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use elara_base::primitives::time::Instant;
 use elara_report::text::Detail;
-use elara_report::{perfetto, shiviz, trace};
+use elara_report::{perfetto, trace};
 use elara_run::report::RunReport;
 use elara_scenario::parse_duration;
 use elara_scenario::seed;
@@ -261,8 +261,8 @@ pub struct OutputArguments {
     #[arg(long, value_enum, default_value_t = Format::Text)]
     #[arg(help_heading = OUTPUT)]
     pub format: Format,
-    /// Write every event to this file: as JSON lines (.jsonl), for ShiViz (.shiviz) or for
-    /// Perfetto (.perfetto.json); or the packets of real programs, for Wireshark (.pcap)
+    /// Write every event to this file: as JSON lines (.jsonl) or for Perfetto (.perfetto.json); or
+    /// the packets of real programs, for Wireshark (.pcap)
     #[arg(long, value_name = "FILE", value_parser = parse_trace_file)]
     #[arg(help_heading = EXPORTS)]
     pub trace: Option<TraceFile>,
@@ -335,9 +335,8 @@ pub enum TraceFormat {
 
 /// The formats of a trace, by file extension. A name without an extension, such as a pipe, gets the
 /// first one.
-const TRACE_FORMATS: [(&str, TraceFormat); 4] = [
+const TRACE_FORMATS: [(&str, TraceFormat); 3] = [
     (".jsonl", TraceFormat::Events(trace::json_lines)),
-    (".shiviz", TraceFormat::Events(shiviz::render)),
     (".perfetto.json", TraceFormat::Events(perfetto::render)),
     (".pcap", TraceFormat::Packets),
 ];

@@ -30,7 +30,6 @@ pub mod rows;
 #[cfg(test)]
 mod sample;
 pub mod scene;
-pub mod shiviz;
 pub mod shrink;
 pub mod sweep;
 pub mod text;

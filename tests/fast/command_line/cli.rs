@@ -73,7 +73,7 @@ fn bad_usage_ends_with_2_and_names_the_cure() {
     refused(&elara(&unknown), "did you mean `pre-vote`?");
     refused(&elara(&["run", "x", "-q", "-v"]), "cannot be used with");
     refused(&elara(&["run", "a", "b", "--trace", "t"]), "a file holds one run");
-    refused(&elara(&["run", "x", "--trace", "t.json"]), ".jsonl, .shiviz, .perfetto.json");
+    refused(&elara(&["run", "x", "--trace", "t.json"]), ".jsonl, .perfetto.json");
     refused(&elara(&["run", "x", "--diagram", "d.png"]), "ends in .svg");
     refused(&elara(&["list", "checkrs"]), "checkers");
     refused(&elara(&["compare", "west-coast-partition"]), "--without NAME");
