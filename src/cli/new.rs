@@ -63,27 +63,33 @@ pub struct NewArguments {
     pub server: Option<ExampleServer>,
 }
 
-/// Writes the scenario, and prints what to do next.
+/// Writes the kind of starting point that the arguments choose.
 pub fn new(arguments: &NewArguments, program: &Program<'_>) -> Result<Exit, Failure> {
     if let Some(server) = arguments.server {
         return new_server(server, arguments.name.as_deref(), program);
     }
     let name = arguments.name.as_ref().expect("only a server has a default name");
     match arguments.language {
-        Some(language) => return new_program(name, language, program.name),
-        None if arguments.is_async => return new_node(name, &SERVICE),
-        None if arguments.node => return new_node(name, &NODE),
-        None => {}
+        Some(language) => new_program(name, language, program.name),
+        None if arguments.is_async => new_node(name, &SERVICE),
+        None if arguments.node => new_node(name, &NODE),
+        None => new_scenario(name, program),
     }
+}
+
+/// Writes a scenario and its schema, and prints what to do next.
+fn new_scenario(name: &Path, program: &Program<'_>) -> Result<Exit, Failure> {
     let path = with_json_extension(name);
     let file = path.display().to_string();
     files::check_absent(&path)?;
+
     let name = path.file_stem().unwrap_or_default().to_string_lossy();
     let systems = program.descriptions();
     let text = starting_point(&name, &systems);
     let scenario = Scenario::parse_with(&systems, &file, text.as_bytes(), &[])?;
     files::write_atomically(&path, &text)?;
     files::write_atomically(&path.with_file_name(SCHEMA_FILE), &program.schema())?;
+
     let run = program.run_command(&file, &[], &[]);
     let mut next = vec![run.clone(), format!("{run} --seed 7")];
     let off = scenario.ablations.first().map(|pair| &pair.off);
@@ -116,11 +122,13 @@ fn with_schema(scenario: &str) -> String {
     scenario.replacen("{\n", &schema, 1)
 }
 
+/// The commented template if the program has its system, or else a scenario for the first system.
 fn scenario_text(name: &str, systems: &[&'static Description]) -> String {
     let name = Value::from(name);
     if Scenario::parse_with(systems, "", STARTING_POINT.as_bytes(), &[]).is_ok() {
         return STARTING_POINT.replacen("\"NAME\"", &name.to_string(), 1);
     }
+
     let system = systems[0];
     let mut scenario: Value =
         serde_json::from_str(CUSTOM_STARTING_POINT).expect("the template is valid JSON");
@@ -128,15 +136,19 @@ fn scenario_text(name: &str, systems: &[&'static Description]) -> String {
     // Only the author of the nodes knows whether they need ordered connections.
     scenario["network"]["ordered"] = false.into();
     scenario["system"]["kind"] = system.name.into();
+
     let default = |option: &OptionSchema| Some((option.name.into(), default_value(option.kind)?));
     scenario["system"]["options"] =
         Value::Object(system.options.iter().filter_map(default).collect());
+
     let functions = if system.functions.is_empty() { &["write", "read"] } else { system.functions };
     scenario["workload"]["operations"] =
         functions.iter().map(|name| ((*name).to_owned(), json!(1))).collect();
+
     let pair =
         |ablation: &Ablation| json!({ "off": [ablation.name], "violates": ablation.violates });
     scenario["ablations"] = system.ablations.iter().map(pair).collect();
+
     if system.survives.is_empty() {
         scenario["about"] = "Three nodes serve clients, and all of them lose power.".into();
         scenario["nemesis"] = json!([]);

@@ -21,8 +21,9 @@ pub struct StarterCrate {
     name: &'static str,
     /// The files, by their paths in the crate.
     files: &'static [(&'static str, &'static str)],
-    /// The command that starts its command line, and the scenario that its CI sweeps.
+    /// The command that starts the crate's command line.
     command: &'static str,
+    /// The scenario that the crate's CI sweeps.
     scenario: &'static str,
     about: &'static str,
     /// The commands to try, and what to do then.
@@ -95,16 +96,19 @@ const COMMON_FILES: [(&str, &str); 2] = [
 /// Writes the crate, and prints what to do next.
 pub fn new_node(folder: &Path, starter: &StarterCrate) -> Result<Exit, Failure> {
     let StarterCrate { name: template, files, command, scenario, about, next } = *starter;
-    let (path_text, name) = (folder.display(), folder.file_name().unwrap_or_default());
+    let path_text = folder.display();
+    let name = folder.file_name().unwrap_or_default();
     let name = name.to_str().filter(|name| is_valid_name(name)).ok_or_else(|| {
         let hint = "write lower-case letters, digits and dashes, as in `elara new --node my-node`";
         Failure::Other(format!("`{path_text}` cannot name a crate; {hint}"))
     })?;
     files::check_absent(folder)?;
+
     for (path, text) in files.iter().chain(&COMMON_FILES) {
         let path = folder.join(path);
         let parent = path.parent().expect("it is in the crate");
         files::create_folder(parent)?;
+
         let mut text = text
             .replace("{command}", command)
             .replace("{scenario}", scenario)
@@ -115,17 +119,19 @@ pub fn new_node(folder: &Path, starter: &StarterCrate) -> Result<Exit, Failure> 
             text = text
                 .replace(&any_version, &format!("{package} = {{ {}", sources::dependency(folder)));
         }
-        if path.ends_with("Cargo.toml") && sources::clone().is_some() {
+        if path.ends_with("Cargo.toml") && sources::clone_root().is_some() {
             text += WORKSPACE;
         }
         files::write_atomically(&path, &text)?;
     }
+
     let mut ci = "\nIts GitHub workflow runs the tests and a sweep.\n".to_owned();
-    if let Some(clone) = sources::clone() {
+    if let Some(clone) = sources::clone_root() {
         sources::vendor(clone, folder)
             .map_err(|error| files::cannot_write(&folder.join(VENDOR), &error))?;
         ci += &format!("Commit {VENDOR} too: with that copy, the crate builds on any machine.\n");
     }
+
     let folder = quoted(&path_text.to_string());
     Terminal::print(&format!("Wrote {path_text}: {about}. Try:\n\n  cd {folder}\n  {next}{ci}"))?;
     Ok(Exit::AsExpected)

@@ -80,16 +80,16 @@ impl ExampleServer {
         }
     }
 
-    /// The first probe that fails. Python looks for modules in the working directory first, so that
-    /// is left.
+    /// The first probe that fails. Probes run in `/`, because Python looks for modules in the
+    /// working directory first.
     fn failed_probe(self) -> Option<&'static str> {
         self.probes().into_iter().find(|probe| {
             let output = Command::new("sh").args(["-c", probe]).current_dir("/").output();
-            !output.is_ok_and(|it| it.status.success())
+            !output.is_ok_and(|output| output.status.success())
         })
     }
 
-    /// Its files, each with its name in the folder.
+    /// The files of this example, each with its name in the folder.
     fn files<'a>(self, all: &[(&'a str, &'a str)]) -> Vec<(&'a str, &'a str)> {
         let prefix = format!("servers/{}/", self.name());
         all.iter().filter_map(|(path, text)| Some((path.strip_prefix(&prefix)?, *text))).collect()
@@ -109,12 +109,14 @@ pub fn new_server(
         return Err(Failure::Other(format!("{} has no examples of servers; {fix}", program.name)));
     }
     files::check_absent(&folder)?;
+
     let mut scenarios = Vec::new();
     for (name, text) in files.iter().filter(|(name, _)| is_scenario(name)) {
         let file = folder.join(name).display().to_string();
         let scenario = Scenario::parse_with(&program.descriptions(), &file, text.as_bytes(), &[])?;
         scenarios.push((file, scenario));
     }
+
     files::create_folder(&folder)?;
     files::write_atomically(&folder.join(SCHEMA_FILE), &program.schema())?;
     for (name, text) in &files {
@@ -122,10 +124,12 @@ pub fn new_server(
             if is_scenario(name) { with_schema(&with_date(text)) } else { (*text).to_owned() };
         files::write_atomically(&folder.join(name), &text)?;
     }
+
     for (file, scenario) in &scenarios {
         program.trust.require(file, scenario, CommandSource::Own, &program.terminal)?;
         program.trust.remember(scenario, &program.terminal);
     }
+
     let names: Vec<&str> = files.iter().map(|(name, _)| *name).collect();
     let next = next_steps(server, &scenarios, program.name);
     Terminal::print(&format!("Wrote {}: {}. {next}", folder.display(), names.join(", ")))?;
@@ -141,11 +145,13 @@ fn with_date(scenario: &str) -> String {
 }
 
 fn is_scenario(name: &str) -> bool {
-    Path::new(name).extension().is_some_and(|it| it == "json")
+    Path::new(name).extension().is_some_and(|extension| extension == "json")
 }
 
+/// The commands to try, after the one that installs the server if it is missing.
 fn next_steps(server: ExampleServer, scenarios: &[(String, Scenario)], elara: &str) -> String {
-    let install = scenarios[0].1.system.deployment.as_ref().and_then(|it| it.install.as_ref());
+    let (_, first) = &scenarios[0];
+    let install = first.system.deployment.as_ref().and_then(|servers| servers.install.as_ref());
     let mut lines = vec![match server.failed_probe().zip(install) {
         Some((probe, install)) => {
             format!(
@@ -155,6 +161,7 @@ fn next_steps(server: ExampleServer, scenarios: &[(String, Scenario)], elara: &s
         }
         None => "Try:\n".to_owned(),
     }];
+
     for (file, scenario) in scenarios {
         let file = quoted(file);
         lines.push(format!("  {elara} run {file}"));

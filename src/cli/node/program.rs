@@ -78,6 +78,7 @@ pub fn new_program(name: &Path, language: Language, program_name: &str) -> Resul
     let file = path.display().to_string();
     files::check_absent(&path)?;
     files::write_atomically(&path, text)?;
+
     let fill_in = |command: &str| {
         let name = path.with_extension("").display().to_string();
         command.replace("FILE", &file).replace("NAME", &name)
@@ -86,12 +87,14 @@ pub fn new_program(name: &Path, language: Language, program_name: &str) -> Resul
         let node = quoted(&format!("{}{bug_argument}", fill_in(run_command)));
         format!("  {program_name} run --node {node} {workload}\n")
     };
+
     let build = if build_command.is_empty() {
         String::new()
     } else {
         format!("  {}\n", fill_in(build_command))
     };
-    let (correct, buggy) = (command(""), command(&format!(" {bug_argument}")));
+    let correct = command("");
+    let buggy = command(&format!(" {bug_argument}"));
     Terminal::print(&format!(
         "Wrote {file}. The last of these commands switches a bug on, and elara finds it:\n\n\
          {build}{correct}{buggy}"

@@ -13,17 +13,17 @@ pub const VENDOR: &str = "vendor/elara";
 const PARTS: [&str; 5] = ["LICENSE-APACHE", "LICENSE-MIT", "README.md", "scenarios", "src"];
 
 /// The clone of elara from which this program was built, if it is still there.
-pub fn clone() -> Option<&'static Path> {
+pub fn clone_root() -> Option<&'static Path> {
     let this_crate = Path::new(env!("CARGO_MANIFEST_DIR"));
     let has_file = |file| this_crate.join(file).is_file();
     // Cargo keeps the manifest of a packaged crate under this second name.
     let is_in_clone = has_file("Cargo.toml") && !has_file("Cargo.toml.orig");
-    this_crate.ancestors().nth(2).filter(|_| is_in_clone)
+    if is_in_clone { this_crate.ancestors().nth(2) } else { None }
 }
 
 /// The keys of a dependency on the crate in this folder of a clone.
 pub fn dependency(folder: &str) -> String {
-    match clone() {
+    match clone_root() {
         Some(_) => format!("path = \"{VENDOR}{folder}\""),
         None => format!("version = \"{}\"", env!("CARGO_PKG_VERSION")),
     }
@@ -31,9 +31,11 @@ pub fn dependency(folder: &str) -> String {
 
 /// Copies a clone into a new crate.
 pub fn vendor(clone: &Path, new_crate: &Path) -> io::Result<()> {
-    let (to, new_crate) = (new_crate.join(VENDOR), new_crate.canonicalize()?);
+    let to = new_crate.join(VENDOR);
+    let new_crate = new_crate.canonicalize()?;
     fs::create_dir_all(&to)?;
     PARTS.iter().try_for_each(|part| copy(&clone.join(part), &to.join(part), &new_crate))?;
+
     // The tests and the examples are not copied. Their targets are the end of the manifest.
     let manifest = fs::read_to_string(clone.join("Cargo.toml"))?;
     let is_member =
@@ -43,6 +45,7 @@ pub fn vendor(clone: &Path, new_crate: &Path) -> io::Result<()> {
     fs::write(to.join("Cargo.toml"), lines.collect::<Vec<_>>().join("\n"))
 }
 
+/// Copies a file or a folder, without build outputs, and without the new crate if it is inside.
 fn copy(from: &Path, to: &Path, new_crate: &Path) -> io::Result<()> {
     if !from.is_dir() {
         return fs::copy(from, to).map(drop);
@@ -53,6 +56,7 @@ fn copy(from: &Path, to: &Path, new_crate: &Path) -> io::Result<()> {
     {
         return Ok(());
     }
+
     fs::create_dir(to)?;
     fs::read_dir(from)?.try_for_each(|entry| {
         let name = entry?.file_name();
