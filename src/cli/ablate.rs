@@ -38,10 +38,12 @@ struct Job<'a> {
 /// Makes paired runs, and prints them in the order of the patterns.
 pub fn ablate(arguments: &AblateArguments, program: &Program<'_>) -> Result<Exit, Failure> {
     let jobs = select_jobs(&arguments.names, &arguments.set, program)?;
+
     interrupt::catch_interrupts();
     let start = WallClock::now();
     let mut report = run_jobs(&jobs, arguments, program)?;
     report.wall_ns = nanos(start.elapsed());
+
     let style = program.terminal.style(arguments.verbosity.detail());
     Terminal::print(&match arguments.format {
         Format::Text => elara_report::ablate::render(&report, style),
@@ -51,6 +53,7 @@ pub fn ablate(arguments: &AblateArguments, program: &Program<'_>) -> Result<Exit
     Ok(Exit::of_ablation(&report))
 }
 
+/// Makes the paired runs of all jobs. A search keeps only the patterns that prevent a violation.
 fn run_jobs(
     jobs: &[Job<'_>],
     arguments: &AblateArguments,
@@ -59,6 +62,7 @@ fn run_jobs(
     let seeds = arguments.seeds.get();
     let runs = jobs.iter().map(|job| seeds + job.scenario.ablations.len() as u64).sum();
     let bar = RefCell::new(SweepBar::new("ablate", None));
+
     let mut rows = Vec::new();
     for job in jobs {
         let options = AblateOptions {
@@ -70,6 +74,7 @@ fn run_jobs(
         };
         let mut job_rows = run_pairs(job.system, &job.scenario, &options)
             .map_err(|error| Failure::cannot_run(&job.name, &error))?;
+
         if job.is_search {
             let is_needed = |row: &AblationRow| row.off_result.is_some();
             let unneeded: Vec<&str> =
@@ -85,8 +90,10 @@ fn run_jobs(
         rows.extend(job_rows);
     }
     bar.borrow().clear();
+
     let position = |name: &str| PATTERNS.iter().position(|pattern| pattern.name == name);
     rows.sort_by_key(|row| position(&row.pattern).unwrap_or(PATTERNS.len()));
+
     let interrupted = interrupt::is_interrupted();
     Ok(AblationReport {
         elara: env!("CARGO_PKG_VERSION").to_owned(),
@@ -105,37 +112,11 @@ fn select_jobs<'a>(
 ) -> Result<Vec<Job<'a>>, Failure> {
     let (files, names): (Vec<&String>, Vec<&String>) =
         names.iter().partition(|name| Path::new(name).is_file());
-    let mut matched = vec![false; names.len()];
     let mut jobs = Vec::new();
     if files.is_empty() || !names.is_empty() {
-        let shipped = program.shipped.scenarios();
-        if names.is_empty() && shipped.is_empty() {
-            return Err(Failure::Other("name scenario files that have `ablations`".into()));
-        }
-        for (shipped, mut scenario) in shipped {
-            let system = scenario.system.name();
-            let mut is_wanted = |pair: &PairedRun| {
-                let matches = |name: &&String| {
-                    **name == shipped || name.as_str() == system || pair.off.contains(name)
-                };
-                names
-                    .iter()
-                    .zip(&mut matched)
-                    .for_each(|(name, matched)| *matched |= matches(name));
-                names.is_empty() || names.iter().any(matches)
-            };
-            scenario.ablations.retain(&mut is_wanted);
-            if !set.is_empty() && !scenario.ablations.is_empty() {
-                (scenario, _) = program.load_scenario(&shipped, set)?;
-                scenario.ablations.retain(is_wanted);
-            }
-            let system = program.admit(&shipped, &scenario, CommandSource::Own)?;
-            jobs.push(Job { name: shipped, system, scenario, is_search: false });
-        }
+        jobs = shipped_jobs(&names, set, program)?;
     }
-    if let Some((name, _)) = names.iter().zip(&matched).find(|(_, matched)| !**matched) {
-        return Err(Failure::Other(unknown_name_message(name, program)));
-    }
+
     for file in files {
         let (mut scenario, system) = program.load_scenario(file, set)?;
         let is_search = scenario.ablations.is_empty();
@@ -151,8 +132,48 @@ fn select_jobs<'a>(
         }
         jobs.push(Job { name: file.clone(), system, scenario, is_search });
     }
+
     jobs.retain(|job| !job.scenario.ablations.is_empty());
     Ok(jobs)
+}
+
+/// The shipped scenarios, each with only the paired runs that a name selects by their scenario,
+/// system or pattern. Without any name, all are selected.
+fn shipped_jobs<'a>(
+    names: &[&String],
+    set: &[String],
+    program: &Program<'a>,
+) -> Result<Vec<Job<'a>>, Failure> {
+    let scenarios = program.shipped.scenarios();
+    if names.is_empty() && scenarios.is_empty() {
+        return Err(Failure::Other("name scenario files that have `ablations`".into()));
+    }
+
+    let mut unmatched = names.to_vec();
+    let mut jobs = Vec::new();
+    for (shipped, mut scenario) in scenarios {
+        let system = scenario.system.name();
+        let mut is_wanted = |pair: &PairedRun| {
+            let matches = |name: &&String| {
+                **name == shipped || name.as_str() == system || pair.off.contains(name)
+            };
+            unmatched.retain(|name| !matches(name));
+            names.is_empty() || names.iter().any(matches)
+        };
+        scenario.ablations.retain(&mut is_wanted);
+        if !set.is_empty() && !scenario.ablations.is_empty() {
+            (scenario, _) = program.load_scenario(&shipped, set)?;
+            scenario.ablations.retain(is_wanted);
+        }
+
+        let system = program.admit(&shipped, &scenario, CommandSource::Own)?;
+        jobs.push(Job { name: shipped, system, scenario, is_search: false });
+    }
+
+    match unmatched.first() {
+        Some(name) => Err(Failure::Other(unknown_name_message(name, program))),
+        None => Ok(jobs),
+    }
 }
 
 fn unknown_name_message(name: &str, program: &Program<'_>) -> String {
@@ -163,6 +184,7 @@ fn unknown_name_message(name: &str, program: &Program<'_>) -> String {
     if known.iter().any(|known| known.name == name) {
         return format!("no shipped scenario has a paired run of `{name}`");
     }
+
     let missing = format!("there is no file, pattern, system or shipped scenario `{name}`");
     let hint = did_you_mean(name, known);
     format!("{missing}; {}", hint.unwrap_or_else(|| "`elara list` shows every name".into()))

@@ -155,16 +155,16 @@ pub enum Command {
 
 impl Command {
     /// The arguments that may name patterns.
-    pub fn pattern_names(&mut self) -> Option<&mut Vec<String>> {
+    pub fn pattern_names(&mut self) -> &mut [String] {
         match self {
-            Self::CrashTest(args) => Some(&mut args.of_scenario.without),
-            Self::Run(args) => Some(&mut args.without),
-            Self::Replay(args) => Some(&mut args.without),
-            Self::Sweep(args) => Some(&mut args.without),
-            Self::Shrink(args) => Some(&mut args.without),
-            Self::Compare(args) => Some(&mut args.without),
-            Self::Ablate(args) => Some(&mut args.names),
-            _ => None,
+            Self::CrashTest(args) => &mut args.of_scenario.without,
+            Self::Run(args) => &mut args.without,
+            Self::Replay(args) => &mut args.without,
+            Self::Sweep(args) => &mut args.without,
+            Self::Shrink(args) => &mut args.without,
+            Self::Compare(args) => &mut args.without,
+            Self::Ablate(args) => &mut args.names,
+            _ => &mut [],
         }
     }
 
@@ -398,13 +398,15 @@ pub struct ExplainArguments {
 
 fn parse_trace_file(name: &str) -> Result<TraceFile, String> {
     let path = PathBuf::from(name);
-    let known = TRACE_FORMATS.iter().find(|(ending, _)| name.ends_with(ending));
-    let format = known.or_else(|| path.extension().is_none().then_some(&TRACE_FORMATS[0]));
-    let Some(&(_, format)) = format else {
-        let endings = TRACE_FORMATS.map(|(ending, _)| ending).join(", ");
-        return Err(format!(
-            "the ending of the name selects the format; expected one of {endings}"
-        ));
+    let (_, format) = match TRACE_FORMATS.into_iter().find(|(ending, _)| name.ends_with(ending)) {
+        Some(known) => known,
+        None if path.extension().is_none() => TRACE_FORMATS[0],
+        None => {
+            let endings = TRACE_FORMATS.map(|(ending, _)| ending).join(", ");
+            return Err(format!(
+                "the ending of the name selects the format; expected one of {endings}"
+            ));
+        }
     };
     Ok(TraceFile { path, format })
 }

@@ -49,7 +49,9 @@ const POLLS_MAX: u32 = 40;
 pub fn open(page: &Path, when: Open, terminal: &Terminal) {
     let path = page.canonicalize().unwrap_or_else(|_| page.to_owned());
     let path_text = path.display();
-    if let Some(reason) = reason_to_skip().filter(|_| when == Open::Auto) {
+    if when == Open::Auto
+        && let Some(reason) = reason_to_skip()
+    {
         let hint = "use `--open=always` to open it anyway";
         return terminal.notice(&format!("{path_text} is not opened, because {reason}; {hint}"));
     }
@@ -66,9 +68,12 @@ pub fn open_url(url: &str, terminal: &Terminal) {
 
 fn reason_to_skip() -> Option<&'static str> {
     if is_ci() {
-        return Some("this is CI");
+        Some("this is CI")
+    } else if Terminal::is_interactive() {
+        None
+    } else {
+        Some("the output is not a terminal")
     }
-    (!Terminal::is_interactive()).then_some("the output is not a terminal")
 }
 
 fn show(page: &OsStr, terminal: &Terminal) {
@@ -87,6 +92,7 @@ fn spawn_opener(page: &OsStr) -> Result<(), String> {
     // Ctrl-C in this terminal must not end the browser.
     #[cfg(unix)]
     std::os::unix::process::CommandExt::process_group(&mut command, 0);
+
     let mut child = command.spawn().map_err(|error| format!("{opener}: {error}"))?;
     match early_failure(&mut child) {
         Some(status) => Err(format!("{opener}: {status}")),
@@ -94,6 +100,7 @@ fn spawn_opener(page: &OsStr) -> Result<(), String> {
     }
 }
 
+/// Waits briefly for the opener, and returns its error if it fails in that time.
 fn early_failure(child: &mut Child) -> Option<String> {
     for _ in 0..POLLS_MAX {
         match child.try_wait() {

@@ -21,6 +21,8 @@ use crate::{Failure, files};
 
 /// The steps of the first attempt, if `--for` limits the time instead of the steps.
 const FIRST_BUDGET: u64 = 1 << 20;
+/// Each attempt has at most this many times the steps of the previous one.
+const BUDGET_GROWTH_MAX: u64 = 4;
 
 impl From<RecordedError> for Failure {
     fn from(error: RecordedError) -> Self {
@@ -37,6 +39,7 @@ pub fn check(arguments: &CheckArguments, program: &Program<'_>) -> Result<Exit, 
     if let Some(path) = &arguments.report {
         files::check_writable(path)?;
     }
+
     let known = program.workloads();
     let model = arguments.model.as_deref().map(|name| model_named(name, &known)).transpose();
     let model = model.map_err(Failure::Other)?;
@@ -44,36 +47,34 @@ pub fn check(arguments: &CheckArguments, program: &Program<'_>) -> Result<Exit, 
     if let (Some(model), Some(level)) = (&model, &arguments.consistency) {
         level_named(model, level).map_err(Failure::Other)?;
     }
+
     let mut reports = Vec::new();
     let mut exit = Exit::AsExpected;
     for name in &arguments.histories {
         let start = WallClock::now();
         let input = files::open_history(name)?;
-        let (mut report, recording) = match elara_history_check::read(
-            name,
-            input,
-            (model, arguments.objects.into()),
-            &known,
-        )? {
+        let history =
+            elara_history_check::read(name, input, (model, arguments.objects.into()), &known)?;
+        let (mut report, recording) = match history {
             History::Recording(recording) => {
                 (check_within_budget(&recording, arguments)?, Some(recording))
             }
             History::Decided(report) => (*report, None),
         };
         report.wall_ns = nanos(start.elapsed());
+
         if let Some(path) = &arguments.report {
-            let operations = recording.map(|it| it.operations()).unwrap_or_default();
+            let operations = recording.map(|history| history.operations()).unwrap_or_default();
             write_page(path, &CheckPage::of(&report, &operations))?;
         }
         if arguments.format == TextOrJson::Text {
-            Terminal::print(&elara_report::check::render(
-                &report,
-                program.terminal.style(Detail::Normal),
-            ))?;
+            let style = program.terminal.style(Detail::Normal);
+            Terminal::print(&elara_report::check::render(&report, style))?;
         }
         exit = exit.more_severe(Exit::of_check(&report));
         reports.push(report);
     }
+
     if arguments.format == TextOrJson::Json {
         Terminal::print(&elara_report::json::render_checks(&reports))?;
     }
@@ -94,6 +95,7 @@ fn check_within_budget(
     let Some(time) = arguments.time else {
         return Ok(recording.check(&level, &assumed, arguments.budget)?);
     };
+
     let start = WallClock::now();
     let mut steps = FIRST_BUDGET;
     loop {
@@ -107,10 +109,11 @@ fn check_within_budget(
     }
 }
 
-/// A larger budget that fits into the remaining time, if it is large enough to change the result.
+/// A larger budget that fits into the remaining time. It must be larger by more than half, so that
+/// it may change the result.
 fn next_budget(steps: u64, elapsed: Duration, remaining: Duration) -> Option<u64> {
     let affordable = u128::from(steps) * remaining.as_nanos() / elapsed.as_nanos().max(1);
-    let next = affordable.min(u128::from(steps.saturating_mul(4))) as u64;
+    let next = affordable.min(u128::from(steps.saturating_mul(BUDGET_GROWTH_MAX))) as u64;
     (next > steps / 2 * 3).then_some(next)
 }
 

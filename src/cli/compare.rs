@@ -15,7 +15,7 @@ use elara_scenario::Scenario;
 use crate::arguments::TextOrJson;
 use crate::arguments::compare::CompareArguments;
 use crate::program::Program;
-use crate::run::{SceneOf, whole, write_page};
+use crate::run::{SceneOf, write_page};
 use crate::terminal::Terminal;
 use crate::trust::CommandSource;
 use crate::{Failure, files, interrupt, progress};
@@ -42,9 +42,11 @@ pub fn compare(arguments: &CompareArguments, program: &Program<'_>) -> Result<Ex
     if arguments.seeds.len() > 2 {
         return Err(Failure::Other("two runs have at most two seeds".into()));
     }
+
     let text = files::read_scenario(&arguments.first, &program.shipped)?;
     let pair = Pair::run(select_variants(arguments, text, program)?, program)?;
     let comparison = pair.comparison();
+
     if let Some(path) = &arguments.report {
         pair.with_page(&comparison, Scene::of, |page| write_page(path, page))?;
     }
@@ -64,8 +66,11 @@ pub fn page_data(
     scene_of: SceneOf,
     program: &Program<'_>,
 ) -> Result<String, Failure> {
-    let (first, set) = (name.to_owned(), set.to_vec());
-    let arguments = CompareArguments { first, set, ..CompareArguments::default() };
+    let arguments = CompareArguments {
+        first: name.to_owned(),
+        set: set.to_vec(),
+        ..CompareArguments::default()
+    };
     let pair = Pair::run(select_variants(&arguments, text.to_vec(), program)?, program)?;
     Ok(pair.with_page(&pair.comparison(), scene_of, |content| page::data(content)))
 }
@@ -81,9 +86,14 @@ impl Pair {
     fn run(variants: [Variant; 2], program: &Program<'_>) -> Result<Self, Failure> {
         let [first, second] = &variants;
         // Each may have another command, and neither runs unless both may.
-        let (one, other) = (load_variant(first, program)?, load_variant(second, program)?);
+        let (first_scenario, first_system) = load_variant(first, program)?;
+        let (second_scenario, second_system) = load_variant(second, program)?;
+
         interrupt::catch_interrupts();
-        let runs = [run_variant(first, one, program)?, run_variant(second, other, program)?];
+        let runs = [
+            run_variant(first, first_scenario, first_system, program)?,
+            run_variant(second, second_scenario, second_system, program)?,
+        ];
         let explanations = side_by_side(runs.each_ref().map(|(scenario, run)| (scenario, run)));
         Ok(Self { variants, runs, explanations })
     }
@@ -96,6 +106,8 @@ impl Pair {
         }))
     }
 
+    /// Passes the page of both runs to `then`. The page borrows its scenes, so it cannot be
+    /// returned.
     fn with_page<T>(
         &self,
         compare: &Comparison<'_>,
@@ -108,6 +120,7 @@ impl Pair {
             views: [&runs[0].overview.views[..], &runs[1].overview.views].concat(),
             ..scene_of(runs[side], Some(&self.explanations[side]))
         });
+
         let texts = self.runs.each_ref().map(|(scenario, _)| scenario.to_json());
         let page =
             |side: usize| RunPage { run: runs[side], scene: &scenes[side], scenario: &texts[side] };
@@ -123,7 +136,7 @@ fn select_variants(
 ) -> Result<[Variant; 2], Failure> {
     let CompareArguments { first, second, seeds, without, set, .. } = arguments;
     let scenario = program.parse_and_warn(first, &text, set)?;
-    let base = Variant {
+    let mut one = Variant {
         label: String::new(),
         name: first.clone(),
         text,
@@ -131,8 +144,8 @@ fn select_variants(
         without: without.clone(),
         set: set.clone(),
     };
-    let (mut one, mut other) = (base.clone(), base);
-    other.seed = seeds.last().copied();
+    let mut other = Variant { seed: seeds.last().copied(), ..one.clone() };
+
     if let Some(second) = second {
         // Standard input can be read once.
         if second != first {
@@ -140,9 +153,11 @@ fn select_variants(
             program.parse_and_warn(second, &other.text, set)?;
         }
         other.name.clone_from(second);
-        (one.label, other.label) = (first.clone(), second.clone());
+        one.label.clone_from(first);
+        other.label.clone_from(second);
     } else if let [one_seed, other_seed] = seeds[..] {
-        (one.label, other.label) = (format!("seed {one_seed}"), format!("seed {other_seed}"));
+        one.label = format!("seed {one_seed}");
+        other.label = format!("seed {other_seed}");
     } else if !without.is_empty() || !scenario.without.is_empty() {
         let off = if without.is_empty() { &scenario.without } else { without };
         one.without.clear();
@@ -154,13 +169,16 @@ fn select_variants(
             one.set.extend([set_without, "expect=ok".to_owned()]);
         }
         let names = off.join(", ");
-        (one.label, other.label) = (format!("with {names}"), format!("without {names}"));
+        one.label = format!("with {names}");
+        other.label = format!("without {names}");
     } else if !set.is_empty() {
         one.set.clear();
-        (one.label, other.label) = ("as it is".into(), format!("with {}", set.join(", ")));
+        one.label = "as it is".into();
+        other.label = format!("with {}", set.join(", "));
     } else if let [seed] = seeds[..] {
         one.seed = None;
-        (one.label, other.label) = (format!("seed {}", scenario.seed), format!("seed {seed}"));
+        one.label = format!("seed {}", scenario.seed);
+        other.label = format!("seed {seed}");
     } else {
         let message = format!(
             "nothing to compare {first} with; name another scenario, a pattern (--without NAME), a \
@@ -184,7 +202,8 @@ fn load_variant<'a>(
 /// Runs a variant with its trace.
 fn run_variant(
     variant: &Variant,
-    (scenario, system): (Scenario, &dyn System),
+    scenario: Scenario,
+    system: &dyn System,
     program: &Program<'_>,
 ) -> Result<(Scenario, RunReport), Failure> {
     let Variant { name, seed, without, set, .. } = variant;
@@ -197,7 +216,15 @@ fn run_variant(
     let result = progress::with_bar(&scenario.name, scenario.duration, &options.progress, || {
         run_until(system, &scenario, &options, &interrupt::is_interrupted)
     });
-    let report = whole(result.map_err(|error| Failure::cannot_run(name, &error))?)?;
+    let report = result.map_err(|error| Failure::cannot_run(name, &error))?;
+
+    // A partial run would differ from the other one only because it is shorter.
+    if let Some(stop) = &report.stopped
+        && report.is_partial()
+    {
+        return Err(Failure::Other(format!("cannot compare runs: {stop}")));
+    }
+
     let seed = seed.unwrap_or(scenario.seed);
     let replay = format!("{} --seed {seed}", program.run_command(name, without, set));
     Ok((scenario, RunReport { replay, ..report }))

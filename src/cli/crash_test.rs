@@ -1,24 +1,23 @@
-//! `elara crash-test`.
+//! `elara crash-test`: cuts the power at every step of a command, or of the nodes of a scenario.
 
 #![allow(clippy::disallowed_types, reason = "the time limit is measured with the wall clock")]
-
-mod scenario;
 
 use std::path::{Path, PathBuf};
 use std::time::Instant as WallClock;
 
 use elara_base::command_line::quoted;
 use elara_base::node::unsynced::FileSystem;
-use elara_crash_test::report::{CrashCase, CrashReport};
+use elara_crash_test::report::CrashReport;
 use elara_crash_test::search::{self as engine, CrashOptions};
 use elara_crash_test::{Commands, CrashFaults};
+use elara_explore::diagnosis::crash_points::{ScenarioCrashReport, crash_test_scenario};
 use elara_report::crash_test::{self as report, CrashAdvice};
 use elara_report::{Exit, json, junit};
 use elara_run::pool::Pool;
 use elara_run::report::RunVerdict;
 
 use crate::arguments::Format;
-use crate::arguments::crash_test::{CaseArguments, CrashTestArguments};
+use crate::arguments::crash_test::{CaseArguments, CrashScenarioArguments, CrashTestArguments};
 use crate::arguments::sweep::SweepOutput;
 use crate::program::Program;
 use crate::progress::CrashBar;
@@ -30,12 +29,17 @@ use crate::{Failure, files, interrupt};
 /// The seed if the user names none.
 const DEFAULT_SEED: u64 = 1;
 
+/// The number of names that are tried for the folder of a suggested export.
+const EXPORT_NAMES_MAX: u32 = 100;
+
 /// Tests what the arguments name, and reports the result.
 pub fn crash_test(arguments: &CrashTestArguments, program: &Program<'_>) -> Result<Exit, Failure> {
     for path in [&arguments.output.out, &arguments.output.report].into_iter().flatten() {
         files::check_writable(path)?;
     }
-    let (start, bar) = (WallClock::now(), CrashBar::new());
+
+    let start = WallClock::now();
+    let bar = CrashBar::new();
     let stop = || {
         interrupt::is_interrupted() || arguments.time.is_some_and(|time| start.elapsed() >= time)
     };
@@ -53,12 +57,14 @@ pub fn crash_test(arguments: &CrashTestArguments, program: &Program<'_>) -> Resu
         watch: &|progress| bar.show(progress),
         ..CrashOptions::default()
     };
+
     if let Some(name) = &arguments.of_scenario.scenario {
-        let tested = scenario::test(name, arguments, &options, program);
+        let tested = test_scenario(name, arguments, &options, program);
         bar.clear();
         let (report, advice) = tested?;
         return finish(&report, &advice, &arguments.output, program);
     }
+
     let commands = commands(arguments)?;
     if arguments.steps {
         let steps =
@@ -66,19 +72,71 @@ pub fn crash_test(arguments: &CrashTestArguments, program: &Program<'_>) -> Resu
         Terminal::print(&report::render_steps(&steps))?;
         return Ok(Exit::AsExpected);
     }
+
     interrupt::catch_interrupts();
     let tested = test_commands(&commands, &options, arguments, program);
     bar.clear();
     let (mut report, native) = tested?;
+
+    let command = base_command(arguments, arguments.file_system, program);
     for group in report.groups.iter_mut().chain(&mut report.known) {
-        group.replay = replay_command(&group.case, arguments, program);
+        group.replay = format!("{command}{}", CaseArguments::text_of(&group.case));
     }
     // Without the patterns, a replay may trace a new mistake back to a known one.
     for group in &mut report.groups {
         group.replay += &known_options(arguments);
     }
+
     let next = next_command(&report, arguments, program);
     finish(&report, &CrashAdvice { native, next }, &arguments.output, program)
+}
+
+/// Tests the scenario with this name. Writes each mistake to a record in the current folder, which
+/// `replay` and `shrink` take like any other.
+fn test_scenario(
+    name: &str,
+    arguments: &CrashTestArguments,
+    options: &CrashOptions<'_>,
+    program: &Program<'_>,
+) -> Result<(CrashReport, CrashAdvice), Failure> {
+    let CrashScenarioArguments { until, without, set, .. } = &arguments.of_scenario;
+    let (mut scenario, system) = program.load_scenario(name, set)?;
+    scenario.seed = arguments.seed.unwrap_or(scenario.seed);
+    scenario.without = scenario.without_also(without);
+    let options = CrashOptions {
+        file_system: arguments.file_system.unwrap_or(scenario.disk.file_system),
+        tears_sectors: options.tears_sectors || !scenario.disk.tearing.is_never(),
+        ..*options
+    };
+
+    interrupt::catch_interrupts();
+    let ScenarioCrashReport { mut report, records } =
+        crash_test_scenario(system, &scenario, *until, &options)
+            .map_err(|error| Failure::Other(format!("cannot test {name}: {error}")))?;
+
+    let mut subject = quoted(name);
+    if let Some(seed) = arguments.seed {
+        subject += &format!(" --seed {seed}");
+    }
+    if let Some(until) = until {
+        subject += &format!(" --until {}ms", until.as_millis());
+    }
+    subject += &disk_options(arguments, arguments.file_system);
+
+    let mut next = None;
+    for (group, (file, mut record)) in report.groups.iter_mut().zip(records) {
+        if let Some(failure) = &mut record.failure {
+            failure.command = program.command_for("crash-test", &subject, without, set);
+        }
+        // The result of a long test is worth more than its records, so a problem here is only a
+        // notice.
+        if let Err(problem) = program.write_scenario(Path::new(&file), &record) {
+            program.terminal.print_failure(&problem, program.name);
+        }
+        group.replay = program.replay_command(&file);
+        next.get_or_insert_with(|| program.command_for("shrink", &quoted(&file), &[], &[]));
+    }
+    Ok((report, CrashAdvice { native: None, next }))
 }
 
 fn commands(arguments: &CrashTestArguments) -> Result<Commands, Failure> {
@@ -104,23 +162,26 @@ fn test_commands(
     arguments: &CrashTestArguments,
     program: &Program<'_>,
 ) -> Result<(CrashReport, Option<String>), Failure> {
-    // Without a slash at its end, the name of the folder is the start of that of the file beside
-    // it.
+    // This removes a trailing slash, because a file beside the folder is named after it.
     let export = arguments.export.as_ref().map(|folder| folder.components().collect::<PathBuf>());
     if let Some(folder) = &export {
         check_export(folder, arguments)?;
     }
     let native = export.as_deref().and_then(|folder| native_command(commands, folder));
+
     if let Some(case) = arguments.case.case().map_err(Failure::Other)? {
         let report = engine::replay_case(commands, options, &case, export.as_deref());
         return Ok((report.map_err(Failure::Other)?, native));
     }
+
     let mut report = engine::crash_test(commands, options).map_err(Failure::Other)?;
     let Some(folder) = &export else { return Ok((report, None)) };
+
     // The result of a long test is worth more than its export, so a problem here is only a notice.
     let options = CrashOptions { stop: &|| false, shard: None, known: &[], ..*options };
     let first = report.groups.first().ok_or_else(|| "no state has failed".to_owned());
-    match first.and_then(|it| engine::replay_case(commands, &options, &it.case, Some(folder))) {
+    match first.and_then(|group| engine::replay_case(commands, &options, &group.case, Some(folder)))
+    {
         Ok(exported) => {
             report.remarks.extend(exported.remarks);
             Ok((report, native))
@@ -152,6 +213,7 @@ fn native_command(commands: &Commands, folder: &Path) -> Option<String> {
         words.extend(commands.environment.iter().map(|variable| quoted(variable)));
     }
     words.push(format!("sh -c {}", quoted(commands.check.as_ref()?)));
+
     let printed = engine::printed_path(folder);
     Some(format!("(cd {} && {}) < {}", path(folder), words.join(" "), path(&printed)))
 }
@@ -162,43 +224,50 @@ fn base_command(
     file_system: Option<FileSystem>,
     program: &Program<'_>,
 ) -> String {
-    let file_system = file_system.map(|it| format!(" --file-system {}", it.name()));
+    let disk = disk_options(arguments, file_system);
+    format!("{} crash-test {}{disk}", program.name, arguments.subject())
+}
+
+/// The options that describe the disk, each after a space.
+fn disk_options(arguments: &CrashTestArguments, file_system: Option<FileSystem>) -> String {
+    let file_system = file_system.map(|chosen| format!(" --file-system {}", chosen.name()));
     let torn = if arguments.torn_sectors { " --torn-sectors" } else { "" };
-    let (name, subject) = (program.name, arguments.subject());
-    format!("{name} crash-test {subject}{}{torn}", file_system.unwrap_or_default())
+    file_system.unwrap_or_default() + torn
 }
 
-fn replay_command(
-    case: &CrashCase,
-    arguments: &CrashTestArguments,
-    program: &Program<'_>,
-) -> String {
-    base_command(arguments, arguments.file_system, program) + &CaseArguments::text_of(case)
-}
-
+/// The `--known` options, each after a space.
 fn known_options(arguments: &CrashTestArguments) -> String {
-    arguments.known.iter().flat_map(|it| [" --known ".to_owned(), quoted(it.pattern())]).collect()
+    arguments
+        .known
+        .iter()
+        .flat_map(|known| [" --known ".to_owned(), quoted(known.pattern())])
+        .collect()
 }
 
-/// After a failure, its export; after a pass, the harder test.
+/// The command to suggest: after a failure, its export; after a pass, a harder test.
 fn next_command(
     report: &CrashReport,
     arguments: &CrashTestArguments,
     program: &Program<'_>,
 ) -> Option<String> {
     if let Some(first) = report.groups.first() {
-        let folder = (1..).map(|number| match number {
+        if arguments.export.is_some() {
+            return None;
+        }
+        let mut folders = (1..=EXPORT_NAMES_MAX).map(|number| match number {
             1 => PathBuf::from("crashed"),
             _ => PathBuf::from(format!("crashed-{number}")),
         });
-        let is_free = |folder: &PathBuf| check_export(folder, arguments).is_ok();
-        let folder = folder.take(100).find(is_free).filter(|_| arguments.export.is_none())?;
+        let folder = folders.find(|folder| check_export(folder, arguments).is_ok())?;
         return Some(format!("{} --export {}", first.replay, folder.display()));
     }
+
     let is_whole = arguments.check.is_some() && arguments.case.at.is_none();
     if report.verdict() != RunVerdict::Ok || !is_whole || arguments.shard.is_some() {
         return None;
     }
+
+    // Crashes of the recovery and disk errors come first, then the weaker promises of POSIX.
     let file_system = match (arguments.crash_recovery && arguments.errors, report.file_system) {
         (false, _) => arguments.file_system,
         (true, FileSystem::Ext4) if arguments.faults() != CrashFaults::Kill => {
@@ -206,9 +275,9 @@ fn next_command(
         }
         (true, _) => return None,
     };
-    let mut words = vec![base_command(arguments, file_system, program) + &known_options(arguments)];
-    words.extend(arguments.second_life.then(|| "--second-life".to_owned()));
-    Some(words.join(" ") + " --crash-recovery --errors")
+    let command = base_command(arguments, file_system, program) + &known_options(arguments);
+    let second_life = if arguments.second_life { " --second-life" } else { "" };
+    Some(format!("{command}{second_life} --crash-recovery --errors"))
 }
 
 /// Writes the page, writes and prints the report, and returns the exit code.
@@ -225,6 +294,7 @@ pub fn finish(
         files::write_atomically(path, &page)
     });
     let file = output.out.as_ref().map_or(Ok(()), |path| files::write_atomically(path, &document));
+
     let style = program.terminal.style(output.verbosity.detail());
     Terminal::print(&match output.format {
         Format::Text => report::render(report, advice, style),
@@ -232,6 +302,7 @@ pub fn finish(
         Format::Junit => junit::render_crash_test(report),
     })?;
     page.and(file)?;
+
     // JSON and XML usually go to a file.
     if output.format != Format::Text {
         if let Some(first) = report.groups.first() {

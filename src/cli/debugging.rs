@@ -15,6 +15,8 @@ use crate::tap::check_machine_name;
 use crate::terminal::Terminal;
 use crate::{Failure, interrupt};
 
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
 /// Looks up the functions in the backtraces of a report. That is slow, so a run itself records only
 /// files and addresses.
 pub fn name_functions(report: &mut RunReport) {
@@ -27,7 +29,8 @@ pub fn name_functions(report: &mut RunReport) {
 pub fn stop_for_debugger(
     name: &str,
     time: Instant,
-    (scenario, system): (&Scenario, &dyn System),
+    scenario: &Scenario,
+    system: &dyn System,
     terminal: &Terminal,
 ) -> Result<Exit, Failure> {
     if !system.description().host.has_processes {
@@ -38,6 +41,7 @@ pub fn stop_for_debugger(
         )));
     }
     check_machine_name(name, scenario)?;
+
     let detached = detach_at(system, scenario, name, time);
     let Some(detached) = detached.map_err(|error| Failure::cannot_run(&scenario.name, &error))?
     else {
@@ -46,6 +50,7 @@ pub fn stop_for_debugger(
              earlier time"
         )));
     };
+
     interrupt::catch_interrupts_quietly();
     terminal
         .notice(&format!("{name} is stopped at {time}; attach to a process in another terminal"));
@@ -56,13 +61,14 @@ pub fn stop_for_debugger(
         "if that is not permitted (see `sysctl kernel.yama.ptrace_scope`), try it with `sudo`",
     );
     terminal.notice("when you have left the debugger, press Enter or Ctrl-C to kill the processes");
+
     #[allow(clippy::disallowed_methods, reason = "the run is over, and Ctrl-C does not end a read")]
     let reader = thread::Builder::new().spawn(|| io::stdin().read_line(&mut String::new()));
     let reader = reader.map_err(|error| {
         Failure::Other(format!("cannot start a thread: {error}; raise `ulimit -u`"))
     })?;
     while !reader.is_finished() && !interrupt::is_interrupted() {
-        thread::sleep(Duration::from_millis(50));
+        thread::sleep(POLL_INTERVAL);
     }
     Ok(Exit::AsExpected)
 }

@@ -43,6 +43,7 @@ fn entry_json(entry: &ListEntry, program: &Program<'_>, scenarios: &[(String, Sc
     if !entry.synonyms.is_empty() {
         record["synonyms"] = json!(entry.synonyms);
     }
+
     if let Some(pattern) = pattern_of(entry) {
         match pattern.origin {
             PatternOrigin::Chapter(chapter) => record["chapter"] = chapter.into(),
@@ -55,6 +56,7 @@ fn entry_json(entry: &ListEntry, program: &Program<'_>, scenarios: &[(String, Sc
         record["file"] = patterns::file(pattern).into();
         record["explanation"] = patterns::explanation(pattern, scenarios).into();
     }
+
     if entry.kind == EntryKind::Systems {
         let ablation =
             |ablation: &Ablation| json!({ "pattern": ablation.name, "about": ablation.about });
@@ -75,6 +77,7 @@ fn table(entries: &[ListEntry], colors: ColorMode) -> String {
 fn table_of_one_kind(entries: &[ListEntry], colors: ColorMode) -> String {
     let width = entries.iter().map(|entry| entry.name.len()).max().unwrap_or(0);
     let mut text = format!("{}\n", colors.paint(TextColor::Bold, entries[0].kind.plural()));
+
     let mut section = "";
     for entry in entries {
         let origin = pattern_of(entry).map(|pattern| pattern.origin);
@@ -87,6 +90,7 @@ fn table_of_one_kind(entries: &[ListEntry], colors: ColorMode) -> String {
             text += &format!("  {title}\n");
             section = title;
         }
+
         text += &match origin {
             Some(PatternOrigin::Chapter(chapter)) => format!("  {chapter:>2}"),
             _ if section.is_empty() => String::new(),
@@ -118,6 +122,7 @@ pub fn explain(names: &[String], program: &Program<'_>) -> Result<Exit, Failure>
         let each = names.iter().map(|name| require_entries(name, &entries));
         found = each.collect::<Result<Vec<_>, _>>()?.concat();
     }
+
     let pages: Vec<String> = found.into_iter().map(|entry| render_entry(entry, program)).collect();
     Terminal::print(&pages.join("\n"))?;
     Ok(Exit::AsExpected)
@@ -132,6 +137,7 @@ fn find_entries<'a>(name: &str, entries: &'a [ListEntry]) -> Vec<&'a ListEntry> 
     entries.iter().filter(|entry| entry.known_name().matches(name)).collect()
 }
 
+/// Like [`find_entries`], but an unknown name is an error.
 fn require_entries<'a>(
     name: &str,
     entries: &'a [ListEntry],
@@ -153,6 +159,7 @@ fn render_entry(entry: &ListEntry, program: &Program<'_>) -> String {
         terminal.colors.paint(TextColor::Bold, &entry.name),
         entry.kind.singular()
     );
+
     let details = pattern_of(entry)
         .map_or_else(|| entry.text.clone(), |pattern| patterns::terminal_text(pattern, program));
     let words = match entry.synonyms {
@@ -160,6 +167,7 @@ fn render_entry(entry: &ListEntry, program: &Program<'_>) -> String {
         words => format!("\n\nOther search terms: {}", words.join(", ")),
     };
     let details = (details + &words).trim_start().to_owned();
+
     let is_included = details.starts_with(&entry.about);
     if !entry.about.is_empty() && !is_included {
         text += &format!("{}\n", wrapped(&entry.about, width).join("\n"));
@@ -167,6 +175,7 @@ fn render_entry(entry: &ListEntry, program: &Program<'_>) -> String {
     if !details.is_empty() {
         text.push('\n');
     }
+
     for line in details.lines() {
         let wrapped_line = match line.as_bytes().first() {
             Some(b' ') => line.to_owned(),

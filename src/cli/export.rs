@@ -29,7 +29,8 @@ pub fn check(folder: &Path) -> Result<(), Failure> {
 /// Repeats a run, and writes a subfolder for each node that has lost power before the violation.
 /// [`END`] gets one for each node or client that has written any files.
 pub fn write_disks(
-    (system, scenario): (&dyn System, &Scenario),
+    system: &dyn System,
+    scenario: &Scenario,
     run: &RunReport,
     folder: &Path,
     terminal: &Terminal,
@@ -41,6 +42,7 @@ pub fn write_disks(
     if disks.after_power_failure.is_empty() && at_end.is_empty() {
         terminal.notice("nothing was exported: no node has any files");
     }
+
     for (disks, folder, what) in [
         (disks.after_power_failure, folder, "what the power failure has left"),
         (at_end, &folder.join(END), "the files at the end of the run"),

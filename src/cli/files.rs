@@ -18,6 +18,7 @@ pub fn read_scenario(name: &str, shipped: &Shipped<'_>) -> Result<Vec<u8>, Failu
     if name == STANDARD_INPUT {
         return read_within_limit(name, stdin().lock());
     }
+
     let path = Path::new(name);
     if !path.exists() {
         return shipped
@@ -25,6 +26,7 @@ pub fn read_scenario(name: &str, shipped: &Shipped<'_>) -> Result<Vec<u8>, Failu
             .map(|text| text.as_bytes().to_vec())
             .ok_or_else(|| Failure::Other(not_found_message(name, shipped)));
     }
+
     let to_failure = |error| cannot_read(name, &error);
     let metadata = fs::metadata(path).map_err(to_failure)?;
     if metadata.is_dir() {
@@ -76,6 +78,7 @@ fn not_found_message(name: &str, shipped: &Shipped<'_>) -> String {
     if Path::new(&with_ending).exists() {
         return format!("there is no file `{name}`; did you mean `{with_ending}`?");
     }
+
     let known = shipped.scenarios();
     if known.is_empty() {
         return format!("there is no file `{name}`");
@@ -101,12 +104,14 @@ pub fn stream_atomically(path: &Path, content: StreamedContent<'_>) -> Result<()
         content(&mut out).and_then(|()| out.flush())
     };
     let to_failure = |error| cannot_write(path, &error);
+
     // If the path is a link, its target is replaced.
     let path = &fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
     // A device such as /dev/stdout cannot be replaced, and need not be.
     if path.exists() && !path.is_file() {
         return write(path).map_err(to_failure);
     }
+
     let temporary = temporary_path(path);
     let written = write(&temporary).and_then(|()| fs::rename(&temporary, path));
     written.map_err(|error| {
@@ -118,15 +123,18 @@ pub fn stream_atomically(path: &Path, content: StreamedContent<'_>) -> Result<()
 
 /// Checks that [`write_atomically`] will be able to write a file.
 pub fn check_writable(path: &Path) -> Result<(), Failure> {
-    if path.exists() && !path.is_file() && !path.is_dir() {
-        return Ok(());
-    }
-    let temporary = temporary_path(path);
-    let to_failure = |error| cannot_write(path, &error);
     if path.is_dir() {
         return Err(Failure::Other(format!("cannot write {}: it is a directory", path.display())));
     }
-    File::create(&temporary).and_then(|_| fs::remove_file(&temporary)).map_err(to_failure)
+    // A device is written directly.
+    if path.exists() && !path.is_file() {
+        return Ok(());
+    }
+
+    let temporary = temporary_path(path);
+    File::create(&temporary)
+        .and_then(|_| fs::remove_file(&temporary))
+        .map_err(|error| cannot_write(path, &error))
 }
 
 /// Checks that files can be written into a folder, which need not exist yet.

@@ -27,6 +27,7 @@ fn install_handler(message: &'static str) {
         // The terminal may be gone.
         let _ = writeln!(stderr(), "{message}");
     };
+
     // The process may have another handler already, which then decides when to end.
     #[cfg(not(target_family = "wasm"))]
     let _ = ctrlc::set_handler(handler);

@@ -114,39 +114,51 @@ pub fn main_with_scenarios(
     scenarios: &[(&str, &str)],
     server_files: &[(&str, &str)],
 ) -> ExitCode {
-    let (name, descriptions) = (program::program_name(), program::descriptions(systems));
+    let name = program::program_name();
+    let descriptions = program::descriptions(systems);
     for (index, system) in descriptions.iter().enumerate() {
         assert!(!descriptions[..index].contains(system), "two systems are called {system:?}");
     }
+
     let shipped = Shipped { texts: scenarios, systems: descriptions };
     let exit = match parse(program::command(name, &shipped), std::env::args_os()) {
         Ok(Arguments { command: None, .. }) => print_help(program::command(name, &shipped)),
-        Ok(Arguments { command: Some(mut command), color, trust }) => {
-            let (terminal, trust) = (Terminal::new(color), Trust::new(trust));
-            let name = program::invocation();
-            let is_playground = matches!(command, Command::Playground(_));
-            let program =
-                Program { name, systems, shipped, server_files, terminal, trust, is_playground };
-            for pattern in command.pattern_names().into_iter().flatten() {
-                *pattern = program.resolve_pattern(pattern);
-            }
-            let page = command.page_to_open();
-            match execute(command, &program) {
-                Ok(exit) => {
-                    if let Some((page, when)) = page {
-                        browser::open(&page, when, &program.terminal);
-                    }
-                    exit
-                }
-                Err(failure) => {
-                    program.terminal.print_failure(&failure, name);
-                    failure.exit()
-                }
-            }
+        Ok(Arguments { command: Some(command), color, trust }) => {
+            let program = Program {
+                name: program::invocation(),
+                systems,
+                shipped,
+                server_files,
+                terminal: Terminal::new(color),
+                trust: Trust::new(trust),
+                is_playground: matches!(command, Command::Playground(_)),
+            };
+            execute_and_report(command, &program)
         }
         Err(exit) => exit,
     };
     ExitCode::from(exit as u8)
+}
+
+/// Executes a command, and then opens its page or prints its error.
+fn execute_and_report(mut command: Command, program: &Program<'_>) -> Exit {
+    for pattern in command.pattern_names() {
+        *pattern = program.resolve_pattern(pattern);
+    }
+
+    let page = command.page_to_open();
+    match execute(command, program) {
+        Ok(exit) => {
+            if let Some((page, when)) = page {
+                browser::open(&page, when, &program.terminal);
+            }
+            exit
+        }
+        Err(failure) => {
+            program.terminal.print_failure(&failure, program.name);
+            failure.exit()
+        }
+    }
 }
 
 /// The error of a command.

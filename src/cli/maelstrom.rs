@@ -44,7 +44,7 @@ pub enum NemesisKind {
 }
 
 impl NemesisKind {
-    /// Its name in a swarm.
+    /// The name of this kind in a scenario's swarm.
     const fn in_swarm(self) -> Option<&'static str> {
         match self {
             Self::Partition => Some("partition"),
@@ -112,10 +112,12 @@ impl Test {
     /// There is no such workload, a model cannot be checked, the rate is not above 0, or programs
     /// cannot run on this machine.
     pub fn scenario(&self, known: &[Workload]) -> Result<Value, String> {
-        let (name, names) = (&self.workload, known.iter().map(|it| it.name));
-        let workload = known.iter().find(|it| it.name == name);
+        let name = &self.workload;
+        let names = known.iter().map(|workload| workload.name);
+        let workload = known.iter().find(|workload| workload.name == name);
         let workload = workload
             .ok_or_else(|| format!("there is no workload `{name}`; {}", name_hint(name, names)))?;
+
         let delay = duration_text(self.latency.max(DELAY_MIN));
         let options = json!({ "command": self.command, "service-delay": [delay, delay] });
         let mut scenario = json!({
@@ -132,10 +134,13 @@ impl Test {
             "limits": { "pace": self.pace() },
             "duration": duration_text(self.time_limit),
         });
+
         if workload.reads_every_node {
             scenario["recovery"] = json!(duration_text(RECOVERY));
         }
-        if let Some(topology) = self.topology.as_ref().filter(|_| self.workload == "broadcast") {
+        if self.workload == "broadcast"
+            && let Some(topology) = &self.topology
+        {
             scenario["system"]["options"]["topology"] = json!(topology);
         }
         if let Some(share) = self.availability {
@@ -151,6 +156,7 @@ impl Test {
         Ok(scenario)
     }
 
+    /// The scenario's key `nemesis`: a swarm, or a list of fault generators.
     fn nemesis(&self) -> Value {
         let mut faults = self.faults.clone();
         faults.sort_unstable();
@@ -158,7 +164,8 @@ impl Test {
         match faults[..] {
             [NemesisKind::Swarm] => json!({ "swarm": MAELSTROM_KINDS }),
             [.., NemesisKind::Swarm] => {
-                json!({ "swarm": faults.iter().filter_map(|it| it.in_swarm()).collect::<Value>() })
+                let kinds: Value = faults.into_iter().filter_map(NemesisKind::in_swarm).collect();
+                json!({ "swarm": kinds })
             }
             _ => faults.iter().flat_map(|&kind| self.generators(kind)).collect(),
         }
@@ -183,25 +190,25 @@ impl Test {
         if programs().is_empty() {
             return Err("programs can only run on Linux on x86-64 or arm64".into());
         }
-        let mut section = json!({ "kind": workload.name });
+
         let is_key_value = has_registers(workload);
-        let clients =
-            self.clients.unwrap_or(self.nodes.saturating_mul(1 + u32::from(is_key_value)));
+        let clients_per_node = if is_key_value { 2 } else { 1 };
+        let clients = self.clients.unwrap_or(self.nodes.saturating_mul(clients_per_node));
+        // Pauses are uniform, so the longest one is twice their mean.
         let longest_pause = Duration::try_from_secs_f64(2.0 * f64::from(clients) / self.rate);
         let longest_pause = longest_pause.map_err(|_| "the rate must be above 0")?;
         let timeout =
             if is_key_value { (10 * self.latency).max(Duration::from_secs(1)) } else { TIMEOUT };
-        for (key, value) in [
-            ("clients", json!([{ "count": clients }])),
-            ("routing", json!("fixed")),
-            ("think", uniform(Duration::ZERO, longest_pause)),
-            ("timeout", json!(duration_text(timeout))),
-            ("retry", json!(duration_text(timeout))),
-            ("once", json!(true)),
-        ] {
-            section[key] = value;
-        }
-        Ok(section)
+
+        Ok(json!({
+            "kind": workload.name,
+            "clients": [{ "count": clients }],
+            "routing": "fixed",
+            "think": uniform(Duration::ZERO, longest_pause),
+            "timeout": duration_text(timeout),
+            "retry": duration_text(timeout),
+            "once": true,
+        }))
     }
 
     /// The events per second above which the nodes flood each other. An event of a program takes
@@ -210,7 +217,10 @@ impl Test {
     /// operation each node exchanges two messages with each other one.
     fn pace(&self) -> u64 {
         let nodes = u64::from(self.nodes);
-        5_000 * nodes + (self.rate.ceil() as u64).max(10) * (100 + 4 * nodes * nodes)
+        let wakeups = 5_000 * nodes;
+        let operations = (self.rate.ceil() as u64).max(10);
+        let events_per_operation = 100 + 4 * nodes * nodes;
+        wakeups + operations * events_per_operation
     }
 
     /// The generators of a kind of faults. The first fault of each comes at once, so that every run
@@ -220,10 +230,12 @@ impl Test {
         let up_to = |longest| uniform(Duration::ZERO, longest);
         let down = uniform(interval / 100, interval / 10);
         let in_turn = |every: Duration, mut fault: Value| {
-            (fault["every"], fault["in-turn"]) = (up_to(every), json!(true));
+            fault["every"] = up_to(every);
+            fault["in-turn"] = json!(true);
             fault
         };
         let step = |step: &str| json!({ "clock": { "nodes": "any", "step": step } });
+
         match kind {
             NemesisKind::Partition => {
                 vec![in_turn(

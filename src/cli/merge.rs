@@ -13,9 +13,9 @@ use crate::arguments::sweep::MergeArguments;
 use crate::program::Program;
 use crate::{Failure, crash_test, files, sweep};
 
-/// The kinds of results: a noun, and the command that writes one.
-const SWEEP: (&str, &str) = ("sweep", "sweep");
-const CRASH_TEST: (&str, &str) = ("crash test", "crash-test");
+/// The commands whose results can be merged.
+const SWEEP: &str = "sweep";
+const CRASH_TEST: &str = "crash-test";
 
 /// Merges files. A sweep over several scenarios has a list of documents, so the n-th documents of
 /// all files belong together.
@@ -25,10 +25,13 @@ pub fn merge(arguments: &MergeArguments, program: &Program<'_>) -> Result<Exit, 
     if files[0].documents[0].get("points").is_some() {
         return merge_crash_tests(files, arguments, program);
     }
-    let mut rows = sweep::open_outputs(&arguments.output, &arguments.metrics)?;
+
+    let MergeArguments { output, metrics, .. } = arguments;
+    let mut rows = sweep::open_outputs(output, metrics)?;
     let shard_rows: Vec<Vec<Vec<Value>>> = files.iter_mut().map(ShardFile::take_rows).collect();
     let files: Vec<Vec<ShardReport>> =
         files.into_iter().map(ShardFile::into_sweeps).collect::<Result<_, _>>()?;
+
     let scenario_count = files[0].len();
     if let Some(other) = files.iter().position(|shards| shards.len() != scenario_count) {
         let [one, other] = [0, other].map(|index| arguments.files[index].display());
@@ -38,7 +41,8 @@ pub fn merge(arguments: &MergeArguments, program: &Program<'_>) -> Result<Exit, 
         );
         return Err(Failure::Other(message));
     }
-    let (mut merged, mut printed) = (Vec::new(), Ok(()));
+
+    let mut merged = Vec::new();
     for index in 0..scenario_count {
         let shards: Vec<ShardReport> = files.iter().map(|shards| shards[index].clone()).collect();
         let report = merge::merge(&shards).map_err(Failure::Other)?;
@@ -51,6 +55,7 @@ pub fn merge(arguments: &MergeArguments, program: &Program<'_>) -> Result<Exit, 
         if let Some(notice) = merge::fingerprint_notice(&shards) {
             program.terminal.notice(&notice);
         }
+
         if let Some(rows) = &mut rows {
             let mut all: Vec<&Value> =
                 shard_rows.iter().flat_map(|sweeps| &sweeps[index]).collect();
@@ -62,15 +67,13 @@ pub fn merge(arguments: &MergeArguments, program: &Program<'_>) -> Result<Exit, 
         }
         merged.push(report);
     }
+
+    let mut printed = Ok(());
     // Each scenario begins with the same setting.
     for settings in merged.chunk_by(|_, next| next.setting != merged[0].setting) {
-        printed = printed.and(sweep::print_text(
-            settings,
-            (&arguments.output, &arguments.metrics),
-            program,
-        ));
+        printed = printed.and(sweep::print_text(settings, output, metrics, program));
     }
-    printed.and(sweep::finish(&merged, &[], rows.as_ref(), (&arguments.output, &arguments.metrics)))
+    printed.and(sweep::finish(&merged, &[], rows.as_ref(), output, metrics))
 }
 
 fn merge_crash_tests(
@@ -83,6 +86,7 @@ fn merge_crash_tests(
             "a crash test has no metrics; leave out --csv and --plot".into(),
         ));
     }
+
     let mut reports = Vec::new();
     for ShardFile { name, documents } in files {
         for mut document in documents {
@@ -94,6 +98,7 @@ fn merge_crash_tests(
             reports.push(report.map_err(|error| invalid(&name, CRASH_TEST, &error))?);
         }
     }
+
     let report = CrashReport::merge(reports).map_err(Failure::Other)?;
     crash_test::finish(&report, &CrashAdvice::default(), &arguments.output, program)
 }
@@ -115,9 +120,10 @@ impl ShardFile {
         if documents.is_empty() {
             return Err(invalid(&name, SWEEP, &"the list is empty"));
         }
+
         // Another version may use the same names for other data.
         let own_version = env!("CARGO_PKG_VERSION");
-        let mut versions = documents.iter().filter_map(|it| it.get("elara")?.as_str());
+        let mut versions = documents.iter().filter_map(|document| document.get("elara")?.as_str());
         if let Some(version) = versions.find(|version| *version != own_version) {
             return Err(Failure::Other(format!(
                 "{name} was written by elara {version}, this is {own_version}; merge it with that \
@@ -146,7 +152,9 @@ impl ShardFile {
     }
 }
 
-fn invalid(file: &str, (noun, command): (&str, &str), problem: &dyn Display) -> Failure {
+/// The error for a file that is not a result of this command.
+fn invalid(file: &str, command: &str, problem: &dyn Display) -> Failure {
+    let noun = command.replace('-', " ");
     let hint = format!("name a file that `elara {command} --out FILE` wrote");
     Failure::Other(format!("{file} is not the result of a {noun}: {problem}; {hint}"))
 }

@@ -56,7 +56,8 @@ fn is_shrunk(scenario: &Scenario, run: &RunReport) -> bool {
 
 /// `shrink` looks for the recorded violation, so it needs an option if the run has only others.
 fn other_checker(scenario: &Scenario, run: &RunReport) -> String {
-    let is_found = |checker: &str| run.conclusive_violations().any(|it| it.checker == checker);
+    let is_found =
+        |checker: &str| run.conclusive_violations().any(|found| found.checker == checker);
     match (&scenario.failure, run.conclusive_violations().next()) {
         (Some(recorded), Some(found)) if !is_found(&recorded.id.checker) => {
             format!(" --checker {}", found.checker)

@@ -59,6 +59,9 @@ one in `system.kind`, and sets its options in `system.options`. This page is
 /// The line in a pattern's file above each function that its page quotes.
 const CODE_MARK: &str = "// The pattern:";
 
+/// The number of columns of a run's explanation on a page.
+const EXPLANATION_WIDTH: usize = 78;
+
 const OTHER_PUBLICATIONS: &str = "
 ## Patterns from other publications
 
@@ -72,7 +75,9 @@ const OTHER_PUBLICATIONS: &str = "
 pub fn documentation(scenarios: &[(String, Scenario)]) -> SortedMap<String, String> {
     let systems = systems::all();
     let mut files = SortedMap::new();
-    let (mut book, mut others) = (INTRODUCTION.to_owned(), OTHER_PUBLICATIONS.to_owned());
+    let mut book = INTRODUCTION.to_owned();
+    let mut others = OTHER_PUBLICATIONS.to_owned();
+
     for pattern in PATTERNS {
         let path = format!("patterns/{}.md", pattern.name);
         let row = format!("| [{}]({path}) | {} |\n", title(pattern), pattern.about);
@@ -80,10 +85,12 @@ pub fn documentation(scenarios: &[(String, Scenario)]) -> SortedMap<String, Stri
             PatternOrigin::Chapter(chapter) => book += &format!("| {chapter} {row}"),
             PatternOrigin::Publication(_) => others += &row,
         }
+
         let (text, picture) = page(pattern, &systems, scenarios);
         files.insert(path, text + &code(pattern) + "\n[All patterns](../patterns.md)\n");
         files.extend(picture.map(|picture| (format!("pictures/{}.svg", pattern.name), picture)));
     }
+
     files.insert("patterns.md".to_owned(), book + &others);
     files.insert("reference/glossary.md".to_owned(), glossary::page());
     files.insert("reference/systems.md".to_owned(), systems_page(&systems));
@@ -152,6 +159,7 @@ fn page(
     if sources.is_empty() {
         sources.push(&source);
     }
+
     let facts = facts(pattern, systems, scenarios);
     let (ablations, picture) = ablation_paragraphs(pattern, systems, scenarios);
     paragraphs.splice(0..0, [pattern.about, explanation(pattern, scenarios)]);
@@ -175,7 +183,8 @@ pub(super) fn title(pattern: &Pattern) -> String {
 /// The paragraph of a pattern's header that begins with this bold word, without the word; empty if
 /// there is none.
 pub(super) fn part(pattern: &Pattern, word: &str) -> String {
-    let (header, beginning) = (header(pattern), format!("**{word}**: "));
+    let header = header(pattern);
+    let beginning = format!("**{word}**: ");
     let paragraph = header.split("\n\n").find_map(|paragraph| paragraph.strip_prefix(&beginning));
     paragraph.unwrap_or_default().replace('\n', " ")
 }
@@ -216,11 +225,13 @@ fn facts(pattern: &Pattern, systems: &[&dyn System], scenarios: &[(String, Scena
     if let Some(file) = file(pattern) {
         facts.push(format!("- File: [`{file}`](../../{file})"));
     }
+
     let lesson = format!("lessons/{}", pattern.name);
     if scenarios.iter().any(|(name, _)| *name == lesson) {
         let command = format!("elara playground {}", pattern.name);
         facts.push(format!("- Lesson: [`{command}`](../guides/playground.md)"));
     }
+
     let systems = descriptions(systems).into_iter().filter(|system| {
         let off = system.ablations.iter().map(|ablation| &ablation.name);
         system.presentation.patterns.iter().chain(off).any(|name| *name == pattern.name)
@@ -229,6 +240,7 @@ fn facts(pattern: &Pattern, systems: &[&dyn System], scenarios: &[(String, Scena
     if !systems.is_empty() {
         facts.push(format!("- Systems: {}", systems.join(", ")));
     }
+
     let is_off = |scenario: &Scenario| {
         scenario.ablations.iter().any(|pair| pair.off.iter().any(|off| off == pattern.name))
     };
@@ -249,34 +261,34 @@ fn ablation_paragraphs(
     systems: &[&dyn System],
     scenarios: &[(String, Scenario)],
 ) -> (Vec<String>, Option<String>) {
-    let (mut paragraphs, mut picture) = (Vec::new(), None);
+    let mut paragraphs = Vec::new();
     for system in descriptions(systems) {
         let ablation = system.ablations.iter().find(|ablation| ablation.name == pattern.name);
         if let Some(ablation) = ablation {
             paragraphs.push(format!("**Without it**, in `{}`: {}", system.name, ablation.about));
         }
     }
+
     let name = format!("{WITHOUT}/{}", pattern.name);
     let record = scenarios.iter().find(|(known, _)| *known == name).map(|(_, record)| record);
     let Some(record @ Scenario { failure: Some(failure), .. }) = record else {
-        return (paragraphs, picture);
+        return (paragraphs, None);
     };
-    let mut systems = systems.iter();
-    let system = systems.find(|system| system.description() == record.system.description);
-    if let Some(run) = system.and_then(|system| explain(*system, record, &failure.id.checker).ok())
-    {
-        let replay = format!("elara replay {}", command_line::quoted(&name));
-        let (explanation, origin) =
-            (explanation_text(&run.explanation.lines(), 78), &failure.command);
-        let name = pattern.name;
-        paragraphs.push(format!("![The end of a run without {name}](../pictures/{name}.svg)"));
-        paragraphs.push(format!("```text\n{explanation}```"));
-        paragraphs.push(format!("**With it**: {}", pattern.effect));
-        paragraphs.push(format!("- This run: `{replay}`\n- In the full scenario: `{origin}`"));
-        picture =
-            Some(diagram::still(&run.report, &Scene::of(&run.report, Some(&run.explanation))));
-    }
-    (paragraphs, picture)
+    let system = systems.iter().find(|system| system.description() == record.system.description);
+    let Some(Ok(run)) = system.map(|system| explain(*system, record, &failure.id.checker)) else {
+        return (paragraphs, None);
+    };
+
+    let replay = format!("elara replay {}", command_line::quoted(&name));
+    let explanation = explanation_text(&run.explanation.lines(), EXPLANATION_WIDTH);
+    paragraphs.extend([
+        format!("![The end of a run without {0}](../pictures/{0}.svg)", pattern.name),
+        format!("```text\n{explanation}```"),
+        format!("**With it**: {}", pattern.effect),
+        format!("- This run: `{replay}`\n- In the full scenario: `{}`", failure.command),
+    ]);
+    let scene = Scene::of(&run.report, Some(&run.explanation));
+    (paragraphs, Some(diagram::still(&run.report, &scene)))
 }
 
 #[cfg(test)]

@@ -50,6 +50,7 @@ pub fn playground(arguments: &PlaygroundArguments, program: &Program<'_>) -> Res
         request::work(program).map_err(|error| Failure::Other(error.to_string()))?;
         return Ok(Exit::AsExpected);
     }
+
     let mut catalog = Catalog::new(arguments.scenario.as_deref(), program)?;
     if let Some(path) = &arguments.wasm {
         let wasm =

@@ -82,18 +82,19 @@ impl<'a> Program<'a> {
         set: &[String],
     ) -> Result<(Scenario, &'a dyn System), Failure> {
         let text = files::read_scenario(name, &self.shipped)?;
-        self.parse_scenario((name, &text), set, &mut SortedSet::new())
+        self.parse_scenario(name, &text, set, &mut SortedSet::new())
     }
 
     /// Like [`load_scenario`](Self::load_scenario), for a text that was read already. It does not
     /// repeat the warnings in `printed`.
     pub fn parse_scenario(
         &self,
-        (name, text): (&str, &[u8]),
+        name: &str,
+        text: &[u8],
         set: &[String],
         printed: &mut SortedSet<String>,
     ) -> Result<(Scenario, &'a dyn System), Failure> {
-        let scenario = self.parse_and_warn_once((name, text), set, printed)?;
+        let scenario = self.parse_and_warn_once(name, text, set, printed)?;
         let system = self.admit(name, &scenario, CommandSource::File { text, set })?;
         Ok((scenario, system))
     }
@@ -118,17 +119,19 @@ impl<'a> Program<'a> {
         text: &[u8],
         set: &[String],
     ) -> Result<Scenario, Failure> {
-        self.parse_and_warn_once((name, text), set, &mut SortedSet::new())
+        self.parse_and_warn_once(name, text, set, &mut SortedSet::new())
     }
 
     fn parse_and_warn_once(
         &self,
-        (name, text): (&str, &[u8]),
+        name: &str,
+        text: &[u8],
         set: &[String],
         printed: &mut SortedSet<String>,
     ) -> Result<Scenario, Failure> {
         let mut scenario = Scenario::parse_with(&self.descriptions(), name, text, set)?;
         scenario.fix(set);
+
         for Warning { paths, message } in warnings(&scenario) {
             let warning = Scenario::locate(name, text, set, (&paths, &message))?;
             if printed.insert(warning.to_string()) {
@@ -150,6 +153,7 @@ impl<'a> Program<'a> {
             return self.admit_simulated(name, scenario);
         }
         self.trust.require(name, scenario, source, &self.terminal)?;
+
         let mut systems = self.systems.iter().copied();
         let found = systems.find(|system| system.description() == scenario.system.description);
         let system = found.expect("only scenarios of known systems are read");
@@ -167,15 +171,19 @@ impl<'a> Program<'a> {
         scenario: &Scenario,
     ) -> Result<&'a dyn System, Failure> {
         let mut simulated =
-            self.systems.iter().copied().filter(|it| !it.description().host.has_processes);
-        let system = simulated.find(|it| it.description() == scenario.system.description);
-        system.filter(|_| scenario.commands().is_empty()).ok_or_else(|| {
-            let command = self.run_command(name, &[], &[]);
-            Failure::Other(format!(
-                "{name} runs real programs, which the playground never starts; \
-                 `{command} --report run.html --open` shows its run"
-            ))
-        })
+            self.systems.iter().filter(|system| !system.description().host.has_processes);
+        let found = simulated.find(|system| system.description() == scenario.system.description);
+        if let Some(system) = found
+            && scenario.commands().is_empty()
+        {
+            return Ok(*system);
+        }
+
+        let command = self.run_command(name, &[], &[]);
+        Err(Failure::Other(format!(
+            "{name} runs real programs, which the playground never starts; \
+             `{command} --report run.html --open` shows its run"
+        )))
     }
 
     /// Writes a scenario to a file. If it was admitted, the file runs in this working directory
@@ -189,26 +197,18 @@ impl<'a> Program<'a> {
     /// Maps a synonym to the name of its pattern, unless a system has a pattern with exactly this
     /// name.
     pub fn resolve_pattern(&self, name: &str) -> String {
-        let descriptions = self.descriptions();
-        let mut ablations = descriptions.iter().flat_map(|system| system.ablations);
-        let found = PATTERNS.iter().find(|pattern| known_name(pattern).matches(name));
-        match found.filter(|_| ablations.all(|ablation| ablation.name != name)) {
-            Some(pattern) => pattern.name.to_owned(),
-            None => name.to_owned(),
+        match PATTERNS.iter().find(|pattern| known_name(pattern).matches(name)) {
+            Some(pattern) if !has_ablation(&self.descriptions(), name) => pattern.name.to_owned(),
+            _ => name.to_owned(),
         }
     }
 
     /// The command that runs a scenario in this way, without its seed.
     pub fn run_command(&self, scenario: &str, without: &[String], set: &[String]) -> String {
-        self.run_command_for(&quoted(scenario), without, set)
+        self.command_for("run", &quoted(scenario), without, set)
     }
 
-    /// Like [`run_command`](Self::run_command), for arguments that are already quoted for a shell.
-    pub fn run_command_for(&self, target: &str, without: &[String], set: &[String]) -> String {
-        self.command_for("run", target, without, set)
-    }
-
-    /// Like [`run_command_for`](Self::run_command_for), for any command that takes these options.
+    /// A command with the options `--without` and `--set`. `target` is already quoted for a shell.
     pub fn command_for(
         &self,
         verb: &str,
@@ -241,6 +241,11 @@ pub fn descriptions(systems: &[&dyn System]) -> Vec<&'static Description> {
     systems.iter().map(|system| system.description()).collect()
 }
 
+/// Whether one of the systems can switch off the pattern of this name.
+pub fn has_ablation(systems: &[&Description], name: &str) -> bool {
+    systems.iter().flat_map(|system| system.ablations).any(|ablation| ablation.name == name)
+}
+
 /// The name by which this process was started.
 pub fn program_name() -> &'static str {
     let path = env::args_os().next().unwrap_or_default();
@@ -255,11 +260,11 @@ pub fn invocation() -> &'static str {
     let is_elara = program_name() == ELARA;
     let path = env::args_os().next().unwrap_or_default();
     // A path would run stale code after a fix, so a crate can name a command that builds first.
-    match env::var_os(COMMAND_VARIABLE).filter(|_| !is_elara) {
-        Some(command) => command.to_string_lossy().into_owned().leak(),
+    match env::var_os(COMMAND_VARIABLE) {
+        Some(command) if !is_elara => command.to_string_lossy().into_owned().leak(),
         // The absolute path of an installed elara would be wrong on the reader's machine.
-        None if is_elara && Path::new(&path).has_root() => ELARA,
-        None => quoted(&path.to_string_lossy()).leak(),
+        _ if is_elara && Path::new(&path).has_root() => ELARA,
+        _ => quoted(&path.to_string_lossy()).leak(),
     }
 }
 
@@ -270,31 +275,31 @@ pub fn with_program_name(program: &str, text: &str) -> String {
 
 /// The command line of a program with these systems, without the examples that they cannot run.
 pub fn command(name: &'static str, shipped: &Shipped<'_>) -> Command {
-    let is_known = |name: &&str| {
-        let has_ablation =
-            |system: &&Description| system.ablations.iter().any(|ablation| ablation.name == *name);
-        shipped.text(name).is_some() || shipped.systems.iter().any(has_ablation)
-    };
-    let text = |command: &Command| command.get_before_help().map(ToString::to_string);
-    let adapt_examples = |command: Command| {
-        let Some(text) = text(&command) else { return command };
-        let can_run = |line: &&str| {
-            let is_unavailable = |word| BOOK_NAMES.contains(&word) && !is_known(&word);
-            !line.split(' ').any(is_unavailable)
-        };
-        let lines: Vec<String> =
-            text.lines().filter(can_run).map(|line| line.replace(ELARA, name)).collect();
-        let fitting = lines.iter().filter(|line| line.len() <= WIDTH).take(1 + SHORT_EXAMPLES_MAX);
-        let short = fitting.map(String::as_str).collect::<Vec<_>>().join("\n");
-        command.before_help(short).before_long_help(lines.join("\n"))
-    };
     let mut command = Arguments::command().name(name).bin_name(name);
     if name != ELARA {
         // The program's own version is unknown here.
         command = command.version(concat!("on elara ", env!("CARGO_PKG_VERSION")));
     }
-    let adapt = |command| with_short_help(adapt_examples(command));
+
+    let adapt = |command| with_short_help(adapt_examples(command, name, shipped));
     adapt(command).mut_subcommands(adapt)
+}
+
+/// Keeps the examples that the program can run, with its name in them. `-h` shows only the first.
+fn adapt_examples(command: Command, name: &str, shipped: &Shipped<'_>) -> Command {
+    let Some(text) = command.get_before_help().map(ToString::to_string) else { return command };
+    let is_unavailable = |word: &str| {
+        BOOK_NAMES.contains(&word)
+            && shipped.text(word).is_none()
+            && !has_ablation(&shipped.systems, word)
+    };
+    let runnable = text.lines().filter(|line| !line.split(' ').any(is_unavailable));
+    let lines: Vec<String> = runnable.map(|line| line.replace(ELARA, name)).collect();
+
+    // The first line is the heading.
+    let fitting = lines.iter().filter(|line| line.len() <= WIDTH).take(1 + SHORT_EXAMPLES_MAX);
+    let short = fitting.map(String::as_str).collect::<Vec<_>>().join("\n");
+    command.before_help(short).before_long_help(lines.join("\n"))
 }
 
 /// Leaves the options that have a heading to `--help`, so that `-h` fits one screen.

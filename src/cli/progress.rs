@@ -27,6 +27,7 @@ pub fn with_bar<T>(
     if !stderr().is_terminal() {
         return work();
     }
+
     let (end, ended) = channel::<()>();
     thread::scope(|scope| {
         // If the machine has no room for a thread, there is no bar.
@@ -34,25 +35,33 @@ pub fn with_bar<T>(
             if ended.recv_timeout(BAR_DELAY) != Err(RecvTimeoutError::Timeout) {
                 return;
             }
-            let bar = run_bar(name, length);
+            let bar = new_bar(
+                "{msg} [{wide_bar}] {percent}% of virtual time, {elapsed}",
+                Some(nanos(length)),
+            )
+            .with_message(name.to_owned());
             while ended.recv_timeout(REFRESH_INTERVAL) == Err(RecvTimeoutError::Timeout) {
                 bar.set_position(progress.at().as_nanos());
             }
             bar.finish_and_clear();
         });
+
         let result = work();
         drop(end);
         result
     })
 }
 
-fn run_bar(name: &str, length: Duration) -> ProgressBar {
-    let style =
-        ProgressStyle::with_template("{msg} [{wide_bar}] {percent}% of virtual time, {elapsed}")
-            .expect("the template is well formed");
-    ProgressBar::new(nanos(length)).with_style(style).with_message(name.to_owned())
+/// A bar with this layout, which is hidden unless standard error is a terminal.
+fn new_bar(template: &str, length: Option<u64>) -> ProgressBar {
+    if !stderr().is_terminal() {
+        return ProgressBar::hidden();
+    }
+    let style = ProgressStyle::with_template(template).expect("the template is well formed");
+    length.map_or_else(ProgressBar::no_length, ProgressBar::new).with_style(style)
 }
 
+/// The progress of many runs: by their number or by the time limit, whichever is further.
 pub struct SweepBar {
     bar: ProgressBar,
     start: WallClock,
@@ -64,13 +73,8 @@ pub struct SweepBar {
 
 impl SweepBar {
     pub fn new(name: &str, limit: Option<Duration>) -> Self {
-        let bar = if stderr().is_terminal() {
-            let style = ProgressStyle::with_template("{prefix} [{bar:10}] {wide_msg}")
-                .expect("the template is well formed");
-            ProgressBar::new(BAR_LENGTH).with_style(style).with_prefix(name.to_owned())
-        } else {
-            ProgressBar::hidden()
-        };
+        let bar = new_bar("{prefix} [{bar:10}] {wide_msg}", Some(BAR_LENGTH))
+            .with_prefix(name.to_owned());
         Self { bar, start: WallClock::now(), limit, runs: 0, failures: 0 }
     }
 
@@ -81,14 +85,16 @@ impl SweepBar {
         if self.bar.is_hidden() {
             return;
         }
+
         let elapsed = self.start.elapsed();
         let by_time = self
             .limit
             .map_or(1, |limit| position(elapsed.as_millis() as u64, limit.as_millis() as u64));
         let done = position(self.runs, total).max(by_time);
-        let remaining = elapsed.mul_f64((BAR_LENGTH - done) as f64 / done as f64);
+        let remaining = HumanDuration(elapsed.mul_f64((BAR_LENGTH - done) as f64 / done as f64));
         let rate = self.runs as f64 / elapsed.as_secs_f64();
-        let (runs, failures, remaining) = (self.runs, self.failures, HumanDuration(remaining));
+
+        let Self { runs, failures, .. } = *self;
         self.bar.set_position(done);
         self.bar
             .set_message(format!("{runs} runs, {failures} failed, {remaining} left, {rate:.1}/s"));
@@ -104,12 +110,7 @@ pub struct CrashBar(ProgressBar);
 
 impl CrashBar {
     pub fn new() -> Self {
-        if !stderr().is_terminal() {
-            return Self(ProgressBar::hidden());
-        }
-        let style = ProgressStyle::with_template("[{wide_bar}] {pos} of {len}, {msg}, {eta} left")
-            .expect("the template is well formed");
-        Self(ProgressBar::no_length().with_style(style))
+        Self(new_bar("[{wide_bar}] {pos} of {len}, {msg}, {eta} left", None))
     }
 
     pub fn show(&self, progress: CrashProgress) {
@@ -131,20 +132,15 @@ pub struct ShrinkBar(ProgressBar);
 
 impl ShrinkBar {
     pub fn new(name: &str) -> Self {
-        if !stderr().is_terminal() {
-            return Self(ProgressBar::hidden());
-        }
-        let style =
-            ProgressStyle::with_template("{prefix} {spinner} {pos} runs, {elapsed}: {wide_msg}")
-                .expect("the template is well formed");
-        Self(ProgressBar::no_length().with_style(style).with_prefix(name.to_owned()))
+        let bar = new_bar("{prefix} {spinner} {pos} runs, {elapsed}: {wide_msg}", None);
+        Self(bar.with_prefix(name.to_owned()))
     }
 
     pub fn show(&self, step: ShrinkProgress<'_>) {
         let ShrinkProgress { runs, size, .. } = step;
-        let (faults, operations) = (size.faults, size.operations);
         self.0.set_position(runs);
-        self.0.set_message(format!("{faults} faults and {operations} operations left"));
+        self.0
+            .set_message(format!("{} faults and {} operations left", size.faults, size.operations));
     }
 
     pub fn clear(&self) {

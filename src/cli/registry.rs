@@ -19,7 +19,7 @@ use elara_workloads::{WORKLOADS, Workload};
 use serde_json::Value;
 
 use crate::glossary::GLOSSARY;
-use crate::program::Program;
+use crate::program::{Program, has_ablation};
 use crate::workloads;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
@@ -93,8 +93,7 @@ pub struct ListEntry {
 
 impl ListEntry {
     fn new(kind: EntryKind, name: &str, about: &str) -> Self {
-        let (name, about) = (name.to_owned(), about.to_owned());
-        Self { kind, name, synonyms: &[], about, text: String::new() }
+        Self { kind, name: name.into(), synonyms: &[], about: about.into(), text: String::new() }
     }
 
     const fn synonyms(mut self, synonyms: &'static [&'static str]) -> Self {
@@ -120,43 +119,37 @@ pub fn entries(program: &Program<'_>) -> Vec<ListEntry> {
     entries.extend(checker_entries(program));
     entries.extend(FAULTS.iter().map(|spec| fault_entry(spec, program.terminal.width)));
     entries.extend(program.workloads().iter().map(|workload| workload_entry(workload, program)));
-    entries.extend(
-        KEY_VALUE.drawn_functions().map(|it| {
-            ListEntry::new(EntryKind::Functions, it.name, it.about).synonyms(it.synonyms)
-        }),
-    );
+
+    for function in KEY_VALUE.drawn_functions() {
+        let entry = ListEntry::new(EntryKind::Functions, function.name, function.about);
+        entries.push(entry.synonyms(function.synonyms));
+    }
     for system in &systems {
         let about = format!("A function of {}.", system.name);
         let functions = system.functions.iter();
         entries.extend(functions.map(|name| ListEntry::new(EntryKind::Functions, name, &about)));
     }
-    entries.extend(
-        program
-            .shipped
-            .scenarios()
-            .iter()
-            .map(|(name, scenario)| scenario_entry(name, scenario, program)),
-    );
-    entries.extend(GLOSSARY.iter().map(|(name, about, synonyms)| {
-        ListEntry::new(EntryKind::Words, name, about).synonyms(synonyms)
-    }));
+
+    for (name, scenario) in program.shipped.scenarios() {
+        entries.push(scenario_entry(&name, &scenario, program));
+    }
+    for (name, about, synonyms) in GLOSSARY {
+        entries.push(ListEntry::new(EntryKind::Words, name, about).synonyms(synonyms));
+    }
     entries
 }
 
 /// The patterns that these systems have, and everything else that they can switch off.
 fn pattern_entries(systems: &[&'static Description]) -> Vec<ListEntry> {
-    let has_ablation = |name: &str| {
-        let mut ablations = systems.iter().flat_map(|system| system.ablations);
-        ablations.any(|ablation| ablation.name == name)
-    };
     let is_used = |pattern: &&Pattern| {
-        has_ablation(pattern.name)
+        has_ablation(systems, pattern.name)
             || systems.iter().any(|system| system.presentation.patterns.contains(&pattern.name))
     };
     let entry = |pattern: &Pattern| {
         ListEntry::new(EntryKind::Patterns, pattern.name, pattern.about).synonyms(pattern.synonyms)
     };
     let mut entries: Vec<ListEntry> = PATTERNS.iter().filter(is_used).map(entry).collect();
+
     for system in systems {
         for ablation in system.ablations {
             if entries.iter().all(|known| known.name != ablation.name) {
@@ -180,19 +173,22 @@ fn system_entry(system: &Description) -> ListEntry {
         }
         text.push('\n');
     }
+
     if !system.ablations.is_empty() {
         let off: Vec<&str> = system.ablations.iter().map(|ablation| ablation.name).collect();
         text += &format!("\nCan be switched off: {}.", off.join(", "));
     }
+
     let entry = ListEntry::new(EntryKind::Systems, system.name, system.about)
         .synonyms(system.presentation.synonyms);
     entry.with_text(text.trim_start().to_owned())
 }
 
 fn workload_entry(workload: &Workload, program: &Program<'_>) -> ListEntry {
-    let original = WORKLOADS.iter().find(|it| it.alias == Some(workload.name));
-    let about = original
-        .map_or(workload.about.to_owned(), |it| format!("Maelstrom's name for {}.", it.name));
+    let about = match WORKLOADS.iter().find(|original| original.alias == Some(workload.name)) {
+        Some(original) => format!("Maelstrom's name for {}.", original.name),
+        None => workload.about.to_owned(),
+    };
     let text = workloads::describe(workload, program.name, program.terminal.width);
     ListEntry::new(EntryKind::Workloads, workload.name, &about).with_text(text)
 }
@@ -212,25 +208,32 @@ fn checker_entries(program: &Program<'_>) -> Vec<ListEntry> {
         }
     }
     own.retain(|name, _| checkers::entry(name).is_none());
+
     let general = checkers::checkers().map(|RegistryEntry { property, needs, source, .. }| {
-        (*property, format!("It checks: {}.\n\nSource: {source}", needs.replace('`', "")))
+        checker_entry(
+            property,
+            &format!("It checks: {}.\n\nSource: {source}", needs.replace('`', "")),
+        )
     });
-    let own = own
-        .into_values()
-        .map(|(property, users)| (property, format!("Checks each run of {}.", users.join(", "))));
-    let entries = general.chain(own).map(|(property @ Property { name, about, .. }, text)| {
-        let kind = match property.when {
-            _ if about.is_empty() => return ListEntry::new(EntryKind::Checkers, name, &text),
-            When::Always => "Safety: nothing bad happens.",
-            When::Eventually if property.is_liveness() => {
-                "Liveness: something good happens in time."
-            }
-            When::Eventually => "Safety and liveness: answers are right, and complete in time.",
-            When::Sometimes => "Coverage: something happens in some run.",
-        };
-        ListEntry::new(EntryKind::Checkers, name, about).with_text(format!("{kind}\n\n{text}"))
+    let own = own.into_values().map(|(property, users)| {
+        checker_entry(&property, &format!("Checks each run of {}.", users.join(", ")))
     });
-    entries.collect()
+    general.chain(own).collect()
+}
+
+fn checker_entry(property: &Property, text: &str) -> ListEntry {
+    let Property { name, about, .. } = property;
+    if about.is_empty() {
+        return ListEntry::new(EntryKind::Checkers, name, text);
+    }
+
+    let kind = match property.when {
+        When::Always => "Safety: nothing bad happens.",
+        When::Eventually if property.is_liveness() => "Liveness: something good happens in time.",
+        When::Eventually => "Safety and liveness: answers are right, and complete in time.",
+        When::Sometimes => "Coverage: something happens in some run.",
+    };
+    ListEntry::new(EntryKind::Checkers, name, about).with_text(format!("{kind}\n\n{text}"))
 }
 
 fn fault_entry(spec: &FaultSpec, width: usize) -> ListEntry {
@@ -248,6 +251,7 @@ fn describe_value(value: &Value, indent: usize, width: usize) -> String {
     let description =
         |schema: &Value| schema["description"].as_str().unwrap_or_default().to_owned();
     let forms = value["anyOf"].as_array();
+
     for form in forms.map_or(slice::from_ref(value), Vec::as_slice) {
         // If there are several forms, each has its own description. A single form was described
         // with its key.
@@ -262,6 +266,7 @@ fn describe_value(value: &Value, indent: usize, width: usize) -> String {
             let about = if number == lines.len() { about.as_str() } else { "" };
             text += &format_row(&format!("{:indent$}{line}", ""), about, width);
         }
+
         let keys = form["properties"].as_object().into_iter().flatten();
         for (name, inner) in keys.filter(|(name, _)| *name != "$comment") {
             let about = if about.is_empty() { description(inner) } else { about.clone() };
@@ -279,6 +284,7 @@ fn format_row(name: &str, about: &str, width: usize) -> String {
     if name.len() >= ABOUT_COLUMN || about.is_empty() {
         about.insert(0, String::new());
     }
+
     let names = iter::once(name).chain(iter::repeat(""));
     let lines = names.zip(about).map(|(name, about)| format!("{name:<ABOUT_COLUMN$}{about}"));
     lines.map(|line| line.trim_end().to_owned() + "\n").collect()

@@ -63,8 +63,14 @@ impl Job<'_> {
     }
 }
 
-/// A run, and the explanation of its violation.
-type Explained = (RunReport, Option<Explanation>);
+/// A run that has been reported.
+struct Reported {
+    run: RunReport,
+    /// The explanation of the run's violation.
+    explanation: Option<Explanation>,
+    /// The exit code, or the error if an output file could not be written.
+    exit: Result<Exit, Failure>,
+}
 
 /// Runs scenarios. All of them are read before the first one runs.
 pub fn run(arguments: &RunArguments, program: &Program<'_>) -> Result<Exit, Failure> {
@@ -74,18 +80,21 @@ pub fn run(arguments: &RunArguments, program: &Program<'_>) -> Result<Exit, Fail
         arguments.scenarios.len() as u64
     };
     check_writable(runs, &arguments.output, arguments.drawn.as_deref())?;
+
     let jobs: Vec<Job<'_>> = if arguments.program.is_given() {
         program_jobs(arguments, program)?
     } else {
         let jobs = arguments.scenarios.iter().map(|name| scenario_job(name, arguments, program));
         jobs.collect::<Result<_, _>>()?
     };
+
     run_each(&jobs, &arguments.output, |job| {
         let first = first_run(job, &arguments.output, program)?;
-        let (explained, exit) =
+        let mut reported =
             report_run(job, first, &arguments.output, arguments.program.log, program)?;
-        let drawn = write_drawn(job, &explained.0, arguments, program);
-        Ok((explained, exit.and_then(|exit| drawn.map(|()| exit))))
+        let drawn = write_drawn(job, &reported.run, arguments, program);
+        reported.exit = reported.exit.and_then(|exit| drawn.map(|()| exit));
+        Ok(reported)
     })
 }
 
@@ -93,21 +102,23 @@ pub fn run(arguments: &RunArguments, program: &Program<'_>) -> Result<Exit, Fail
 fn run_each(
     jobs: &[Job<'_>],
     output: &OutputArguments,
-    run_one: impl Fn(&Job<'_>) -> Result<(Explained, Result<Exit, Failure>), Failure>,
+    run_one: impl Fn(&Job<'_>) -> Result<Reported, Failure>,
 ) -> Result<Exit, Failure> {
     interrupt::catch_interrupts();
     let mut reports = Vec::new();
     let mut exit = Exit::AsExpected;
+
     let result = jobs.iter().try_for_each(|job| {
         if interrupt::is_interrupted() && !reports.is_empty() {
             exit = exit.more_severe(Exit::Unknown);
             return Ok(());
         }
-        let (explained, job_exit) = run_one(job)?;
-        reports.push(explained);
-        exit = exit.more_severe(job_exit?);
+        let reported = run_one(job)?;
+        reports.push((reported.run, reported.explanation));
+        exit = exit.more_severe(reported.exit?);
         Ok(())
     });
+
     if !reports.is_empty() {
         print_document(&reports, output)?;
     }
@@ -125,10 +136,11 @@ fn write_drawn(
     let original = &job.scenario;
     let seed = job.options.seed.unwrap_or(original.seed);
     let without = original.without_also(&job.options.without);
+
     // The recorded failure is only valid for the unchanged scenario.
     let is_unchanged =
         seed == original.seed && without == original.without && arguments.set.is_empty();
-    let failure = original.failure.clone().filter(|_| is_unchanged);
+    let failure = if is_unchanged { original.failure.clone() } else { None };
     let scenario = Scenario { seed, without, failure, ..expand(original, run) };
     program.write_scenario(path, &scenario)
 }
@@ -142,17 +154,15 @@ fn program_jobs<'a>(
     let test = options.test(rest).map_err(Failure::Other)?;
     let text = test.scenario(&program.workloads()).map_err(Failure::Other)?.to_string();
     let (scenario, system) = program.parse_own_scenario(&test.workload, text.as_bytes(), set)?;
-    let command = program.run_command_for(&options.command_line(&test), without, set);
+
+    let command = program.command_for("run", &options.command_line(&test), without, set);
     let first_seed = arguments.seed.unwrap_or(scenario.seed);
+
     let job = |index| {
-        let (loaded, seed) = ((scenario.clone(), system), first_seed.wrapping_add(index));
-        let mut job = new_job(
-            &test.workload,
-            ScenarioSource::Program,
-            loaded,
-            &command,
-            (arguments, Some(seed)),
-        );
+        let seed = Some(first_seed.wrapping_add(index));
+        let origin = ScenarioSource::Program;
+        let mut job =
+            new_job(&test.workload, origin, scenario.clone(), system, &command, seed, arguments);
         // A program that is tried for the first time may not be deterministic, so it runs twice.
         job.check_determinism |= arguments.seed.is_none() && index == 0;
         job.options.keep_trace |= options.log.is_any();
@@ -166,29 +176,26 @@ fn scenario_job<'a>(
     arguments: &'a RunArguments,
     program: &Program<'a>,
 ) -> Result<Job<'a>, Failure> {
-    let loaded = program.load_scenario(name, &arguments.set)?;
-    let command = program.run_command(name, &arguments.without, &arguments.set);
-    Ok(new_job(
-        name,
-        ScenarioSource::Scenario { name, without: &arguments.without, set: &arguments.set },
-        loaded,
-        &command,
-        (arguments, arguments.seed),
-    ))
+    let RunArguments { without, set, seed, .. } = arguments;
+    let (scenario, system) = program.load_scenario(name, set)?;
+    let command = program.run_command(name, without, set);
+    let origin = ScenarioSource::Scenario { name, without, set };
+    Ok(new_job(name, origin, scenario, system, &command, *seed, arguments))
 }
 
 /// The job for a scenario. `command` runs it without its seed.
 fn new_job<'a>(
     name: &str,
     origin: ScenarioSource<'a>,
-    (scenario, system): (Scenario, &'a dyn System),
+    scenario: Scenario,
+    system: &'a dyn System,
     command: &str,
-    (arguments, seed): (&RunArguments, Option<u64>),
+    seed: Option<u64>,
+    arguments: &RunArguments,
 ) -> Job<'a> {
     let command = format!("{command} --seed {}", seed.unwrap_or(scenario.seed));
     let without = arguments.without.clone();
     let options = RunOptions { seed, without, ..run_options(&arguments.output) };
-    let check_determinism = arguments.output.check_determinism;
     Job {
         name: name.to_owned(),
         system,
@@ -196,11 +203,12 @@ fn new_job<'a>(
         options,
         command,
         origin,
-        check_determinism,
+        check_determinism: arguments.output.check_determinism,
         is_replay: false,
     }
 }
 
+/// The options with which a run records all that the output files need.
 fn run_options(output: &OutputArguments) -> RunOptions {
     let has_events = matches!(output.trace, Some(TraceFile { format: TraceFormat::Events(_), .. }));
     RunOptions {
@@ -212,8 +220,12 @@ fn run_options(output: &OutputArguments) -> RunOptions {
     }
 }
 
-/// A run, and the result of writing its live output.
-type FirstRun = (RunReport, Result<(), Failure>);
+/// The first run of a job. Only this one writes the live output: system calls and packets.
+struct FirstRun {
+    report: RunReport,
+    /// The result of writing the live output.
+    written: Result<(), Failure>,
+}
 
 fn first_run(
     job: &Job<'_>,
@@ -222,42 +234,43 @@ fn first_run(
 ) -> Result<FirstRun, Failure> {
     let live = Arc::new(LiveOutput::open(output, &job.scenario, job.system)?);
     let run = run_job(job, &RunOptions { tap: Some(live.clone()), ..job.options.clone() })?;
-    Ok((RunReport { replay: job.command.clone(), ..run }, live.finish(&program.terminal)))
+    let report = RunReport { replay: job.command.clone(), ..run };
+    Ok(FirstRun { report, written: live.finish(&program.terminal) })
 }
 
-/// Explains a run, writes its files, and prints its report if the format is text. If a file cannot
-/// be written, that error takes the place of the exit code.
+/// Explains a run, writes its files, and prints its report if the format is text.
 fn report_run(
     job: &Job<'_>,
-    (mut report, mut written): FirstRun,
+    FirstRun { mut report, mut written }: FirstRun,
     output: &OutputArguments,
     log: LogArguments,
     program: &Program<'_>,
-) -> Result<(Explained, Result<Exit, Failure>), Failure> {
+) -> Result<Reported, Failure> {
     // All repetitions come before the report, because any of them may find a violation.
     let is_identical = job.check_determinism
         && matches!(repeat_job(job, &mut report, &job.options)?, Repetition::Same(_));
-    log.lines(&report).for_each(|line| program.terminal.notice(&line));
+    log.print(&report, &program.terminal);
     let explanation = build_explanation(job, &mut report, program);
     move_states_to_focus(job, &mut report, explanation.as_ref(), output.at)?;
+
     if report.verdict != RunVerdict::Ok || output.verbosity.verbose {
         debugging::name_functions(&mut report);
     }
     written = written.and(write_files(job, &report, explanation.as_ref(), output));
     if let Some(folder) = &output.export {
-        let run = (job.system, &job.scenario);
-        written = written.and(export::write_disks(run, &report, folder, &program.terminal));
+        let exported =
+            export::write_disks(job.system, &job.scenario, &report, folder, &program.terminal);
+        written = written.and(exported);
     }
+
     if output.format == Format::Text {
         let style = program.terminal.style(output.verbosity.detail());
         let next = next::command(job.origin, &job.scenario, &report, program);
-        Terminal::print(&elara_report::text::render(
-            &report,
-            explanation.as_ref(),
-            next.as_deref(),
-            style,
-        ))?;
+        let text =
+            elara_report::text::render(&report, explanation.as_ref(), next.as_deref(), style);
+        Terminal::print(&text)?;
     }
+
     let mut exit = Exit::of(&report);
     if let Some(difference) = report.difference_notice() {
         program.terminal.notice(&difference);
@@ -266,23 +279,27 @@ fn report_run(
     } else if job.check_determinism {
         exit = exit.more_severe(Exit::Unknown);
     }
-    Ok(((report, explanation), written.map(|()| exit)))
+    Ok(Reported { run: report, explanation, exit: written.map(|()| exit) })
 }
 
+/// Runs a job with a progress bar, and measures the real time and the resources that it takes.
 fn run_job(job: &Job<'_>, options: &RunOptions) -> Result<RunReport, Failure> {
     let start = WallClock::now();
     let length = job.scenario.duration;
     let run = if job.is_single_run() { run_explained } else { run_until };
     let run =
         || measure_usage(|| run(job.system, &job.scenario, options, &interrupt::is_interrupted));
+
     // A bar would tear the lines of the system calls.
     let (result, usage) = if options.tap.as_ref().is_some_and(|tap| tap.interest().calls) {
         run()
     } else {
         progress::with_bar(&job.scenario.name, length, &options.progress, run)
     };
+
     let mut report = result.map_err(|error| Failure::cannot_run(&job.name, &error))?;
-    (report.wall_ns, report.usage) = (nanos(start.elapsed()), usage);
+    report.wall_ns = nanos(start.elapsed());
+    report.usage = usage;
     Ok(report)
 }
 
@@ -302,16 +319,6 @@ fn repeat_job(
     result.map_err(|error| Failure::cannot_run(&job.name, &error))
 }
 
-/// Rejects a partial run, which would differ from any other only because it is shorter.
-pub fn whole(run: RunReport) -> Result<RunReport, Failure> {
-    match &run.stopped {
-        Some(stop) if run.is_partial() => {
-            Err(Failure::Other(format!("cannot compare runs: {stop}")))
-        }
-        _ => Ok(run),
-    }
-}
-
 /// The explanation of the first violation, or of one that a broken assumption explains. It needs
 /// the trace, so the run is repeated if it has none.
 fn build_explanation(
@@ -323,6 +330,7 @@ fn build_explanation(
     if report.violations.is_empty() || (report.variations.is_some() && !report.fails()) {
         return None;
     }
+
     let lacks_state =
         !job.is_single_run() && job.options.states_from.is_none() && job.runs_own_code();
     if report.recording.trace.is_empty() || lacks_state {
@@ -343,6 +351,7 @@ fn build_explanation(
             Err(failure) => return cannot_explain(&failure),
         }
     }
+
     let Some(mut explanation) = Explanation::of_first(&job.scenario, report) else {
         return Explanation::of_excused(&job.scenario, report);
     };
@@ -350,10 +359,11 @@ fn build_explanation(
     if report.difference.is_some() || job.is_single_run() {
         return Some(explanation);
     }
+
     // Losses are listed in the records of `shrink` and `crash-test`, which are short.
     let is_reduced =
         job.scenario.faults.iter().any(
-            |it| matches!(&it.fault, Fault::PowerFailure(failure) if !failure.loses.is_empty()),
+|scheduled| matches!(&scheduled.fault, Fault::PowerFailure(failure) if !failure.loses.is_empty()),
         );
     let effort = if is_reduced { DiagnosisEffort::Whole } else { DiagnosisEffort::Brief };
     let diagnosed = add_diagnosis(
@@ -370,8 +380,8 @@ fn build_explanation(
     Some(explanation)
 }
 
-/// Repeats a run whose states have filled their room before `at`, or else before a step of the
-/// explanation.
+/// A run records only a limited number of node states. If those at the time `at` are missing, or
+/// without `at` those at a step of the explanation, this repeats the run to record them.
 fn move_states_to_focus(
     job: &Job<'_>,
     run: &mut RunReport,
@@ -400,7 +410,8 @@ pub type SceneOf = fn(&RunReport, Option<&Explanation>) -> Scene;
 /// The data of the page of a run, as `--report` writes it.
 pub fn page_data(
     name: &str,
-    (scenario, system): (Scenario, &dyn System),
+    scenario: Scenario,
+    system: &dyn System,
     set: &[String],
     scene_of: SceneOf,
     program: &Program<'_>,
@@ -415,6 +426,7 @@ pub fn page_data(
         check_determinism: false,
         is_replay: false,
     };
+
     let mut run = RunReport { replay: job.command.clone(), ..run_job(&job, &job.options)? };
     let explanation = build_explanation(&job, &mut run, program);
     let scene = scene_of(&run, explanation.as_ref());

@@ -104,6 +104,7 @@ fn detect_shard(
         let names = names.join(", ");
         return Err(format!("--shard auto finds none of {names}; write --shard I/N"));
     };
+
     let number = |name: &str| match variable(name) {
         None => Ok(None),
         Some(text) => match text.parse::<u64>() {
@@ -113,6 +114,7 @@ fn detect_shard(
             }
         },
     };
+
     let index = number(scheduler.index)?.expect("the scheduler was found by this variable");
     let first = match scheduler.first {
         FirstIndex::Number(first) => first,
@@ -120,6 +122,7 @@ fn detect_shard(
     };
     let step = scheduler.step.map(number).transpose()?.flatten().unwrap_or(1).max(1);
     let count = scheduler.count.map(number).transpose()?.flatten().and_then(NonZeroU64::new);
+
     let name = scheduler.index;
     let total = match (total, count) {
         (Some(total), Some(count)) if total != count => {
@@ -134,6 +137,7 @@ fn detect_shard(
             )
         })?,
     };
+
     let number = index.checked_sub(first).map(|distance| distance / step + 1);
     number.and_then(|number| Shard::new(number, total)).ok_or_else(|| {
         format!(

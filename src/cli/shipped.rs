@@ -25,7 +25,7 @@ impl<'a> Shipped<'a> {
                 .iter()
                 .find(|(path, _)| path.starts_with("patterns/") && path.ends_with(&suffix))
         })?;
-        self.parse(name, text).map(|_| *text)
+        self.parse(name, text).is_some().then_some(text)
     }
 
     /// The scenarios that are about the systems, with their names.

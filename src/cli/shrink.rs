@@ -38,14 +38,17 @@ pub fn shrink(arguments: &ShrinkArguments, program: &Program<'_>) -> Result<Exit
     for file in [&arguments.out, &arguments.report].into_iter().flatten() {
         files::check_writable(file)?;
     }
+
     let (shrunk, elapsed) = timed_shrink(arguments, system, &scenario, program)?;
     let file = arguments.out.clone().unwrap_or_else(|| PathBuf::from(&shrunk.file_name));
     program.write_scenario(&file, &shrunk.scenario)?;
+
     let path_text = file.display().to_string();
     let replay = program.replay_command(&path_text);
     if let Some(page) = &arguments.report {
         write_failure_page(&shrunk, &replay, page)?;
     }
+
     let saved = SavedRecord { file: path_text, replay, wall_ns: nanos(elapsed) };
     let detail = if arguments.quiet { Detail::Quiet } else { Detail::Normal };
     Terminal::print(&match arguments.format {
@@ -67,6 +70,8 @@ fn write_failure_page(
     write_page(page, &RunPage { run, scene, scenario })
 }
 
+/// Shrinks with a progress bar, and saves the best scenario on the way. Also returns the real time
+/// that it took.
 fn timed_shrink(
     arguments: &ShrinkArguments,
     system: &dyn System,
@@ -79,6 +84,7 @@ fn timed_shrink(
     let bar = ShrinkBar::new(&scenario.name);
     let is_out_of_time = || arguments.time.is_some_and(|time| start.elapsed() >= time);
     let saved = Mutex::new(SavedBest::default());
+
     let options = ShrinkOptions {
         checker: arguments.checker.clone(),
         runs_max: arguments.runs,
@@ -91,6 +97,7 @@ fn timed_shrink(
             saved.lock().expect("nothing panics with the lock").update(file, step.best, program);
         },
     };
+
     let result = shrink_failure(system, scenario, &options);
     bar.clear();
     let shrunk = result.map_err(|error| {
@@ -113,8 +120,8 @@ struct SavedBest {
 }
 
 impl SavedBest {
-    /// The time between two writes, as a multiple of the time of the first. Runs of nodes in Rust
-    /// may be quicker than a write.
+    /// The pause after a write, as a multiple of the time that the write took. Runs of nodes in
+    /// Rust may be quicker than a write.
     const PAUSE_FACTOR: u32 = 20;
 
     fn update(&mut self, file: &Path, best: &Scenario, program: &Program<'_>) {
@@ -124,6 +131,7 @@ impl SavedBest {
         if !is_due || self.scenario.as_ref() == Some(best) || (file.exists() && !file.is_file()) {
             return;
         }
+
         let about =
             "The best result so far of `elara shrink`, which has not finished. Shrink this \
             file to go on."

@@ -1,4 +1,4 @@
-//! `elara sweep`.
+//! `elara sweep`: runs scenarios under many seeds, and groups the failures by their causes.
 
 #![allow(clippy::disallowed_types, reason = "the duration is measured with the wall clock")]
 
@@ -54,7 +54,7 @@ const NOTICES_MAX: usize = 3;
 struct Job<'a> {
     /// The name that the user gave.
     name: String,
-    /// Its name on the progress bar.
+    /// The name on the progress bar.
     label: String,
     system: &'a dyn System,
     scenario: Scenario,
@@ -69,26 +69,25 @@ struct Job<'a> {
 
 /// Sweeps over scenarios, one after the other. All of them are read before the first one runs.
 pub fn sweep(arguments: &SweepArguments, program: &Program<'_>) -> Result<Exit, Failure> {
+    let SweepArguments { output, metrics, .. } = arguments;
     let settings = settings(&arguments.vary)?;
-    let (mut jobs, mut warnings) = (Vec::new(), SortedSet::new());
+    let mut jobs = Vec::new();
+    let mut warnings = SortedSet::new();
     for name in &arguments.scenarios {
         let text = files::read_scenario(name, &program.shipped)?;
         for (number, setting) in (1..).zip(&settings) {
-            jobs.push(new_job(
-                (name, &text),
-                (number, setting),
-                &mut warnings,
-                arguments,
-                program,
-            )?);
+            jobs.push(new_job(name, &text, number, setting, &mut warnings, arguments, program)?);
         }
     }
+
     jobs.iter().try_for_each(check_setup)?;
-    let mut rows = open_outputs(&arguments.output, &arguments.metrics)?;
+    let mut rows = open_outputs(output, metrics)?;
     create_keep_folders(&jobs)?;
+
     interrupt::catch_interrupts();
     let start = WallClock::now();
-    let (mut reports, mut examples) = (Vec::new(), Vec::new());
+    let mut reports = Vec::new();
+    let mut examples = Vec::new();
     // An error is reported after all results have been written.
     let mut result = Ok(());
     for (index, job) in jobs.iter().enumerate() {
@@ -96,31 +95,33 @@ pub fn sweep(arguments: &SweepArguments, program: &Program<'_>) -> Result<Exit, 
         let remaining = arguments.time.map(|time| time.saturating_sub(start.elapsed()));
         let time = remaining.map(|remaining| remaining / (jobs.len() - index) as u32);
         let (mut report, ran) = run_job(job, time, rows.as_mut(), program);
-        if let Some(notice) =
-            job.seed_file.as_ref().and_then(|file| file.mismatch(&report.fingerprint))
-        {
-            program.terminal.notice(&notice);
+
+        if let Some(seed_file) = &job.seed_file {
+            if let Some(notice) = seed_file.mismatch(&report.fingerprint) {
+                program.terminal.notice(&notice);
+            }
+            if let Err(failure) = seed_file.add(&report) {
+                program.terminal.notice(&format!("the failing seeds were not saved: {failure}"));
+            }
         }
-        if let Some(Err(failure)) = job.seed_file.as_ref().map(|seed_file| seed_file.add(&report)) {
-            program.terminal.notice(&format!("the failing seeds were not saved: {failure}"));
-        }
-        if arguments.output.report.is_some() {
+
+        if output.report.is_some() {
             examples.push(trace_examples(job, &mut report, program));
         }
         result = result.and(ran);
-        if arguments.output.format != Format::Text {
+        if output.format != Format::Text {
             print_cause_notices(&report, program);
         }
+
+        // A scenario is printed when its last setting has run.
         reports.push(report);
         if reports.len() % settings.len() == 0 {
-            result = result.and(print_text(
-                &reports[reports.len() - settings.len()..],
-                (&arguments.output, &arguments.metrics),
-                program,
-            ));
+            let of_scenario = &reports[reports.len() - settings.len()..];
+            result = result.and(print_text(of_scenario, output, metrics, program));
         }
     }
-    result.and(finish(&reports, &examples, rows.as_ref(), (&arguments.output, &arguments.metrics)))
+
+    result.and(finish(&reports, &examples, rows.as_ref(), output, metrics))
 }
 
 /// Repeats the example of each cause with its trace. If that fails, the page shows the first run,
@@ -138,6 +139,7 @@ fn trace_examples(
             None => (&job.scenario, report.examples[&cause.example.seed].clone()),
         };
         cause.replay().clone_into(&mut run.replay);
+
         let focus = run.conclusive_violations().next().map(|first| first.found.at);
         let options = RunOptions::default().showing(&run, focus.as_slice());
         match Repeater::new(job.system, scenario).repeat(&mut run, &options) {
@@ -146,6 +148,7 @@ fn trace_examples(
             Ok(Repetition::Different) => report.add_difference(&run),
             Err(error) => program.terminal.notice(&format!("the page lacks events: {error}")),
         }
+
         let explanation = match &reduced {
             _ if run.recording.trace.is_empty() => None,
             Some(reduced) => reduced.explanation(&run),
@@ -159,21 +162,26 @@ fn trace_examples(
     traced
 }
 
+/// The job for a scenario with one setting of `--vary`. `number` counts the settings from 1.
 fn new_job<'a>(
-    (name, text): (&str, &[u8]),
-    (number, setting): (usize, &[String]),
+    name: &str,
+    text: &[u8],
+    number: usize,
+    setting: &[String],
     printed_warnings: &mut SortedSet<String>,
     arguments: &SweepArguments,
     program: &Program<'a>,
 ) -> Result<Job<'a>, Failure> {
     let set = [&arguments.set, setting].concat();
     let (scenario, system) = program
-        .parse_scenario((name, text), &set, printed_warnings)
+        .parse_scenario(name, text, &set, printed_warnings)
         .map_err(|failure| in_setting(failure, setting))?;
+
     // With other options, other seeds may fail.
     let is_unchanged = arguments.without.is_empty() && set.is_empty();
     let seed_file =
         if is_unchanged && !arguments.no_remember { SeedFile::beside(name) } else { None };
+
     let seeds = match (arguments.seeds, arguments.time) {
         (Some(seeds), _) => seeds,
         (None, Some(_)) => UNLIMITED_SEEDS,
@@ -191,6 +199,7 @@ fn new_job<'a>(
         reduces: true,
         stops_runs_early: arguments.keep.is_none(),
     };
+
     let keep = arguments.keep.clone().map(|folder| {
         if setting.is_empty() { folder } else { folder.join(format!("setting-{number}")) }
     });
@@ -199,6 +208,7 @@ fn new_job<'a>(
     } else {
         format!("{}, setting {number}", scenario.name)
     };
+
     Ok(Job {
         name: name.to_owned(),
         label,
@@ -216,6 +226,7 @@ fn in_setting(failure: Failure, setting: &[String]) -> Failure {
     if setting.is_empty() {
         return failure;
     }
+
     let text = failure.to_string();
     let own = text
         .strip_prefix("--set ")
@@ -253,12 +264,13 @@ pub fn open_outputs(
     has_rows.then(RowFile::create).transpose()
 }
 
+/// Creates the folders of `--keep`, unless two jobs would overwrite each other's files.
 fn create_keep_folders(jobs: &[Job<'_>]) -> Result<(), Failure> {
     let places = jobs
         .iter()
         .filter_map(|job| Some((job.keep.as_deref()?, sanitize_file_name(&job.scenario.name))));
     let places: SortedSet<(&Path, String)> = places.collect();
-    if (1..jobs.len()).contains(&places.len()) {
+    if !places.is_empty() && places.len() < jobs.len() {
         let message =
             "--keep names files after scenarios, and two have the same name; sweep them one by one";
         return Err(Failure::Other(message.into()));
@@ -279,6 +291,7 @@ fn run_job(
         Some(time) if start.elapsed() >= time => Some(Stopped::Time),
         _ => None,
     };
+
     let mut bar = SweepBar::new(&job.label, time);
     let mut write_errors = SortedSet::new();
     let mut usage = None;
@@ -295,16 +308,19 @@ fn run_job(
             }
         }
     };
+
     let mut observer = SweepObserver { stop: &stop, ended: &mut ended };
     let result = sweep_with_observer(job.system, &job.scenario, &job.options, &mut observer);
     bar.clear();
     if let Some(rows) = rows {
         rows.end_sweep();
     }
+
     let (mut report, result) = match result {
         Ok(report) => (report, Ok(())),
         Err(aborted) => (*aborted.report, Err(Failure::cannot_run(&job.name, &aborted.error))),
     };
+
     if let Err(error) = save_reduced(&mut report, job, program) {
         write_errors.insert(error.to_string());
     }
@@ -312,8 +328,10 @@ fn run_job(
     for error in write_errors {
         program.terminal.notice(&format!("a failure was not written to a file: {error}"));
     }
+
     report.setting.clone_from(&job.setting);
-    (report.wall_ns, report.usage) = (nanos(start.elapsed()), usage);
+    report.wall_ns = nanos(start.elapsed());
+    report.usage = usage;
     (report, result)
 }
 
@@ -350,21 +368,19 @@ fn record_failure(
 /// Prints the report of one scenario, with all its settings, if it is text.
 pub fn print_text(
     settings: &[SweepReport],
-    (output, metrics): (&SweepOutput, &MetricsOutput),
+    output: &SweepOutput,
+    metrics: &MetricsOutput,
     program: &Program<'_>,
 ) -> Result<(), Failure> {
-    let style = program.terminal.style(output.verbosity.detail());
-    match settings {
-        _ if output.format != Format::Text => Ok(()),
-        [report] if report.setting.is_empty() => {
-            Terminal::print(&elara_report::sweep::render(report, style))
-        }
-        _ => Terminal::print(&elara_report::sweep::render_settings(
-            settings,
-            &metrics.columns,
-            style,
-        )),
+    if output.format != Format::Text {
+        return Ok(());
     }
+
+    let style = program.terminal.style(output.verbosity.detail());
+    Terminal::print(&match settings {
+        [report] if report.setting.is_empty() => elara_report::sweep::render(report, style),
+        _ => elara_report::sweep::render_settings(settings, &metrics.columns, style),
+    })
 }
 
 /// Prints the worst causes as notices, because JSON and XML output usually goes to a file.
@@ -401,12 +417,14 @@ pub fn finish(
     reports: &[SweepReport],
     examples: &[Vec<TracedFailure>],
     rows: Option<&RowFile>,
-    (output, metrics): (&SweepOutput, &MetricsOutput),
+    output: &SweepOutput,
+    metrics: &MetricsOutput,
 ) -> Result<Exit, Failure> {
     let page = output.report.as_ref().map_or(Ok(()), |path| {
         let pages = examples.iter().map(|runs| runs.iter().map(TracedFailure::page).collect());
         write_page(path, &SweepPage::of(reports, &metrics.columns, pages.collect()))
     });
+
     let rows = || rows.expect("`open_outputs` has created it for this output");
     let json: StreamedContent<'_> = &|out| rows().write_json(reports, out);
     let write = |path: &Option<PathBuf>, content: StreamedContent<'_>| {
@@ -415,11 +433,13 @@ pub fn finish(
     let file = write(&output.out, json);
     let csv = write(&metrics.csv, &|out| rows().write_csv(reports, out));
     let plot = write(&metrics.plot, &|out| out.write_all(plot::of_sweeps(reports).as_bytes()));
+
     let printed = match output.format {
         Format::Text => Ok(()),
         Format::Json => Terminal::stream(json),
         Format::Junit => Terminal::print(&elara_report::junit::render_sweeps(reports)),
     };
+
     page.and(file).and(csv).and(plot).and(printed)?;
     let exits = reports.iter().map(Exit::of_sweep);
     Ok(exits.fold(Exit::AsExpected, Exit::more_severe))

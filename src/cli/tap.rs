@@ -13,7 +13,7 @@ use elara_run::systems::System;
 use elara_scenario::{Scenario, name_hint};
 
 use crate::Failure;
-use crate::arguments::{OutputArguments, TraceFormat};
+use crate::arguments::{OutputArguments, TraceFile, TraceFormat};
 use crate::files::cannot_write;
 use crate::terminal::{Terminal, print_to_stderr};
 
@@ -35,24 +35,27 @@ impl LiveOutput {
         system: &dyn System,
     ) -> Result<Self, Failure> {
         let needs_programs = |what: &str| {
-            system.description().host.has_processes.then_some(()).ok_or_else(|| {
-                Failure::Other(format!(
-                    "{} runs no real programs, so it has no {what}; \
-                     `--trace trace.jsonl` writes its messages and disk operations",
-                    scenario.name
-                ))
-            })
+            if system.description().host.has_processes {
+                return Ok(());
+            }
+            Err(Failure::Other(format!(
+                "{} runs no real programs, so it has no {what}; \
+                 `--trace trace.jsonl` writes its messages and disk operations",
+                scenario.name
+            )))
         };
+
         if let Some(name) = &output.strace {
             needs_programs("system calls for `--strace`")?;
             check_machine_name(name, scenario)?;
         }
-        let file = output.trace.as_ref().filter(|it| matches!(it.format, TraceFormat::Packets));
-        let capture = file.map(|file| {
+
+        let mut capture = None;
+        if let Some(TraceFile { path, format: TraceFormat::Packets }) = &output.trace {
             needs_programs("packets for a .pcap file")?;
-            Capture::create(&file.path).map_err(|error| cannot_write(&file.path, &error))
-        });
-        Ok(Self { strace: output.strace.clone(), capture: capture.transpose()? })
+            capture = Some(Capture::create(path).map_err(|error| cannot_write(path, &error))?);
+        }
+        Ok(Self { strace: output.strace.clone(), capture })
     }
 
     /// Reports a capture that has failed, or is empty.
@@ -78,11 +81,15 @@ impl Tap for LiveOutput {
     fn take(&self, at: Instant, machine: &str, item: &Tapped) {
         match item {
             Tapped::Call(call) => {
-                if self.strace.as_ref().is_some_and(|it| it == machine || it == ALL_NODES) {
+                if self.strace.as_ref().is_some_and(|name| name == machine || name == ALL_NODES) {
                     print_to_stderr(&format!("{at} {machine} {call}\n"));
                 }
             }
-            Tapped::Frame(frame) => self.capture.iter().for_each(|it| it.add(at, frame)),
+            Tapped::Frame(frame) => {
+                if let Some(capture) = &self.capture {
+                    capture.add(at, frame);
+                }
+            }
         }
     }
 }
@@ -111,7 +118,8 @@ impl Capture {
     }
 }
 
-/// The clients and the administrator of real servers run programs too.
+/// Checks that the scenario has a machine of this name: a node, or with real servers also a client
+/// or the administrator.
 pub fn check_machine_name(name: &str, scenario: &Scenario) -> Result<(), Failure> {
     let names = machine_names(scenario);
     if name == ALL_NODES || names.iter().any(|known| known == name) {

@@ -35,9 +35,10 @@ impl Terminal {
             ColorChoice::Auto if is_terminal && colors_wanted() => ColorMode::Ansi,
             ColorChoice::Auto | ColorChoice::Never => ColorMode::Plain,
         };
+
         // For standard output only. `terminal_size_of` would be clearer, but WebAssembly does not
         // have it.
-        let size = stdout().is_terminal().then(terminal_size::terminal_size).flatten();
+        let size = if stdout().is_terminal() { terminal_size::terminal_size() } else { None };
         let width = size.map_or(WIDTH, |(width, _)| usize::from(width.0));
         Self {
             colors: colors(stdout().is_terminal()),
@@ -106,7 +107,8 @@ impl Terminal {
     ) {
         let mut text = format!("{} {text}\n", self.error_colors.paint(color, label));
         if let Some(SourceExcerpt { line, column }) = excerpt {
-            let (caret, indent) = (self.error_colors.paint(color, "^"), column - 1);
+            let caret = self.error_colors.paint(color, "^");
+            let indent = column - 1;
             text += &format!("  | {line}\n  | {:indent$}{caret}\n", "");
         }
         print_to_stderr(&text);

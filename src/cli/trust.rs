@@ -40,6 +40,7 @@ pub enum CommandSource<'a> {
 }
 
 impl CommandSource<'_> {
+    /// Whether the command comes from the user or from this program, and not from a file.
     fn is_own(self, command: &ShellCommand) -> bool {
         let Self::File { text, set } = self else { return true };
         let path = format!("system.options.{}", command.option);
@@ -83,6 +84,7 @@ impl Trust {
         let mut allowed = self.allowed();
         let mut commands = scenario.commands();
         commands.retain(|command| allowed.iter().all(|known| known.command != *command));
+
         let from_file: Vec<&ShellCommand> =
             commands.iter().filter(|command| !source.is_own(command)).collect();
         if !from_file.is_empty() {
@@ -90,6 +92,7 @@ impl Trust {
             let is_brief = scenario.system.deployment.is_none();
             self.decide(name, &from_file, is_brief, terminal)?;
         }
+
         allowed.extend(commands.into_iter().map(|command| Allowed { command, is_saved: false }));
         Ok(())
     }
@@ -107,7 +110,8 @@ impl Trust {
         }
     }
 
-    /// Commands that are accepted already are shown only if they are brief.
+    /// Fails unless the user accepts the commands: by `--trust`, by the environment, by an earlier
+    /// answer, or by an answer now. Commands that are accepted already are shown only if brief.
     fn decide(
         &self,
         name: &str,
@@ -120,9 +124,11 @@ impl Trust {
         let name = visible(name);
         let (noun, pronoun) =
             if commands.len() == 1 { ("a command", "it") } else { ("commands", "them") };
+
         let has_variable = env::var_os(TRUST_VARIABLE).is_some_and(|value| value == "1");
-        if self.has_option || has_variable || commands.iter().copied().all(store::contains) {
-            if is_brief || (self.has_option && !commands.iter().copied().all(store::contains)) {
+        let are_stored = || commands.iter().copied().all(store::contains);
+        if self.has_option || has_variable || are_stored() {
+            if is_brief || (self.has_option && !are_stored()) {
                 terminal.notice(&format!("{name} runs {noun}:\n{list}"));
             }
             if self.has_option {
@@ -130,6 +136,7 @@ impl Trust {
             }
             return Ok(());
         }
+
         let problem = format!("{name} has {noun} that you have not accepted in this folder:");
         let question = format!(
             "A command runs with your rights, and can read your files. Run {pronoun}, now and \
@@ -175,17 +182,18 @@ fn ask(problem: &str, mut listing: &str, question: &str) -> Option<bool> {
     if !stderr().is_terminal() || is_ci() {
         return None;
     }
+
     let mut terminal =
         BufReader::new(OpenOptions::new().read(true).write(true).open("/dev/tty").ok()?);
     let mut heading = format!("{problem}\n");
     let mut prompt = |text: String| {
-        terminal
-            .get_mut()
-            .write_all(printable(&(std::mem::take(&mut heading) + &text)).as_bytes())
-            .ok()?;
+        // Only the first page has the heading.
+        let page = std::mem::take(&mut heading) + &text;
+        terminal.get_mut().write_all(printable(&page).as_bytes()).ok()?;
         let mut answer = String::new();
         terminal.read_line(&mut answer).ok().map(|_| answer)
     };
+
     while listing.len() > SHOWN_MAX {
         if prompt(format!("{}; press Enter to see them ", first_page(listing)))?.is_empty() {
             return Some(false);
@@ -204,6 +212,7 @@ pub fn check_options_are_typed() -> Result<(), Failure> {
         word.as_encoded_bytes().starts_with(b"--") && Path::new(word).symlink_metadata().is_ok()
     });
     let Some(word) = found else { return Ok(()) };
+
     let word = visible(&word.to_string_lossy());
     Err(Failure::Other(format!(
         "`{word}` is an option and also a file here, so a pattern such as * may have added it; \
@@ -213,7 +222,9 @@ pub fn check_options_are_typed() -> Result<(), Failure> {
 
 /// Commands as they are shown, one in each line. The text is ASCII.
 fn listing(commands: &[&ShellCommand]) -> String {
-    let line = |it: &&ShellCommand| format!("  {}: {}", visible(it.option), visible(&it.text));
+    let line = |command: &&ShellCommand| {
+        format!("  {}: {}", visible(command.option), visible(&command.text))
+    };
     commands.iter().map(line).collect::<Vec<_>>().join("\n")
 }
 

@@ -188,9 +188,9 @@ pub struct CaseArguments {
 }
 
 impl CrashTestArguments {
-    /// The faults that they choose.
+    /// The faults that `--faults` chooses.
     pub fn faults(&self) -> CrashFaults {
-        match FAULTS.map(|name| self.faults.iter().any(|it| it == name)) {
+        match FAULTS.map(|name| self.faults.iter().any(|fault| fault == name)) {
             [true, false] => CrashFaults::Kill,
             [false, true] => CrashFaults::PowerFailure,
             _ => CrashFaults::All,
@@ -224,7 +224,7 @@ impl CrashTestArguments {
 }
 
 impl CaseArguments {
-    /// The state that they choose, if any.
+    /// The crash state that these options choose, if any.
     pub fn case(&self) -> Result<Option<CrashCase>, String> {
         let crash = |at, loses: &[Loss]| ChosenCrash { at, loses: loses.to_vec() };
         let second = match self.second_at {
@@ -234,6 +234,7 @@ impl CaseArguments {
             Some((_, at)) if self.killed => Some((SecondStart::RunAfterKill, at)),
             second => second,
         };
+
         Ok(self.at.map(|at| CrashCase {
             error: self.fail,
             crash: crash(at, &self.lose),
@@ -247,6 +248,7 @@ impl CaseArguments {
             let lose = |loss: &Loss| format!(" --{prefix}lose {}", quoted(&loss.to_string()));
             format!(" --{prefix}at {command}{at}{}", loses.iter().map(lose).collect::<String>())
         };
+
         let error = case.error.map(|error| format!(" --fail {error}"));
         let second = case.second_crash.as_ref().map(|(start, second)| match start {
             SecondStart::Check => crash("second-", "check:", second),
@@ -267,7 +269,10 @@ fn parse_second_step(text: &str) -> Result<(SecondStart, usize), String> {
 
 fn file_system_parser() -> impl TypedValueParser<Value = FileSystem> {
     PossibleValuesParser::new(FileSystem::ALL.map(FileSystem::name)).map(|name| {
-        FileSystem::ALL.into_iter().find(|it| it.name() == name).expect("clap has checked the name")
+        FileSystem::ALL
+            .into_iter()
+            .find(|known| known.name() == name)
+            .expect("clap has checked the name")
     })
 }
 

@@ -6,10 +6,13 @@ use std::time::Duration;
 
 use clap::{ArgGroup, Args, ValueEnum};
 use elara_base::command_line::quoted;
-use elara_run::report::{Event, Fact, RunReport};
+use elara_run::report::{Fact, RunReport};
 use elara_scenario::{duration_text, parse_duration};
 
 use crate::maelstrom::{NemesisKind, Test};
+use crate::terminal::Terminal;
+
+const DAY: Duration = Duration::from_secs(86_400);
 
 #[derive(Args, Debug)]
 #[command(next_help_heading = "A program as a node, with the options of `maelstrom test`")]
@@ -96,33 +99,30 @@ impl LogArguments {
         self.errors || self.messages
     }
 
-    /// The events of a run that were asked for, as lines. The run must have its trace.
-    pub fn lines(self, run: &RunReport) -> impl Iterator<Item = String> {
-        let words = self.is_any().then(|| run.words());
-        let is_wanted = move |event: &&Event| match event.fact {
+    /// Prints the events of a run that these options ask for. The run must have its trace.
+    pub fn print(self, run: &RunReport, terminal: &Terminal) {
+        if !self.is_any() {
+            return;
+        }
+
+        let words = run.words();
+        let wanted = run.recording.trace.iter().filter(|event| match event.fact {
             Fact::Note(_) => self.errors,
             Fact::Sent { .. } | Fact::Delivered { .. } => self.messages,
             _ => false,
-        };
-        let events = run.recording.trace.iter().filter(is_wanted);
-        events.filter_map(move |event| {
-            let sentence = words.as_ref()?.sentence(event);
+        });
+
+        let texts = &run.recording.texts;
+        for event in wanted {
             // The content of a client's message is kept with its send.
             let content = match event.fact {
-                Fact::Sent { kind: "request" | "reply", .. } => {
-                    run.recording.texts.get(&event.number)
-                }
-                Fact::Delivered { kind: "request" | "reply", .. } => {
-                    run.recording.texts.get(&event.cause)
-                }
+                Fact::Sent { kind: "request" | "reply", .. } => texts.get(&event.number),
+                Fact::Delivered { kind: "request" | "reply", .. } => texts.get(&event.cause),
                 _ => None,
             };
-            Some(format!(
-                "{} {sentence}{}",
-                event.at,
-                content.map(|it| format!(": {it}")).unwrap_or_default()
-            ))
-        })
+            let content = content.map(|text| format!(": {text}")).unwrap_or_default();
+            terminal.notice(&format!("{} {}{content}", event.at, words.sentence(event)));
+        }
     }
 }
 
@@ -147,6 +147,7 @@ impl ProgramArguments {
         let defaults = Test::new(&command, &self.workload);
         let nodes = self.node_count.unwrap_or(defaults.nodes);
         let models = self.consistency_models.iter().flat_map(|models| models.split(','));
+
         Ok(Test {
             nodes,
             clients: self.concurrency.map(|concurrency| match concurrency {
@@ -180,15 +181,14 @@ impl ProgramArguments {
             ("availability", self.availability.map(|share| share.to_string())),
             ("consistency-models", self.consistency_models.clone()),
         ];
-        let given = options
-            .into_iter()
-            .filter_map(|(name, value)| Some(format!(" --{name} {}", quoted(&value?))));
-        format!(
-            "--node {} -w {}{}",
-            quoted(&test.command),
-            test.workload,
-            given.collect::<String>()
-        )
+
+        let mut line = format!("--node {} -w {}", quoted(&test.command), test.workload);
+        for (name, value) in options {
+            if let Some(value) = value {
+                line += &format!(" --{name} {}", quoted(&value));
+            }
+        }
+        line
     }
 }
 
@@ -205,12 +205,13 @@ fn executable(file: PathBuf, arguments: &[String]) -> Result<String, String> {
         ));
     }
     #[cfg(unix)]
-    if file.metadata().is_ok_and(|it| std::os::unix::fs::MetadataExt::mode(&it) & 0o111 == 0) {
+    if file.metadata().is_ok_and(|meta| std::os::unix::fs::MetadataExt::mode(&meta) & 0o111 == 0) {
         return Err(format!(
             "--bin: {name} is not executable; `chmod +x {}` changes that",
             quoted(&name)
         ));
     }
+
     let mut path = if name.contains('/') { name } else { format!("./{name}") };
     // A program runs in another folder. Only a word without quotes is later recognised as the name
     // of a file.
@@ -220,6 +221,7 @@ fn executable(file: PathBuf, arguments: &[String]) -> Result<String, String> {
             .display()
             .to_string();
     }
+
     let words: Vec<String> =
         [&path].into_iter().chain(arguments).map(|word| quoted(word)).collect();
     Ok(words.join(" "))
@@ -240,9 +242,9 @@ fn parse_concurrency(text: &str) -> Result<Concurrency, String> {
 
 /// A number in this unit, or a time with its own unit, of at most a day.
 fn parse_time(text: &str, unit: &str) -> Option<Duration> {
-    let time = parse_duration(&format!("{text}{unit}"))
-        .filter(|_| text.ends_with(|it: char| it.is_ascii_digit()));
-    time.or_else(|| parse_duration(text)).filter(|time| *time <= Duration::from_secs(86_400))
+    let lacks_unit = text.ends_with(|last: char| last.is_ascii_digit());
+    let time = if lacks_unit { parse_duration(&format!("{text}{unit}")) } else { None };
+    time.or_else(|| parse_duration(text)).filter(|time| *time <= DAY)
 }
 
 fn parse_seconds(text: &str) -> Result<Duration, String> {

@@ -67,8 +67,10 @@ impl Catalog {
         let mut scenarios = program.shipped.scenarios();
         scenarios.retain(|(name, scenario)| program.admit_simulated(name, scenario).is_ok());
         let mut lessons = lessons(&scenarios);
+
         let names = scenarios.iter().map(|(name, _)| name.as_str());
-        let (first, own) = match (wanted, lessons.iter().map(|it| &*it.name).chain(names).next()) {
+        let default = lessons.iter().map(|lesson| &*lesson.name).chain(names).next();
+        let (first, own) = match (wanted, default) {
             (Some(name), _) => select(name, &mut lessons, program)?,
             (None, Some(name)) => (name.to_owned(), None),
             (None, None) => {
@@ -77,17 +79,25 @@ impl Catalog {
                 return Err(Failure::Other(message.into()));
             }
         };
-        let scenarios =
-            scenarios.iter().map(|(name, it)| json!({ "name": name, "about": it.about })).collect();
+
+        let scenarios = scenarios
+            .iter()
+            .map(|(name, scenario)| json!({ "name": name, "about": scenario.about }))
+            .collect();
         let systems = program.descriptions().into_iter().map(system).collect();
         Ok(Self { program: program.name, first, own, prepared: None, lessons, scenarios, systems })
     }
 
     /// Adds the runs of the first screen, so that it need not wait for WebAssembly to compile.
     pub fn prepare_first_lesson(&mut self, program: &Program<'_>) -> Result<(), Failure> {
-        if let Some(lesson) = self.lessons.iter().find(|it| it.name == self.first) {
-            let (want, name) = (Wanted::Comparison, lesson.scenario.clone());
-            let request = PageRequest { want, name, text: None, set: Vec::new(), outline: true };
+        if let Some(lesson) = self.lessons.iter().find(|lesson| lesson.name == self.first) {
+            let request = PageRequest {
+                want: Wanted::Comparison,
+                name: lesson.scenario.clone(),
+                text: None,
+                set: Vec::new(),
+                outline: true,
+            };
             self.prepared = Some(request.answer(program)?);
         }
         Ok(())
@@ -104,26 +114,35 @@ fn select(
     let path = Path::new(name);
     let is_own = name == files::STANDARD_INPUT || path.exists() && !path.is_dir();
     let pattern = program.resolve_pattern(name);
-    let lesson = lessons.iter().find(|it| it.name == name || it.scenario == name);
-    let lesson = lesson.or_else(|| lessons.iter().find(|it| it.name == pattern));
-    if let Some(lesson) = lesson.filter(|_| !is_own) {
+    let lesson = lessons.iter().find(|lesson| lesson.name == name || lesson.scenario == name);
+    let lesson = lesson.or_else(|| lessons.iter().find(|lesson| lesson.name == pattern));
+    if !is_own && let Some(lesson) = lesson {
         return Ok((lesson.name.clone(), None));
     }
+
     // A pattern without a lesson has a counterexample.
     let counterexample = format!("{WITHOUT}/{pattern}");
     if !is_own && program.shipped.text(&counterexample).is_some() {
         return Ok((counterexample, None));
     }
+
     let text = files::read_scenario(name, &program.shipped).map_err(|failure| {
         let is_unknown = !is_own && !path.exists() && !path.with_extension("json").exists();
-        similar_lessons(name, lessons).filter(|_| is_unknown).map_or(failure, |question| {
-            Failure::Other(format!("there is no file and no lesson `{name}`; {question}"))
-        })
+        match similar_lessons(name, lessons) {
+            Some(question) if is_unknown => {
+                Failure::Other(format!("there is no file and no lesson `{name}`; {question}"))
+            }
+            _ => failure,
+        }
     })?;
     let scenario = program.parse_and_warn(name, &text, &[])?;
     program.admit_simulated(name, &scenario)?;
+
+    // The user's file must not take the name of a shipped lesson.
     let name = if lesson.is_some() { format!("./{name}") } else { name.to_owned() };
-    if let Some(lesson) = scenario.lesson.as_ref().filter(|_| !scenario.without.is_empty()) {
+    if !scenario.without.is_empty()
+        && let Some(lesson) = &scenario.lesson
+    {
         let entry = Entry {
             name: name.clone(),
             part: "stories",
@@ -140,33 +159,37 @@ fn select(
 
 /// "Did you mean ...?", by the lessons' names, their patterns' synonyms and their titles' words.
 fn similar_lessons(name: &str, lessons: &[Entry]) -> Option<String> {
-    let titles: Vec<String> = lessons.iter().map(|it| it.title.to_lowercase()).collect();
+    let titles: Vec<String> = lessons.iter().map(|lesson| lesson.title.to_lowercase()).collect();
     let synonyms: Vec<Vec<&str>> = zip(lessons, &titles)
         .map(|(lesson, title)| {
-            let pattern = PATTERNS.iter().filter(|it| it.name == lesson.name);
+            let pattern = PATTERNS.iter().filter(|pattern| pattern.name == lesson.name);
             let words = title.split([' ', '(', ')', ':']).filter(|word| !word.is_empty());
-            words.chain(pattern.flat_map(|it| it.synonyms).copied()).collect()
+            words.chain(pattern.flat_map(|pattern| pattern.synonyms).copied()).collect()
         })
         .collect();
+
     let known = zip(lessons, &synonyms);
-    did_you_mean(name, known.map(|(it, synonyms)| KnownName { name: &it.name, synonyms }))
+    did_you_mean(name, known.map(|(lesson, synonyms)| KnownName { name: &lesson.name, synonyms }))
 }
 
 fn system(system: &Description) -> Value {
-    let ablation = |it: &Ablation| json!({ "pattern": it.name, "about": it.about });
+    let ablation = |off: &Ablation| json!({ "pattern": off.name, "about": off.about });
     let ablations: Value = system.ablations.iter().map(ablation).collect();
     json!({ "name": system.name, "ablations": ablations })
 }
 
 /// The lessons whose scenarios this program has, in the order of the contents.
 fn lessons(scenarios: &[(String, Scenario)]) -> Vec<Entry> {
-    let book = PATTERNS.iter().filter(|it| matches!(it.origin, PatternOrigin::Chapter(_)));
+    let book =
+        PATTERNS.iter().filter(|pattern| matches!(pattern.origin, PatternOrigin::Chapter(_)));
     let names = (STORIES.iter().map(|name| (*name, "stories")))
-        .chain(book.map(|it| (it.name, "book")))
+        .chain(book.map(|pattern| (pattern.name, "book")))
         .chain(FURTHER.map(|name| (name, "further")));
     names.filter_map(|(name, part)| entry(name, part, scenarios)).collect()
 }
 
+/// The entry of a lesson, if this program has its scenario. A lesson is about the pattern of the
+/// same name, or else about the first one that it switches off.
 fn entry(
     name: &'static str,
     part: &'static str,
@@ -174,25 +197,31 @@ fn entry(
 ) -> Option<Entry> {
     let wanted = format!("{LESSONS}/{name}");
     let (path, scenario) = scenarios.iter().find(|(path, _)| *path == wanted)?;
-    let own = PATTERNS.iter().find(|it| it.name == name);
+
+    let namesake = PATTERNS.iter().find(|pattern| pattern.name == name);
     let is_off = |pattern: &&Pattern| scenario.without.iter().any(|off| off == pattern.name);
-    let pattern = own.or_else(|| PATTERNS.iter().find(is_off))?;
+    let pattern = namesake.or_else(|| PATTERNS.iter().find(is_off))?;
     let ablations = scenario.system.description.ablations;
-    let (chapter, publication) = match own.map(|it| it.origin) {
+
+    let (chapter, publication) = match namesake.map(|pattern| pattern.origin) {
         Some(PatternOrigin::Chapter(chapter)) => (Some(chapter), None),
         Some(PatternOrigin::Publication(publication)) => (None, Some(publication)),
         None => (None, None),
     };
-    let title = scenario.lesson.as_ref().map(|it| it.title.clone()).filter(|it| !it.is_empty());
+    let title = match &scenario.lesson {
+        Some(lesson) if !lesson.title.is_empty() => lesson.title.clone(),
+        _ => patterns::title(pattern),
+    };
+
     Some(Entry {
         name: name.to_owned(),
         part,
         scenario: path.clone(),
-        title: title.unwrap_or_else(|| patterns::title(pattern)),
+        title,
         subject: patterns::title(pattern),
-        about: own.map_or(&*scenario.about, |it| it.about).to_owned(),
+        about: namesake.map_or(&*scenario.about, |pattern| pattern.about).to_owned(),
         intro: scenario.about.clone(),
-        naive: ablations.iter().find(|it| it.name == pattern.name)?.about,
+        naive: ablations.iter().find(|ablation| ablation.name == pattern.name)?.about,
         rule: patterns::part(pattern, "Rule"),
         file: patterns::file(pattern),
         chapter,

@@ -27,7 +27,9 @@ pub enum HttpRequest {
 pub fn read(stream: impl Read) -> Result<HttpRequest, Rejection> {
     let mut stream = BufReader::new(stream).take(HEAD_BYTES_MAX);
     let mut head = Vec::new();
+    // An empty line ends the head.
     while stream.read_until(b'\n', &mut head).map_err(|_| MALFORMED)? > "\r\n".len() {}
+
     let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];
     let mut request = httparse::Request::new(&mut headers);
     if !request.parse(&head).is_ok_and(|status| status.is_complete()) {
@@ -36,6 +38,7 @@ pub fn read(stream: impl Read) -> Result<HttpRequest, Rejection> {
     if !is_from_own_page(request.headers) {
         return Err(FOREIGN);
     }
+
     match (request.method, request.path.and_then(|path| path.split('?').next())) {
         (Some("GET"), Some("/")) => Ok(HttpRequest::Page),
         (Some("POST"), Some("/run")) => {
@@ -46,6 +49,7 @@ pub fn read(stream: impl Read) -> Result<HttpRequest, Rejection> {
             if length > SIZE_MAX {
                 return Err(TOO_LARGE);
             }
+
             stream.set_limit(length);
             let mut body = Vec::new();
             stream.read_to_end(&mut body).map_err(|_| MALFORMED)?;
@@ -62,8 +66,12 @@ fn is_from_own_page(headers: &[httparse::Header<'_>]) -> bool {
     let (name, port) = host.split_once(':').unwrap_or((host, "80"));
     matches!(name, "127.0.0.1" | "localhost")
         && port.parse::<u16>().is_ok()
-        && values(headers, "origin").iter().all(|it| it.strip_prefix("http://") == Some(host))
-        && values(headers, "sec-fetch-site").iter().all(|it| matches!(*it, "same-origin" | "none"))
+        && values(headers, "origin")
+            .iter()
+            .all(|origin| origin.strip_prefix("http://") == Some(host))
+        && values(headers, "sec-fetch-site")
+            .iter()
+            .all(|site| matches!(*site, "same-origin" | "none"))
 }
 
 fn values<'a>(headers: &[httparse::Header<'a>], name: &str) -> Vec<&'a str> {

@@ -57,12 +57,13 @@ impl PageRequest {
         let parse = |set| Scenario::parse_with(&program.descriptions(), name, text.as_bytes(), set);
         let scenario = parse(set)?;
         let system = program.admit_simulated(name, &scenario)?;
+
         let scene_of = if *outline { Scene::outline } else { Scene::of };
         let run = |options| {
             run_on(system, &scenario, &options).map_err(|error| Failure::cannot_run(name, &error))
         };
         match want {
-            Wanted::Run => run::page_data(name, (scenario, system), set, scene_of, program),
+            Wanted::Run => run::page_data(name, scenario, system, set, scene_of, program),
             Wanted::Comparison => compare::page_data(name, text.as_bytes(), set, scene_of, program),
             Wanted::Verdict => {
                 let run = run(RunOptions::default())?;
@@ -91,12 +92,14 @@ pub fn work(program: &Program<'_>) -> io::Result<()> {
     let mut line = String::new();
     stdin().read_line(&mut line)?;
     let request: PageRequest = serde_json::from_str(&line)?;
+
     // The input ends with the server, even if that is killed.
     #[cfg(not(target_family = "wasm"))]
     std::thread::Builder::new().spawn(|| {
         let _ = io::copy(&mut stdin(), &mut io::sink());
         std::process::exit(elara_report::Exit::Unknown as i32)
     })?;
+
     let answer = request
         .answer(program)
         .unwrap_or_else(|failure| refusal(&with_program_name(program.name, &failure.to_string())));

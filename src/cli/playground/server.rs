@@ -43,9 +43,11 @@ pub fn serve(page: String, port: u16, terminal: &Terminal) -> Result<(), Failure
     })?;
     let to_failure = |error| Failure::Other(format!("cannot start the playground: {error}"));
     let url = format!("http://{}/", listener.local_addr().map_err(to_failure)?);
+
     let program = env::current_exe().map_err(to_failure)?;
     let server = Arc::new(Server { page, program, workers: Mutex::default() });
     thread::Builder::new().spawn(move || accept(&listener, &server)).map_err(to_failure)?;
+
     interrupt::catch_interrupts_quietly();
     Terminal::print(&format!("The playground is at {url} (Ctrl-C stops it)\n"))?;
     browser::open_url(&url, terminal);
@@ -75,6 +77,7 @@ impl Server {
         stream.set_write_timeout(Some(IDLE_MAX))?;
         // Browsers connect in advance, and would take a rejection for their next answer.
         stream.peek(&mut [0])?;
+
         let response = http::read(stream).and_then(|request| match request {
             HttpRequest::Page => Ok(("text/html", self.page.clone())),
             HttpRequest::Run(body) => {
@@ -85,6 +88,7 @@ impl Server {
                 Ok(("application/json", answer))
             }
         });
+
         match response {
             Ok((kind, body)) => http::respond(stream, "200 OK", kind, &body),
             Err((status, text)) => {
@@ -106,6 +110,7 @@ impl Server {
         let mut input = worker.stdin.take().expect("it is piped");
         let mut output = worker.stdout.take().expect("it is piped").take(OUTPUT_BYTES_MAX);
         self.workers().push(worker.id());
+
         let exchange = thread::Builder::new().spawn(move || {
             input.write_all(line.as_bytes())?;
             let mut bytes = Vec::new();
@@ -119,14 +124,17 @@ impl Server {
             self.supervise(worker.id(), client, || exchange.is_finished())?;
             exchange.join().expect("it does not panic")
         });
+
         self.workers().retain(|id| *id != worker.id());
         if output.is_err() {
             worker.kill()?;
         }
-        let (status, output) = (worker.wait()?, output?);
-        let output = String::from_utf8_lossy(&output);
-        let answer = output.lines().next_back().filter(|_| status.success()).map(str::to_owned);
-        answer.ok_or_else(|| io::Error::other(format!("its process has ended ({status})")))
+        let status = worker.wait()?;
+
+        match String::from_utf8_lossy(&output?).lines().next_back() {
+            Some(answer) if status.success() => Ok(answer.to_owned()),
+            _ => Err(io::Error::other(format!("its process has ended ({status})"))),
+        }
     }
 
     /// Waits until a worker is done, or returns the reason to end it.
@@ -139,6 +147,7 @@ impl Server {
         use ErrorKind::{Interrupted, TimedOut, WouldBlock};
         let start = WallClock::now();
         client.set_read_timeout(Some(POLL_INTERVAL))?;
+
         while !is_done() {
             // A client sends nothing after its request, so a read returns only when it has left.
             let read = client.read(&mut [0]).map_err(|error| error.kind());

@@ -31,10 +31,12 @@ pub(super) fn check_writable(
     ];
     let files: Vec<&Path> =
         files.into_iter().flatten().map(PathBuf::as_path).chain(drawn).collect();
+
     if runs > 1 && (!files.is_empty() || output.export.is_some() || output.logs.is_some()) {
         let message = "a file holds one run; name one scenario, or write no files";
         return Err(Failure::Other(message.into()));
     }
+
     output.export.as_deref().map_or(Ok(()), export::check)?;
     output.logs.as_deref().map_or(Ok(()), files::check_folder)?;
     files.into_iter().try_for_each(files::check_writable)
@@ -76,6 +78,7 @@ fn write_pictures(
     if output.diagram.is_none() && output.report.is_none() {
         return Ok(());
     }
+
     let scene = Scene::around(report, explanation, output.at);
     if let Some(path) = &output.diagram {
         files::write_atomically(path, &elara_report::diagram::render(report, &scene))?;

@@ -19,8 +19,7 @@ use crate::next::ScenarioSource;
 use crate::program::Program;
 use crate::progress::SweepBar;
 use crate::run::{
-    Explained, FirstRun, Job, check_writable, first_run, repeater, report_run, run_each,
-    run_options,
+    FirstRun, Job, Reported, check_writable, first_run, repeater, report_run, run_each, run_options,
 };
 use crate::seed_file::SeedFile;
 use crate::terminal::Terminal;
@@ -28,15 +27,18 @@ use crate::{Failure, debugging, files, interrupt};
 
 /// Replays recorded failures, or a seed. All files are read before the first one runs.
 pub fn replay(arguments: &ReplayArguments, program: &Program<'_>) -> Result<Exit, Failure> {
-    let (output, mut names) = (&arguments.output, Vec::new());
+    let output = &arguments.output;
+    let mut names = Vec::new();
     for name in &arguments.files {
         let paths =
             record_files(name.as_ref()).map_err(|error| files::cannot_read(name, &error))?;
         names.extend(paths.iter().map(|path| path.display().to_string()));
     }
+
     check_writable(names.len() as u64, output, None)?;
     let jobs = names.iter().map(|name| replay_job(name, arguments, program));
     let jobs: Vec<Job<'_>> = jobs.collect::<Result<_, _>>()?;
+
     if let Some((node, time)) = &arguments.debug {
         let [job] = &jobs[..] else {
             return Err(Failure::Other("`--debug` stops one run; name one file".into()));
@@ -44,34 +46,41 @@ pub fn replay(arguments: &ReplayArguments, program: &Program<'_>) -> Result<Exit
         return debugging::stop_for_debugger(
             node,
             *time,
-            (&job.scenario, job.system),
+            &job.scenario,
+            job.system,
             &program.terminal,
         );
     }
+
     run_each(&jobs, output, |job| {
         if jobs.len() > 1 && output.format == Format::Text {
             Terminal::print(&format!("== {}\n", job.name))?;
         }
+
         let mut first = first_run(job, output, program)?;
-        let least_exit = compare_with_record(job, &mut first.0, program)?;
-        let (explained, exit) = match vanished_failure(&job.scenario, &first.0) {
+        let least_exit = compare_with_record(job, &mut first.report, program)?;
+        let mut reported = match vanished_failure(&job.scenario, &first.report) {
             Some(failure) => report_variations(job, failure, first, output, program)?,
             None => report_run(job, first, output, LogArguments::default(), program)?,
         };
-        Ok((explained, exit.map(|exit| exit.more_severe(least_exit))))
+        reported.exit = reported.exit.map(|exit| exit.more_severe(least_exit));
+        Ok(reported)
     })
 }
 
-/// Prints how a replay differs from the failure that it should repeat. Returns the least exit code.
+/// Prints how a replay differs from the failure that it should repeat. The command's exit code must
+/// be at least as severe as the returned one.
 fn compare_with_record(
     job: &Job<'_>,
     run: &mut RunReport,
     program: &Program<'_>,
 ) -> Result<Exit, Failure> {
-    let (name, terminal) = (&job.name, &program.terminal);
+    let name = &job.name;
+    let terminal = &program.terminal;
     if run.is_partial() {
         return Ok(Exit::Unknown);
     }
+
     let Some(recorded) = &job.scenario.failure else {
         if let Some(notice) =
             SeedFile::beside(name).and_then(|file| file.mismatch(&fingerprint(run)))
@@ -87,6 +96,7 @@ fn compare_with_record(
         }
         return Ok(Exit::AsExpected);
     };
+
     let mismatch = repeater(job)
         .replay_mismatch(run, recorded)
         .map_err(|error| Failure::cannot_run(name, &error))?;
@@ -98,6 +108,7 @@ fn compare_with_record(
     if run.fails() && Recurrence::in_run(run, &recorded.id) == Some(Recurrence::Other) {
         terminal.notice(&Recurrence::Other.verdict("the recorded run fails", &recorded.id));
     }
+
     Ok(match mismatch {
         None | Some(ReplayMismatch::Changed(_)) => Exit::AsExpected,
         Some(ReplayMismatch::NotDeterministic | ReplayMismatch::Unexplained) => {
@@ -111,17 +122,19 @@ fn compare_with_record(
 fn report_variations(
     job: &Job<'_>,
     failure: &RecordedFailure,
-    (mut run, written): FirstRun,
+    mut first: FirstRun,
     output: &OutputArguments,
     program: &Program<'_>,
-) -> Result<(Explained, Result<Exit, Failure>), Failure> {
+) -> Result<Reported, Failure> {
+    let run = &mut first.report;
     let mut bar = SweepBar::new("variations", None);
     let ended = &mut |has_failed| bar.record_run(VARIATIONS, has_failed);
     let found =
-        search(job.system, (&job.scenario, failure), &run, &interrupt::is_interrupted, ended);
+        search(job.system, (&job.scenario, failure), run, &interrupt::is_interrupted, ended);
     bar.clear();
     let Variations { report, failing } =
         found.map_err(|error| Failure::cannot_run(&job.name, &error))?;
+
     let Some((variation, failing)) = failing else {
         run.verdict = report.verdict();
         run.as_expected = run.verdict == RunVerdict::Ok;
@@ -129,8 +142,9 @@ fn report_variations(
             run.unknown_because.extend(report.doubt());
         }
         run.variations = Some(report);
-        return report_run(job, (run, written), output, LogArguments::default(), program);
+        return report_run(job, first, output, LogArguments::default(), program);
     };
+
     let failing = RunReport { replay: job.command.clone(), ..failing };
     let scenario = failure_scenario(&variation, &failing).expect("the variation has failed");
     let file = format!("{FOLDER}/{}", variation_file_name(job.name.as_ref(), &failing));
@@ -142,21 +156,25 @@ fn report_variations(
         Ok(()) => format!("the first failing variation is recorded in {file}"),
         Err(failure) => format!("the failing variation was not recorded: {failure}"),
     });
-    let (command, origin) = (program.replay_command(name), ScenarioSource::Record(name));
-    let job =
-        Job { name: name.clone(), scenario, command, origin, options: job.options.clone(), ..*job };
-    // After Ctrl-C, another run would end before the violation.
-    let (again, written) = first_run(&job, output, program)?;
-    let run = if again.fails() { again } else { failing };
-    report_run(
-        &job,
-        (RunReport { variations: Some(report), ..run }, written),
-        output,
-        LogArguments::default(),
-        program,
-    )
+
+    let job = Job {
+        name: name.clone(),
+        scenario,
+        command: program.replay_command(name),
+        origin: ScenarioSource::Record(name),
+        options: job.options.clone(),
+        ..*job
+    };
+    let mut again = first_run(&job, output, program)?;
+    // After Ctrl-C, the new run ends before the violation.
+    if !again.report.fails() {
+        again.report = failing;
+    }
+    again.report.variations = Some(report);
+    report_run(&job, again, output, LogArguments::default(), program)
 }
 
+/// The job for a recorded failure, or for a scenario with `--seed`.
 fn replay_job<'a>(
     name: &'a str,
     arguments: &'a ReplayArguments,
@@ -170,6 +188,7 @@ fn replay_job<'a>(
         scenario = Scenario { seed, without: off, failure: None, ..scenario };
         scenario.lesson.iter_mut().for_each(Lesson::drop_captions);
     }
+
     let command = program.command_for("replay", &quoted(name), without, set);
     let (origin, command) = match (&scenario.failure, arguments.seed) {
         (Some(_), _) => (ScenarioSource::Record(name), program.replay_command(name)),
@@ -182,16 +201,15 @@ fn replay_job<'a>(
             )));
         }
     };
-    let check_determinism = output.check_determinism;
-    let options = run_options(output);
+
     Ok(Job {
         name: name.to_owned(),
         system,
         scenario,
-        options,
+        options: run_options(output),
         command,
         origin,
-        check_determinism,
+        check_determinism: output.check_determinism,
         is_replay: true,
     })
 }

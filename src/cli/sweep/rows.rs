@@ -57,6 +57,7 @@ impl RowFile {
         }
     }
 
+    /// Appends the waiting rows of remembered seeds, up to this seed.
     fn push_early(&mut self, last_seed: u64) {
         while let Some((_, row)) = self.early.pop_first_if(|seed| *seed <= last_seed) {
             self.push(&row);
@@ -83,7 +84,9 @@ impl RowFile {
                 "the rows did not fit into the temporary folder: {error}"
             )));
         }
-        let (mut file, Range { start, end }) = (&self.file, self.sweeps[sweep].clone());
+
+        let Range { start, end } = self.sweeps[sweep];
+        let mut file = &self.file;
         file.seek(SeekFrom::Start(start))?;
         Ok(BufReader::new(file.take(end - start)).lines())
     }

@@ -24,6 +24,7 @@ impl Variable {
         if paths.iter().any(|path| path == "seed") {
             return Err("each setting runs the same seeds; choose them with --seeds".into());
         }
+
         let mut choices = Vec::new();
         for choice in &without_ranges(&split(values, ',')?)? {
             let choice = choice.as_str();
@@ -37,6 +38,7 @@ impl Variable {
                     paths.len()
                 ));
             }
+
             let assignments =
                 paths.iter().zip(values).map(|(path, value)| format!("{path}={value}")).collect();
             if choices.contains(&assignments) {
@@ -75,10 +77,12 @@ fn without_ranges(values: &[&str]) -> Result<Vec<String>, String> {
 
 /// Splits a text at each separator outside of JSON's strings, lists and objects.
 fn split(text: &str, separator: char) -> Result<Vec<&str>, String> {
-    let (mut depth, mut is_in_string, mut is_escaped) = (0_i32, false, false);
+    let mut depth = 0_i32;
+    let mut is_in_string = false;
+    let mut is_escaped = false;
     let parts = text.split(|character| {
         match character {
-            _ if std::mem::take(&mut is_escaped) => {}
+            _ if is_escaped => is_escaped = false,
             '"' => is_in_string = !is_in_string,
             _ if is_in_string => is_escaped = character == '\\',
             '[' | '{' => depth += 1,
@@ -88,6 +92,7 @@ fn split(text: &str, separator: char) -> Result<Vec<&str>, String> {
         false
     });
     let parts = parts.map(str::trim).collect();
+
     if depth != 0 || is_in_string {
         return Err("a bracket or a quotation mark has no partner; put single quotes around the \
             whole option"
@@ -98,7 +103,8 @@ fn split(text: &str, separator: char) -> Result<Vec<&str>, String> {
 
 /// All combinations. The last variable changes fastest. Without any there is one, which is empty.
 pub fn settings(variables: &[Variable]) -> Result<Vec<Vec<String>>, Failure> {
-    let (mut settings, mut seen) = (vec![Vec::new()], Vec::<&str>::new());
+    let mut settings = vec![Vec::new()];
+    let mut seen: Vec<&str> = Vec::new();
     for Variable { paths, choices } in variables {
         for path in paths {
             if let Some(earlier) = seen.iter().find(|earlier| path_covers(path, earlier)) {
@@ -108,6 +114,7 @@ pub fn settings(variables: &[Variable]) -> Result<Vec<Vec<String>>, Failure> {
             }
             seen.push(path);
         }
+
         if settings.len() * choices.len() > SETTINGS_MAX {
             return Err(Failure::Other(format!(
                 "--vary makes more than {SETTINGS_MAX} settings; list fewer values"

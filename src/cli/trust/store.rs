@@ -57,6 +57,7 @@ fn has_line(text: &str, line: &str) -> bool {
     text.lines().any(|known| known == line)
 }
 
+/// Reads the store, unless other users can write to it.
 fn read(mut file: &File) -> io::Result<String> {
     #[cfg(unix)]
     if file.metadata()?.permissions().mode() & 0o022 != 0 {
@@ -68,7 +69,8 @@ fn read(mut file: &File) -> io::Result<String> {
 }
 
 fn append(path: &Path, line: &str) -> io::Result<()> {
-    let (mut folder, mut options) = (DirBuilder::new(), OpenOptions::new());
+    let mut folder = DirBuilder::new();
+    let mut options = OpenOptions::new();
     // A command may contain a password.
     #[cfg(unix)]
     {
@@ -77,10 +79,12 @@ fn append(path: &Path, line: &str) -> io::Result<()> {
     }
     folder.recursive(true).create(path.parent().expect("the file is in a folder"))?;
     let mut file = options.read(true).append(true).create(true).open(path)?;
+
     let text = read(&file)?;
     if has_line(&text, line) {
         return Ok(());
     }
+
     // An editor or a full disk may have left the last line unfinished.
     let start = if text.is_empty() || text.ends_with('\n') { "" } else { "\n" };
     file.write_all(format!("{start}{line}\n").as_bytes())
