@@ -3,9 +3,11 @@
 #![allow(clippy::disallowed_types, reason = "the duration is measured with the wall clock")]
 
 use std::cell::RefCell;
+use std::num::{NonZeroU64, NonZeroUsize};
 use std::path::Path;
 use std::time::Instant as WallClock;
 
+use clap::Args;
 use elara_base::primitives::time::nanos;
 use elara_explore::ablate::{AblateOptions, AblationReport, AblationRow, ablate as run_pairs};
 use elara_report::Exit;
@@ -15,14 +17,46 @@ use elara_scenario::book::PATTERNS;
 use elara_scenario::expectations::PairedRun;
 use elara_scenario::{KnownName, Scenario, did_you_mean};
 
-use crate::arguments::Format;
-use crate::arguments::ablate::AblateArguments;
+use crate::arguments::sweep::parse_jobs;
+use crate::arguments::{Format, OUTPUT, Verbosity};
 use crate::program::Program;
 use crate::progress::SweepBar;
 use crate::registry::{EntryKind, ListEntry, entries};
 use crate::terminal::Terminal;
 use crate::trust::CommandSource;
 use crate::{Failure, interrupt};
+
+const EXAMPLES: &str = "\
+Examples:
+  elara ablate                               every pattern that a shipped scenario switches off
+  elara ablate majority-quorum               one pattern, in every system that has it
+  elara ablate west-coast-partition          the paired runs of one scenario
+  elara ablate my.json                       ... of your own; if it has none, \
+  the patterns that it needs
+";
+
+#[derive(Args, Debug)]
+#[command(before_help = EXAMPLES)]
+pub struct AblateArguments {
+    /// Patterns, systems, shipped scenarios, or scenario files; default: all shipped scenarios
+    #[arg(value_name = "NAME")]
+    pub names: Vec<String>,
+    /// Override a field of each scenario (repeatable), such as network.loss=0.05
+    #[arg(long, value_name = "PATH=VALUE")]
+    pub set: Vec<String>,
+    /// How many seeds must be ok with every pattern on
+    #[arg(long, value_name = "N", default_value = "20")]
+    pub seeds: NonZeroU64,
+    /// How many runs in parallel; default: one for each core
+    #[arg(short, long, value_name = "J", value_parser = parse_jobs)]
+    pub jobs: Option<NonZeroUsize>,
+    /// The output format
+    #[arg(long, value_enum, default_value_t = Format::Text)]
+    #[arg(help_heading = OUTPUT)]
+    pub format: Format,
+    #[command(flatten)]
+    pub verbosity: Verbosity,
+}
 
 /// A scenario, and the paired runs to make.
 struct Job<'a> {

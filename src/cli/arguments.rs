@@ -1,11 +1,7 @@
-//! The arguments of every command.
+//! The commands, and the arguments that several modules use.
 
-pub mod ablate;
-pub mod check;
-pub mod compare;
 pub mod crash_test;
 pub mod program;
-pub mod shrink;
 pub mod sweep;
 
 use std::path::PathBuf;
@@ -18,18 +14,18 @@ use elara_run::report::RunReport;
 use elara_scenario::parse_duration;
 use elara_scenario::seed;
 
-use crate::arguments::ablate::AblateArguments;
-use crate::arguments::check::CheckArguments;
-use crate::arguments::compare::CompareArguments;
+use crate::ablate::AblateArguments;
 use crate::arguments::crash_test::CrashTestArguments;
 use crate::arguments::program::ProgramArguments;
-use crate::arguments::shrink::ShrinkArguments;
 use crate::arguments::sweep::{MergeArguments, SweepArguments};
 use crate::browser::{BrowserArguments, Open};
+use crate::check::CheckArguments;
+use crate::compare::CompareArguments;
 use crate::completions::CompletionsArguments;
 use crate::new::NewArguments;
 use crate::playground::PlaygroundArguments;
 use crate::registry::EntryKind;
+use crate::shrink::ShrinkArguments;
 use crate::tap::ALL_NODES;
 
 const EXAMPLES: &str = "\
@@ -83,7 +79,7 @@ Examples:
 pub const OUTPUT: &str = "Output";
 const EXPORTS: &str = "Exports";
 const DEBUGGING: &str = "Debugging";
-const LIMITS: &str = "Limits";
+pub const LIMITS: &str = "Limits";
 const GLOBAL: &str = "Global options";
 
 /// Deterministic simulation testing of distributed systems
@@ -422,6 +418,6 @@ fn parse_svg_path(name: &str) -> Result<PathBuf, String> {
     }
 }
 
-fn parse_seed(text: &str) -> Result<u64, String> {
+pub fn parse_seed(text: &str) -> Result<u64, String> {
     seed::parse(text).ok_or_else(|| format!("expected {}", seed::EXPECTED))
 }

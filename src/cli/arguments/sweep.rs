@@ -132,12 +132,12 @@ pub struct MetricsOutput {
     pub plot: Option<PathBuf>,
 }
 
-pub(super) fn parse_time(text: &str) -> Result<Duration, String> {
+pub fn parse_time(text: &str) -> Result<Duration, String> {
     let time = parse_duration(text).filter(|time| !time.is_zero());
     time.ok_or_else(|| "expected a time span with a unit, such as 90s or 10m".into())
 }
 
-pub(super) fn parse_jobs(text: &str) -> Result<NonZeroUsize, String> {
+pub fn parse_jobs(text: &str) -> Result<NonZeroUsize, String> {
     let jobs = text.parse().ok().filter(|jobs: &NonZeroUsize| jobs.get() <= JOBS_MAX);
     jobs.ok_or_else(|| format!("expected a number from 1 to {JOBS_MAX}"))
 }
