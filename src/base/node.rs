@@ -166,7 +166,7 @@ pub struct Symptoms {
     /// A sentence with a likely cause, and its remedy if there is one; empty if none is known.
     pub hint: String,
     /// Where its program has crashed, or where some of its threads wait.
-    pub threads: Vec<ThreadPlace>,
+    pub threads: Vec<ThreadBacktrace>,
     /// Whether its program has ended.
     #[serde(skip)]
     pub has_ended: bool,
@@ -174,7 +174,7 @@ pub struct Symptoms {
 
 /// A thread's state and backtrace. They may depend on the host, so they are never part of a trace.
 #[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize)]
-pub struct ThreadPlace {
+pub struct ThreadBacktrace {
     /// A clause such as `thread 301 (server) waits in read(0, _, 4096)`.
     pub state: String,
     /// Its innermost functions, the current one first.

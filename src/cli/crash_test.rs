@@ -49,7 +49,7 @@ pub fn crash_test(arguments: &CrashTestArguments, program: &Program<'_>) -> Resu
         crashes_recovery: arguments.crash_recovery,
         injects_errors: arguments.errors,
         has_second_life: arguments.second_life,
-        goes_on: arguments.time.is_some(),
+        runs_until_stopped: arguments.time.is_some(),
         known: &arguments.known,
         shard: arguments.shard.map(ShardChoice::shard).transpose()?,
         pool: arguments.jobs.map_or_else(Pool::default, Pool::new),
@@ -102,7 +102,7 @@ fn test_scenario(
     let CrashScenarioArguments { until, without, set, .. } = &arguments.of_scenario;
     let (mut scenario, system) = program.load_scenario(name, set)?;
     scenario.seed = arguments.seed.unwrap_or(scenario.seed);
-    scenario.without = scenario.without_also(without);
+    scenario.without = scenario.patterns_off_with(without);
     let options = CrashOptions {
         file_system: arguments.file_system.unwrap_or(scenario.disk.file_system),
         tears_sectors: options.tears_sectors || !scenario.disk.tearing.is_never(),

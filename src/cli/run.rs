@@ -135,7 +135,7 @@ fn write_drawn(
     let Some(path) = &arguments.drawn else { return Ok(()) };
     let original = &job.scenario;
     let seed = job.options.seed.unwrap_or(original.seed);
-    let without = original.without_also(&job.options.without);
+    let without = original.patterns_off_with(&job.options.without);
 
     // The recorded failure is only valid for the unchanged scenario.
     let is_unchanged =

@@ -102,7 +102,7 @@ pub fn shrink(arguments: &ShrinkArguments, program: &Program<'_>) -> Result<Exit
     let name = &arguments.file;
     let (mut scenario, system) = program.load_scenario(name, &arguments.set)?;
     scenario.seed = arguments.seed.unwrap_or(scenario.seed);
-    scenario.without = scenario.without_also(&arguments.without);
+    scenario.without = scenario.patterns_off_with(&arguments.without);
     for file in [&arguments.out, &arguments.report].into_iter().flatten() {
         files::check_writable(file)?;
     }

@@ -13,7 +13,7 @@ use elara_base::node::unsynced::FileSystem;
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::printable::printable_line;
 use elara_base::primitives::random::{Purpose, Stream};
-use elara_base::primitives::time::{ClockLine, Instant};
+use elara_base::primitives::time::{Instant, LinearClock};
 use elara_base::words::{count_of, format_duration};
 use elara_process::assertions::{GREETING, SdkLine, SdkReader};
 pub(crate) use elara_process::inputs::InputWatch;
@@ -138,7 +138,7 @@ impl LoneMachine<'_> {
             }
             let now = self.effects.now;
             last_words.add(
-                ClockLine::default().local(now),
+                LinearClock::default().local(now),
                 &String::from_utf8_lossy(&errors),
                 refused,
             );
@@ -181,7 +181,7 @@ impl LoneMachine<'_> {
     /// Lets the kernel work, and records its disk operations.
     fn with_machine<T>(&mut self, work: impl FnOnce(&mut Machine<'_>) -> T) -> T {
         self.disk.begin_step(self.effects.now);
-        let clock = ClockLine::default();
+        let clock = LinearClock::default();
         let result =
             work(&mut Machine::alone(&clock, &mut self.random, &mut self.disk, &mut self.effects));
         for (_, effect) in std::mem::take(&mut self.effects.list) {

@@ -48,7 +48,7 @@ pub struct CrashOptions<'a> {
     /// The number of states that all crash points share, beyond the first ones that each gets.
     pub budget: usize,
     /// Whether a test without a failure then goes on, until it is stopped or no state is left.
-    pub goes_on: bool,
+    pub runs_until_stopped: bool,
     /// The mistakes that do not fail the test.
     pub known: &'a [KnownMistake],
     /// The part of the crash points to visit; `None`: all.
@@ -71,7 +71,7 @@ impl Default for CrashOptions<'_> {
             injects_errors: false,
             has_second_life: false,
             budget: BUDGET,
-            goes_on: false,
+            runs_until_stopped: false,
             known: &[],
             shard: None,
             pool: Pool::default(),

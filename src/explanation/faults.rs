@@ -41,7 +41,7 @@ pub fn describe(overview: &Overview, span: &FaultSpan, end: Instant) -> String {
 /// Describes a power failure that repeats, with the time that the node stayed down if that ended
 /// before `end`. `None` unless the node lost power in this way at this time.
 #[must_use]
-pub fn describe_repeat(
+pub fn describe_repeated_outage(
     overview: &Overview,
     (node, at): (NodeId, Instant),
     end: Instant,

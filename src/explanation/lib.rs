@@ -265,7 +265,7 @@ fn describe_ablations(scenario: &Scenario, run: &RunReport) -> Vec<String> {
         format!("Without {off}: {}.", first_sentence.trim_end_matches('.'))
     };
 
-    scenario.without_also(&run.without).iter().map(describe).collect()
+    scenario.patterns_off_with(&run.without).iter().map(describe).collect()
 }
 
 #[cfg(test)]

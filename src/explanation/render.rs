@@ -76,7 +76,7 @@ impl Renderer<'_> {
             }
             Fact::Stopped(Stop::PowerFailure) => {
                 let outage = (event.node.expect("only nodes stop"), event.at);
-                match faults::describe_repeat(&self.run.overview, outage, self.end) {
+                match faults::describe_repeated_outage(&self.run.overview, outage, self.end) {
                     Some(clause) => return Sentence { clause, ..Sentence::default() },
                     None => clause,
                 }

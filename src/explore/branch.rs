@@ -108,7 +108,7 @@ pub fn branch(
     }
 
     let scenario = elara_run::expand(scenario, run);
-    let healed = scenario.chaos().to + Duration::from_nanos(1);
+    let healed = scenario.fault_window().to + Duration::from_nanos(1);
     if let Action::Drop { from, to, number } = action
         && healed < at
     {
@@ -341,7 +341,7 @@ impl Branch<'_> {
     /// its healing, and takes the action right after that.
     fn keep_past(&mut self) {
         self.remove_later_faults();
-        let recovery = self.scenario.chaos().to;
+        let recovery = self.scenario.fault_window().to;
         if recovery < self.at && !self.scenario.faults.is_empty() {
             let heal = Fault::Heal { target: Target::All };
             self.scenario.faults.push(ScheduledFault::new(recovery, heal));
@@ -406,7 +406,7 @@ impl Branch<'_> {
         let end = roles.fold(self.at + horizon, Ord::max);
 
         let last_moment = |end: Instant| Instant::from_nanos(end.as_nanos().saturating_sub(1));
-        let old_last_moment = last_moment(scenario.chaos().to);
+        let old_last_moment = last_moment(scenario.fault_window().to);
         scenario.duration = end.since(Instant::ZERO);
         scenario.calm = scenario.calm.min(scenario.duration);
 

@@ -297,7 +297,7 @@ fn empty_report(system: &dyn System, scenario: &Scenario, options: &SweepOptions
         scenario: scenario.name.clone(),
         scenario_digest: format!("{:016x}", Digest::of(&scenario.to_json())),
         system: scenario.subject().to_owned(),
-        without: scenario.without_also(&options.without),
+        without: scenario.patterns_off_with(&options.without),
         seeds: options.seeds,
         shard: options.shard,
         checkers: declared.collect(),

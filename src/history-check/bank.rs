@@ -27,7 +27,7 @@ pub(super) fn is_searchable(history: &[HistoryEvent]) -> bool {
 }
 
 /// The questions that a check of a bank leaves open.
-pub(super) fn left_open(
+pub(super) fn unchecked_properties(
     history: &[HistoryEvent],
     level: &Level,
     initial: Option<&Value>,

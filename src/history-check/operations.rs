@@ -9,7 +9,7 @@ use elara_base::words::operations::{noun, with_result};
 use elara_checkers::When;
 use elara_checkers::histories::session_guarantees;
 use elara_checkers::recorded::{Counterexample, HistoryVerdict, SearchOptions};
-use elara_scenario::workload::misfit;
+use elara_scenario::workload::why_level_cannot_judge;
 use elara_workloads::bank::{BANK, TOTAL, constant_total};
 use elara_workloads::key_value::has_registers;
 use elara_workloads::level::{Conditions, Level, Method};
@@ -55,7 +55,7 @@ impl Recording {
                 }
             }
         }
-        report.not_checked.extend(self.left_open(recorded, level, assumed));
+        report.not_checked.extend(self.unchecked_properties(recorded, level, assumed));
         Ok(())
     }
 
@@ -82,7 +82,9 @@ impl Recording {
             let is_other = is_of_one && event.operation.key != history[0].operation.key;
             let other =
                 is_other.then(|| format!("the level `{}` can judge only one object", level.name));
-            if let Some(problem) = other.or_else(|| misfit(level, &event.operation.function)) {
+            if let Some(problem) =
+                other.or_else(|| why_level_cannot_judge(level, &event.operation.function))
+            {
                 return Err(self.error_at(
                     origin.line,
                     format!("{problem}; `elara explain {model}` shows the other levels"),
@@ -191,7 +193,12 @@ impl Recording {
     }
 
     /// The properties that a reader might take for checked at this level, though they are not.
-    fn left_open(&self, history: &[HistoryEvent], level: &Level, assumed: &Assumed) -> Vec<String> {
+    fn unchecked_properties(
+        &self,
+        history: &[HistoryEvent],
+        level: &Level,
+        assumed: &Assumed,
+    ) -> Vec<String> {
         let mut open = Vec::new();
         let nil_reads = history.iter().filter(|event| is_nil_read(event)).count() as u64;
         if assumed.nil_is_unknown && nil_reads > 0 {
@@ -208,7 +215,7 @@ impl Recording {
                 );
             }
             _ if self.model == BANK => {
-                open.extend(bank::left_open(history, level, assumed.initial.as_ref()));
+                open.extend(bank::unchecked_properties(history, level, assumed.initial.as_ref()));
             }
             _ => {}
         }

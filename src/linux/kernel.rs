@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-use elara_base::node::ThreadPlace;
+use elara_base::node::ThreadBacktrace;
 use elara_base::node::context::Machine;
 use elara_base::node::disk::{DiskError, DiskResult, DiskTicket};
 use elara_base::node::tap::Tapped;
@@ -119,7 +119,7 @@ pub struct Kernel {
     stalls: BTreeMap<u32, Stall>,
     streams: StandardStreams,
     /// The thread that has ended the program by a crash, or by exceeding a limit.
-    culprit: Option<ThreadPlace>,
+    culprit: Option<ThreadBacktrace>,
     has_starved: bool,
     last_inode: u64,
     /// The system calls and the bytes of output since the program was last idle.

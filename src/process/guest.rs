@@ -10,7 +10,7 @@ use elara_base::node::disk::{DiskResult, DiskTicket};
 use elara_base::node::incident::{Incident, IncidentKind};
 use elara_base::node::intervention::InterventionOrder;
 use elara_base::node::note::{Note, NoteKind};
-use elara_base::node::{Detached, INITIAL_VERSION, Symptoms, ThreadPlace};
+use elara_base::node::{Detached, INITIAL_VERSION, Symptoms, ThreadBacktrace};
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::text::Text;
 use elara_base::system::THREAD_STARVED;
@@ -49,7 +49,7 @@ pub(crate) struct Guest {
     interventions: Interventions,
     has_ended: bool,
     /// Where it has crashed.
-    last_places: Vec<ThreadPlace>,
+    last_places: Vec<ThreadBacktrace>,
 }
 
 /// The result of a step.

@@ -184,7 +184,7 @@ impl Case {
         let SharedByCases { file, text, .. } = &*self.shared;
         let mut scenario = Scenario::parse_with(&[system.description()], file, text, &self.set)?;
         scenario.seed = self.seed;
-        scenario.without = scenario.without_also(&self.without);
+        scenario.without = scenario.patterns_off_with(&self.without);
         let run = hold(system, &scenario, self.budget).map_err(TestCaseError::fail)?;
 
         let mut tally = self.shared.tally();

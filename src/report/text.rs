@@ -314,7 +314,7 @@ fn tail(run: &RunReport, next: Option<&str>, style: Style) -> String {
         page.wrapped_line(&chaos::untested(&exposure));
     }
     if run.verdict != RunVerdict::Violation || is_verbose {
-        page.wrapped_field("Not checked", run.overview.left_open().unwrap_or_default());
+        page.wrapped_field("Not checked", run.overview.unchecked_property().unwrap_or_default());
     }
     // After a violation, the next command has all options of the run.
     if run.verdict != RunVerdict::Violation || is_verbose || next.is_none() {

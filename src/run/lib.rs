@@ -342,7 +342,7 @@ fn simulate<T>(
         Experiment::draw(scenario, seed)?;
     let scenario = notices::with_patient_clients(workload::with_unique_writes(scenario));
 
-    let without = scenario.without_also(&options.without);
+    let without = scenario.patterns_off_with(&options.without);
     let mut config = scenario.system.config(&without).map_err(RunError::new)?;
     config = config.with_workload(scenario.workload.kind.map_or("", |kind| kind.name));
     config = config.with_node_names(scenario.cluster.names.clone());

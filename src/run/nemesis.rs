@@ -54,11 +54,11 @@ fn scope_of(scenario: &Scenario) -> SwarmScope {
         cluster: scenario.cluster.clone(),
         system: scenario.system.description,
         servers: scenario.system.deployment.clone(),
-        window: scenario.chaos(),
+        window: scenario.fault_window(),
         // The timeout of patient clients depends on the duration.
         allows_overtime: environment::may_randomize(scenario, "duration")
             && !has_patient_clients(scenario),
-        is_as_stated: true,
+        keeps_settings: true,
         stated: Vec::new(),
     }
 }
@@ -81,7 +81,7 @@ impl Experiment {
         }
 
         let scenario = &mut experiment.scenario;
-        let end = scenario.chaos().to;
+        let end = scenario.fault_window().to;
         swizzle::expand(&mut scenario.faults, seed, &scenario.cluster, end);
         if let Some(deployment) = &mut scenario.system.deployment {
             deployment.drawn.clear();
@@ -104,7 +104,7 @@ impl Experiment {
             self.possible_kinds.push(generator.fault.kind());
         }
 
-        let faults = nemesis::draw(seed, &generators, scenario.chaos());
+        let faults = nemesis::draw(seed, &generators, scenario.fault_window());
         let mut faults = faults.map_err(|error| RunError::new(error.to_string()))?;
 
         // Faults that are due before their role is bound would wait, and then all begin at once.
@@ -251,7 +251,7 @@ fn swarm_of(scenario: &Scenario, entries: &[SwarmEntry], seed: u64) -> Result<Sw
     }
 
     let mut scope = scope_of(scenario);
-    scope.is_as_stated = size::is_whole(scenario, seed);
+    scope.keeps_settings = size::is_whole(scenario, seed);
     let mut kinds = if entries.is_empty() { vec![DEFAULT_KINDS] } else { Vec::new() };
     for entry in entries {
         match entry {

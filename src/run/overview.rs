@@ -250,7 +250,7 @@ fn overview(context: &RunContext<'_>, outcome: &mut Outcome) -> Overview {
     levels.retain(|level| !scenario.checks.removes(&level.property));
 
     // The last action is shown until the healing, unless it has come after that.
-    let healing = scenario.chaos().to;
+    let healing = scenario.fault_window().to;
     let has_later_action = scenario.branches.iter().any(|at| *at >= healing);
     let end = if has_later_action { outcome.end } else { outcome.end.min(healing) };
     let actions = || scenario.branches.iter().copied().filter(|at| *at < end);

@@ -24,7 +24,7 @@ pub use elara_base::node::incident::{Incident, IncidentKind};
 pub use elara_base::node::note::{Note, NoteKind};
 pub use elara_base::node::state::{ShownState, StoredKey, StoredVersion};
 pub use elara_base::node::unsynced::{ChangeKind, LostPart};
-pub use elara_base::node::{Reply, StackFrame, Symptoms, ThreadPlace};
+pub use elara_base::node::{Reply, StackFrame, Symptoms, ThreadBacktrace};
 use elara_base::primitives::ids::{ClientId, LogIndex, NodeId};
 use elara_base::primitives::sorted::SortedMap;
 use elara_base::primitives::time::Instant;
@@ -63,7 +63,7 @@ use serde::{Deserialize, Serialize};
 pub use crate::exposure::Exposure;
 pub use crate::notices::NoticeReport;
 use crate::programs::RunInputs;
-pub use crate::stop::{Busy, Deed, EarlyStop, StopCause};
+pub use crate::stop::{Busy, BusyAction, EarlyStop, StopCause};
 use crate::variations::VariationReport;
 pub use crate::verdict::{NO_UPDATE, NOTHING_CHECKED};
 

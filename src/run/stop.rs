@@ -33,7 +33,7 @@ pub struct Busy {
     /// The name of the node or client.
     pub who: String,
     /// Its action.
-    pub did: Deed,
+    pub did: BusyAction,
     /// How often.
     pub times: u64,
 }
@@ -41,7 +41,7 @@ pub struct Busy {
 /// An action of a node or a client.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
-pub enum Deed {
+pub enum BusyAction {
     /// It sent a message.
     Send {
         /// The type of the message.
@@ -60,11 +60,14 @@ impl EarlyStop {
         let cutoff = outcome.cutoff.as_ref()?;
         let with_names = |(activity, times): &(RepeatedAction, u64)| {
             let (who, did) = match activity {
-                &RepeatedAction::Sent { from, to, kind } => {
-                    (from, Deed::Send { kind: kind.to_owned(), to: overview.endpoint_name(to) })
+                &RepeatedAction::Sent { from, to, kind } => (
+                    from,
+                    BusyAction::Send { kind: kind.to_owned(), to: overview.endpoint_name(to) },
+                ),
+                RepeatedAction::Timer { node, name } => {
+                    ((*node).into(), BusyAction::Timer(name.clone()))
                 }
-                RepeatedAction::Timer { node, name } => ((*node).into(), Deed::Timer(name.clone())),
-                &RepeatedAction::Disk { node } => (node.into(), Deed::Disk),
+                &RepeatedAction::Disk { node } => (node.into(), BusyAction::Disk),
             };
             Busy { who: overview.endpoint_name(who), did, times: *times }
         };
@@ -109,9 +112,9 @@ impl fmt::Display for Busy {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let who = &self.who;
         match &self.did {
-            Deed::Send { kind, to } => write!(f, "{who} sent `{kind}` to {to}")?,
-            Deed::Timer(name) => write!(f, "the timer `{name}` of {who} fired")?,
-            Deed::Disk => write!(f, "{who} used its disk")?,
+            BusyAction::Send { kind, to } => write!(f, "{who} sent `{kind}` to {to}")?,
+            BusyAction::Timer(name) => write!(f, "the timer `{name}` of {who} fired")?,
+            BusyAction::Disk => write!(f, "{who} used its disk")?,
         }
         match self.times {
             1 => f.write_str(" once"),

@@ -263,7 +263,7 @@ impl Warnings {
     }
 
     fn check_scheduled_faults(&mut self, scenario: &Scenario) {
-        let end = scenario.chaos().to;
+        let end = scenario.fault_window().to;
         let cluster = &scenario.cluster;
         // A region includes its clients.
         let is_alone = cluster.size() == 1

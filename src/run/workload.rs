@@ -33,7 +33,7 @@ impl Overview {
     /// A property that a reader might take for checked, though the workload's level leaves it out.
     #[must_use]
     #[doc(hidden)]
-    pub fn left_open(&self) -> Option<&'static str> {
+    pub fn unchecked_property(&self) -> Option<&'static str> {
         (self.workload == Some(BANK) && !self.levels.iter().any(Level::is_search)).then_some(
             "whether each transfer took effect; `--set workload.consistency=linearizable` checks \
              that",

@@ -336,7 +336,7 @@ impl Scenario {
     /// The patterns that the scenario switches off, followed by those in `extra`.
     #[must_use]
     #[doc(hidden)]
-    pub fn without_also(&self, extra: &[String]) -> Vec<String> {
+    pub fn patterns_off_with(&self, extra: &[String]) -> Vec<String> {
         let mut without = self.without.clone();
         without.extend(extra.iter().filter(|name| !self.without.contains(name)).cloned());
         without
@@ -352,7 +352,7 @@ impl Scenario {
     /// The time window in which random faults begin.
     #[must_use]
     #[doc(hidden)]
-    pub fn chaos(&self) -> FaultWindow {
+    pub fn fault_window(&self) -> FaultWindow {
         FaultWindow { from: Instant::ZERO + self.calm, to: Instant::ZERO + self.duration }
     }
 }

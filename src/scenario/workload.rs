@@ -25,7 +25,7 @@ use crate::target::REGION;
 use crate::values::{count32, integer, range};
 pub(crate) use crate::workload::kind::read_kind;
 use crate::workload::kind::{CONSISTENCY, KIND};
-pub use crate::workload::kind::{assumes_a_model, level_name, level_named, misfit};
+pub use crate::workload::kind::{assumes_a_model, level_name, level_named, why_level_cannot_judge};
 
 impl Named for Routing {
     const TYPE_NAME: &'static str = "routing";

@@ -63,7 +63,7 @@ impl Simulation {
     pub fn first_disks_at(mut self, time: Instant) -> Vec<FirstDisk> {
         self.run_to(time, &mut |_| {});
         self.drop_nodes();
-        self.machines.iter_mut().map(|machine| machine.disk.take_as_first(time)).collect()
+        self.machines.iter_mut().map(|machine| machine.disk.take_image(time)).collect()
     }
 
     /// Gives the first nodes these disks, at the start and after each wipe.

@@ -18,7 +18,7 @@ use crate::node::{INITIAL_VERSION, Node, Reply, ReplyToken};
 use crate::primitives::ids::{Generation, GroupId, NodeId};
 use crate::primitives::random::Stream;
 use crate::primitives::text::Text;
-use crate::primitives::time::{ClockLine, LocalTime, WallReading};
+use crate::primitives::time::{LinearClock, LocalTime, WallReading};
 
 /// The common methods of [`Context`] and [`Machine`]. They are methods of both (without `Deref`),
 /// so that `ctx.reply(token, answer(ctx.now()))` compiles.
@@ -266,7 +266,7 @@ pub struct Machine<'a> {
     pub(super) node: NodeId,
     pub(super) nodes: u32,
     pub(super) group: GroupId,
-    pub(super) clock: &'a ClockLine,
+    pub(super) clock: &'a LinearClock,
     pub(super) random: &'a mut Stream,
     pub(super) disk: &'a mut dyn DiskDriver,
     pub(super) effects: &'a mut Effects,
@@ -283,7 +283,7 @@ pub struct MachineParts<'a> {
     /// The number of declared nodes.
     pub nodes: u32,
     /// Its clocks.
-    pub clock: &'a ClockLine,
+    pub clock: &'a LinearClock,
     /// Its random stream.
     pub random: &'a mut Stream,
     /// Its disk.
@@ -328,7 +328,7 @@ impl<'a> Machine<'a> {
     #[must_use]
     #[doc(hidden)]
     pub fn alone(
-        clock: &'a ClockLine,
+        clock: &'a LinearClock,
         random: &'a mut Stream,
         disk: &'a mut dyn DiskDriver,
         effects: &'a mut Effects,

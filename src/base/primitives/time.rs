@@ -136,7 +136,7 @@ pub struct WallReading {
 ///
 /// Invariant: `rate` is positive, so the monotonic clock never goes back.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ClockLine {
+pub struct LinearClock {
     /// The start of the line, in true time.
     pub origin: Instant,
     /// The monotonic clock's reading at the start.
@@ -154,7 +154,7 @@ pub struct ClockLine {
 /// The rate of a correct clock: local nanoseconds per 10^9 true ones.
 pub const RATE_TRUE: u64 = 1_000_000_000;
 
-impl Default for ClockLine {
+impl Default for LinearClock {
     fn default() -> Self {
         Self {
             origin: Instant::ZERO,
@@ -167,7 +167,7 @@ impl Default for ClockLine {
     }
 }
 
-impl ClockLine {
+impl LinearClock {
     /// The nanoseconds that this clock counts from the start of the line to true time `at`.
     fn elapsed(&self, at: Instant) -> u64 {
         let nanos = at.0 - self.origin.0;
@@ -228,7 +228,7 @@ mod tests {
     #[test]
     fn a_fast_clock_counts_more_and_its_timers_fire_early() {
         // 100 ppm fast: 1 s of true time is 1.0001 s of local time.
-        let line = ClockLine { rate: RATE_TRUE + 100_000, ..ClockLine::default() };
+        let line = LinearClock { rate: RATE_TRUE + 100_000, ..LinearClock::default() };
         let second = Instant::ZERO + Duration::from_secs(1);
         assert_eq!(line.local(second).as_nanos(), 1_000_100_000);
         assert_eq!(line.true_span(Duration::from_micros(1_000_100)), Duration::from_secs(1));
@@ -236,7 +236,7 @@ mod tests {
 
     #[test]
     fn a_wall_reading_is_an_interval() {
-        let line = ClockLine { wall: WallTime(-5), bound: 10, ..ClockLine::default() };
+        let line = LinearClock { wall: WallTime(-5), bound: 10, ..LinearClock::default() };
         let reading = line.wall(Instant::from_nanos(100));
         assert_eq!(reading.earliest, WallTime(85));
         assert_eq!(reading.time, WallTime(95));
@@ -246,7 +246,7 @@ mod tests {
     #[test]
     fn a_growing_bound_covers_the_drift_that_it_allows() {
         // 50 ppm for 20 s is 1 ms.
-        let line = ClockLine { bound: 10, bound_growth: 50_000, ..ClockLine::default() };
+        let line = LinearClock { bound: 10, bound_growth: 50_000, ..LinearClock::default() };
         assert_eq!(line.bound_at(Instant::from_nanos(20_000_000_000)), 10 + 1_000_000);
     }
 

@@ -6,7 +6,7 @@ use serde_json::Value as Json;
 
 /// How likely a line is to explain why a program has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Gravity {
+pub enum LogSeverity {
     /// It is part of a stack trace, or only says that the server ends.
     Noise,
     /// It has no sign of a problem.
@@ -21,11 +21,11 @@ pub enum Gravity {
     Bug,
 }
 
-/// The substrings that show each gravity. The first row with a match counts. Some words lack their
+/// The substrings that show each severity. The first row with a match counts. Some words lack their
 /// first letter, so that they match with and without a capital.
-const SIGNS: [(Gravity, &[&str]); 5] = [
+const SIGNS: [(LogSeverity, &[&str]); 5] = [
     (
-        Gravity::Noise,
+        LogSeverity::Noise,
         &[
             "Exiting JVM",
             "shutting down",
@@ -37,7 +37,7 @@ const SIGNS: [(Gravity, &[&str]); 5] = [
     ),
     // These errors only pass on an earlier one: a part of the server has not started.
     (
-        Gravity::Complaint,
+        LogSeverity::Complaint,
         &[
             "initialization aborted",
             "init function returned",
@@ -45,13 +45,13 @@ const SIGNS: [(Gravity, &[&str]); 5] = [
             "unsupported storage engine",
         ],
     ),
-    (Gravity::Fatal, &["FATAL", "Fatal", "fatal", "[FTL]", "CRITICAL", " C | ", r#""s":"F""#]),
+    (LogSeverity::Fatal, &["FATAL", "Fatal", "fatal", "[FTL]", "CRITICAL", " C | ", r#""s":"F""#]),
     (
-        Gravity::Error,
+        LogSeverity::Error,
         &["ERROR", "Error", "\"error\"", "error:", "[ERR]", "Exception", " E | ", r#""s":"E""#],
     ),
     (
-        Gravity::Complaint,
+        LogSeverity::Complaint,
         &[
             "error",
             "annot",
@@ -76,21 +76,25 @@ const EMPTY_WORDS: [&str; 9] =
 /// The number of bytes at the start of a line in which its time is looked for.
 const PREFIX_MAX: usize = 60;
 
-/// The gravity of a line, by its words. It is never [`Gravity::Bug`].
+/// The severity of a line, by its words. It is never [`LogSeverity::Bug`].
 #[must_use]
-pub fn gravity(line: &str) -> Gravity {
+pub fn severity(line: &str) -> LogSeverity {
     // Stack traces are indented, but so are the whole logs of some servers.
     let has_level =
         ["[", "ERROR", "FATAL"].iter().any(|level| line.trim_start().starts_with(level));
     let is_continuation =
         line.starts_with(char::is_whitespace) && !has_level && time_position(line).is_none();
     if is_continuation || !line.contains(char::is_alphabetic) {
-        return Gravity::Noise;
+        return LogSeverity::Noise;
     }
 
     let row = SIGNS.iter().find(|(_, signs)| signs.iter().any(|sign| line.contains(sign)));
-    let gravity = row.map_or(Gravity::Plain, |(gravity, _)| *gravity);
-    if gravity > Gravity::Plain && gives_no_reason(line) { Gravity::Noise } else { gravity }
+    let severity = row.map_or(LogSeverity::Plain, |(severity, _)| *severity);
+    if severity > LogSeverity::Plain && gives_no_reason(line) {
+        LogSeverity::Noise
+    } else {
+        severity
+    }
 }
 
 /// Whether the message of a line has only [`EMPTY_WORDS`], such as "Fatal error, exiting".
@@ -207,7 +211,7 @@ mod tests {
             "Bye",
             "ERROR Exiting JVM with code 1",
         ];
-        assert!(lines.map(gravity).is_sorted_by(|one, next| one > next));
+        assert!(lines.map(severity).is_sorted_by(|one, next| one > next));
     }
 
     #[test]
@@ -217,7 +221,8 @@ mod tests {
             "Unknown/unsupported storage engine: InnoDB",
             "Aborting",
         ];
-        let gravities = lines.map(|line| gravity(&format!("2026-01-01 00:00:01 0 [ERROR] {line}")));
-        assert_eq!(gravities, [Gravity::Error, Gravity::Complaint, Gravity::Noise]);
+        let severities =
+            lines.map(|line| severity(&format!("2026-01-01 00:00:01 0 [ERROR] {line}")));
+        assert_eq!(severities, [LogSeverity::Error, LogSeverity::Complaint, LogSeverity::Noise]);
     }
 }

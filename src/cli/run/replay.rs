@@ -183,7 +183,7 @@ fn replay_job<'a>(
     let ReplayArguments { without, set, output, .. } = arguments;
     let (mut scenario, system) = program.load_scenario(name, set)?;
     let seed = arguments.seed.unwrap_or(scenario.seed);
-    let off = scenario.without_also(without);
+    let off = scenario.patterns_off_with(without);
     if seed != scenario.seed || off != scenario.without {
         scenario = Scenario { seed, without: off, failure: None, ..scenario };
         scenario.lesson.iter_mut().for_each(Lesson::drop_captions);

@@ -64,7 +64,7 @@ pub fn crash_test(commands: &Commands, options: &CrashOptions<'_>) -> Result<Cra
                 shard: None,
                 watch: &|_| {},
                 budget: 0,
-                goes_on: false,
+                runs_until_stopped: false,
                 known: &[],
                 ..*options
             };

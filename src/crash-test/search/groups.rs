@@ -216,9 +216,9 @@ impl Tally<'_> {
         &mut self,
         add_places: &(dyn Fn(&mut Explained) + Sync),
     ) -> Vec<FailureGroup> {
-        let (groups, CrashOptions { pool, stop, known, goes_on, .. }) =
+        let (groups, CrashOptions { pool, stop, known, runs_until_stopped, .. }) =
             (&self.groups, *self.options);
-        let has_time = goes_on && !self.was_stopped || !stop();
+        let has_time = runs_until_stopped && !self.was_stopped || !stop();
         let work = |index: u64| {
             let mut group = groups[index as usize].clone();
             // A pattern may name a place.

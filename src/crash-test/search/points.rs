@@ -60,9 +60,9 @@ impl Tally<'_> {
 
     /// Tests ever more states, until one fails, none is left, or the time is over.
     pub(super) fn go_on(&mut self, subject: &dyn Subject, explain: Explain<'_>) {
-        let CrashOptions { goes_on, stop, known, .. } = *self.options;
+        let CrashOptions { runs_until_stopped, stop, known, .. } = *self.options;
         // Whether a pattern matches is only settled at the end, with the places in the source.
-        while goes_on
+        while runs_until_stopped
             && !self.was_stopped
             && !stop()
             && (!known.is_empty() || self.groups.iter().all(|it| it.known.is_some()))

@@ -6,7 +6,7 @@ use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::printable::excerpt;
 use elara_base::primitives::sorted::{SortedMap, SortedSet};
 use elara_base::primitives::time::Instant;
-use elara_base::words::log_lines::{Gravity, gravity, masked, message};
+use elara_base::words::log_lines::{LogSeverity, masked, message, severity};
 use elara_run::report::{
     Claim, Event, Evidence, Fact, HALF_OPEN, Interest, Membership, Note, NoteKind, Observation,
     Ownership, Severity, TracedOperation, ViolationKind, ViolationReport,
@@ -26,7 +26,7 @@ const LINES_MAX: usize = 2_000;
 pub(super) struct LoggedComplaint<'a> {
     pub event: &'a Event,
     pub text: &'a str,
-    gravity: Gravity,
+    severity: LogSeverity,
 }
 
 /// The note of an event, if it has words.
@@ -188,8 +188,8 @@ impl<'a> Selection<'a> {
         let mut complaints = Vec::new();
         for (event, note) in self.log_lines().take_while(|(event, _)| event.number <= self.last) {
             let text = &*note.text;
-            let gravity = gravity(text);
-            if gravity <= Gravity::Plain {
+            let severity = severity(text);
+            if severity <= LogSeverity::Plain {
                 continue;
             }
 
@@ -197,7 +197,7 @@ impl<'a> Selection<'a> {
             if event.at < healthy_until {
                 healthy.insert(form);
             } else if !healthy.contains(&form) {
-                complaints.push(LoggedComplaint { event, text, gravity });
+                complaints.push(LoggedComplaint { event, text, severity });
             }
         }
         complaints
@@ -207,7 +207,7 @@ impl<'a> Selection<'a> {
         self.notes().filter(|(_, note)| note.kind == NoteKind::Log)
     }
 
-    /// Picks the gravest complaint. If work is left undone, also the last line about it, or else
+    /// Picks the most_severe complaint. If work is left undone, also the last line about it, or else
     /// the last words of the servers that should have done it.
     pub(super) fn pick_log_lines(
         &mut self,
@@ -225,8 +225,9 @@ impl<'a> Selection<'a> {
         let in_time = complaints
             .iter()
             .filter(|line| is_unanswered || self.period.contains(&line.event.number));
-        let gravest = in_time.min_by_key(|line| (line.event.node.is_none(), Reverse(line.gravity)));
-        self.pick(gravest.map(|line| line.event), Linked);
+        let most_severe =
+            in_time.min_by_key(|line| (line.event.node.is_none(), Reverse(line.severity)));
+        self.pick(most_severe.map(|line| line.event), Linked);
 
         let is_undone = violation.severity() == Severity::WrongAnswer
             && violation.found.kind != ViolationKind::Safety;
@@ -301,7 +302,7 @@ impl<'a> Selection<'a> {
     /// The last line of a server, unless it has logged the same during the set-up.
     fn last_line(&self, server: NodeId) -> Option<&'a Event> {
         let own = || self.log_lines().filter(|(line, _)| line.node == Some(server));
-        let (last, note) = own().rfind(|(_, note)| gravity(&note.text) > Gravity::Noise)?;
+        let (last, note) = own().rfind(|(_, note)| severity(&note.text) > LogSeverity::Noise)?;
         let mut early = own().take_while(|(line, _)| Some(line.at) <= self.run.overview.setup_end);
         early.all(|(_, other)| message(&other.text) != message(&note.text)).then_some(last)
     }

@@ -65,7 +65,7 @@ pub(super) fn fix_roles(shrinker: &mut Shrinker<'_>) {
         let binding = overview.roles.iter().find(|binding| binding.index == role);
         let bound = binding.map(|binding| (overview.scenario_time(binding.at), &binding.nodes));
 
-        let end = scenario.chaos().to;
+        let end = scenario.fault_window().to;
         scenario.faults.retain_mut(|fault| {
             if let Some((at, nodes)) = bound
                 && at < end
@@ -114,11 +114,11 @@ pub(super) fn script(shrinker: &Shrinker<'_>) -> Vec<ScriptedOperation> {
             invoked.filter_map(|(_, event)| ScriptedOperation::of(event, to(event.client.0)));
         let time = |at| shrinker.report().overview.scenario_time(at);
         let entries = entries.map(|entry| ScriptedOperation { at: time(entry.at), ..entry });
-        return entries.filter(|entry| entry.at < best.chaos().to).collect();
+        return entries.filter(|entry| entry.at < best.fault_window().to).collect();
     }
 
     let Some(report) = shrinker.runner.run_with_trace(&shrinker.best) else { return Vec::new() };
-    script_from_trace(&report.recording.trace, client_count(best), best.chaos().to)
+    script_from_trace(&report.recording.trace, client_count(best), best.fault_window().to)
 }
 
 /// Makes the fates of the important messages explicit, if they are still random. Returns whether it

@@ -118,7 +118,7 @@ impl FaultOrigins {
 /// The ways in which a fault of this scenario is harsher than it was.
 fn changes(old: &ScheduledFault, new: &ScheduledFault, scenario: &Scenario) -> Vec<&'static str> {
     let restart = |scheduled: &ScheduledFault| *scheduled.fault.clone().restart_mut()?;
-    let time_left = scenario.chaos().to.since(new.at);
+    let time_left = scenario.fault_window().to.since(new.at);
     let would_restart = restart(old).is_some_and(|delay| delay.tenth_percentile() < time_left);
     let would_end = old.lasts.is_some_and(|lasts| lasts < time_left);
 

@@ -4,7 +4,7 @@
 use std::cell::RefCell;
 
 use elara_base::node::context::Disk;
-use elara_base::node::{Detached, StackFrame, ThreadPlace};
+use elara_base::node::{Detached, StackFrame, ThreadBacktrace};
 use nix::libc;
 
 use crate::call::Call;
@@ -48,7 +48,7 @@ impl Kernel {
     /// The places of the program's oldest threads. If it has ended: that of the thread which is to
     /// blame, if one is.
     #[must_use]
-    pub fn places(&self) -> Vec<ThreadPlace> {
+    pub fn places(&self) -> Vec<ThreadBacktrace> {
         if self.end.is_some() {
             return self.culprit.iter().cloned().collect();
         }
@@ -96,10 +96,10 @@ impl Kernel {
         }
     }
 
-    pub(super) fn place(&self, tid: Pid, state: &str) -> ThreadPlace {
+    pub(super) fn place(&self, tid: Pid, state: &str) -> ThreadBacktrace {
         let thread = self.thread(tid);
         let name = thread.name.escape_ascii();
         let state = format!("thread {tid} ({name}) {state}");
-        ThreadPlace { state, backtrace: thread.tracee.backtrace(FRAMES_MAX.0) }
+        ThreadBacktrace { state, backtrace: thread.tracee.backtrace(FRAMES_MAX.0) }
     }
 }

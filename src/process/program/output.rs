@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use elara_base::node::Reply;
 use elara_base::words::count_of;
-use elara_base::words::log_lines::{Gravity, gravity};
+use elara_base::words::log_lines::{LogSeverity, severity};
 
 use crate::protocol::excerpt;
 
@@ -82,9 +82,10 @@ impl Output {
             return lines[start..].iter().take(SHOWN_MAX).map(|line| excerpt(line)).collect();
         }
         let (earlier, last) = lines.split_at(lines.len().saturating_sub(SHOWN_MAX));
-        let shown = last.iter().map(|line| gravity(line)).fold(Gravity::Plain, Gravity::max);
+        let shown =
+            last.iter().map(|line| severity(line)).fold(LogSeverity::Plain, LogSeverity::max);
         let graver =
-            earlier.iter().max_by_key(|line| gravity(line)).filter(|it| gravity(it) > shown);
+            earlier.iter().max_by_key(|line| severity(line)).filter(|it| severity(it) > shown);
         let graver = graver.into_iter().flat_map(|line| [line, &"..."]);
         graver.chain(last).map(|line| excerpt(line)).collect()
     }

@@ -12,7 +12,7 @@ use elara_base::primitives::ids::{Generation, GroupId};
 use elara_base::primitives::names::interned;
 use elara_base::primitives::time::LocalTime;
 use elara_base::system::deployment::{GROUP_CAPTURE, LogMeaning, Readiness, ServerKind};
-use elara_base::words::log_lines::{Gravity, gravity, masked, message};
+use elara_base::words::log_lines::{LogSeverity, masked, message, severity};
 use regex_lite::Regex;
 
 use crate::protocol::excerpt;
@@ -29,8 +29,8 @@ pub(super) struct Log {
     ready: Option<Regex>,
     /// The name of the group of its kind.
     group: String,
-    /// The last of its gravest recent lines.
-    error: Option<(Gravity, LocalTime, String)>,
+    /// The last of its most_severe recent lines.
+    error: Option<(LogSeverity, LocalTime, String)>,
     pub is_ready: bool,
     pub has_led: bool,
 }
@@ -73,10 +73,10 @@ impl Log {
             let bug = bugs::find(line, lines.get(index + 1).map(String::as_str))
                 .or_else(|| self.means(&LogMeaning::Violation, line).then(|| message(line)));
             let Some(text) = bug else {
-                self.add_error(gravity(line), line, machine.now());
+                self.add_error(severity(line), line, machine.now());
                 continue;
             };
-            self.add_error(Gravity::Bug, &text, machine.now());
+            self.add_error(LogSeverity::Bug, &text, machine.now());
             if !self.means(&LogMeaning::Ignore, line) && !self.means(&LogMeaning::Ignore, &text) {
                 first = first.or(Some(text));
             }
@@ -118,19 +118,19 @@ impl Log {
 
     /// Of several signs of one bug, the first is the cause. Of other errors, the last is the one
     /// that the server gives up at.
-    fn add_error(&mut self, gravity: Gravity, line: &str, now: LocalTime) {
-        let stays = |(known, at, _): &(Gravity, LocalTime, String)| {
-            now <= *at + AGE_MAX && (*known > gravity || *known == Gravity::Bug)
+    fn add_error(&mut self, severity: LogSeverity, line: &str, now: LocalTime) {
+        let stays = |(known, at, _): &(LogSeverity, LocalTime, String)| {
+            now <= *at + AGE_MAX && (*known > severity || *known == LogSeverity::Bug)
         };
-        if gravity > Gravity::Noise && !self.error.as_ref().is_some_and(stays) {
-            self.error = Some((gravity, now, line.to_owned()));
+        if severity > LogSeverity::Noise && !self.error.as_ref().is_some_and(stays) {
+            self.error = Some((severity, now, line.to_owned()));
         }
     }
 
     /// The line that is most likely to explain an end `now`, and whether it has the form of a bug.
     pub fn last_error(&self, now: LocalTime, is_deliberate: bool) -> Option<(String, bool)> {
-        let (gravity, at, line) = self.error.as_ref().filter(|(_, at, _)| now <= *at + AGE_MAX)?;
-        let is_bug = *gravity == Gravity::Bug;
+        let (severity, at, line) = self.error.as_ref().filter(|(_, at, _)| now <= *at + AGE_MAX)?;
+        let is_bug = *severity == LogSeverity::Bug;
         (!is_bug || is_deliberate || now <= *at + DYING_MAX).then(|| (message(line), is_bug))
     }
 }

@@ -48,8 +48,9 @@ impl<'a> Beliefs<'a> {
         Some(match &event.fact {
             Fact::Note(note) => {
                 let NoteKind::Knows(source) = note.kind else { return None };
-                let is_news = self.initial.get(&source).is_some_and(|initial| note.text != initial);
-                (Topic::NewsOf(source), is_news.then(|| words.resolve(&note.text)))
+                let has_changed =
+                    self.initial.get(&source).is_some_and(|initial| note.text != initial);
+                (Topic::NewsOf(source), has_changed.then(|| words.resolve(&note.text)))
             }
             Fact::Claimed(Claim::Membership(Membership::Viewed { leader, .. })) => {
                 (Topic::Leader, Some(format!("leader: {}", words.node(*leader))))

@@ -2,7 +2,9 @@
 //! measurements.
 
 use elara_base::words::join_list;
-use elara_run::report::{NodeSymptoms, RunReport, RunVerdict, StackFrame, Symptoms, ThreadPlace};
+use elara_run::report::{
+    NodeSymptoms, RunReport, RunVerdict, StackFrame, Symptoms, ThreadBacktrace,
+};
 
 use crate::text::{Page, span};
 
@@ -46,7 +48,7 @@ pub(super) fn symptoms(run: &RunReport, is_verbose: bool, page: &mut Page) {
         }
         page.wrapped_line(hint);
         let threads = if run.verdict == RunVerdict::Ok && !is_verbose { &[] } else { &threads[..] };
-        for ThreadPlace { state, backtrace } in threads {
+        for ThreadBacktrace { state, backtrace } in threads {
             page.line(state);
             for frame in backtrace {
                 page.line(&frame_line(frame));

@@ -90,7 +90,7 @@ pub fn level_name(level: &Level) -> String {
 
 /// Why a level cannot judge calls of this function, if it cannot.
 #[must_use]
-pub fn misfit(level: &Level, function: &str) -> Option<String> {
+pub fn why_level_cannot_judge(level: &Level, function: &str) -> Option<String> {
     (!level.judges(function)).then(|| {
         let judged = join_with_and(level.functions);
         format!("the level `{}` cannot judge `{function}`, only {judged}", level.name)
@@ -156,7 +156,8 @@ impl Scenario {
 
         for name in self.workload.called_functions() {
             if let Some(function) = kind.function(name)
-                && let Some(problem) = levels.iter().find_map(|level| misfit(level, function.name))
+                && let Some(problem) =
+                    levels.iter().find_map(|level| why_level_cannot_judge(level, function.name))
             {
                 let hint = format!("leave it out of `workload.operations`, or {hint}");
                 return Err(Problem::at_key(json, "workload", problem).hint(hint));

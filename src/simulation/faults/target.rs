@@ -45,7 +45,7 @@ impl Simulation {
                 nodes.retain(|&node| self.new_version(node, upgrade).is_some());
             }
             Fault::Damage(damage) => {
-                nodes.retain(|node| self.machines[node.index()].disk.can_suffer(damage));
+                nodes.retain(|node| self.machines[node.index()].disk.has_file_to_damage(damage));
             }
             Fault::Machine { effect: MachineFault::Kernel(_), .. } => {
                 nodes.retain(|node| self.machines[node.index()].is_up);

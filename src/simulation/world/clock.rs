@@ -1,6 +1,6 @@
 //! The nodes' clocks: offset, drift, and the effects of clock faults.
 //!
-//! Between two changes, a clock is a straight line ([`ClockLine`]) from true time to the node's
+//! Between two changes, a clock is a straight line ([`LinearClock`]) from true time to the node's
 //! reading. A change starts a new line at the current reading, so a clock jumps only in a clock
 //! step or when its node starts:
 //!
@@ -27,7 +27,7 @@
 
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::random::{Purpose, Stream, scaled};
-use elara_base::primitives::time::{ClockLine, Instant, LocalTime, RATE_TRUE, WallTime, nanos};
+use elara_base::primitives::time::{Instant, LinearClock, LocalTime, RATE_TRUE, WallTime, nanos};
 
 use crate::world::cluster::Cluster;
 use crate::world::fault::ClockFault;
@@ -51,7 +51,7 @@ pub struct Clocks {
 
 #[derive(Clone, Debug)]
 struct Clock {
-    line: ClockLine,
+    line: LinearClock,
     stream: Stream,
     /// The number of times that the node has started.
     starts: u64,
@@ -88,7 +88,7 @@ impl Clocks {
     }
 
     #[inline]
-    pub fn line(&self, node: NodeId) -> &ClockLine {
+    pub fn line(&self, node: NodeId) -> &LinearClock {
         &self.clocks[node.index()].line
     }
 
@@ -175,7 +175,7 @@ impl Clocks {
             None => clock.default_bound(&options, at),
         };
 
-        clock.line = ClockLine {
+        clock.line = LinearClock {
             origin: at,
             local: clock.line.local(at),
             wall: clock.line.wall(at).time,
@@ -190,7 +190,7 @@ impl Clocks {
 impl Clock {
     fn without_error(stream: Stream) -> Self {
         Self {
-            line: ClockLine::default(),
+            line: LinearClock::default(),
             stream,
             starts: 0,
             drift_ppm: 0,
@@ -206,7 +206,7 @@ impl Clock {
         let bound = max_magnitude(options.offset).saturating_add(rounding);
 
         let since_set =
-            ClockLine { origin: self.set_at, bound, bound_growth, ..ClockLine::default() };
+            LinearClock { origin: self.set_at, bound, bound_growth, ..LinearClock::default() };
         (since_set.bound_at(at), bound_growth)
     }
 }
@@ -229,13 +229,13 @@ fn true_wall(at: Instant) -> i64 {
 
 /// The wall clock's reading on this line. `at` may be before the line starts: after a crash, a node
 /// can boot before its interrupted handler would have ended.
-fn wall_at(line: &ClockLine, at: Instant) -> i64 {
+fn wall_at(line: &LinearClock, at: Instant) -> i64 {
     if at >= line.origin {
         return line.wall(at).time.as_nanos();
     }
 
     // Go back from the line's origin by as much as a clock of this rate advances since `at`.
-    let elapsed = ClockLine { origin: at, wall: WallTime::default(), ..*line }.wall(line.origin);
+    let elapsed = LinearClock { origin: at, wall: WallTime::default(), ..*line }.wall(line.origin);
     line.wall.as_nanos() - elapsed.time.as_nanos()
 }
 
@@ -279,7 +279,7 @@ mod tests {
     #[test]
     fn clocks_are_correct_by_default() {
         let line = *perfect().line(NODE);
-        assert_eq!(line, ClockLine::default());
+        assert_eq!(line, LinearClock::default());
         assert!(perfect().is_honest(NODE, seconds(1_000)));
     }
 

@@ -274,7 +274,7 @@ impl SimulatedDisk {
 
     /// Makes the content durable and takes it, as the initial content of other disks. All
     /// operations must have ended by `now`.
-    pub(crate) fn take_as_first(&mut self, now: Instant) -> FirstDisk {
+    pub(crate) fn take_image(&mut self, now: Instant) -> FirstDisk {
         self.power_failure_with(now, &[]);
         FirstDisk(Arc::new(std::mem::take(&mut self.tree)))
     }

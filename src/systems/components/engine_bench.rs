@@ -9,7 +9,7 @@ use elara_base::node::disk::{DiskAction, DiskResult, DiskTicket};
 use elara_base::node::effects::{Effect, Effects, Outbox};
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::random::{Purpose, Stream};
-use elara_base::primitives::time::ClockLine;
+use elara_base::primitives::time::LinearClock;
 
 use crate::components::engine::{Engine, EngineContext, EngineTimer, Output};
 use crate::components::storage::ReadRetries;
@@ -42,7 +42,7 @@ pub(crate) fn on_machine<R>(disk: &mut TestDisk, handle: impl FnOnce(&mut Machin
     handle(&mut Machine::new(MachineParts {
         node: NodeId(0),
         nodes: 1,
-        clock: &ClockLine::default(),
+        clock: &LinearClock::default(),
         random: &mut Stream::new(1, Purpose::Node, 0, 0),
         disk,
         effects: &mut Effects::default(),
@@ -71,7 +71,7 @@ struct BenchMachine<E: Engine> {
 
 impl<E: Engine> BenchMachine<E> {
     fn call<R>(&mut self, handle: impl FnOnce(&mut EngineContext<'_, E>) -> R) -> R {
-        let clock = ClockLine::default();
+        let clock = LinearClock::default();
         let machine = Machine::new(MachineParts {
             node: self.node,
             nodes: self.nodes,

@@ -12,7 +12,7 @@ use elara_explore::shrink::{ShrinkError, ShrinkOptions, shrink};
 use elara_explore::summary::Stopped;
 use elara_explore::sweep::{SweepObserver, SweepOptions, sweep, sweep_with_observer};
 use elara_run::options::RunOptions;
-use elara_run::report::{Deed, RunReport, RunVerdict, StopCause};
+use elara_run::report::{BusyAction, RunReport, RunVerdict, StopCause};
 use elara_run::{run_on, run_until, systems};
 use temp_dir::TempDir;
 
@@ -132,7 +132,7 @@ fn a_timer_that_hardly_waits_is_named() {
     let [busy] = &stop.busiest[..] else { panic!("{stop}") };
     assert_eq!(
         (&*busy.who, &busy.did, busy.times),
-        ("n2", &Deed::Timer("Again".into()), stop.counted_events)
+        ("n2", &BusyAction::Timer("Again".into()), stop.counted_events)
     );
 }
 

@@ -108,7 +108,7 @@ fn a_system_of_the_book_takes_only_the_workloads_that_it_serves() {
     ] {
         let run = common::run(&with(system, workload).unwrap(), 1, &[]);
         assert!(violated(&run).is_empty());
-        assert_eq!(run.overview.left_open().is_some(), workload == "bank");
+        assert_eq!(run.overview.unchecked_property().is_some(), workload == "bank");
     }
     // It has functions of these names, with other meanings.
     let error = with("quorum-kv", "set").unwrap_err();

@@ -136,7 +136,7 @@ impl Visit {
         let next = Self::of(Scenario::parse(&path, file.as_bytes(), &[]).expect(&path), path);
         let Self { run, animation, path, .. } = &next;
         let taken = *next.scenario.branches.last().expect("it has the action");
-        assert!(taken == at || (self.scenario.chaos().to < taken && taken < at), "{path}");
+        assert!(taken == at || (self.scenario.fault_window().to < taken && taken < at), "{path}");
         let at = taken;
 
         let [before, after] = [self, &next].map(|visit| {
@@ -319,7 +319,7 @@ fn a_transaction_is_sent_with_new_values() {
 fn an_action_in_the_recovery_phase_is_taken_at_its_beginning() {
     let visit = Visit::with_pattern("scenarios/lessons/write-ahead-log.json");
     let branch = visit.branch(visit.run.final_reads_from(), &Action::PullPlug).unwrap();
-    assert_eq!(branch.branches[0].since(visit.scenario.chaos().to).as_nanos(), 1);
+    assert_eq!(branch.branches[0].since(visit.scenario.fault_window().to).as_nanos(), 1);
 }
 
 #[test]

@@ -228,13 +228,13 @@ impl Subject for Program {
 }
 
 /// Compares this many programs, and prints the figures.
-fn compare(programs: usize, goes_on: bool) {
+fn compare(programs: usize, runs_until_stopped: bool) {
     let (mut failures, mut states, mut complete, mut too_large) = ([0; 2], [0; 2], 0, 0);
     let judged = (0..).filter_map(|seed| {
         let options = CrashOptions {
             file_system: FileSystem::ALL[seed as usize % 2],
             tears_sectors: seed % 10 >= 8,
-            goes_on,
+            runs_until_stopped,
             pool: Pool::new(NonZeroUsize::MIN),
             ..CrashOptions::default()
         };
@@ -259,7 +259,7 @@ fn compare(programs: usize, goes_on: bool) {
          {too_large} too large"
     );
     assert!(100 * failures[0] >= 99 * failures[1]);
-    assert_eq!(complete == programs, goes_on);
+    assert_eq!(complete == programs, runs_until_stopped);
 }
 
 #[test]

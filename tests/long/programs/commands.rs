@@ -13,7 +13,7 @@ use elara_base::node::disk::{DiskAction, OpenMode};
 use elara_base::node::effects::{Effect, Effects};
 use elara_base::primitives::ids::NodeId;
 use elara_base::primitives::random::{Probability, Purpose, Stream};
-use elara_base::primitives::time::{ClockLine, Instant};
+use elara_base::primitives::time::{Instant, LinearClock};
 use elara_crash_test::export::export;
 use elara_process::source::place_of_disk_call;
 use elara_process::{Kernel, command};
@@ -73,7 +73,7 @@ impl Bench {
         let result = handler(&mut Machine::new(MachineParts {
             node: NodeId(0),
             nodes: 1,
-            clock: &ClockLine::default(),
+            clock: &LinearClock::default(),
             random: &mut stream(Purpose::Kernel),
             disk: &mut self.disk,
             effects,

@@ -221,7 +221,7 @@ fn cut_down(pattern: &str, (scenario, found): &(&Scenario, Failure)) -> Scenario
     let system = shipped(&scenario.system).expect("it comes with elara");
     let failing = Scenario {
         seed: found.seed,
-        without: scenario.without_also(&[pattern.to_owned()]),
+        without: scenario.patterns_off_with(&[pattern.to_owned()]),
         ..(*scenario).clone()
     };
     let violates = scenario.ablations.iter().flat_map(|pair| &pair.violates);

@@ -97,7 +97,9 @@ fn no_correct_system_is_accused_and_few_runs_are_unknown_without_a_warning() {
         // Some settings are so harsh that no update gets through. Then unknown is the right
         // verdict.
         let has_update = run.recording.history.iter().any(|event| {
-            event.at <= scenario.chaos().to && event.is_served() && !event.operation.is_read()
+            event.at <= scenario.fault_window().to
+                && event.is_served()
+                && !event.operation.is_read()
         });
         let is_idle = !has_update && run.unknown_because == [NO_UPDATE];
         match run.verdict {

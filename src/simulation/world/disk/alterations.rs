@@ -68,7 +68,7 @@ impl SimulatedDisk {
     }
 
     /// Whether there is a file that this fault can damage.
-    pub(crate) fn can_suffer(&self, damage: &FileDamage) -> bool {
+    pub(crate) fn has_file_to_damage(&self, damage: &FileDamage) -> bool {
         !self.candidates(damage).is_empty()
     }
 

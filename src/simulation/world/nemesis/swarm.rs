@@ -131,7 +131,7 @@ pub struct SwarmScope {
     pub allows_overtime: bool,
     /// Whether the run must keep the scenario's settings, because its faults, goals or coverage
     /// points depend on them. The swarm then adds only ordinary rounds.
-    pub is_as_stated: bool,
+    pub keeps_settings: bool,
     /// The faults that the scenario states in full, such as commands.
     pub stated: Vec<Fault>,
 }
@@ -331,7 +331,7 @@ impl Swarm {
     #[must_use]
     pub fn theme(&self) -> Option<Theme> {
         let is_chosen = stream_of(self.seed, "steps or times").one_in(2);
-        if !is_chosen || self.scope.is_as_stated || !self.allows_steps() {
+        if !is_chosen || self.scope.keeps_settings || !self.allows_steps() {
             return None;
         }
 

@@ -172,7 +172,7 @@ pub fn reigns(
 ) -> Option<RoundPlan> {
     let cut = choices.iter().find(|choice| choice.kind == SwarmKind::Sides)?;
     let is_possible =
-        scope.shows(Role::Leader) && scope.cluster.exposed().len() >= 3 && !scope.is_as_stated;
+        scope.shows(Role::Leader) && scope.cluster.exposed().len() >= 3 && !scope.keeps_settings;
     if !is_possible || !stream.one_in(REIGNS_ONE_IN) {
         return None;
     }

@@ -34,7 +34,7 @@ pub struct Weather {
 impl Weather {
     /// `None` if this seed leaves the network as the scenario states it.
     pub fn draw(scope: &SwarmScope, choices: &[FaultChoice], stream: &mut Stream) -> Option<Self> {
-        let is_legal = !scope.is_as_stated
+        let is_legal = !scope.keeps_settings
             && choices.iter().any(|choice| choice.kind == SwarmKind::Link)
             && !scope.system.relies_on.contains(&Assumption::BoundedDelays);
         if !is_legal || !stream.one_in(BAD_ONE_IN) {
