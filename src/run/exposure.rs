@@ -33,8 +33,8 @@ impl Exposure {
         let begun = overview.faults.iter().filter(|span| span.origin != FaultOrigin::RecoveryPhase);
         let begun = begun.map(|span| (span.fault.kind(), 1));
         for (kind, count) in possible.iter().map(|kind| (*kind, 0)).chain(begun) {
-            // The first two undo faults, and a swizzle consists of others.
-            if !matches!(kind, FaultKind::Restart | FaultKind::Heal | FaultKind::Swizzle) {
+            // These two only undo faults.
+            if !matches!(kind, FaultKind::Restart | FaultKind::Heal) {
                 *faults.entry(kind.to_string()).or_default() += count;
             }
         }

@@ -16,7 +16,7 @@ use elara_simulation::world::nemesis::swarm::theme::Theme;
 use elara_simulation::world::nemesis::swarm::{
     DEFAULT_KINDS, Swarm, SwarmObstacle, SwarmScope, obstacle,
 };
-use elara_simulation::world::nemesis::{self, Generator, HealScope, Nemesis, SwarmEntry, swizzle};
+use elara_simulation::world::nemesis::{self, Generator, HealScope, Nemesis, SwarmEntry};
 
 use crate::RunError;
 use crate::notices::has_patient_clients;
@@ -69,7 +69,7 @@ impl Experiment {
         let mut scenario = stated.clone();
         let nemesis = std::mem::take(&mut scenario.nemesis);
         if !nemesis.is_none() {
-            swizzle::assign_stream_ids(&mut scenario.faults);
+            nemesis::assign_stream_ids(&mut scenario.faults);
         }
 
         let steps = scenario.steps.clone().map(Steps::Listed);
@@ -81,8 +81,6 @@ impl Experiment {
         }
 
         let scenario = &mut experiment.scenario;
-        let end = scenario.fault_window().to;
-        swizzle::expand(&mut scenario.faults, seed, &scenario.cluster, end);
         if let Some(deployment) = &mut scenario.system.deployment {
             deployment.drawn.clear();
         }

@@ -11,13 +11,9 @@ mod table;
 use elara_base::primitives::distribution::Distribution;
 use elara_base::primitives::time::Instant;
 use elara_simulation::world::cluster::Cluster;
-use elara_simulation::world::fault::{
-    Fault, MachineFault, PowerFailure, ScheduledFault, Swizzle, Target,
-};
+use elara_simulation::world::fault::{Fault, MachineFault, PowerFailure, ScheduledFault, Target};
 
-use crate::codec::{
-    Codec, DURATION, FLAG, NUMBER, Named, ORDINAL, POSITIVE_DURATION, PROBABILITY, TIME, word,
-};
+use crate::codec::{Codec, DURATION, FLAG, NUMBER, ORDINAL, POSITIVE_DURATION, PROBABILITY, TIME};
 use crate::distribution::DISTRIBUTION;
 use crate::error::{Decoded, Problem};
 use crate::fault::details::{
@@ -62,12 +58,6 @@ pub(crate) enum Timing {
     Generated,
 }
 
-impl Named for Swizzle {
-    const TYPE_NAME: &'static str = "kind of swizzle";
-    const NAMES: &'static [(&'static str, Self)] =
-        &[("cut", Self::Cut), ("pause", Self::Pause), ("crash", Self::Crash)];
-}
-
 /// The keys of each kind of fault. The first one is its name.
 pub(super) fn fault_keys(fault: &mut Fault, keys: &mut Keys<'_>) {
     let name = fault.kind().name();
@@ -106,7 +96,6 @@ pub(super) fn fault_keys(fault: &mut Fault, keys: &mut Keys<'_>) {
             restart_key(&mut damage.restart, keys);
         }
         Fault::Administer { server, command } => administer_keys(server, command, keys),
-        Fault::Swizzle { mode } => keys.key(name, "how the nodes fail").required(mode, word()),
         Fault::Machine { target, effect } => match effect {
             MachineFault::Pause => {
                 keys.key(name, "the nodes to pause").required(target, FAULT_TARGET);

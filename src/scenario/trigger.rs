@@ -231,10 +231,6 @@ pub fn check(
         let hint = "add one, such as \"upon\": \"commit\", or name another target";
         return Err(Problem::at(json, problem).hint(hint));
     }
-    if trigger.is_some() && matches!(fault, Fault::Swizzle { .. }) {
-        let problem = "a swizzle is many faults at different times and cannot wait for a trigger";
-        return Err(Problem::at(json, problem).hint("leave `upon` out"));
-    }
     Ok(())
 }
 

@@ -297,7 +297,6 @@ impl Simulation {
             Fault::Machine { effect, .. } => {
                 self.begin_machine_fault(fault_id, effect, nodes, stream);
             }
-            Fault::Swizzle { .. } => unreachable!("swizzles are expanded before the run"),
             Fault::Reconfigure { .. } => self.reconfigure(fault_id, nodes),
             Fault::Administer { command, .. } => self.administer(fault_id, command, nodes[0]),
             Fault::Heal { target } => match target {
@@ -347,8 +346,7 @@ impl Simulation {
             }
             Fault::Reconfigure { .. } if lasts.is_some() => self.give_up_request(fault_id),
             Fault::Administer { .. } if lasts.is_some() => self.give_up_command(fault_id),
-            Fault::Swizzle { .. }
-            | Fault::Administer { .. }
+            Fault::Administer { .. }
             | Fault::Restart { .. }
             | Fault::Reconfigure { .. }
             | Fault::Heal { .. } => {}

@@ -91,7 +91,6 @@ use crate::recovery::Recovery;
 use crate::states::StateRecorder;
 use crate::world::clock::Clocks;
 use crate::world::fault::EventFilter;
-use crate::world::nemesis::swizzle;
 use crate::world::network::Network;
 
 /// An event in the queue. It is small and `Copy`: payloads wait in [`Packets`].
@@ -203,14 +202,7 @@ impl Simulation {
 
     /// Creates a cluster whose processes `host` runs.
     #[must_use]
-    pub fn with_host(
-        mut options: SimulationOptions,
-        host: Box<dyn Host>,
-        checkers: Checkers,
-    ) -> Self {
-        let end = Instant::ZERO + options.duration;
-        swizzle::expand(&mut options.faults, options.seed, &options.cluster, end);
-
+    pub fn with_host(options: SimulationOptions, host: Box<dyn Host>, checkers: Checkers) -> Self {
         let cluster = &options.cluster;
         let seed = options.seed;
         Self {

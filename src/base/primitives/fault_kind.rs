@@ -40,8 +40,6 @@ pub enum FaultKind {
     ResetConnections,
     /// A command runs on a server's machine.
     Execute,
-    /// Half of the nodes fail one after the other. The trace shows the single faults instead.
-    Swizzle,
     /// Handlers take more processor time.
     SlowCpu,
     /// A fault point in the code of a node fires.
@@ -82,7 +80,6 @@ impl FaultKind {
             Self::PauseThread => "pause-thread",
             Self::ResetConnections => "reset-connections",
             Self::Execute => "execute",
-            Self::Swizzle => "swizzle",
             Self::SlowCpu => "slow-cpu",
             Self::FaultPoint => "fault-point",
             Self::Disk => "disk",

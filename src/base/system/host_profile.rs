@@ -194,7 +194,6 @@ impl HostProfile {
             | FaultKind::Damage
             | FaultKind::Pause
             | FaultKind::Freeze
-            | FaultKind::Swizzle
             | FaultKind::SlowCpu
             | FaultKind::Disk
             | FaultKind::Clock

@@ -79,7 +79,6 @@ pub(super) fn describe_fault(
             let command = printable_line(command, COMMAND_CHARACTERS_MAX);
             format!("an administrator runs `{command}` against {names}")
         }
-        Fault::Swizzle { .. } => format!("half of {names} fail one after the other{lasts}"),
         Fault::Machine { effect, .. } => machine_effect(effect, &names, &each, lasts),
         Fault::Reconfigure { .. } => {
             // The system decides whether these are members, or stand for groups.

@@ -5,14 +5,14 @@ use std::time::Duration;
 use elara_simulation::world::fault::{
     ClockFault, DEFAULT_GRACE, DamageKind, DiskFault, DropMessage, Fault, FileDamage, Intervention,
     LinkChange, LinkFault, MachineFault, Partition, PartitionMode, PartitionShape, PowerFailure,
-    Swizzle, Target, Upgrade,
+    Target, Upgrade,
 };
 
 use crate::fault::FaultSpec;
 
 /// All kinds of faults. The first match wins, so `restart` must come after the faults that have a
 /// `restart` key.
-pub const FAULTS: [FaultSpec; 26] = [
+pub const FAULTS: [FaultSpec; 25] = [
     FaultSpec {
         name: "partition",
         synonyms: &[
@@ -220,15 +220,6 @@ pub const FAULTS: [FaultSpec; 26] = [
         example: r#"{ "at": "7s", "execute": "rm -r cache", "on": "any" }"#,
         has_duration: true,
         default_fault: || MachineFault::Kernel(Intervention::Execute("")).on(Target::All),
-    },
-    FaultSpec {
-        name: "swizzle",
-        synonyms: &["swizzle-clog", "clog"],
-        about: "A random half of the nodes fails, one after the other, and recovers in another \
-            order.",
-        example: r#"{ "at": "7s", "swizzle": "cut", "for": "6s" }"#,
-        has_duration: true,
-        default_fault: || Fault::Swizzle { mode: Swizzle::Cut },
     },
     FaultSpec {
         name: "slow-cpu",

@@ -28,7 +28,7 @@ use crate::world::cluster::Cluster;
 use crate::world::fault::{
     ClockFault, DamageKind, DiskFault, DropMessage, Fault, FaultEnd, FileDamage, Intervention,
     LinkChange, LinkFault, MachineFault, Partition, PartitionMode, PartitionShape, PowerFailure,
-    ProcessEffect, ScheduledFault, Swizzle, Target, Trigger, Upgrade,
+    ProcessEffect, ScheduledFault, Target, Trigger, Upgrade,
 };
 use crate::world::nemesis::HealScope;
 use crate::world::network::{ArrivalFate, Envelope, Fate, Frame};
@@ -39,7 +39,7 @@ const NODES: u32 = 5;
 const STEP: Duration = Duration::from_millis(50);
 
 /// All kinds but `administer`, which needs real servers.
-const KINDS: [FaultKind; 25] = [
+const KINDS: [FaultKind; 24] = [
     FaultKind::Partition,
     FaultKind::Link,
     FaultKind::DropMessage,
@@ -57,7 +57,6 @@ const KINDS: [FaultKind; 25] = [
     FaultKind::PauseThread,
     FaultKind::ResetConnections,
     FaultKind::Execute,
-    FaultKind::Swizzle,
     FaultKind::SlowCpu,
     FaultKind::FaultPoint,
     FaultKind::Disk,
@@ -182,9 +181,6 @@ fn fault_of(kind: FaultKind, Parameters { target, other, delay, variant }: Param
         FaultKind::PauseThread => kernel(Intervention::PauseThread("worker")),
         FaultKind::ResetConnections => kernel(Intervention::ResetConnections(None)),
         FaultKind::Execute => kernel(Intervention::Execute("true")),
-        FaultKind::Swizzle => {
-            Fault::Swizzle { mode: [Swizzle::Cut, Swizzle::Pause, Swizzle::Crash][variant % 3] }
-        }
         FaultKind::SlowCpu => MachineFault::SlowCpu(STEP / 2).on(target),
         FaultKind::FaultPoint => MachineFault::Point("point").on(target),
         FaultKind::Disk => {
@@ -227,10 +223,7 @@ fn scheduled_fault() -> impl Strategy<Value = ScheduledFault> {
     let times = (steps(0..20), weighted(0.5, steps(1..12)), weighted(0.15, action));
     (kind, parameters, times).prop_map(|(kind, parameters, (at, lasts, trigger))| {
         let fault = ScheduledFault::new(Instant::ZERO + at, fault_of(kind, parameters));
-        match kind {
-            FaultKind::Swizzle => fault.lasting(Some(8 * STEP)),
-            _ => fault.lasting(lasts).trigger(trigger),
-        }
+        fault.lasting(lasts).trigger(trigger)
     })
 }
 

@@ -127,11 +127,6 @@ pub enum Fault {
         /// Their fault.
         effect: MachineFault,
     },
-    /// A random half of the nodes fail one after the other, and return in another order.
-    Swizzle {
-        /// How they fail.
-        mode: Swizzle,
-    },
     /// An administrator runs a command against real servers. If the fault has a duration, the
     /// command is killed at its end.
     Administer {
@@ -172,7 +167,6 @@ impl Fault {
             Self::Damage(_) => FaultKind::Damage,
             Self::Administer { .. } => FaultKind::Administer,
             Self::Machine { effect, .. } => effect.kind(),
-            Self::Swizzle { .. } => FaultKind::Swizzle,
             Self::Reconfigure { .. } => FaultKind::Reconfigure,
             Self::Heal { .. } => FaultKind::Heal,
         }
@@ -200,7 +194,6 @@ impl Fault {
             | Self::DropMessage(_)
             | Self::Upgrade(_)
             | Self::Machine { .. }
-            | Self::Swizzle { .. }
             | Self::Administer { .. }
             | Self::Reconfigure { .. }
             | Self::Restart { .. }
@@ -267,17 +260,6 @@ impl MachineFault {
             Self::Clock(_) => FaultKind::Clock,
         }
     }
-}
-
-/// How the nodes of a swizzle fail.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Swizzle {
-    /// They are cut off.
-    Cut,
-    /// They are paused.
-    Pause,
-    /// They crash, and restart.
-    Crash,
 }
 
 /// A network partition.

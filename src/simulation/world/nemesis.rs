@@ -7,7 +7,6 @@
 //! own random streams.
 
 pub mod swarm;
-pub mod swizzle;
 
 use std::fmt;
 use std::time::Duration;
@@ -146,6 +145,13 @@ pub struct FaultWindow {
     pub from: Instant,
     /// The start of the recovery phase.
     pub to: Instant,
+}
+
+/// Gives each entry its current index as `stream_id`, so that entries can move.
+pub fn assign_stream_ids(schedule: &mut [ScheduledFault]) {
+    for (index, scheduled) in schedule.iter_mut().enumerate() {
+        scheduled.stream_id.get_or_insert(index as u64);
+    }
 }
 
 /// Draws the faults of these generators, in time order.

@@ -45,7 +45,6 @@ pub static DESCRIPTION: Description = Description {
         "regions",
         "link",
         "drop-message",
-        "swizzle",
         "crash",
         "stop",
         "upgrade",

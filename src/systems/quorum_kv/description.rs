@@ -44,7 +44,6 @@ pub static DESCRIPTION: Description = Description {
         "partition",
         "link",
         "drop-message",
-        "swizzle",
         "crash",
         "stop",
         "upgrade",

@@ -52,7 +52,6 @@ fn case(kind: &str, is_traced: bool) -> (&'static str, Outcome) {
         "pause-process" | "pause-thread" => (r#""n1", "matching": ".", "for": "2s""#, if_traced),
         "reset-connections" => (r#""n1""#, Symptom("connection.reset")),
         "execute" => (r#""true", "on": "n1""#, Refusal("needs real servers")),
-        "swizzle" => (r#""crash", "for": "1s""#, Symptom("node.restarted")),
         "slow-cpu" => {
             (r#"{"nodes": "n1", "handler": "600ms"}, "for": "1s""#, Symptom("task.stalled"))
         }

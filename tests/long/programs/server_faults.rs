@@ -194,7 +194,7 @@ fn a_crash_within_a_step_sends_nothing_that_was_written_after_it() {
 fn a_swarm_isolates_a_single_server_and_leaves_a_spared_one_alone() {
     let run = "exec sleep 77";
     for (count, kinds) in
-        [(1, json!(["partition"])), (3, json!(["crash", "power-failure", "swizzle", "clock"]))]
+        [(1, json!(["partition"])), (3, json!(["crash", "power-failure", "pause", "clock"]))]
     {
         let servers =
             json!({ "app": { "run": run, "count": count }, "db": { "run": run, "spared": true } });

@@ -151,7 +151,6 @@ macro_rules! targets {
             },
             Fault::Link(LinkFault { from, to, .. })
             | Fault::DropMessage(DropMessage { from, to, .. }) => vec![from, to],
-            Fault::Swizzle { .. } => Vec::new(),
             Fault::PowerFailure(PowerFailure { target, .. })
             | Fault::Crash { target, .. }
             | Fault::Restart { target }

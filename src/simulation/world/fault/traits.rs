@@ -8,7 +8,7 @@ use elara_base::node::intervention::Intervention;
 use serde::{Deserialize, Serialize};
 
 use crate::world::fault::{
-    ClockFault, DiskFault, Fault, MachineFault, Partition, PartitionMode, PartitionShape, Swizzle,
+    ClockFault, DiskFault, Fault, MachineFault, Partition, PartitionMode, PartitionShape,
 };
 use crate::world::network::effect::Impairment;
 
@@ -220,13 +220,6 @@ impl Fault {
             Self::Damage(damage) => outage(Class::Damage, Corrupted, damage.restart.is_some()),
 
             Self::Machine { effect, .. } => effect.traits(),
-
-            // A swizzle is replaced by its single faults before the run.
-            Self::Swizzle { mode: Swizzle::Cut } => {
-                network(LinkHarm::Severed, FaultEnd::ByItself, RepairDelay::WhileActive)
-            }
-            Self::Swizzle { mode: Swizzle::Pause } => MachineFault::Pause.traits(),
-            Self::Swizzle { mode: Swizzle::Crash } => outage(Class::Restart, Kept, true),
 
             Self::Administer { .. } => FaultTraits {
                 class: Class::Administer,

@@ -12,7 +12,7 @@ use elara_base::trace::DamageKind;
 use crate::world::fault::{
     ClockFault, DEFAULT_GRACE, DiskFault, DropMessage, Fault, FileDamage, Intervention, LinkChange,
     LinkFault, MachineFault, Partition, PartitionMode, PartitionShape, PowerFailure,
-    ScheduledFault, Swizzle, Target, Upgrade,
+    ScheduledFault, Target, Upgrade,
 };
 use crate::world::nemesis::UNAIMED_ONE_IN;
 use crate::world::nemesis::swarm::kinds::VictimCount::{
@@ -49,7 +49,6 @@ pub enum SwarmKind {
     Link,
     DropMessage,
     ResetConnections,
-    Swizzle,
     Crash,
     PowerFailureOfOne,
     PowerFailureOfMajority,
@@ -146,11 +145,6 @@ pub const KINDS: &[(SwarmKind, &str, u64, VictimCount, Draw)] = &[
         // Connections within a machine are spared.
         let has_peer = sampler.scope.cluster.size() > 1 || sampler.host().has_client_programs;
         only_if(has_peer, intervention(sampler, Intervention::ResetConnections(None)))
-    }),
-    (SwarmKind::Swizzle, "swizzle", 2, SelfSelected, |sampler| {
-        let modes = [Swizzle::Cut, Swizzle::Pause, Swizzle::Crash];
-        let mode = *sampler.stream.pick(&modes).expect("there are three modes");
-        only_if(sampler.has_nodes(2), sampler.lasting(Fault::Swizzle { mode }))
     }),
     (SwarmKind::Crash, "crash", 12, Any, |sampler| {
         instantaneous(Fault::Crash { target: sampler.target(), restart: Some(sampler.restart()) })

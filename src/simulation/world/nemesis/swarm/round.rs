@@ -330,8 +330,8 @@ impl RoundGenerator<'_> {
             );
         }
 
-        // These kinds begin later than their step, so they cannot wait for a trigger.
-        if ![SwarmKind::Swizzle, SwarmKind::Restore].contains(&fault.kind) {
+        // A restore begins later than its step, so it cannot wait for a trigger.
+        if fault.kind != SwarmKind::Restore {
             step.trigger = self.trigger(fault, previous);
         }
 

@@ -16,13 +16,13 @@ use elara_base::primitives::time::Instant;
 
 use crate::world::cluster::NodeName;
 use crate::world::fault::{EventFilter, Fault, MachineFault, ScheduledFault, Target, Trigger};
+use crate::world::nemesis::STREAM_IDS_PER_GENERATOR;
 use crate::world::nemesis::swarm::kinds::VictimCount;
 use crate::world::nemesis::swarm::lag;
 use crate::world::nemesis::swarm::overtime::{FailoverSearch, Overtime};
 use crate::world::nemesis::swarm::round::{self, RoundStep, StepLength, StepStart, Victims};
 use crate::world::nemesis::swarm::sampler::FaultSampler;
 use crate::world::nemesis::swarm::{Pace, Swarm, stream_of};
-use crate::world::nemesis::{STREAM_IDS_PER_GENERATOR, swizzle};
 
 /// The maximum number of rounds in a run. More would make failures slow to shrink.
 const ROUNDS_MAX: u32 = 200;
@@ -176,7 +176,6 @@ impl RoundScheduler {
             scheduled.fault.spare(&scope.cluster);
             self.next_stream_id += 1;
         }
-        swizzle::expand(&mut faults, self.swarm.seed, &scope.cluster, scope.window.to);
 
         let delay = self.poll_delay(view.now);
         if let Some(overtime) = &mut self.overtime {
