@@ -283,7 +283,7 @@ pub enum LossReason {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum DamageKind {
-    /// One bit flips in each byte of a range.
+    /// One bit flips.
     Flip,
     /// The bytes of a range become zeros.
     Zero,

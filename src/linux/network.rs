@@ -87,8 +87,8 @@ impl Network {
         Some((self.host.node_at(address.ip()), address.port()))
     }
 
-    pub fn reset_connections(&self, port: Option<u16>) -> u64 {
-        self.tcp.borrow_mut().reset_connections(port)
+    pub fn reset_connections(&self) -> u64 {
+        self.tcp.borrow_mut().reset_connections()
     }
 
     /// Makes a socket for the arguments of socket(2), without the flags.

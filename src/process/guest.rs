@@ -112,12 +112,11 @@ impl Guest {
         }
     }
 
-    /// Asks the program to stop, with the signal of this name or else `SIGTERM`. A step must
-    /// follow.
-    pub fn request_stop(&mut self, signal: Option<&str>) {
+    /// Asks the program to stop, with `SIGTERM`. A step must follow.
+    pub fn request_stop(&mut self) {
         self.is_stopping = true;
         if let Some(kernel) = &mut self.kernel {
-            kernel.send_signal(None, signal.unwrap_or("SIGTERM"));
+            kernel.send_signal(None, "SIGTERM");
         }
     }
 

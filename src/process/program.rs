@@ -358,7 +358,7 @@ impl Node for Program {
     }
 
     fn on_stop(&mut self, ctx: &mut Context<'_, Self>) {
-        self.guest.request_stop(None);
+        self.guest.request_stop();
         self.step(None, ctx);
     }
 

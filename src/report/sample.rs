@@ -339,7 +339,7 @@ pub fn traced() -> RunReport {
       "faults": [
         { "at": "1s", "partition": ["n1", ["n2", "n3"]], "for": "500ms" },
         { "at": "2s", "pause": "n2", "for": "100ms" },
-        { "at": "2500ms", "power-failure": { "target": "all" } }
+        { "at": "2500ms", "power-failure": "all" }
       ],
       "duration": "4s"
     }"#;

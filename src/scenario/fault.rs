@@ -26,7 +26,7 @@ use crate::maintenance::{administer_keys, damage_keys, grace_key, upgrade_keys};
 use crate::schema::{self, reference};
 use crate::suggest::{self, KnownName};
 use crate::systems::distinct_nodes;
-use crate::target::{self, FAULT_TARGET};
+use crate::target::{self, TARGET};
 use crate::trigger::{self, TRIGGER};
 use crate::values::{duration, duration_text, list_of, one_of};
 use crate::write::one_line;
@@ -70,23 +70,22 @@ pub(super) fn fault_keys(fault: &mut Fault, keys: &mut Keys<'_>) {
             keys.key(name, "which message").nested(|keys| drop_keys(drop, keys));
         }
         Fault::Crash { target, restart } => {
-            keys.key(name, "the nodes whose process dies").required(target, FAULT_TARGET);
+            keys.key(name, "the nodes whose process dies").required(target, TARGET);
             restart_key(restart, keys);
         }
         Fault::PowerFailure(failure) => power_keys(failure, keys),
         Fault::Wipe { target, restart } => {
-            keys.key(name, "the nodes whose disk is replaced").required(target, FAULT_TARGET);
+            keys.key(name, "the nodes whose disk is replaced").required(target, TARGET);
             restart_key(restart, keys);
         }
         Fault::Stop { target, restart, grace } => {
-            keys.key(name, "the nodes whose process is asked to end")
-                .required(target, FAULT_TARGET);
+            keys.key(name, "the nodes whose process is asked to end").required(target, TARGET);
             grace_key(grace, keys);
             restart_key(restart, keys);
         }
         Fault::Upgrade(upgrade) => upgrade_keys(upgrade, keys),
         Fault::Restore { target, age, restart } => {
-            keys.key(name, "the nodes whose disk is replaced").required(target, FAULT_TARGET);
+            keys.key(name, "the nodes whose disk is replaced").required(target, TARGET);
             keys.key("age", "how long before `at` the copy is made").required(age, DURATION);
             restart_key(restart, keys);
         }
@@ -98,10 +97,10 @@ pub(super) fn fault_keys(fault: &mut Fault, keys: &mut Keys<'_>) {
         Fault::Administer { server, command } => administer_keys(server, command, keys),
         Fault::Machine { target, effect } => match effect {
             MachineFault::Pause => {
-                keys.key(name, "the nodes to pause").required(target, FAULT_TARGET);
+                keys.key(name, "the nodes to pause").required(target, TARGET);
             }
             MachineFault::Freeze => {
-                keys.key(name, "the machines to freeze").required(target, FAULT_TARGET);
+                keys.key(name, "the machines to freeze").required(target, TARGET);
             }
             MachineFault::Kernel(intervention) => intervention_keys(target, intervention, keys),
             MachineFault::SlowCpu(handler) => keys
@@ -121,11 +120,10 @@ pub(super) fn fault_keys(fault: &mut Fault, keys: &mut Keys<'_>) {
             .key(name, "the new members, or random ones: a majority of the nodes, or most of them")
             .required(members, MEMBERS),
         Fault::Restart { target } => {
-            keys.key(name, "the nodes to start").required(target, FAULT_TARGET);
+            keys.key(name, "the nodes to start").required(target, TARGET);
         }
         Fault::Heal { target } => {
-            keys.key(name, "the nodes to heal; `all` heals everything")
-                .required(target, FAULT_TARGET);
+            keys.key(name, "the nodes to heal; `all` heals everything").required(target, TARGET);
         }
     }
 }
@@ -152,8 +150,7 @@ fn restart_key(restart: &mut Option<Distribution>, keys: &mut Keys<'_>) {
 }
 
 fn power_keys(failure: &mut PowerFailure, keys: &mut Keys<'_>) {
-    keys.key("power-failure", "the nodes that lose power")
-        .required(&mut failure.target, FAULT_TARGET);
+    keys.key("power-failure", "the nodes that lose power").required(&mut failure.target, TARGET);
     keys.key("within", "each node loses power at a random time within this span; default 0s")
         .defaulted(&mut failure.within, DURATION);
     restart_key(&mut failure.restart, keys);

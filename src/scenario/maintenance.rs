@@ -18,15 +18,12 @@ use crate::keys::{Context, Keys};
 use crate::servers::{COMMAND, check_command_text};
 use crate::suggest::name_hint;
 use crate::systems::ShellCommand;
-use crate::target::{FAULT_TARGET, TARGET};
+use crate::target::TARGET;
 use crate::values::text;
 use crate::{Scenario, schema};
 
 /// The maximal length of a pattern of paths, in bytes.
 const PATTERN_MAX: usize = 1_000;
-
-/// The maximal length of a flipped or zeroed range, which is held in memory.
-const DAMAGED_BYTES_MAX: u64 = 1 << 26;
 
 impl Scenario {
     /// The commands that a run executes: those of its system and of its faults, and where they run.
@@ -53,9 +50,8 @@ impl Scenario {
             return None;
         }
 
-        let FileDamage { kind, offset, bytes, .. } = damage;
-        let edit =
-            json!({ "files": paths, "how": write_named(kind), "offset": offset, "bytes": bytes });
+        let FileDamage { kind, offset, .. } = damage;
+        let edit = json!({ "files": paths, "how": write_named(kind), "offset": offset });
         Some(ShellCommand { option: fault.kind().name(), text: edit.to_string() })
     }
 
@@ -81,7 +77,7 @@ pub fn grace_key(grace: &mut Duration, keys: &mut Keys<'_>) {
 
 pub fn upgrade_keys(upgrade: &mut Upgrade, keys: &mut Keys<'_>) {
     keys.key("upgrade", "the nodes, which are stopped and started one after the other")
-        .required(&mut upgrade.target, FAULT_TARGET);
+        .required(&mut upgrade.target, TARGET);
     keys.key(
         "version",
         "the new version; `initial` is the first one; default: for each node the one after its own",
@@ -158,36 +154,19 @@ pub fn damage_keys(damage: &mut FileDamage, keys: &mut Keys<'_>) {
     keys.key("file", "a pattern of paths, such as `*.wal`; one of the matching files is drawn")
         .synonyms(&["path", "glob", "files"])
         .required(&mut damage.file, PATH_PATTERN);
-    keys.key(
-        "how",
-        "`flip` one bit in each byte, `zero` the bytes, `truncate` the file, or `remove` it",
-    )
-    .synonyms(&["kind", "mode"])
-    .required(&mut damage.kind, word());
+    keys.key("how", "`flip` one bit, `zero` 512 bytes, `truncate` the file, or `remove` it")
+        .synonyms(&["kind", "mode"])
+        .required(&mut damage.kind, word());
     keys.key("offset", "the first damaged byte; drawn if left out")
         .optional(&mut damage.offset, SIZE);
-    keys.key(
-        "bytes",
-        "how many; default 1 for `flip`, 512 for `zero`; for `truncate`, how many \
-        are cut off the end",
-    )
-    .synonyms(&["length", "size", "bits"])
-    .optional(&mut damage.bytes, SIZE);
 
     keys.check(|json, _| {
-        let (problem, hint) = match (damage.kind, damage.offset, damage.bytes) {
-            (DamageKind::Remove, Some(_), _) | (DamageKind::Remove, _, Some(_)) => {
-                ("a file is removed as a whole", "leave `offset` and `bytes` out")
-            }
-            (DamageKind::Truncate, Some(_), Some(_)) => {
-                ("both `offset` and `bytes` say where the file is cut", "keep one of them")
-            }
-            (.., Some(bytes)) if !(1..=DAMAGED_BYTES_MAX).contains(&bytes) => {
-                ("this many bytes cannot be damaged", "let `bytes` be from 1 to 64 MiB")
-            }
-            _ => return Ok(()),
-        };
-        Err(Problem::at(json, problem).hint(hint))
+        if damage.kind == DamageKind::Remove && damage.offset.is_some() {
+            return Err(
+                Problem::at(json, "a file is removed as a whole").hint("leave `offset` out")
+            );
+        }
+        Ok(())
     });
 }
 

@@ -13,7 +13,7 @@ use crate::entries::Variant;
 use crate::fault::{FAULTS, Timing};
 use crate::keys::{KeySchema, Keys, ObjectSchema, Presence};
 use crate::systems::{SystemChoice, default_value, is_built_in};
-use crate::target::{FOLLOWER_OF, LEADER_OF, ONE_OF, ROLES};
+use crate::target::{FOLLOWER_OF, LEADER_OF, ROLES};
 use crate::values::BYTES_MAX;
 use crate::workload::{WEIGHT_MAX, functions_with};
 
@@ -94,10 +94,9 @@ fn definitions() -> Value {
         "target": { "anyOf": [
             { "type": "string", "pattern": NAME, "examples": roles },
             non_empty_list(&reference("target")),
-            variant(ONE_OF),
-                variant(LEADER_OF),
-                variant(FOLLOWER_OF),
-        ], "description": "a node, a region, a role, a list of them, or any one of a list" },
+            variant(LEADER_OF),
+            variant(FOLLOWER_OF),
+        ], "description": "a node, a region, a role, or a list of them" },
         "fault": fault(Timing::Scheduled),
         "generator": fault(Timing::Generated),
     })

@@ -9,7 +9,7 @@ use crate::codec::Codec;
 use crate::entries::{Variant, variant};
 use crate::error::{Decoded, Problem};
 use crate::json::{Json, JsonContent, shorten};
-use crate::schema::{self, reference};
+use crate::schema::reference;
 use crate::suggest::{self, KnownName};
 use crate::values::non_empty_list_of;
 
@@ -24,20 +24,6 @@ pub const ROLES: [(&str, Target, &[&str]); 8] = [
     ("most", Target::Most, &[]),
     ("there", Target::TriggerNode, &["here"]),
 ];
-
-const LONG_FORM: Variant = Variant::new(
-    "target",
-    || reference("target"),
-    "a node, a region, a list of them, or a role",
-    "The target, in its long form.",
-);
-
-pub const ONE_OF: Variant = Variant::new(
-    "any",
-    || schema::non_empty_list(&reference("target")),
-    "a list of targets",
-    "One node of these, drawn when the fault begins.",
-);
 
 pub const LEADER_OF: Variant = Variant::new(
     "leader",
@@ -55,13 +41,6 @@ pub const FOLLOWER_OF: Variant = Variant::new(
 
 pub const TARGET: Codec<Target> =
     Codec::new(|| reference("target"), |json, context| read(context.cluster())(json), write);
-
-/// The target of a fault, which may also be written as `{"target": ...}`.
-pub const FAULT_TARGET: Codec<Target> = Codec::new(
-    || schema::any_of([reference("target"), schema::variant(LONG_FORM)]),
-    |json, context| read_short_or_long(json, context.cluster()),
-    write,
-);
 
 /// The name of a node.
 pub const NODE: Codec<NodeId> = Codec::new(
@@ -88,31 +67,16 @@ pub fn read(cluster: &Cluster) -> impl Fn(&Json) -> Decoded<Target> {
     move |json| match &json.content {
         JsonContent::Text(name) => read_name(json, name, cluster),
         JsonContent::List(_) => non_empty_list_of(read(cluster))(json).map(Target::List),
-        JsonContent::Object(_) => {
-            match variant(json, "the target", &[ONE_OF, LEADER_OF, FOLLOWER_OF])? {
-                ("leader", among) => Ok(Target::LeaderOf(read(cluster)(among)?.into())),
-                ("follower", among) => Ok(Target::FollowerOf(read(cluster)(among)?.into())),
-                (_, targets) => non_empty_list_of(read(cluster))(targets).map(Target::OneOf),
-            }
-        }
+        JsonContent::Object(_) => match variant(json, "the target", &[LEADER_OF, FOLLOWER_OF])? {
+            ("leader", among) => Ok(Target::LeaderOf(read(cluster)(among)?.into())),
+            (_, among) => Ok(Target::FollowerOf(read(cluster)(among)?.into())),
+        },
         _ => {
             let problem = Problem::expected(json, "a node, a region, a role or a list of them");
             let first = node_names(cluster).next().unwrap_or_default();
             Err(problem.hint(format!("write a name, such as \"{first}\" or \"leader\"")))
         }
     }
-}
-
-/// Reads a target that may be wrapped in `{"target": ...}`.
-fn read_short_or_long(json: &Json, cluster: &Cluster) -> Decoded<Target> {
-    if json.is_object() {
-        let (key, value) =
-            variant(json, "the target", &[LONG_FORM, ONE_OF, LEADER_OF, FOLLOWER_OF])?;
-        if key == LONG_FORM.key {
-            return read(cluster)(value);
-        }
-    }
-    read(cluster)(json)
 }
 
 /// Reads the name of one fixed node.
@@ -196,7 +160,6 @@ pub fn write(target: &Target, cluster: &Cluster) -> Value {
         Target::Node(node) => node_value(*node, cluster),
         Target::Region(region) => region_value(*region, cluster),
         Target::List(targets) => targets.iter().map(|target| write(target, cluster)).collect(),
-        Target::OneOf(targets) => json!({ "any": write(&Target::List(targets.clone()), cluster) }),
         Target::LeaderOf(among) => json!({ "leader": write(among, cluster) }),
         Target::FollowerOf(among) => json!({ "follower": write(among, cluster) }),
         Target::Role(index) => json!(cluster.roles.get(*index as usize).map(|role| &role.name)),

@@ -257,10 +257,10 @@ impl KernelHooks<Self> for AsyncNode {
         ctx: &mut Context<'_, Self>,
     ) {
         match order {
-            InterventionOrder::Begin(Intervention::ResetConnections(port), _) => {
+            InterventionOrder::Begin(Intervention::ResetConnections, _) => {
                 let mut network = self.process.network();
                 network.advance(ctx.now());
-                let count = network.reset_connections(port);
+                let count = network.reset_connections();
                 drop(network);
 
                 // The result comes first, because the step may end the process.

@@ -14,8 +14,8 @@ pub enum Intervention {
     PauseProcess(&'static str),
     /// Stalls a thread of such processes before it writes, sends or syncs.
     PauseThread(&'static str),
-    /// Resets the TCP connections to other machines; with a port, those that have it at one end.
-    ResetConnections(Option<u16>),
+    /// Resets the TCP connections to other machines.
+    ResetConnections,
     /// Runs a command beside the server. It is killed at the end of the fault.
     Execute(&'static str),
 }
@@ -28,7 +28,7 @@ impl Intervention {
             Self::KillProcess(_) => FaultKind::KillProcess,
             Self::PauseProcess(_) => FaultKind::PauseProcess,
             Self::PauseThread(_) => FaultKind::PauseThread,
-            Self::ResetConnections(_) => FaultKind::ResetConnections,
+            Self::ResetConnections => FaultKind::ResetConnections,
             Self::Execute(_) => FaultKind::Execute,
         }
     }
@@ -42,7 +42,7 @@ impl Intervention {
     /// Whether it leaves nothing to undo.
     #[must_use]
     pub const fn is_instantaneous(self) -> bool {
-        matches!(self, Self::KillProcess(_) | Self::ResetConnections(_))
+        matches!(self, Self::KillProcess(_) | Self::ResetConnections)
     }
 }
 

@@ -90,8 +90,6 @@ pub struct ServerKind {
     /// The names and commands of its further versions, for the fault `upgrade`. They have the same
     /// environment.
     pub versions: Vec<(String, String)>,
-    /// The name of the signal that asks it to stop; `None`: `SIGTERM`.
-    pub stop_signal: Option<&'static str>,
     /// The paths and texts of the files on a new disk. The texts may have placeholders.
     pub files: Vec<(String, String)>,
     /// A command that prepares a new disk, after the files are written. It has the server's

@@ -257,7 +257,7 @@ fn intervention_clause(result: InterventionResult) -> String {
         }
         InterventionResult::Released(process) => format!("ends this pause of `{process}`"),
         InterventionResult::NoProcess => "has no such process".into(),
-        InterventionResult::Reset(0) => "has no such connection".into(),
+        InterventionResult::Reset(0) => "has no connection to reset".into(),
         InterventionResult::Reset(count) => format!("loses {}", count_of(count, "connection")),
         InterventionResult::Executed(end) => command_clause(end),
     }

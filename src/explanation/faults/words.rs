@@ -130,9 +130,8 @@ fn machine_effect(effect: &MachineFault, names: &str, each: &str, lasts: &str) -
         MachineFault::Kernel(Intervention::PauseThread(pattern)) => {
             format!("a pause is aimed at a thread of {} on {each}{lasts}", process(*pattern))
         }
-        MachineFault::Kernel(Intervention::ResetConnections(port)) => {
-            let port = port.map(|port| format!(" with port {port}")).unwrap_or_default();
-            format!("a reset is aimed at the connections of {names}{port}")
+        MachineFault::Kernel(Intervention::ResetConnections) => {
+            format!("a reset is aimed at the connections of {names}")
         }
         MachineFault::Kernel(Intervention::Execute(command)) => {
             format!("`{}` runs on {each}", quoted(command))
@@ -265,7 +264,6 @@ fn describe_target(target: &Target, cluster: &Cluster) -> String {
             format!("{} ({})", region.name, join_list(nodes))
         }
         Target::List(parts) => join_list(each(parts)),
-        Target::OneOf(parts) => each(parts).join(" or "),
         role => format!("{role:?}").to_lowercase(),
     }
 }

@@ -123,7 +123,6 @@ fn target_without(target: &Target, removed: NodeId) -> Option<Target> {
     match target {
         Target::Node(node) => new_id(*node, removed).map(Target::Node),
         Target::List(targets) => remaining(targets).map(Target::List),
-        Target::OneOf(targets) => remaining(targets).map(Target::OneOf),
         Target::LeaderOf(among) => Some(Target::LeaderOf(target_without(among, removed)?.into())),
         Target::FollowerOf(among) => {
             Some(Target::FollowerOf(target_without(among, removed)?.into()))

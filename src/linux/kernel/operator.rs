@@ -73,9 +73,9 @@ impl Kernel {
         }
     }
 
-    /// Resets the connections to other nodes, or those with this port. Returns their number.
-    pub fn reset_connections(&mut self, port: Option<u16>) -> u64 {
-        self.network.reset_connections(port)
+    /// Resets the connections to other nodes. Returns their number.
+    pub fn reset_connections(&mut self) -> u64 {
+        self.network.reset_connections()
     }
 
     /// Starts a command without input. Of `launch`, only its words and its variables count.

@@ -169,15 +169,13 @@ impl Tcp {
         std::mem::take(&mut self.output)
     }
 
-    /// Resets both ends of the open connections to other nodes, or of those with this port at one
-    /// end. Returns their number.
-    pub fn reset_connections(&mut self, port: Option<u16>) -> u64 {
+    /// Resets both ends of the open connections to other nodes. Returns their number.
+    pub fn reset_connections(&mut self) -> u64 {
         let mut count = 0;
-        for (Route { from, to }, id) in self.routes.clone() {
-            let has_port = port.is_none_or(|port| [from.port(), to.port()].contains(&port));
+        for (Route { to, .. }, id) in self.routes.clone() {
             let endpoint = &self.endpoints[&id];
             let is_open = endpoint.phase() == Phase::Open && endpoint.owner != Owner::Nobody;
-            if has_port && is_open && !self.host.owns(to.ip()) {
+            if is_open && !self.host.owns(to.ip()) {
                 self.abort(id);
                 self.endpoint(id).connected().error = Some(ErrorKind::ConnectionReset);
                 self.settle(id);

@@ -95,9 +95,7 @@ impl Interventions {
                     return None;
                 }
             },
-            Intervention::ResetConnections(port) => {
-                InterventionResult::Reset(kernel.reset_connections(port))
-            }
+            Intervention::ResetConnections => InterventionResult::Reset(kernel.reset_connections()),
             Intervention::Execute(text) => match kernel
                 .start_beside(launch(text, ctx), ctx.machine())
             {

@@ -145,7 +145,7 @@ impl Server {
     }
 
     pub fn request_stop(&mut self, ctx: &mut GuestContext<'_>) {
-        self.guest.request_stop(self.kind().stop_signal);
+        self.guest.request_stop();
         self.step(ctx);
     }
 

@@ -69,7 +69,6 @@ fn name_of(cluster: &Cluster, target: &Target) -> String {
         Target::Node(node) => cluster.name(*node).to_owned(),
         Target::Region(region) => cluster.regions[*region].name.clone(),
         Target::List(targets) => names(targets).join(" "),
-        Target::OneOf(targets) => names(targets).join(" or "),
         role => format!("{role:?}").to_lowercase(),
     }
 }

@@ -138,7 +138,7 @@ fn obstacle(index: u32, scenario: &Scenario, overview: &Overview) -> &'static st
             Intervention::PauseThread(_) => {
                 "no process had such a command line, or it wrote and sent too little meanwhile"
             }
-            Intervention::ResetConnections(_) => "no such connection was open",
+            Intervention::ResetConnections => "no connection was open",
             Intervention::Execute(_) => {
                 "its command failed or never started; `--logs DIR` keeps its output"
             }

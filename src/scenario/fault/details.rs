@@ -26,7 +26,7 @@ use crate::network::{change_keys, link_ends};
 use crate::schema::{self, reference};
 use crate::servers::{COMMAND, check_command_text};
 use crate::suggest;
-use crate::target::{self, FAULT_TARGET, TARGET};
+use crate::target::{self, TARGET};
 use crate::trigger::EXPRESSION;
 use crate::values::{integer, list_of, non_empty_list_of, one_of, text};
 
@@ -195,7 +195,7 @@ pub fn intervention_keys(
     match intervention {
         Intervention::KillProcess(pattern) | Intervention::PauseProcess(pattern) => {
             keys.key(name, "the nodes, on each of which one process is affected")
-                .required(target, FAULT_TARGET);
+                .required(target, TARGET);
             keys.key(
                 "matching",
                 "a regular expression over command lines; of several, one is drawn",
@@ -205,18 +205,13 @@ pub fn intervention_keys(
         }
         Intervention::PauseThread(pattern) => {
             keys.key(name, "the nodes, on each of which one thread is paused")
-                .required(target, FAULT_TARGET);
+                .required(target, TARGET);
             keys.key("matching", "a regular expression over the command line of its process")
                 .synonyms(&["process", "name", "pattern"])
                 .required(pattern, EXPRESSION);
         }
-        Intervention::ResetConnections(port) => {
-            keys.key(name, "the nodes whose connections are reset").required(target, FAULT_TARGET);
-
-            let mut number = port.map(u32::from);
-            keys.key("port", "only those with this port at one end")
-                .optional(&mut number, number32::<1, 65_535>());
-            *port = number.map(|number| number as u16);
+        Intervention::ResetConnections => {
+            keys.key(name, "the nodes whose connections are reset").required(target, TARGET);
         }
         Intervention::Execute(command) => {
             keys.key(name, "the command, which has the server's directory and environment")
@@ -246,7 +241,7 @@ pub fn check_host(json: &Json, intervention: Intervention, context: &Context<'_>
     }
 
     let (needed, other) = match intervention {
-        Intervention::ResetConnections(_) => ("nodes with TCP connections", "partition"),
+        Intervention::ResetConnections => ("nodes with TCP connections", "partition"),
         Intervention::PauseProcess(_) | Intervention::PauseThread(_) => ("real processes", "pause"),
         Intervention::KillProcess(_) => ("real servers", "crash"),
         Intervention::Execute(_) => ("real servers", "damage"),

@@ -153,7 +153,7 @@ pub const FAULTS: [FaultSpec; 25] = [
     FaultSpec {
         name: "damage",
         synonyms: &["corrupt-file", "file-corruption", "truncate-file", "corrupt", "delete-file"],
-        about: "A file gets flipped bits or zeros, is cut, or is removed; a node that runs loses \
+        about: "A file gets a flipped bit or zeros, is cut, or is removed; a node that runs loses \
             power first.",
         example: concat!(
             r#"{ "at": "9s", "damage": { "nodes": "n3", "file": "*", "how": "flip" }, "#,
@@ -207,11 +207,9 @@ pub const FAULTS: [FaultSpec; 25] = [
         name: "reset-connections",
         synonyms: &["reset-connection", "tcp-reset", "reset-peer", "tcpkill"],
         about: "The TCP connections of a node to other machines are reset at both ends.",
-        example: r#"{ "at": "7s", "reset-connections": "any", "port": 5432 }"#,
+        example: r#"{ "at": "7s", "reset-connections": "any" }"#,
         has_duration: false,
-        default_fault: || {
-            MachineFault::Kernel(Intervention::ResetConnections(None)).on(Target::All)
-        },
+        default_fault: || MachineFault::Kernel(Intervention::ResetConnections).on(Target::All),
     },
     FaultSpec {
         name: "execute",

@@ -20,7 +20,7 @@ use crate::schema;
 use crate::servers::logs::{LOGS, read_regex};
 use crate::servers::shipped::{SHIPPED, USE};
 use crate::suggest::name_hint;
-use crate::values::{count, list_of, one_of, text};
+use crate::values::{count, list_of, text};
 
 /// The maximal number of servers. Each is a real process, or several.
 const SERVERS_MAX: u32 = 100;
@@ -65,12 +65,6 @@ impl Object for ServerKind {
             "the commands of further versions, each with its name, for the fault `upgrade`",
         )
         .omit_default(&mut self.versions, VERSIONS);
-        keys.key(
-            "stop-signal",
-            "the signal with which `stop` and `upgrade` ask it to end; default SIGTERM",
-        )
-        .synonyms(&["signal", "stop"])
-        .optional(&mut self.stop_signal, STOP_SIGNAL);
 
         keys.key("files", "the files on a new disk, each with its text or its lines")
             .omit_default(&mut self.files, FILES);
@@ -245,14 +239,6 @@ const VERSIONS: Codec<Vec<(String, String)>> = Codec::new(
         })
     },
     |pairs, _| write_pairs(pairs),
-);
-
-const STOP_SIGNALS: [&str; 6] = ["SIGTERM", "SIGINT", "SIGQUIT", "SIGHUP", "SIGUSR1", "SIGUSR2"];
-
-const STOP_SIGNAL: Codec<&'static str> = Codec::new(
-    || schema::one_of(&STOP_SIGNALS),
-    |json, _| one_of("signal", STOP_SIGNALS.to_vec())(json),
-    |name, _| json!(name),
 );
 
 const FILES: Codec<Vec<(String, String)>> = Codec::new(

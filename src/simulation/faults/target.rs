@@ -98,7 +98,6 @@ impl Simulation {
         let is_up = |node: NodeId| self.machines[node.index()].is_up;
 
         match role {
-            Target::OneOf(targets) => one_of(&Target::List(targets.clone()), &|_| true),
             Target::Any => one_of(&Target::All, &|node| is_exposed(&node)),
             Target::Leader => self.leader().into_iter().filter(is_exposed).collect(),
             Target::Follower => one_of(&Target::All, &|node| {

@@ -109,7 +109,7 @@ impl KernelHooks<Self> for Busy {
             Intervention::PauseProcess(name) | Intervention::PauseThread(name) => {
                 InterventionResult::Paused(name)
             }
-            Intervention::ResetConnections(_) => InterventionResult::Reset(1),
+            Intervention::ResetConnections => InterventionResult::Reset(1),
             Intervention::Execute(_) => InterventionResult::Executed(CommandEnd::Succeeded),
         };
         ctx.machine().report_intervention(fault, result);
@@ -179,7 +179,7 @@ fn fault_of(kind: FaultKind, Parameters { target, other, delay, variant }: Param
         FaultKind::KillProcess => kernel(Intervention::KillProcess("worker")),
         FaultKind::PauseProcess => kernel(Intervention::PauseProcess("worker")),
         FaultKind::PauseThread => kernel(Intervention::PauseThread("worker")),
-        FaultKind::ResetConnections => kernel(Intervention::ResetConnections(None)),
+        FaultKind::ResetConnections => kernel(Intervention::ResetConnections),
         FaultKind::Execute => kernel(Intervention::Execute("true")),
         FaultKind::SlowCpu => MachineFault::SlowCpu(STEP / 2).on(target),
         FaultKind::FaultPoint => MachineFault::Point("point").on(target),

@@ -185,9 +185,7 @@ impl Simulation {
         match target {
             Target::Node(target_node) => *target_node == node,
             Target::Region(region) => self.options.cluster.regions[*region].nodes.contains(&node),
-            Target::List(targets) | Target::OneOf(targets) => {
-                targets.iter().any(|target| self.may_include(target, node))
-            }
+            Target::List(targets) => targets.iter().any(|target| self.may_include(target, node)),
             Target::Leader => self.leader() == Some(node),
             Target::Follower => self.may_follow(node),
             Target::LeaderOf(among) => self.may_include(among, node) && self.leads(node),

@@ -453,11 +453,8 @@ pub struct FileDamage {
     pub file: &'static str,
     /// The kind of damage.
     pub kind: DamageKind,
-    /// The first damaged byte. `None`: it is drawn within the data, unless `bytes` says how much of
-    /// them is cut off.
+    /// The first damaged byte. `None`: it is drawn within the data.
     pub offset: Option<u64>,
-    /// The number of damaged bytes, at least 1. `None`: 1 for flipped bits, and 512 for zeros.
-    pub bytes: Option<u64>,
     /// The delay until the node restarts; `None`: not by itself.
     pub restart: Option<Distribution>,
 }
@@ -466,7 +463,7 @@ impl FileDamage {
     /// Damage at a random place of a file. The node stays down.
     #[must_use]
     pub const fn of(target: Target, file: &'static str, kind: DamageKind) -> Self {
-        Self { target, file, kind, offset: None, bytes: None, restart: None }
+        Self { target, file, kind, offset: None, restart: None }
     }
 
     /// Whether the pattern ends in a bare wildcard. Such a pattern spares a server's settings: the

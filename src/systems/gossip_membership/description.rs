@@ -60,7 +60,10 @@ pub static DESCRIPTION: Description = Description {
 /// The number of nodes that SWIM asks to ping a silent node.
 const INDIRECT_PINGS: usize = 3;
 
-const OPTIONS: [OptionSchema; 4] = [
+/// The suspicion level above which phi-accrual declares a node failed.
+const PHI_THRESHOLD: u64 = 8;
+
+const OPTIONS: [OptionSchema; 3] = [
     OptionSchema {
         name: "detector",
         kind: OptionKind::OneOf(&["swim", "phi-accrual", "fixed-timeout"]),
@@ -73,12 +76,6 @@ const OPTIONS: [OptionSchema; 4] = [
         about: "the time from one round of gossip and pings to the next; at least three times the \
             longest round trip",
         exceeds: &[LowerBound::Handlers(2, "nodes answer pings too late, and are suspected")],
-    },
-    OptionSchema {
-        name: "phi",
-        kind: OptionKind::Count(8),
-        about: "the suspicion level (phi) above which phi-accrual declares a node failed",
-        exceeds: &[],
     },
     OptionSchema {
         name: "timeout",
@@ -104,7 +101,7 @@ pub fn settings(config: &SystemConfig) -> Settings {
         detector: match config.word("detector") {
             "swim" => DetectorOptions::Swim(INDIRECT_PINGS),
             "phi-accrual" if rules.timeout == TimeoutRule::Adaptive => {
-                DetectorOptions::PhiAccrual(config.number("phi"))
+                DetectorOptions::PhiAccrual(PHI_THRESHOLD)
             }
             _ => timeout,
         },

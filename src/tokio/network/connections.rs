@@ -258,16 +258,14 @@ impl Network {
         }
     }
 
-    /// Resets the open connections to other nodes at both ends; with a port, those that have it at
-    /// one end. Returns their number.
-    pub fn reset_connections(&mut self, port: Option<u16>) -> u64 {
+    /// Resets the open connections to other nodes at both ends. Returns their number.
+    pub fn reset_connections(&mut self) -> u64 {
         let mut count = 0;
-        for (Route { from, to }, key) in self.connections.routes.clone() {
+        for (Route { to, .. }, key) in self.connections.routes.clone() {
             let Socket { connection, owner, .. } = &self.connections.sockets[key];
-            let has_port = port.is_none_or(|port| [from.port(), to.port()].contains(&port));
             let is_open = connection.phase == Phase::Open && *owner != Owner::Nobody;
 
-            if has_port && is_open && !self.host.owns(to.ip()) {
+            if is_open && !self.host.owns(to.ip()) {
                 self.abort(key);
                 self.connections.sockets[key].connection.error = Some(ErrorKind::ConnectionReset);
                 self.settle(key);

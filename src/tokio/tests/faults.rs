@@ -73,20 +73,14 @@ fn a_connection_survives_a_partition() {
 }
 
 #[test]
-fn a_reset_reaches_both_ends_and_spares_other_ports() {
+fn a_reset_reaches_both_ends() {
     let is_reset = async |mut stream: TcpStream| {
         let error = timeout(SECOND, stream.read_u8()).await?.unwrap_err();
         assert_eq!(error.kind(), ErrorKind::ConnectionReset);
         Ok(())
     };
     after(r#""reset-connections": "n1""#, is_reset).expect_ok(1..=3);
-    after(r#""reset-connections": "script", "port": 7"#, is_reset).expect_ok(1..=3);
-
-    let spared = after(r#""reset-connections": "n1", "port": 8"#, async |mut stream| {
-        assert!(timeout(SECOND, stream.read_u8()).await.is_err());
-        Ok(())
-    });
-    expect_failure(&spared, &["no such connection was open"]);
+    after(r#""reset-connections": "script""#, is_reset).expect_ok(1..=3);
 }
 
 /// Two nodes, of which n2 forwards the operations of clients to n1 over one connection.

@@ -12,19 +12,19 @@ fn stdout(output: &Output) -> String {
     String::from_utf8_lossy(&output.stdout).into_owned()
 }
 
-/// Two servers. Each logs its version, and takes 100 ms to end after SIGINT.
+/// Two servers. Each logs its version, and takes 100 ms to end after SIGTERM.
 fn servers(faults: &Value) -> Place {
     needs::ptrace();
     let place = Place::new();
     place.write(
         "db.sh",
-        "trap 'sleep 0.1; echo bye; exit 7' INT\necho is $1; echo abc >> wal; \
+        "trap 'sleep 0.1; echo bye; exit 7' TERM\necho is $1; echo abc >> wal; \
         sync\nsleep 100 & wait\n",
     );
     let scenario = json!({
         "elara": 1, "name": "db", "faults": faults, "duration": "3s",
         "servers": { "db": {
-            "count": 2, "run": "sh db.sh old", "stop-signal": "SIGINT",
+            "count": 2, "run": "sh db.sh old",
             "versions": { "new": "sh db.sh new-{number}", "bad": "kill -SEGV $$" },
         } },
         "clients": { "run": "true" }, "workload": "commands",
@@ -132,7 +132,7 @@ fn a_command_that_does_not_succeed_has_tested_nothing() {
 #[test]
 fn a_crash_during_a_stop_is_a_violation() {
     let place = servers(&json!([{ "at": "500ms", "stop": "db1" }]));
-    place.write("db.sh", "trap 'kill -SEGV $$' INT\nsleep 100 & wait\n");
+    place.write("db.sh", "trap 'kill -SEGV $$' TERM\nsleep 100 & wait\n");
     let output = place.elara("run s.json --trust");
     assert!(
         output.status.code() == Some(1) && stdout(&output).contains("SIGSEGV"),

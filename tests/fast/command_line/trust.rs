@@ -135,8 +135,7 @@ fn only_lists_and_shipped_scenarios_get_a_system_without_the_question() {
 fn damage_to_an_accepted_script_must_be_accepted_too() {
     let user = User::new();
     let run = |key: &str, file: &str, offset: u64| {
-        let damage =
-            json!({ "nodes": "db", "file": file, "how": "zero", "offset": offset, "bytes": 1 });
+        let damage = json!({ "nodes": "db", "file": file, "how": "zero", "offset": offset });
         let time = if key == "faults" { "at" } else { "every" };
         let server =
             json!({ "run": "sh bin/start", "files": { "bin/start": ["#echo new", "sleep 99"] } });

@@ -19,7 +19,7 @@ const BASE: &str = concat!(
     { "at": "10s", "partition": ["east", "west"], "mode": "cut", "for": "20s" },
     { "at": "30s", "heal": "all" }
   ],
-  "nemesis": [ { "pause": { "target": "leader" }, "every": "8s", "for": "1s" } ],
+  "nemesis": [ { "pause": "leader", "every": "8s", "for": "1s" } ],
   "duration": "60s",
   "checks": "default",
   "watch": { "minority": "west", "from": "12s", "to": "50s", "messages-max": 100 },
@@ -191,7 +191,7 @@ fn retyped() -> impl Strategy<Value = String> {
         "[\"e1\"]",
         "[[[]]]",
         "{\"uniform\":[]}",
-        "{\"target\":{}}",
+        "{\"leader\":{}}",
         "\"-0.000000001s\"",
     ]);
     (prop::sample::select(values), other)

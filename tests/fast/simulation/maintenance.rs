@@ -185,20 +185,19 @@ fn a_restored_disk_is_as_it_was_and_its_copy_disturbs_nothing() {
 
 #[test]
 fn damage_hits_the_named_place_of_a_matching_file() {
-    let damaged = |kind, offset, bytes| {
+    let damaged = |kind, offset| {
         let damage = FileDamage::of(n(0), "w?l", kind);
-        let fault = Fault::Damage(FileDamage { offset, bytes, restart: after(1), ..damage });
+        let fault = Fault::Damage(FileDamage { offset, restart: after(1), ..damage });
         let life = life(&writers(None).fault(millis(55), fault).simulate(), 0);
         assert_eq!(life[0], "55 loses power");
         [&life[1][3..], &life[2]["56 initial finds ".len()..]].map(str::to_owned)
     };
-    let zeroed = ["has 2 bytes of `data/wal` zeroed, at offset 1", "1\\x00\\x0045"];
-    assert_eq!(damaged(DamageKind::Zero, Some(1), Some(2)), zeroed);
+    let zeroed = ["has 2 bytes of `data/wal` zeroed, at offset 3", "123\\x00\\x00"];
+    assert_eq!(damaged(DamageKind::Zero, Some(3)), zeroed);
     let cut = ["loses the last 2 bytes of `data/wal`, from offset 3", "123"];
-    assert_eq!(damaged(DamageKind::Truncate, None, Some(2)), cut);
-    assert_eq!(damaged(DamageKind::Truncate, Some(3), None), cut);
-    assert_eq!(damaged(DamageKind::Remove, None, None), ["loses the file `data/wal`", "nothing"]);
-    let [words, found] = damaged(DamageKind::Flip, Some(4), Some(9));
+    assert_eq!(damaged(DamageKind::Truncate, Some(3)), cut);
+    assert_eq!(damaged(DamageKind::Remove, None), ["loses the file `data/wal`", "nothing"]);
+    let [words, found] = damaged(DamageKind::Flip, Some(4));
     assert_eq!(words, "has 1 bit flipped in `data/wal`, at offset 4");
     assert!(found.starts_with("1234") && found != "12345", "{found}");
 }

@@ -160,7 +160,7 @@ fn each_group_has_its_own_leader() {
     let mut spared = keys.clone();
     spared["servers"]["b"]["spared"] = true.into();
     spared["faults"] = json!([pause("leader".into())]);
-    spared["nemesis"] = json!([{ "every": "1s", "pause": { "any": ["all"] }, "for": "1ms" }]);
+    spared["nemesis"] = json!([{ "every": "1s", "pause": { "follower": "all" }, "for": "1ms" }]);
     assert!(victims(&run_ok(&spared)).iter().all(|it| it.starts_with('a')));
     keys["servers"]["b"]["group"] = "a".into();
     expect(&folder(&keys), 1, &["election-safety"]);

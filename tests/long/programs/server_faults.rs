@@ -117,7 +117,7 @@ fn a_fault_that_hits_nothing_says_so() {
         (json!({ "kill-process": "app", "matching": "nobody" }), "no process had"),
         (json!({ "pause-process": "app", "matching": "nobody" }), "no process had"),
         (json!({ "pause-thread": "app", "matching": "sleep" }), "wrote and sent too little"),
-        (json!({ "reset-connections": "app" }), "no such connection"),
+        (json!({ "reset-connections": "app" }), "no connection was open"),
         (json!({ "execute": "no-such-program", "on": "app" }), "its command failed"),
         (json!({ "crash": "there", "upon": { "log": "never" } }), "its trigger never"),
     ] {
@@ -164,12 +164,9 @@ fn a_fault_that_cannot_apply_is_an_error() {
 #[test]
 fn a_reset_reaches_both_ends_and_an_answer_is_a_reply() {
     let folder = conversation(r#"time.sleep(1); c.send(b"x")"#, "assert c.recv(1); time.sleep(1)");
-    let reset = |port: u16| {
-        with("faults", &json!([{ "at": "500ms", "reset-connections": "app", "port": port }]))
-    };
-    expect(&folder, 1, &reset(7000), &["loses 1 connection", "ConnectionResetError"]);
+    let reset = with("faults", &json!([{ "at": "500ms", "reset-connections": "app" }]));
+    expect(&folder, 1, &reset, &["loses 1 connection", "ConnectionResetError"]);
     folder.expect(0, "grep '| ConnectionResetError' logs/app1*");
-    folder.expect(3, &reset(7001));
     let crash = json!([{ "at": "0s", "crash": "there", "upon": { "message": "reply" } }]);
     expect(&folder, 0, &(with("faults", &crash) + " && cat logs/app1*"), &["app1 crashes"]);
 }

@@ -88,10 +88,7 @@ fn target() -> impl Strategy<Value = Target> {
             Target::TriggerNode,
         ]),
     ];
-    one.prop_recursive(2, 6, 3, |inner| {
-        let some = vec(inner, 1..3);
-        prop_oneof![some.clone().prop_map(Target::List), some.prop_map(Target::OneOf)]
-    })
+    one.prop_recursive(2, 6, 3, |inner| vec(inner, 1..3).prop_map(Target::List))
 }
 
 fn change() -> BoxedStrategy<LinkChange> {

@@ -90,9 +90,7 @@ impl SimulatedDisk {
                 let mut bytes = vec![0; range.len()];
                 if damage.kind == DamageKind::Flip {
                     content.bytes().read(range.start, &mut bytes);
-                    for byte in &mut bytes {
-                        *byte ^= 1 << stream.below(8);
-                    }
+                    bytes[0] ^= 1 << stream.below(8);
                 }
                 content.alter(|all| drop(all.write(range.start, &bytes, &mut Vec::new())));
             }
@@ -157,17 +155,16 @@ fn damaged_range(
     stream: &mut Stream,
 ) -> Range<usize> {
     let end = data_end as u64;
-    let start = match (damage.kind, damage.offset, damage.bytes) {
-        (DamageKind::Remove, ..) => 0,
-        (_, Some(offset), _) => offset,
-        (DamageKind::Truncate, None, Some(bytes)) => end.saturating_sub(bytes.max(1)),
-        _ => stream.below(end),
+    let start = match (damage.kind, damage.offset) {
+        (DamageKind::Remove, _) => 0,
+        (_, Some(offset)) => offset,
+        (_, None) => stream.below(end),
     };
 
     let count = match damage.kind {
-        DamageKind::Flip => damage.bytes.unwrap_or(1),
-        DamageKind::Zero => damage.bytes.unwrap_or(SECTOR_BYTES as u64),
+        DamageKind::Flip => 1,
+        DamageKind::Zero => SECTOR_BYTES as u64,
         DamageKind::Truncate | DamageKind::Remove => return start as usize..len,
     };
-    start as usize..start.saturating_add(count.max(1)).min(end) as usize
+    start as usize..start.saturating_add(count).min(end) as usize
 }

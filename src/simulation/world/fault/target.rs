@@ -18,8 +18,6 @@ pub enum Target {
     Region(usize),
     /// All of several targets.
     List(Vec<Target>),
-    /// One random node of several targets.
-    OneOf(Vec<Target>),
     /// Every node.
     All,
     /// One random node.
@@ -58,9 +56,7 @@ impl Target {
             return true;
         }
         match self {
-            Self::List(parts) | Self::OneOf(parts) => {
-                parts.iter().any(|part| part.contains(is_such))
-            }
+            Self::List(parts) => parts.iter().any(|part| part.contains(is_such)),
             Self::LeaderOf(nodes) | Self::FollowerOf(nodes) => nodes.contains(is_such),
             _ => false,
         }
@@ -74,7 +70,7 @@ impl Target {
     /// Replaces each occurrence of `old` by these nodes.
     fn replace(&mut self, old: &Self, nodes: &[NodeId]) {
         match self {
-            Self::List(parts) | Self::OneOf(parts) => {
+            Self::List(parts) => {
                 for part in parts {
                     part.replace(old, nodes);
                 }
@@ -117,8 +113,7 @@ impl Target {
                     targets.iter().map(|target| target.nodes(cluster)).collect();
                 nodes?.concat()
             }
-            Self::OneOf(_)
-            | Self::Any
+            Self::Any
             | Self::Leader
             | Self::Follower
             | Self::LeaderOf(_)

@@ -368,7 +368,7 @@ const fn kernel(intervention: Intervention) -> FaultTraits {
         Intervention::KillProcess(_) => (FaultClass::KillProcess, Disrupted, ByItself),
         Intervention::PauseProcess(_) => (FaultClass::PauseProcess, PartlyHalted, WhenUndone),
         Intervention::PauseThread(_) => (FaultClass::PauseThread, PartlyHalted, WhenUndone),
-        Intervention::ResetConnections(_) => (FaultClass::ResetConnections, Disrupted, ByItself),
+        Intervention::ResetConnections => (FaultClass::ResetConnections, Disrupted, ByItself),
         Intervention::Execute(_) => (FaultClass::Execute, Disrupted, ByItself),
     };
     FaultTraits {

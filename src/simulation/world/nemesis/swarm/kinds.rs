@@ -144,7 +144,7 @@ pub const KINDS: &[(SwarmKind, &str, u64, VictimCount, Draw)] = &[
     (SwarmKind::ResetConnections, "reset-connections", 4, Any, |sampler| {
         // Connections within a machine are spared.
         let has_peer = sampler.scope.cluster.size() > 1 || sampler.host().has_client_programs;
-        only_if(has_peer, intervention(sampler, Intervention::ResetConnections(None)))
+        only_if(has_peer, intervention(sampler, Intervention::ResetConnections))
     }),
     (SwarmKind::Crash, "crash", 12, Any, |sampler| {
         instantaneous(Fault::Crash { target: sampler.target(), restart: Some(sampler.restart()) })
