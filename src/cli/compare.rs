@@ -246,7 +246,7 @@ fn load_variant<'a>(
     program: &Program<'a>,
 ) -> Result<(Scenario, &'a dyn System), Failure> {
     let Variant { name, text, set, .. } = variant;
-    let scenario = Scenario::parse_with(&program.descriptions(), name, text, set)?;
+    let scenario = program.parse_quietly(name, text, set)?;
     let system = program.admit(name, &scenario, CommandSource::File { text, set })?;
     Ok((scenario, system))
 }

@@ -112,6 +112,19 @@ impl<'a> Program<'a> {
         Ok((scenario, system))
     }
 
+    /// Parses a scenario without printing warnings. Every command applies `--set` through this
+    /// function, so that a swarm keeps those values in all of them.
+    pub fn parse_quietly(
+        &self,
+        name: &str,
+        text: &[u8],
+        set: &[String],
+    ) -> Result<Scenario, Failure> {
+        let mut scenario = Scenario::parse_with(&self.descriptions(), name, text, set)?;
+        scenario.fix(set);
+        Ok(scenario)
+    }
+
     /// Parses a scenario, and prints the warnings about it.
     pub fn parse_and_warn(
         &self,
@@ -129,8 +142,7 @@ impl<'a> Program<'a> {
         set: &[String],
         printed: &mut SortedSet<String>,
     ) -> Result<Scenario, Failure> {
-        let mut scenario = Scenario::parse_with(&self.descriptions(), name, text, set)?;
-        scenario.fix(set);
+        let scenario = self.parse_quietly(name, text, set)?;
 
         for Warning { paths, message } in warnings(&scenario) {
             let warning = Scenario::locate(name, text, set, (&paths, &message))?;

@@ -54,7 +54,7 @@ impl PageRequest {
         let Some(text) = text.as_deref().or_else(|| program.shipped.text(name)) else {
             return Err(Failure::Other(format!("there is no shipped scenario `{name}`")));
         };
-        let parse = |set| Scenario::parse_with(&program.descriptions(), name, text.as_bytes(), set);
+        let parse = |set| program.parse_quietly(name, text.as_bytes(), set);
         let scenario = parse(set)?;
         let system = program.admit_simulated(name, &scenario)?;
 

@@ -89,3 +89,13 @@ fn the_page_has_both_runs_and_their_animations() {
         assert_eq!(digest, &page["compare"]["runs"][side]["report"]["digest"]);
     }
 }
+
+#[test]
+fn a_swarm_keeps_the_values_of_set_as_it_does_in_a_run() {
+    let arguments = "patterns/22-lamport-clock --seed 2 \
+        --set nemesis=swarm --set duration=1s --set cluster.nodes=7";
+    let arguments: Vec<&str> = arguments.split_whitespace().collect();
+
+    let [_, changed] = runs(&compared(&arguments));
+    assert_eq!(changed, run(&arguments));
+}
