@@ -15,6 +15,7 @@ use elara_report::crash_test::{self as report, CrashAdvice};
 use elara_report::{Exit, json, junit};
 use elara_run::pool::Pool;
 use elara_run::report::RunVerdict;
+use elara_scenario::duration_text;
 
 use crate::arguments::Format;
 use crate::arguments::crash_test::{CaseArguments, CrashScenarioArguments, CrashTestArguments};
@@ -119,7 +120,7 @@ fn test_scenario(
         subject += &format!(" --seed {seed}");
     }
     if let Some(until) = until {
-        subject += &format!(" --until {}ms", until.as_millis());
+        subject += &format!(" --until {}", duration_text(*until));
     }
     subject += &disk_options(arguments, arguments.file_system);
 

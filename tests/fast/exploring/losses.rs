@@ -95,7 +95,7 @@ fn a_crash_test_passes_a_sound_node_and_records_the_mistake_of_another() {
     assert!(sound["points"]["of"].as_u64() >= Some(9), "{sound:#}");
     assert!(sound["remarks"][0].to_string().contains("has no power failure"), "{sound:#}");
 
-    let broken = "crash-test power.json --until 60ms --without write-ahead-log --format json";
+    let broken = "crash-test power.json --until 60001us --without write-ahead-log --format json";
     let (report, code) = place.document(&format!("{broken} --jobs 1"));
     assert_eq!((report.clone(), code), place.document(&format!("{broken} --jobs 3")));
     let [group] = &report["groups"].as_array().expect("a list")[..] else { panic!("{report:#}") };
@@ -104,6 +104,9 @@ fn a_crash_test_passes_a_sound_node_and_records_the_mistake_of_another() {
         group["replay"].as_str().and_then(|it| it.strip_prefix("elara ")).expect("a command");
     assert_eq!(place.elara(replay).status.code(), Some(1));
     assert!(text(&place, replay).contains(MISSING));
+
+    let record = place.read(replay.strip_prefix("replay ").expect("it names the record"));
+    assert!(record.contains("--until 60001us"), "{record}");
 
     place.refused("crash-test split.json --until 4s", "fails without a power failure");
     place.refused("crash-test power.json --errors", "cannot be used with");
