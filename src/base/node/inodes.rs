@@ -174,6 +174,7 @@ impl Disk<'_> {
     }
 
     /// Like [`start_sync`](Self::start_sync), but only for this part of the file.
+    #[track_caller]
     #[doc(hidden)]
     pub fn start_range_sync(&mut self, file: FileId, scope: SyncScope) -> DiskTicket {
         let now = self.effects.now;

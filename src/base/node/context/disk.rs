@@ -83,14 +83,18 @@ impl<'a> Disk<'a> {
     #[track_caller]
     pub fn read_all(&mut self, path: &str) -> Result<Vec<u8>, DiskError> {
         let file = self.open(path, OpenMode::Existing)?;
-        let result = self.len(file).and_then(|len| {
-            let mut bytes = vec![0; len as usize];
-            let read = self.read(file, 0, &mut bytes)?;
-            bytes.truncate(read);
-            Ok(bytes)
-        });
+        let result = self.read_open_file(file);
         self.close(file);
         result
+    }
+
+    /// Reads all of an open file. A closure in its place would lose the caller's location.
+    #[track_caller]
+    fn read_open_file(&mut self, file: FileId) -> Result<Vec<u8>, DiskError> {
+        let mut bytes = vec![0; self.len(file)? as usize];
+        let read = self.read(file, 0, &mut bytes)?;
+        bytes.truncate(read);
+        Ok(bytes)
     }
 
     /// Writes all bytes at `offset`, into the cache.
@@ -141,6 +145,7 @@ impl<'a> Disk<'a> {
         self.continue_in_background(file, started)
     }
 
+    #[track_caller]
     pub(in crate::node) fn continue_in_background(
         &mut self,
         file: FileId,

@@ -2,7 +2,10 @@
 
 use std::time::Duration;
 
+use elara_base::node::context::Disk;
 use elara_base::node::disk::{DiskDriver, DiskError, DiskTicket, FileId};
+use elara_base::node::effects::{Effect, Effects};
+use elara_base::node::inodes::SyncScope;
 use elara_base::primitives::random::Probability;
 use elara_base::primitives::time::Instant;
 
@@ -235,4 +238,24 @@ fn a_pause_postpones_a_background_sync_that_had_not_begun() {
     bench.disk.postpone(millis(0), Duration::from_millis(5));
     bench.disk.power_failure(millis(15));
     assert!(bench.content("log").is_empty(), "it ends at 16 ms");
+}
+
+#[test]
+fn background_syncs_and_whole_reads_are_traced_with_their_caller() {
+    let mut bench = DiskBench::new(lossy());
+    let file = bench.durable("log", b"data");
+    let mut effects = Effects { tracing: true, ..Effects::default() };
+
+    let mut disk = Disk::new(&mut bench.disk, &mut effects);
+    disk.read_all("log").unwrap();
+    disk.start_sync(file);
+    disk.start_range_sync(file, SyncScope::ALL);
+
+    assert_eq!(effects.list.len(), 5);
+    for (_, effect) in &effects.list {
+        let (Effect::Disk { file, .. } | Effect::Background(_, _, file)) = effect else {
+            panic!("{effect:?}");
+        };
+        assert_eq!(file.get().unwrap().caller.unwrap().file(), file!(), "{effect:?}");
+    }
 }
