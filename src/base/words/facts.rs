@@ -316,8 +316,8 @@ fn disk_clause(action: DiskAction, bytes: u64, error: Option<DiskError>) -> Stri
 
     match action {
         DiskAction::Open => "opens a file".into(),
-        DiskAction::Read => format!("reads {bytes} bytes from its disk"),
-        DiskAction::Write => format!("writes {bytes} bytes to its disk"),
+        DiskAction::Read => format!("reads {} from its disk", count_of(bytes, "byte")),
+        DiskAction::Write => format!("writes {} to its disk", count_of(bytes, "byte")),
         DiskAction::SetLength => "changes the length of a file".into(),
         DiskAction::Sync => "syncs a file".into(),
         DiskAction::SyncDirectory => "syncs a directory".into(),
@@ -368,5 +368,11 @@ mod tests {
         assert_eq!(rust_name("Flush(3)"), "flush");
         assert_eq!(rust_name("BLE"), "ble");
         assert_eq!(rust_name("()"), "");
+    }
+
+    #[test]
+    fn one_byte_is_singular() {
+        assert_eq!(disk_clause(DiskAction::Read, 1, None), "reads 1 byte from its disk");
+        assert_eq!(disk_clause(DiskAction::Write, 1, None), "writes 1 byte to its disk");
     }
 }
