@@ -244,9 +244,16 @@ impl Renderer<'_> {
         amount.into_iter().chain(named).collect::<Vec<_>>().join("; ")
     }
 
-    fn follows_failed_sync(&self, event: &Event) -> bool {
-        let earlier = self.words.index().select(Interest::DISK, event.number);
-        earlier.into_iter().any(|other| other.node == event.node && is_failed_sync(other))
+    /// Whether an fsync of the node has failed between its previous power failure and this loss. A
+    /// mere crash does not count, because the page cache survives it.
+    fn follows_failed_sync(&self, loss: &Event) -> bool {
+        let earlier = self.words.index().select(Interest::DISK, loss.number - 1);
+        earlier
+            .into_iter()
+            .rev()
+            .filter(|event| event.node == loss.node)
+            .take_while(|event| !matches!(event.fact, Fact::DiskLost { .. }))
+            .any(is_failed_sync)
     }
 
     /// The operation that an event invokes, if it is an invocation.

@@ -347,3 +347,33 @@ fn a_wrong_sum_is_shown_with_the_limit_that_it_passes() {
             .ends_with("returns 7, but the additions until then come to at most 5")
     );
 }
+
+#[test]
+fn a_failed_sync_explains_only_the_next_loss_of_its_node() {
+    let loss = || Fact::DiskLost {
+        lost: 1,
+        survived: 0,
+        torn: 0,
+        changes: 0,
+        was_reported_durable: false,
+        details: Traced::default(),
+    };
+    let failed_sync = Fact::Disk {
+        action: DiskAction::Sync,
+        bytes: 0,
+        error: Some(DiskError::Sync),
+        file: Traced::default(),
+    };
+
+    let mut made = HandMade::new();
+    made.event(1, 0, failed_sync);
+    made.event(2, 0, loss());
+    let first = made.event(1, 0, loss());
+    let second = made.event(1, 0, loss());
+
+    let run = &made.run;
+    let words = &run.words();
+    let renderer = Renderer { run, words, end: second.at, transactions: &[], files: &[] };
+    assert_eq!(renderer.sentence(&first).clause, "loses data that had not reached its disk");
+    assert_eq!(renderer.sentence(&second).clause, "loses 1 sector that it had not synced");
+}
