@@ -204,12 +204,12 @@ fn link_effect(change: &LinkChange) -> String {
         share("corrupt messages", change.corruption),
         change.bandwidth.map(|_| "have little bandwidth".to_owned()),
     ];
-    join_effects(effects)
+    join_effects(effects, "work without faults")
 }
 
-fn join_effects<const N: usize>(effects: [Option<String>; N]) -> String {
+fn join_effects<const N: usize>(effects: [Option<String>; N], fallback: &str) -> String {
     let effects: Vec<String> = effects.into_iter().flatten().collect();
-    if effects.is_empty() { "work without faults".into() } else { join_list(effects) }
+    if effects.is_empty() { fallback.into() } else { join_list(effects) }
 }
 
 /// An effect, with the percentage of the messages or operations that it hits; `None` if it hits
@@ -234,7 +234,7 @@ fn disk_effect(effect: &DiskFault) -> String {
         share("writes to the wrong place", effect.misdirected_write),
         flag("loses sectors", effect.latent_sectors.is_some()),
     ];
-    join_effects(effects)
+    join_effects(effects, "works without faults")
 }
 
 fn clock_effect(effect: &ClockFault) -> String {
@@ -307,5 +307,11 @@ mod tests {
         assert_eq!(lossy(500_000), "the links from n1 to all lose messages (50 %) for 1 s");
         assert_eq!(lossy(1_000_000), "the links from n1 to all lose every message for 1 s");
         assert_eq!(lossy(0), "the links from n1 to all work without faults for 1 s");
+    }
+
+    #[test]
+    fn a_disk_fault_without_effects_has_a_singular_verb() {
+        let fault = DiskFault { sync_failure: Some(Probability::NEVER), ..DiskFault::default() };
+        assert_eq!(disk_effect(&fault), "works without faults");
     }
 }
