@@ -22,7 +22,7 @@ use elara_simulation::world::network::fates::fates_from_trace;
 use crate::losses;
 use crate::shrink::lists::{self, client_count};
 use crate::shrink::simplify::constant;
-use crate::shrink::{ScenarioEdit, Shrinker, edit};
+use crate::shrink::{ScenarioEdit, ShrinkError, Shrinker, edit};
 
 /// The maximal number of messages with an explicit fate (lost, delayed, duplicated or damaged). If
 /// the failure needs more, fates stay random.
@@ -132,9 +132,8 @@ pub(super) fn fix_message_fates(shrinker: &mut Shrinker<'_>, system: &dyn System
     }
 
     let options = RunOptions { keep_trace: true, ..RunOptions::default() };
-    let Ok(run) = run_valid(system, &random.scenario, &options, shrinker.options.stop) else {
-        return false;
-    };
+    let run = run_valid(system, &random.scenario, &options, shrinker.options.stop);
+    let Some(run) = shrinker.runner.or_end(run.map_err(ShrinkError::Run)) else { return false };
 
     let mut explicit = network.without_randomness(delay);
     let end = Instant::from_nanos(run.virtual_ns);

@@ -238,7 +238,7 @@ impl<'a> CandidateRunner<'a> {
     }
 
     /// Ends the search if the result is an error. Only the first error counts.
-    fn or_end<T>(&self, result: Result<T, ShrinkError>) -> Option<T> {
+    pub fn or_end<T>(&self, result: Result<T, ShrinkError>) -> Option<T> {
         result.map_err(|error| self.error.get_or_init(|| error)).ok()
     }
 

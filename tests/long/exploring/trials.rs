@@ -128,6 +128,17 @@ fn shrinking_ends_at_an_error_in_any_run() {
 }
 
 #[test]
+fn shrinking_ends_at_an_error_in_a_run_that_is_no_candidate() {
+    // Without candidates the network stays random, so one run traces the fates of the messages.
+    let scenario = failing();
+    let options = ShrinkOptions { runs_max: 1, ..ShrinkOptions::default() };
+    report_each_error(1, |system| match shrink(system, &scenario, &options) {
+        Ok(shrunk) => shrunk.scenario.to_json(),
+        Err(error) => error.to_string(),
+    });
+}
+
+#[test]
 fn variations_end_at_an_error_in_any_run() {
     let record = shrink(&counters(), &failing(), &ShrinkOptions::default()).expect("it fails");
     let failure = record.scenario.failure.as_ref().expect("it is a record");
