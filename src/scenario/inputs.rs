@@ -7,7 +7,7 @@ use elara_base::primitives::sorted::SortedMap;
 use elara_base::system::inputs::{ListedKind, ListedName, RecordedFile, RecordedInputs};
 
 use crate::codec::{Codec, TEXT};
-use crate::entries::entries;
+use crate::entries::read_pairs;
 use crate::error::Problem;
 use crate::json::JsonEntry;
 use crate::keys::{Keys, Object};
@@ -66,10 +66,10 @@ const FILES: Codec<SortedMap<String, RecordedFile>> = Codec::new(
     || schema::map(None, &schema::text()),
     |json, _| {
         let read = |entry: &JsonEntry| match parse(text(&entry.value)?) {
-            Some(file) if is_plain_path(&entry.key) => Ok((entry.key.clone(), file)),
+            Some(file) if is_plain_path(&entry.key) => Ok(file),
             _ => Err(Problem::at_id(entry.id, "this is not the record of a file").hint(HINT)),
         };
-        entries(json, "paths with their files")?.iter().map(read).collect()
+        Ok(read_pairs(json, "paths with their files", read)?.into_iter().collect())
     },
     |files, _| files.iter().map(|(path, file)| (path.clone(), format(file))).collect(),
 );

@@ -224,3 +224,10 @@ proptest! {
         error_of(BASE.as_bytes(), &[&option]);
     }
 }
+
+#[test]
+fn a_recorded_file_cannot_appear_twice() {
+    let inputs = r#""inputs": { "directory": "/", "files": { "/a": "absent", "/a": "absent" } }"#;
+    let error = error_of(BASE.replace(r#""expect": "ok""#, inputs).as_bytes(), &[]);
+    assert!(error.contains("the key `/a` appears twice"), "{error}");
+}
