@@ -304,9 +304,6 @@ pub struct DamagedFile {
     pub bytes: Range<u64>,
 }
 
-/// The node that a fact is about, if any, and the part of the node that made the claim or the note.
-pub type FactOrigin = (Option<NodeId>, GroupId);
-
 /// A fact, with its time and cause.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Event {
@@ -438,7 +435,7 @@ impl Trace {
 
     /// Adds a fact to the digest, and gives it a number.
     #[inline]
-    pub fn fold(&mut self, at: Instant, (node, group): FactOrigin, fact: &Fact) -> u64 {
+    pub fn fold(&mut self, at: Instant, node: Option<NodeId>, group: GroupId, fact: &Fact) -> u64 {
         self.last_number += 1;
 
         let group_bits = u64::from(group.0) << 32;

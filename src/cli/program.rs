@@ -145,7 +145,7 @@ impl<'a> Program<'a> {
         let scenario = self.parse_quietly(name, text, set)?;
 
         for Warning { paths, message } in warnings(&scenario) {
-            let warning = Scenario::locate(name, text, set, (&paths, &message))?;
+            let warning = Scenario::locate(name, text, set, &paths, &message)?;
             if printed.insert(warning.to_string()) {
                 self.terminal.warn(&warning);
             }

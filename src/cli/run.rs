@@ -371,7 +371,8 @@ fn build_explanation(
         &job.scenario,
         report,
         &mut explanation,
-        (effort, &interrupt::is_interrupted),
+        effort,
+        &interrupt::is_interrupted,
     );
     // The violation is certain, so it is reported all the same.
     if let Err(error) = diagnosed {

@@ -44,7 +44,7 @@ impl CommandSource<'_> {
     fn is_own(self, command: &ShellCommand) -> bool {
         let Self::File { text, set } = self else { return true };
         let path = format!("system.options.{}", command.option);
-        let found = Scenario::locate("", text, set, (&[path], ""));
+        let found = Scenario::locate("", text, set, &[path], "");
         found.is_ok_and(|found| matches!(found.location, ErrorLocation::Override(_)))
     }
 }

@@ -43,7 +43,8 @@ pub fn describe(overview: &Overview, span: &FaultSpan, end: Instant) -> String {
 #[must_use]
 pub fn describe_repeated_outage(
     overview: &Overview,
-    (node, at): (NodeId, Instant),
+    node: NodeId,
+    at: Instant,
     end: Instant,
 ) -> Option<String> {
     if !is_repeat(overview, node, at) {

@@ -75,8 +75,9 @@ impl Renderer<'_> {
                 "fails".into()
             }
             Fact::Stopped(Stop::PowerFailure) => {
-                let outage = (event.node.expect("only nodes stop"), event.at);
-                match faults::describe_repeated_outage(&self.run.overview, outage, self.end) {
+                let node = event.node.expect("only nodes stop");
+                match faults::describe_repeated_outage(&self.run.overview, node, event.at, self.end)
+                {
                     Some(clause) => return Sentence { clause, ..Sentence::default() },
                     None => clause,
                 }

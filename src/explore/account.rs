@@ -59,7 +59,7 @@ impl Account {
         };
         if let Some(explanation) = &mut explanation {
             let effort = DiagnosisEffort::Brief;
-            add_diagnosis(system, scenario, &traced, explanation, (effort, &|| false))?;
+            add_diagnosis(system, scenario, &traced, explanation, effort, &|| false)?;
         }
 
         Ok(Self::of(&traced, explanation.as_ref()))

@@ -80,7 +80,8 @@ pub fn add_diagnosis(
     scenario: &Scenario,
     run: &RunReport,
     explanation: &mut Explanation,
-    (effort, stop): (DiagnosisEffort, &(dyn Fn() -> bool + Sync)),
+    effort: DiagnosisEffort,
+    stop: &(dyn Fn() -> bool + Sync),
 ) -> Result<Option<CrashFinding>, RunError> {
     let explained = run.conclusive_violations().find(|found| found.checker == explanation.checker);
     let Some((violation, runs)) = explained.zip(runs_max(system, run, effort)) else {

@@ -544,8 +544,9 @@ impl<'a> Shrinker<'a> {
         });
 
         let ExplainedRun { report, mut explanation } = explain_run(&scenario, report, &checker)?;
-        let effort = (DiagnosisEffort::Whole, self.options.stop);
-        let finding = add_diagnosis(system, &scenario, &report, &mut explanation, effort)?;
+        let effort = DiagnosisEffort::Whole;
+        let finding =
+            add_diagnosis(system, &scenario, &report, &mut explanation, effort, self.options.stop)?;
         if complete && scenario.host().has_tasks && !scenario.cpu.fifo_tasks {
             explanation.experiments.push(NEEDS_TASK_ORDER.to_owned());
         }

@@ -62,7 +62,8 @@ pub fn vanished_failure<'a>(
 /// If this machine cannot run the nodes.
 pub fn search(
     system: &dyn System,
-    (record, failure): (&Scenario, &RecordedFailure),
+    record: &Scenario,
+    failure: &RecordedFailure,
     replay: &RunReport,
     stop: &(dyn Fn() -> bool + Sync),
     ended: &mut dyn FnMut(bool),

@@ -317,7 +317,8 @@ impl Scenario {
         file: &str,
         bytes: &[u8],
         overrides: &[String],
-        (paths, problem): (&[String], &str),
+        paths: &[String],
+        problem: &str,
     ) -> Result<ScenarioError, ScenarioError> {
         let text = decode_text(file, bytes)?;
         let document = Document { file, text, overrides };

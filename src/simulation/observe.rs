@@ -11,7 +11,7 @@ use elara_base::primitives::text::Text;
 use elara_base::primitives::time::Instant;
 use elara_base::system::deployment::Deployment;
 use elara_base::trace::notice::NoticeReader;
-use elara_base::trace::{Endpoint, Event, Fact, FactOrigin, Interest, Moment, Stage, Trace};
+use elara_base::trace::{Endpoint, Event, Fact, Interest, Moment, Stage, Trace};
 use elara_base::words::Words;
 use elara_checkers::invariant::{Inspection, StateDump};
 use elara_checkers::metrics::Meter;
@@ -144,10 +144,16 @@ impl Observer {
 
     /// Records one fact; returns its number.
     #[inline]
-    fn add(&mut self, at: Instant, cause: u64, origin: FactOrigin, fact: Fact) -> u64 {
+    fn add(
+        &mut self,
+        at: Instant,
+        cause: u64,
+        node: Option<NodeId>,
+        group: GroupId,
+        fact: Fact,
+    ) -> u64 {
         let class = fact.class();
-        let number = self.trace.fold(at, origin, &fact);
-        let (node, group) = origin;
+        let number = self.trace.fold(at, node, group, &fact);
         if self.interest.intersects(class) {
             let event = Event { at, number, cause, node, group, fact };
             self.trace.keep(&event);
@@ -406,10 +412,10 @@ impl Simulation {
     /// `cause`; 0 means no cause.
     #[inline]
     pub(super) fn record(&mut self, cause: u64, node: Option<NodeId>, fact: Fact) -> u64 {
-        self.observer.add(self.now, cause, (node, GroupId(0)), fact)
+        self.observer.add(self.now, cause, node, GroupId(0), fact)
     }
 
     pub(super) fn record_in_group(&mut self, cause: u64, node: NodeId, group: GroupId, fact: Fact) {
-        self.observer.add(self.now, cause, (Some(node), group), fact);
+        self.observer.add(self.now, cause, Some(node), group, fact);
     }
 }

@@ -129,8 +129,7 @@ fn report_variations(
     let run = &mut first.report;
     let mut bar = SweepBar::new("variations", None);
     let ended = &mut |has_failed| bar.record_run(VARIATIONS, has_failed);
-    let found =
-        search(job.system, (&job.scenario, failure), run, &interrupt::is_interrupted, ended);
+    let found = search(job.system, &job.scenario, failure, run, &interrupt::is_interrupted, ended);
     bar.clear();
     let Variations { report, failing } =
         found.map_err(|error| Failure::cannot_run(&job.name, &error))?;

@@ -90,7 +90,7 @@ fn problem(system: &dyn System, file: &str) -> Result<Vec<String>, RunError> {
         return Ok(lines);
     }
 
-    let found = search(system, (scenario, failure), &run, &|| false, &mut |_| {})?;
+    let found = search(system, scenario, failure, &run, &|| false, &mut |_| {})?;
     let mut lines = found.report.lines();
     match (found.report.verdict(), found.failing) {
         (RunVerdict::Ok, _) => println!("{file}: {}", take(&mut lines).join(" ")),

@@ -55,7 +55,7 @@ pub(super) fn events(run: &RunReport) -> Vec<(Instant, String)> {
     let words = overview.words();
     let faults = overview.faults.iter().map(|it| (it.from, faults::describe(overview, it, end)));
     let repeats = overview.power_losses.iter().filter(|outage| outage.is_repeat).filter_map(|it| {
-        Some((it.at, faults::describe_repeated_outage(overview, (it.node, it.at), end)?))
+        Some((it.at, faults::describe_repeated_outage(overview, it.node, it.at, end)?))
     });
     let faults = faults.chain(repeats);
     let leaders = overview.leaders.iter().map(|leader| {

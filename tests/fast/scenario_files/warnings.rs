@@ -25,7 +25,7 @@ fn warnings_of(set: &[&str]) -> Vec<String> {
         (SENSIBLE.as_bytes(), set.iter().map(|it| (*it).to_owned()).collect::<Vec<_>>());
     let scenario = Scenario::parse("s.json", text, &set).unwrap_or_else(|error| panic!("{error}"));
     let place = |it: elara_run::warnings::Warning| {
-        let place = Scenario::locate("s.json", text, &set, (&it.paths, &it.message));
+        let place = Scenario::locate("s.json", text, &set, &it.paths, &it.message);
         place.expect("it was read before").to_string()
     };
     warnings(&scenario).into_iter().map(place).collect()

@@ -57,14 +57,8 @@ fn a_loss_that_only_changes_the_timing_is_not_blamed() {
     ] {
         let (scenario, run, mut explanation) = failure(system, off, seed, &settings);
         let system = elara_run::systems::shipped(&scenario.system).expect("it is shipped");
-        add_diagnosis(
-            system,
-            &scenario,
-            &run,
-            &mut explanation,
-            (DiagnosisEffort::Brief, &|| false),
-        )
-        .expect("it can be run");
+        add_diagnosis(system, &scenario, &run, &mut explanation, DiagnosisEffort::Brief, &|| false)
+            .expect("it can be run");
         let text = explanation.lines().join("\n");
         assert_eq!(!explanation.experiments.is_empty(), is_blamed, "{text}");
         assert!(!text.contains("journal of ext4"), "{text}");

@@ -143,7 +143,7 @@ fn variations_end_at_an_error_in_any_run() {
     let record = shrink(&counters(), &failing(), &ShrinkOptions::default()).expect("it fails");
     let failure = record.scenario.failure.as_ref().expect("it is a record");
     let text = report_each_error(1, |system| {
-        match search(system, (&record.scenario, failure), &record.report, &|| false, &mut |_| {}) {
+        match search(system, &record.scenario, failure, &record.report, &|| false, &mut |_| {}) {
             Ok(found) => found.report.lines().join(" "),
             Err(error) => error.message,
         }
