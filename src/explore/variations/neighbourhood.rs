@@ -134,19 +134,19 @@ impl<'a> Neighbourhood<'a> {
         // With another seed, the watched minority could have the leader.
         if scenario.watch.is_some() {
             vary_delays(&mut scenario, random);
-        } else if self.is_rigid || one_in(2, random) {
+        } else if self.is_rigid || random.one_in(2) {
             scenario.seed = random.below(SEED_LIMIT);
         }
         if self.is_rigid {
             return scenario;
         }
 
-        if one_in(2, random) {
+        if random.one_in(2) {
             aim_at_triggers(&mut scenario);
         }
         vary_ticks(&mut scenario, random);
         // Not always, because a stale final read must come early.
-        if one_in(2, random) {
+        if random.one_in(2) {
             heal_later(&mut scenario, random);
         }
 
@@ -154,7 +154,7 @@ impl<'a> Neighbourhood<'a> {
             self.move_any(&mut scenario, random);
         }
         for edit in [stretch, heal_later, vary_delays, vary_faults, redraw_losses, renumber_fates] {
-            if one_in(3, random) {
+            if random.one_in(3) {
                 edit(&mut scenario, random);
             }
         }
@@ -164,7 +164,7 @@ impl<'a> Neighbourhood<'a> {
     /// Moves a fault or an operation: alone, or with all that follows.
     fn move_any(&self, scenario: &mut Scenario, random: &mut Stream) {
         let mut times: Vec<_> = scenario.faults.iter_mut().map(|fault| &mut fault.at).collect();
-        if times.is_empty() || one_in(2, random) {
+        if times.is_empty() || random.one_in(2) {
             times.extend(scenario.workload.script.iter_mut().flatten().map(|entry| &mut entry.at));
         }
         random.shuffle(&mut times);
@@ -173,7 +173,7 @@ impl<'a> Neighbourhood<'a> {
         let from = *at;
         let moments = self.moments(self.centre.faults.len());
         match across(moments, from, distance(random)) {
-            Some(to) if one_in(2, random) => *at = to,
+            Some(to) if random.one_in(2) => *at = to,
             Some(to) => move_all_from(scenario, from, to),
             None => {}
         }
@@ -205,15 +205,11 @@ impl<'a> Neighbourhood<'a> {
     }
 }
 
-fn one_in(count: u64, random: &mut Stream) -> bool {
-    random.below(count) == 0
-}
-
 /// A number of events: mostly few, and mostly forward.
 fn distance(random: &mut Stream) -> isize {
     let limit = 2 << random.below(DISTANCE_POWER_MAX);
     let events = 1 + random.below(limit) as isize;
-    if one_in(3, random) { -events } else { events }
+    if random.one_in(3) { -events } else { events }
 }
 
 /// A time just after the moment that is `distance` moments away from `from`.
@@ -318,7 +314,7 @@ fn vary_delays(scenario: &mut Scenario, random: &mut Stream) {
 /// Changes the length of some faults, and the number of events that they wait for.
 fn vary_faults(scenario: &mut Scenario, random: &mut Stream) {
     for fault in &mut scenario.faults {
-        if one_in(2, random) {
+        if random.one_in(2) {
             continue;
         }
 
@@ -339,7 +335,7 @@ fn vary_faults(scenario: &mut Scenario, random: &mut Stream) {
 /// Makes listed losses random again. They name files and offsets, which the new code may not have.
 fn redraw_losses(scenario: &mut Scenario, random: &mut Stream) {
     let survival =
-        if one_in(2, random) { Probability::NEVER } else { DiskOptions::default().survival };
+        if random.one_in(2) { Probability::NEVER } else { DiskOptions::default().survival };
     for scheduled in &mut scenario.faults {
         if let Fault::PowerFailure(failure) = &mut scheduled.fault
             && std::mem::take(&mut failure.loses).iter().any(|(_, losses)| !losses.is_empty())
@@ -353,7 +349,7 @@ fn redraw_losses(scenario: &mut Scenario, random: &mut Stream) {
 /// message that is added before it.
 fn renumber_fates(scenario: &mut Scenario, random: &mut Stream) {
     for fate in &mut scenario.network.fates {
-        if one_in(2, random) {
+        if random.one_in(2) {
             fate.number = fate.number.saturating_add_signed(distance(random) as i64);
         }
     }
