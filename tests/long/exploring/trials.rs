@@ -130,7 +130,7 @@ fn shrinking_ends_at_an_error_in_any_run() {
 #[test]
 fn shrinking_ends_at_an_error_in_a_run_that_is_no_candidate() {
     // Without candidates the network stays random, so one run traces the fates of the messages.
-    let scenario = failing();
+    let scenario = failing().set("network.loss=0.000001").expect("it is valid");
     let options = ShrinkOptions { runs_max: 1, ..ShrinkOptions::default() };
     report_each_error(1, |system| match shrink(system, &scenario, &options) {
         Ok(shrunk) => shrunk.scenario.to_json(),
