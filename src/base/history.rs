@@ -234,15 +234,16 @@ impl Operation {
         (self.function.definition().is_read)(self)
     }
 
-    /// The reads of all keys that it uses; none for a function that a system defines.
+    /// The reads that show the effect of this operation at the end of a run, such as a read of the
+    /// key that it writes. There are none for a function that a system defines.
     #[must_use]
     #[doc(hidden)]
     pub fn final_reads(&self) -> Vec<Self> {
         (self.function.definition().final_reads)(self)
     }
 
-    /// Whether the result of this completed operation is worth showing. Nil is only if it stands
-    /// for an empty object or an empty text.
+    /// Whether a report should print the result of this completed operation. A nil result is
+    /// printed only if it means something: an empty object or an empty text.
     #[must_use]
     #[doc(hidden)]
     pub fn shows_result(&self) -> bool {
@@ -343,8 +344,9 @@ impl Hash for Lateness {
 }
 
 impl HistoryEvent {
-    /// Whether it shows that the system serves its function: it is a success, or a `fail` of a
-    /// function that [may always fail](Fails::Freely).
+    /// Whether this event proves that the system is available for this kind of operation. A success
+    /// does. So does the answer `fail`, if even a healthy system [may always give
+    /// it](Fails::Freely).
     #[must_use]
     #[doc(hidden)]
     pub fn is_served(&self) -> bool {
@@ -356,7 +358,8 @@ impl HistoryEvent {
         }
     }
 
-    /// The intended start of an invocation. Only a client that lags behind its fixed rate is later.
+    /// The time at which this operation should have been invoked. It is before `at` only if the
+    /// client sends at a fixed rate and has fallen behind.
     #[must_use]
     #[inline]
     pub fn due(&self) -> Instant {

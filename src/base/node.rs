@@ -252,7 +252,7 @@ pub enum Reply {
 }
 
 impl Reply {
-    /// A success with this result.
+    /// A success with this result. Its version is 0, which means that the system reports none.
     #[must_use]
     pub fn ok(value: impl Into<Value>) -> Self {
         Self::Ok { value: value.into(), version: 0 }

@@ -183,7 +183,8 @@ pub static DEFAULT_DESCRIPTION: Description = Description::new("own");
 pub type MessageFields = (&'static str, &'static [(&'static str, &'static str)]);
 
 impl Description {
-    /// Whether the name of a message may depend on its `Debug` text.
+    /// Whether reports need the `Debug` text of a message to name it. That is so if the table of
+    /// names has a key for a nested variant, such as `Core(Append(`.
     #[must_use]
     #[doc(hidden)]
     pub fn has_wrapped_messages(&self) -> bool {
@@ -223,7 +224,8 @@ impl Description {
         }
     }
 
-    /// The coverage points that a run can reach; none if the description lists none.
+    /// The coverage points (named places in the code) that a run can reach: the listed ones, and
+    /// one that the simulation sets for all systems. There are none if the description lists none.
     pub fn reachable_coverage_points(&self) -> impl Iterator<Item = &'static str> + use<> {
         let always =
             if self.coverage_points.is_empty() { None } else { Some(RECOVERY_INTERRUPTED) };
@@ -332,9 +334,11 @@ pub struct Ablation {
 pub type Replacement<Parts> = (Ablation, fn(&mut Parts));
 
 impl Ablation {
-    /// The ablations of a table, for a [`Description`].
+    /// The first column of a table, for a [`Description`]: its ablations, which are the design
+    /// patterns that a scenario can switch off.
     #[must_use]
     pub const fn list<Parts, const N: usize>(table: &[Replacement<Parts>; N]) -> [Self; N] {
+        // A `const fn` cannot call `map`, so a loop overwrites these placeholders.
         let mut all = [Self { name: "", about: "", violates: &[] }; N];
         let mut index = 0;
         while index < N {

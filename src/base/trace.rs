@@ -366,6 +366,7 @@ impl Event {
                 let Fact::Sent { from, to, .. } = find(self.cause)?.fact else { return None };
                 Some(if matches!(self.fact, Fact::Delivered { .. }) { to } else { from })
             }
+            // The endpoints of clients are numbered after those of the nodes.
             fact => fact.client().map(|client| Endpoint(nodes as u32 + client.0)),
         }
     }
@@ -433,7 +434,8 @@ impl Trace {
         self.events.as_ref().map_or(0, Vec::len)
     }
 
-    /// Adds a fact to the digest, and gives it a number.
+    /// Mixes a fact into the digest, the running hash by which runs are compared. Returns the
+    /// number of its event, counted from 1.
     #[inline]
     pub fn fold(&mut self, at: Instant, node: Option<NodeId>, group: GroupId, fact: &Fact) -> u64 {
         self.last_number += 1;

@@ -62,8 +62,8 @@ pub struct Words<'a> {
 }
 
 impl<'a> Words<'a> {
-    /// The words for a cluster with these nodes and this many clients. Requests and digests stay
-    /// references.
+    /// Describes events with these node names, for a workload with this many clients. Until a trace
+    /// is added, requests and log entries are shown by their raw ids.
     #[must_use]
     pub fn of_cluster(nodes: &'a [String], clients: usize) -> Self {
         Self { nodes, clients, ..Self::default() }
@@ -76,7 +76,8 @@ impl<'a> Words<'a> {
         Self { index: TraceIndex::new(trace), descriptions: Some(descriptions), ..self }
     }
 
-    /// Adds a protocol's own words, as in the description of its system.
+    /// Adds a protocol's own terms: its word for a generation, such as `term`, and its names for
+    /// messages, such as `AppendEntries`.
     #[must_use]
     pub fn with_protocol(self, generation_name: &'static str, message_names: MessageNames) -> Self {
         Self { generation_name: Some(generation_name), message_names, ..self }
@@ -113,9 +114,11 @@ impl<'a> Words<'a> {
         if self.index.has_groups() || group.0 != 0 { format!("{name} ({group})") } else { name }
     }
 
-    /// The name of a client: `c0`, `c1` ..., or `administrator`, `administrator-2` ...
+    /// The name of a client: `c0`, `c1` ... The extra clients that run an operator's commands, such
+    /// as membership changes, are `administrator`, `administrator-2` ...
     #[must_use]
     pub fn client(&self, client: ClientId) -> String {
+        // Without a cluster, the number of ordinary clients is unknown.
         if self.nodes.is_empty() {
             return client.to_string();
         }
@@ -151,7 +154,9 @@ impl<'a> Words<'a> {
         self.message_name(kind, self.message_content(event))
     }
 
-    /// Like [`message`](Self::message), for a label: it never adds the word "message".
+    /// The bare name of an event's message, for a label: the protocol's name, such as
+    /// `AppendEntries`, or else `kind`. Unlike [`message`](Self::message), it never adds the word
+    /// "message".
     #[must_use]
     pub fn message_type(&self, event: &Event, kind: &'static str) -> &'static str {
         self.protocol_name(kind, self.message_content(event)).unwrap_or(kind)
@@ -164,6 +169,7 @@ impl<'a> Words<'a> {
 
     /// The `Debug` text of the message that an event sends, delivers or loses; empty if unknown.
     fn message_content(&self, event: &Event) -> &str {
+        // Only the sending has the text. It is this event, or the cause of a delivery or a loss.
         let events = [Some(event), self.index.event(event.cause)].into_iter().flatten();
         let mut sent = events.filter(|event| matches!(event.fact, Fact::Sent { .. }));
         sent.find_map(|sent| self.descriptions?.get(&sent.number)).map_or("", String::as_str)
@@ -195,8 +201,8 @@ impl<'a> Words<'a> {
         }
     }
 
-    /// The content of a log entry as a noun. Any other digest, and an entry of unknown content, is
-    /// shown by four digits.
+    /// The log entry with this digest as a noun: `c0's write of 5 to key 0`. Any other digest, and
+    /// an entry of unknown content, is shown by four digits: `#3fa2`.
     #[must_use]
     pub fn content(&self, digest: u64) -> String {
         match self.index.origin_of(digest) {
@@ -220,6 +226,7 @@ impl<'a> Words<'a> {
     pub fn short_content(&self, digest: u64) -> String {
         match self.index.origin_of(digest) {
             Some(EntryOrigin::Request(request)) => {
+                // The request that opens a session has no operation in the history.
                 let Some(traced) = self.index.operation(request) else { return "session".into() };
                 let operation = &traced.invoked.operation;
                 match operation.value {
@@ -232,7 +239,8 @@ impl<'a> Words<'a> {
         }
     }
 
-    /// Enough digits of a digest or a random id to tell it from the others in one explanation.
+    /// Shortens a digest or a random id to `#3fa2`, which is enough within one explanation. Without
+    /// a trace it writes all 16 digits, the form that `resolve` can replace later.
     fn digits(&self, digest: u64) -> String {
         if self.descriptions.is_some() {
             format!("#{:04x}", digest & 0xffff)
@@ -241,7 +249,8 @@ impl<'a> Words<'a> {
         }
     }
 
-    /// Replaces the references in a free text by names. A reference to something unknown stays.
+    /// Replaces the raw ids in the text of a checker or a node by names: `node#0` becomes `n1`, and
+    /// `request s1.2` becomes `c0's write of 5 to key 0`. An unknown id stays.
     #[must_use]
     pub fn resolve(&self, text: &Text) -> String {
         text.replacing(|reference| match reference {
@@ -252,7 +261,7 @@ impl<'a> Words<'a> {
         })
     }
 
-    /// An event with its number and its time.
+    /// An event with its number and its time: `#42 1.250000s n1 crashes`.
     #[must_use]
     pub fn line(&self, event: &Event) -> String {
         format!("#{} {} {}", event.number, event.at, self.sentence(event))

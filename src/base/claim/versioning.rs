@@ -22,6 +22,8 @@ impl Stamp {
 }
 
 impl fmt::Display for Stamp {
+    /// Writes `7` for a Lamport clock. For a hybrid clock it writes `(1.250 s, 7)`, or only
+    /// `1.250 s` if the counter is 0.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.wall == WallTime::ZERO {
             return write!(f, "{}", self.counter);

@@ -72,7 +72,8 @@ pub struct Function {
 }
 
 impl Function {
-    /// An update, of which nothing else is known.
+    /// Defines a kind of client operation with cautious defaults: it may change the state, and its
+    /// argument and result may be any value. `about` gives its meaning in a sentence.
     #[must_use]
     pub const fn new(name: &'static str, about: &'static str) -> Self {
         Self {
@@ -99,7 +100,8 @@ impl Function {
         }
     }
 
-    /// A read without an argument, whose result is in the field `value`. It is its own final read.
+    /// Defines a read without an argument, whose result is in the field `value` of the reply. To
+    /// see the final state, clients repeat the same read at the end of a run.
     #[must_use]
     pub const fn read(name: &'static str, about: &'static str) -> Self {
         Self {
@@ -113,7 +115,8 @@ impl Function {
         }
     }
 
-    /// An update that a generator invokes after another operation. Scripts leave it out.
+    /// Defines an update that a client invokes only in consequence of another operation, such as
+    /// the release of a lock. A script, which is a fixed list of operations, leaves it out.
     #[must_use]
     pub const fn follow_up(name: &'static str, about: &'static str) -> Self {
         Self { result: ValueShape::Argument, scripted: |_| None, ..Self::new(name, about) }
@@ -224,6 +227,7 @@ impl FunctionName {
     #[must_use]
     #[doc(hidden)]
     pub const fn is_defined(self) -> bool {
+        // The stand-in definitions of unknown functions have an empty name.
         !self.definition.name.is_empty()
     }
 
@@ -241,6 +245,8 @@ impl From<&'static Function> for FunctionName {
 }
 
 impl From<&'static str> for FunctionName {
+    /// A function that is known only by its name. It gets a nameless stand-in definition, which
+    /// only tells whether it is a read.
     fn from(name: &'static str) -> Self {
         static READ: Function = Function::read("", "");
         static OTHER: Function = Function::new("", "");

@@ -13,7 +13,8 @@
 
 use crate::history::{Operation, Value, functions};
 
-/// Whether the operation is the poll of a consumer.
+/// Whether the operation polls all logs of a client at once, like a Kafka consumer. Such a poll has
+/// no key, because its argument lists the logs.
 #[must_use]
 pub fn is_consumer_poll(operation: &Operation) -> bool {
     operation.function == functions::POLL && operation.key == Value::Nil
@@ -42,7 +43,7 @@ pub fn offsets(operation: &Operation) -> impl Iterator<Item = (&Value, i64)> {
     by_log(operation).filter_map(|(log, offset)| Some((log, offset.as_int()?)))
 }
 
-/// The events that a poll has returned for one log, each after its offset.
+/// Reads the result of a poll for one log, which has the form `[[offset, event], ...]`.
 pub fn events(list: &Value) -> impl Iterator<Item = (i64, &Value)> {
     pairs(list).filter_map(|(offset, event)| Some((offset.as_int()?, event)))
 }

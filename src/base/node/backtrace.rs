@@ -25,9 +25,9 @@ const AFTER_NODE: [&str; 5] = [
 /// The number of frames that are kept, from the innermost one on.
 const FRAMES_MAX: usize = 20;
 
-/// One line for each frame that is kept. `backtrace` is the text of a
-/// [`std::backtrace::Backtrace`], in which the line of a frame may be followed by one with its
-/// source location.
+/// Reduces a panic's backtrace to the frames of the node's own code, one line for each. `backtrace`
+/// is the text of a [`std::backtrace::Backtrace`], in which the line of a frame may be followed by
+/// one with its source location.
 #[must_use]
 pub fn own_frames(backtrace: &str) -> Vec<String> {
     let mut frames: Vec<(&str, Option<&str>)> = Vec::new();
@@ -47,11 +47,14 @@ pub fn own_frames(backtrace: &str) -> Vec<String> {
         .collect()
 }
 
+/// Whether this frame is simulator or tokio code that calls into a node. The node's part of a
+/// backtrace ends there.
 fn calls_node(function: &str, location: &str) -> bool {
     AFTER_NODE.iter().any(|part| function.contains(part) || location.contains(part))
 }
 
-/// The line for a frame; `None` if it is left out.
+/// Formats a frame as `src/raft.rs:10:5 in raft::step`. Returns `None` for a frame of the standard
+/// library, the C library, tokio or the simulator.
 fn own_frame(function: &str, location: Option<&str>) -> Option<String> {
     let path = function.trim_start_matches('<');
     if RUNTIME_CRATES.split(' ').any(|name| path.split("::").next() == Some(name)) {

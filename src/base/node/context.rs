@@ -30,7 +30,8 @@ macro_rules! machine_methods {
             self.machine_ref().node
         }
 
-        /// The group of the running part of the node; group 0 if the node has no parts.
+        /// The replication group (a shard, say) for which this handler runs. It is group 0 unless
+        /// the node is split into parts.
         #[must_use]
         pub fn group(&self) -> GroupId {
             self.machine_ref().group
@@ -99,7 +100,8 @@ macro_rules! machine_methods {
             Disk { driver: machine.disk, effects: machine.effects, group: machine.group }
         }
 
-        /// Makes a claim, for the checkers.
+        /// Tells the checkers a fact about this node, such as that it has committed an index. Make
+        /// a claim only once it is true.
         pub fn claim(&mut self, claim: impl Into<Claim>) {
             let machine = self.machine();
             machine.effects.push(Effect::Claim(machine.group, claim.into()));
@@ -363,45 +365,51 @@ impl<'a> Machine<'a> {
         self.effects.push(Effect::Incident(Box::new(incident)));
     }
 
-    /// Whether a trace or a trigger reads the lines of [`log`](Self::log).
+    /// Whether anything reads the lines of [`log`](Self::log): a trace is kept, or a fault waits
+    /// for a certain line. If not, the caller need not format them.
     #[must_use]
     #[doc(hidden)]
     pub const fn is_log_read(&self) -> bool {
         self.effects.tracing || self.effects.watches_logs
     }
 
-    /// The kinds of items that the run's [tap](crate::node::tap) records.
+    /// Tells whether the run's observer, its [tap](crate::node::tap), wants system calls, network
+    /// packets, both or neither.
     #[must_use]
     #[doc(hidden)]
     pub const fn tap_interest(&self) -> TapInterest {
         self.effects.tap_interest
     }
 
-    /// Passes an item to the tap of the run.
+    /// Passes a system call or a network packet to the run's observer. They are too many to keep in
+    /// the trace.
     #[doc(hidden)]
     pub fn tap(&mut self, item: Tapped) {
         self.effects.push(Effect::Tap(Box::new(item)));
     }
 
-    /// Reports the effect of the fault with this number.
+    /// Tells the simulation the outcome of a fault that this node's kernel has carried out, such as
+    /// which process it has killed. `fault` is the number of that fault.
     #[doc(hidden)]
     pub fn report_intervention(&mut self, fault: u32, result: InterventionResult) {
         self.effects.push(Effect::Intervened(fault, result));
     }
 
-    /// Begins or ends a fault for the script on this machine.
+    /// Asks the simulation to begin or end a fault, on behalf of the test script that runs on this
+    /// machine.
     #[doc(hidden)]
     pub fn order(&mut self, order: ScriptOrder) {
         self.effects.push(Effect::Script(Box::new(order)));
     }
 
-    /// Stops the node, because an intervention has killed its program.
+    /// Stops the node as crashed, because an injected fault has killed its program.
     #[doc(hidden)]
     pub fn crash(&mut self) {
         self.effects.push(Effect::Stop(Stop::Crash));
     }
 
-    /// The same machine, for one part of the node.
+    /// Borrows the machine for the node's replica in one replication group. Claims, notes and
+    /// background syncs made through the result are tagged with `group`.
     #[doc(hidden)]
     pub fn for_group(&mut self, group: GroupId) -> Machine<'_> {
         Machine {
@@ -418,10 +426,12 @@ impl<'a> Machine<'a> {
         }
     }
 
+    /// Lets `machine_methods!` reach the machine in the same way here and in `PartContext`.
     const fn machine_ref(&self) -> &Self {
         self
     }
 
+    /// Lets `machine_methods!` change the machine in the same way here and in `PartContext`.
     const fn machine(&mut self) -> &mut Self {
         self
     }

@@ -35,7 +35,8 @@ pub struct DiskTicket {
 }
 
 impl DiskTicket {
-    /// A ticket of a node with a single group.
+    /// The ticket of the background sync with this number, for a node that has only the default
+    /// replication group 0.
     #[must_use]
     pub const fn new(number: u64) -> Self {
         Self { number, group: GroupId(0) }

@@ -132,6 +132,7 @@ impl Effects {
         let note = if self.list.len() < NOTED_EFFECTS_MAX {
             note()
         } else {
+            // The limit is reached. One placeholder stands for consecutive notes that are dropped.
             let is_reported = matches!(
                 self.list.last(),
                 Some((_, Effect::Note(_, last))) if last.text == LEFT_OUT

@@ -73,11 +73,14 @@ pub trait Host {
     /// Drops the process of this node, with everything that was only in its memory.
     fn stop(&mut self, node: NodeId);
 
-    /// See [`KernelHooks::last_messages`]. [`stop`](Self::stop) follows.
+    /// The messages that the operating system sends when the node's process ends, such as those
+    /// that close its connections: see [`KernelHooks::last_messages`]. [`stop`](Self::stop)
+    /// follows.
     fn last_messages(&mut self, node: NodeId, is_interrupted: bool)
     -> Vec<(NodeId, MessageHandle)>;
 
-    /// See [`Message::refusal`].
+    /// The response, such as a TCP reset, to a message whose receiving process is down: see
+    /// [`Message::refusal`].
     fn refusal(&mut self, message: MessageKey) -> Option<MessageHandle>;
 
     /// Runs one handler of a running process. Its messages go to
@@ -105,7 +108,7 @@ pub trait Host {
     /// message.
     fn kind(&self, message: MessageKey) -> &'static str;
 
-    /// See [`Message::frames`].
+    /// Encodes a message as Ethernet frames: see [`Message::frames`].
     fn frames(&self, message: MessageKey, ends: [NodeId; 2]) -> Vec<Vec<u8>>;
 
     /// Copies a message that the network duplicates.
@@ -178,13 +181,16 @@ impl<N: Node> Nodes<N> {
         }
     }
 
-    /// Makes each node claim its role at the end of each handler that has changed it.
+    /// Makes nodes report their Raft-style role (leader, follower ...) to the checkers whenever a
+    /// handler has changed it. `role_of` reads the term and the role from a node; `None` turns this
+    /// off.
     #[must_use]
     pub fn with_roles(self, role_of: Option<RoleOf<N>>) -> Self {
         Self { role_of, ..self }
     }
 
-    /// Also calls the nodes' [`KernelHooks`].
+    /// Also calls the nodes' [`KernelHooks`]: the extra handlers of nodes that simulate an
+    /// operating system, with processes or TCP connections.
     #[must_use]
     pub fn with_kernel_hooks(self) -> Self
     where
@@ -193,7 +199,7 @@ impl<N: Node> Nodes<N> {
         Self { kernel: Some(KernelAccess { shared: |node| node, exclusive: |node| node }), ..self }
     }
 
-    /// `None` if the node is down, or has no hooks.
+    /// The node's handlers for operating-system events. `None` if the node is down, or has none.
     fn kernel_of(&mut self, node: NodeId) -> Option<&mut dyn KernelHooks<N>> {
         let node = self.processes.get_mut(node.index())?.node.as_mut()?;
         Some((self.kernel.as_ref()?.exclusive)(node))
@@ -259,6 +265,7 @@ impl<N: Node> Host for Nodes<N> {
             }
         }
 
+        // The checkers learn of each change of the node's term or role (leader, follower ...).
         if let Some(role_of) = role_of {
             let (generation, role) = role_of(node);
             if process.role.replace((generation, role)) != Some((generation, role)) {
@@ -282,6 +289,8 @@ impl<N: Node> Host for Nodes<N> {
         });
     }
 
+    /// The state of a running node, for invariants. A node that hosts other code chooses the part
+    /// that they see.
     fn memory(&self, node: NodeId) -> Option<&dyn Any> {
         let node = self.processes.get(node.index())?.node.as_ref()?;
         match &self.kernel {
@@ -394,7 +403,8 @@ impl<T: Copy + Ord + std::hash::Hash> TimerKeys<T> {
         found.ok().map(|index| self.keys[index].1)
     }
 
-    /// The key of this timer. A timer without a key gets a new one.
+    /// The small number by which the event loop knows this timer. A timer without one gets a new
+    /// key, which may be the freed key of an idle timer.
     fn key(&mut self, timer: T, timers: &mut Timers) -> TimerKey {
         if let Some(key) = self.find(timer) {
             return key;

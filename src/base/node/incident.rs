@@ -50,7 +50,8 @@ pub enum IncidentKind {
 }
 
 impl Incident {
-    /// An incident of the program that runs on this machine.
+    /// An incident of the program that runs on this machine. `text` has the details. `signature`
+    /// has only those that are equal in all runs with the same bug.
     #[must_use]
     pub const fn new(kind: IncidentKind, text: String, signature: String) -> Self {
         Self { kind, text, signature, client: None }

@@ -264,8 +264,9 @@ impl Disk<'_> {
         self.inodes().space()
     }
 
-    /// Whether a program's close of this file is to fail. If so, the next call must be a sync of
-    /// the file, which stands for its write-back, and has the error. It is [free](self).
+    /// Whether an injected fault makes a program's `close` of this file fail. If so, the caller
+    /// must sync the file next: that sync stands for the write-back, and returns the error. Asking
+    /// is [free](self).
     #[doc(hidden)]
     pub fn fails_close(&mut self, file: FileId) -> bool {
         self.inodes().fails_close(file)
@@ -278,7 +279,8 @@ impl Disk<'_> {
         self.inodes().replace_error_visibility(visibility)
     }
 
-    /// The number of the last call. It is [free](self).
+    /// The sequence number of the latest operation on this disk, counted from 1. Asking is
+    /// [free](self): it takes no virtual time.
     #[must_use]
     #[doc(hidden)]
     pub fn last_call(&self) -> u64 {

@@ -39,7 +39,7 @@ impl Intervention {
         matches!(self, Self::PauseProcess(_) | Self::PauseThread(_))
     }
 
-    /// Whether it leaves nothing to undo.
+    /// Whether the fault is over as soon as it strikes, unlike a pause or a command, which lasts.
     #[must_use]
     pub const fn is_instantaneous(self) -> bool {
         matches!(self, Self::KillProcess(_) | Self::ResetConnections)

@@ -124,7 +124,8 @@ pub fn join(directory: &str, name: &str) -> String {
     if directory.is_empty() { name.to_owned() } else { format!("{directory}/{name}") }
 }
 
-/// The name in [`REMOVED`] that hides the real file with this path. [`unescape`] reverses it.
+/// The name of the marker in [`REMOVED`] that hides a real file from a program, as in overlayfs:
+/// `/etc/motd` becomes `%2Fetc%2Fmotd`. [`unescape`] reverses it.
 #[must_use]
 pub fn whiteout(real_path: &[u8]) -> String {
     escape(real_path).replace('/', "%2F")
@@ -150,7 +151,8 @@ pub fn escape(name: &[u8]) -> String {
     text
 }
 
-/// The reverse of [`escape`]. `None` for a reserved name.
+/// Decodes each `%XX`, which reverses [`escape`]. `None` for a name that the simulator reserves,
+/// such as `%root`.
 #[must_use]
 pub fn unescape(text: &str) -> Option<Vec<u8>> {
     let mut parts = text.split('%');

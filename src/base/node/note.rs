@@ -59,7 +59,8 @@ pub enum NoteKind {
 }
 
 impl Note {
-    /// Adds a fact that contradicts the decision.
+    /// Adds a fact that contradicts the decision in this note. Reports print both: "starts an
+    /// election, though n2 is up and leads".
     #[must_use]
     pub fn contradicted_by(self, text: impl Into<Text>) -> Self {
         Self { contradicted_by: text.into(), ..self }
@@ -72,19 +73,21 @@ impl Note {
         Self { kind, ..self }
     }
 
-    /// Sets the key.
+    /// Names the key of the clients' data that the note is about.
     #[must_use]
     pub fn about(self, key: Value) -> Self {
         Self { key: Some(key), ..self }
     }
 
-    /// Makes it a note that shows this state.
+    /// Attaches a part of the node's state, such as its stored keys, for pictures of the run to
+    /// draw.
     #[must_use]
     pub fn showing(self, state: ShownState) -> Self {
         Self { kind: NoteKind::State, state: Some(state), ..self }
     }
 
-    /// Sets the files.
+    /// Names the files that the note is about by their numbers, such as those that the node has
+    /// created or removed.
     #[must_use]
     #[doc(hidden)]
     pub fn files(self, files: impl IntoIterator<Item = u64>) -> Self {

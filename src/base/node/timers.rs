@@ -43,6 +43,8 @@ impl TimerEntry {
         }
     }
 
+    /// Whether nothing refers to the timer, so that its key can be reused: it is not set, and has
+    /// no event in the queue or in the node's mailbox. `Instant::MAX` stands for "none".
     fn is_idle(&self) -> bool {
         self.deadline == Instant::MAX && self.queued == Instant::MAX && self.inputs == 0
     }
@@ -63,7 +65,8 @@ pub struct Timers {
 }
 
 impl Timers {
-    /// A key for a timer with this digest.
+    /// Registers a timer that is not set yet, and returns its key. `digest` is the hash of the
+    /// timer's value, which identifies it in the trace.
     pub(super) fn add(&mut self, digest: u64) -> TimerKey {
         let entry = TimerEntry::new(digest);
         if let Some(key) = self.free.pop() {
@@ -81,6 +84,7 @@ impl Timers {
         let used = self.entries.len() - self.free.len();
         let is_due = used > SWEEP_SLACK + 2 * self.used_after_sweep;
         if is_due {
+            // `free_if_idle` subtracts each key that the sweep frees.
             self.used_after_sweep = used;
         }
         is_due
@@ -116,13 +120,14 @@ impl Timers {
         for key in 0..self.entries.len() {
             let TimerEntry { deadline, cause, .. } = self.entries[key];
             if deadline != Instant::MAX {
+                // `set` stores `self.cause`, and the timer must keep the event that last set it.
                 self.cause = cause;
                 self.set(key as TimerKey, to(deadline));
             }
         }
     }
 
-    /// Cancels a timer.
+    /// Cancels a timer. Its event stays in the queue, and is ignored when it comes.
     pub(super) fn cancel(&mut self, key: TimerKey) {
         let entry = &mut self.entries[key as usize];
         entry.cause = self.cause;
@@ -160,7 +165,8 @@ impl Timers {
         self.entries[key as usize].queued = Instant::MAX;
     }
 
-    /// Lets a timer fire without an event. Returns false unless it is set and due.
+    /// Unsets a timer that is due, for a scheduler that fires timers itself and not through the
+    /// event queue. Returns whether it was set and due, in which case the caller fires it.
     pub fn expire(&mut self, key: TimerKey, now: Instant) -> bool {
         match self.entries.get_mut(key as usize) {
             Some(entry) if entry.deadline <= now => {

@@ -168,6 +168,8 @@ impl FromStr for Loss {
     }
 }
 
+/// Parses a loss such as `rename count.new` or `bytes:512..1024 log`. A suffix counts back from the
+/// latest match: `rename~1` is the last rename but one.
 fn parse_loss(text: &str) -> Option<Loss> {
     let (word, path) = text.split_once(' ').filter(|(_, path)| !path.is_empty())?;
     let (word, back) = word.split_once('~').unwrap_or((word, "0"));
@@ -344,6 +346,7 @@ impl Unsynced {
         }
 
         for file in &self.files {
+            // The journal survives only up to the first lost change, so later appends are lost.
             let surviving = file.growths.partition_point(|&(call, _)| call < first_lost.call);
             let grown_from = file.growths.get(surviving).map(|(_, length)| length);
             let truncated_to = truncations.get(&file.inode);
@@ -357,7 +360,9 @@ impl Unsynced {
         }
     }
 
-    /// The changes that are lost if these losses are listed, in order.
+    /// The unsynced changes (creations, renames ...) that a power failure undoes, in order: the
+    /// listed ones, and those that depend on them. On ext4 that is all later ones, because its
+    /// journal is ordered.
     #[must_use]
     pub fn lost_changes(&self, listed: &[Loss]) -> Vec<&PendingChange> {
         let listed: BTreeSet<_> = listed
@@ -383,6 +388,7 @@ impl Unsynced {
     /// The losses of a power failure that no unsynced change or write survives.
     #[must_use]
     pub fn all(&self) -> Vec<Loss> {
+        // The tail from offset 0 covers all unsynced writes of a file.
         let data = self.files.iter().map(|file| file.loss(LostPart::Tail(0)));
         self.changes.iter().map(PendingChange::loss).chain(data).collect()
     }
@@ -414,6 +420,7 @@ impl PendingChange {
                 return SyncTarget::File(self.inode);
             }
             ChangeKind::Attribute(_) if self.path != ROOT_PATH => &self.path,
+            // A name is durable after a sync of its parent directory. The root is "".
             _ => {
                 let path = self.new_path.as_ref().unwrap_or(&self.path);
                 path.rsplit_once('/').map_or("", |(parent, _)| parent)
@@ -436,7 +443,7 @@ impl PendingChange {
 }
 
 impl PendingFile {
-    /// The loss of a part of its data.
+    /// Describes that a power failure loses this part of the file's unsynced data.
     #[must_use]
     pub fn loss(&self, part: LostPart) -> Loss {
         assert!(!matches!(part, LostPart::Change(_)), "a file loses data");
@@ -451,7 +458,8 @@ impl PendingFile {
             && loss.path == self.path
     }
 
-    /// Whether this part has an unsynced byte.
+    /// Whether losing this part of the file would lose any data: it must overlap an unsynced
+    /// sector.
     #[must_use]
     pub fn loses(&self, part: &LostPart) -> bool {
         let Some(bytes) = part.bytes() else { return false };

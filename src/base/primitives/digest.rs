@@ -54,7 +54,8 @@ impl Digest {
         text.0.value()
     }
 
-    /// Adds one word.
+    /// Mixes in one word with wyhash's multiply-and-fold. The rotated old state is mixed in too, so
+    /// that a product of zero cannot erase earlier words.
     #[inline]
     pub fn word(&mut self, word: u64) {
         let product = u128::from(self.0 ^ word) * u128::from(SECRET_B ^ word.rotate_left(32));

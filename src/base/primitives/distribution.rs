@@ -52,7 +52,7 @@ const LOG2_E: u64 = 6_196_328_019;
 const PARETO_FACTOR_MAX: u64 = 1_000;
 
 impl Distribution {
-    /// Maps a uniform word to a sample.
+    /// Turns `word`, a uniformly random 64-bit number, into a duration with this distribution.
     #[must_use]
     #[inline]
     pub fn sample(&self, word: u64) -> Duration {
@@ -81,13 +81,16 @@ impl Distribution {
         }
     }
 
-    /// Samples the distributions that need a logarithm or a power, in nanoseconds.
+    /// Samples the distributions that need a logarithm or a power, in nanoseconds. `word` is a
+    /// uniformly random 64-bit number.
     fn sample_curve(&self, word: u64) -> u64 {
         match *self {
             Self::Constant(_) | Self::Uniform(..) => unreachable!("`sample_nanos` handles these"),
             Self::Exponential(mean) => scale(nanos(mean), minus_ln(word)),
             Self::LogNormal { median, sigma } => log_normal(nanos(median), sigma, word),
             Self::Pareto { minimum, alpha } => {
+                // The factor is u^(-1/alpha) for a uniform u, with `alpha` in thousandths. The
+                // exponent stops at 10, because 2^10 already exceeds the greatest factor.
                 let exponent = minus_log2(word) * 1_000 / u64::from(alpha.max(1));
                 let factor = exp2(exponent.min(10 * ONE)).min(PARETO_FACTOR_MAX * ONE);
                 scale(nanos(minimum), factor)
@@ -100,7 +103,7 @@ impl Distribution {
         self.sample(stream.word())
     }
 
-    /// A duration that nine samples in ten reach.
+    /// The tenth percentile: about nine samples in ten are at least this long.
     #[must_use]
     pub fn tenth_percentile(&self) -> Duration {
         // A sample is a function of one random word. This word is the tenth percentile both by its
@@ -130,7 +133,7 @@ impl Distribution {
 }
 
 /// The median times e^(sigma * z), where z is nearly normal: the centred and scaled sum of the
-/// word's eight bytes (an Irwin-Hall distribution of eight terms).
+/// word's eight bytes (an Irwin-Hall distribution of eight terms). `sigma` is in thousandths.
 fn log_normal(median: u64, sigma: u32, word: u64) -> u64 {
     const MEAN: i64 = 8 * 255 / 2;
     // The standard deviation of the sum is sqrt(8 * (256^2 - 1) / 12) = 209.02.
@@ -194,6 +197,8 @@ fn exp2(exponent: u64) -> u64 {
 /// 2^(1/2), 2^(1/4), 2^(1/8) ... in fixed point.
 const ROOTS: [u64; 24] = roots();
 
+/// Computes 2^(1/2), 2^(1/4), 2^(1/8) ... by repeated square roots. It works with 62 fractional
+/// bits for precision, and keeps 32.
 const fn roots() -> [u64; 24] {
     let mut roots = [0; 24];
     let mut value: u128 = 2 << 62; // 62 fractional bits

@@ -124,6 +124,7 @@ impl RequestId {
 }
 
 impl fmt::Display for RequestId {
+    /// Writes `s1.2` for update 2 of session 1, and `s1.r2` for its read 2.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let read = if self.session & Self::READ == 0 { "" } else { "r" };
         write!(f, "s{}.{read}{}", self.client_session(), self.sequence)

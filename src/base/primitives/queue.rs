@@ -63,6 +63,8 @@ impl<T: Copy> EventQueue<T> {
         self.push_to_bucket(at, item);
     }
 
+    /// Appends an item to its bucket of the radix heap, which is given by the highest bit in which
+    /// `at` differs from the time of the last pop. Bucket 0 is for equal times.
     #[inline]
     fn push_to_bucket(&mut self, at: Instant, item: T) {
         let difference = at.as_nanos() ^ self.last.as_nanos();
@@ -85,6 +87,8 @@ impl<T: Copy> EventQueue<T> {
             return Some(self.last);
         }
 
+        // The lowest occupied bucket has the earliest item. If there is none, the index is out of
+        // range.
         let lowest = self.buckets.get(self.occupied.trailing_zeros() as usize + 1)?;
         lowest.iter().map(|&(at, _)| at).min()
     }

@@ -117,7 +117,8 @@ pub struct Stream {
 }
 
 impl Stream {
-    /// The stream with this name and `seed`.
+    /// The random stream of one consumer in the run with this `seed`. `a` and `b` tell apart the
+    /// consumers with one purpose: for a network link, they are its two ends.
     #[must_use]
     #[doc(hidden)]
     pub const fn new(seed: u64, purpose: Purpose, a: u64, b: u64) -> Self {
@@ -143,8 +144,8 @@ impl Stream {
         self.source().next_u64()
     }
 
-    /// The draws with this number. The stream seeks to them, so they do not depend on earlier
-    /// calls.
+    /// Block `number` of the stream, as four random words. The stream seeks to it, so the loss and
+    /// delay of a link's n-th message, say, do not depend on earlier calls.
     ///
     /// Do not mix this method with the other methods on one stream.
     #[inline]

@@ -60,7 +60,8 @@ impl Text {
         self.references.iter().any(|(_, reference)| *reference == Reference::Node(node))
     }
 
-    /// The text with a name for each reference.
+    /// The text with each reference, such as `node#0`, replaced by the result of `name`, such as
+    /// `n1`.
     pub(crate) fn replacing(&self, name: impl Fn(Reference) -> String) -> String {
         let mut result = String::new();
         let mut done = 0;
@@ -72,7 +73,9 @@ impl Text {
         result + &self.written[done..]
     }
 
-    /// The text as a [`printable_line`], with the references that are not cut off.
+    /// Escapes control characters and truncates the text, as [`printable_line`] does. Its
+    /// references (byte ranges such as that of `node#0`) move along, or are dropped if they are cut
+    /// off.
     pub(crate) fn printable(mut self, characters_max: usize) -> Self {
         let written = printable_line(&self.written, characters_max);
         if written != self.written {
@@ -92,6 +95,7 @@ impl Text {
 
 /// Finds the references in an author's words. None begins within a word or a string literal.
 impl From<String> for Text {
+    /// Records where the text has ids such as `node#0`, so that reports can show names instead.
     fn from(written: String) -> Self {
         let mut references = Vec::new();
         let mut rest = written.as_str();
@@ -168,7 +172,8 @@ pub(crate) enum Reference {
 }
 
 impl Reference {
-    /// The reference with which a text begins, and the rest of the text.
+    /// Parses an id at the start of a text: `node#0`, `generation 3`, `0x` with 16 digits, or
+    /// `request s1.2`. Also returns the rest of the text, in which a generation's number stays.
     fn parse(text: &str) -> Option<(Self, &str)> {
         fn number(text: &str, radix: u32) -> Option<(u64, &str)> {
             let length = text.chars().take_while(|digit| digit.is_digit(radix)).count();

@@ -168,7 +168,7 @@ impl Default for LinearClock {
 }
 
 impl LinearClock {
-    /// The nanoseconds that this clock counts from the start of the line to true time `at`.
+    /// The nanoseconds that this drifting clock counts from its last adjustment to true time `at`.
     fn elapsed(&self, at: Instant) -> u64 {
         let nanos = at.0 - self.origin.0;
         if self.rate == RATE_TRUE {
@@ -177,8 +177,8 @@ impl LinearClock {
         scale(nanos, self.rate, RATE_TRUE)
     }
 
-    /// The monotonic clock's reading at true time `at`, which must not be before the start of the
-    /// line.
+    /// The monotonic clock's reading at true time `at`, which must not be before the clock's last
+    /// adjustment.
     #[must_use]
     pub fn local(&self, at: Instant) -> LocalTime {
         LocalTime(self.local.0 + self.elapsed(at))
@@ -196,8 +196,8 @@ impl LinearClock {
         }
     }
 
-    /// The stated error bound at true time `at`, in nanoseconds; before the start of the line, the
-    /// bound at the start.
+    /// The greatest error that the wall clock admits to at true time `at`, in nanoseconds. It grows
+    /// linearly from the last adjustment on, and is constant before.
     #[must_use]
     pub const fn bound_at(&self, at: Instant) -> u64 {
         if self.bound_growth == 0 {

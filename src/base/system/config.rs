@@ -83,7 +83,8 @@ impl SystemConfig {
         self.workload
     }
 
-    /// Sets the value of `cpu.fifo-tasks`.
+    /// Sets whether async tasks run in the order in which they become ready, and not in one that
+    /// the seed varies. It is the scenario's `cpu.fifo-tasks`.
     #[must_use]
     #[doc(hidden)]
     pub fn with_fifo_tasks(self, fifo_tasks: bool) -> Self {
@@ -117,7 +118,9 @@ impl SystemConfig {
         &self.node_names
     }
 
-    /// The parts that a node is built from: the default ones, changed by the ablations that apply.
+    /// The components that a node is built from. They are the default ones, except that for each
+    /// design pattern that the scenario switches off, its function in `table` puts in a naive
+    /// replacement.
     #[must_use]
     pub fn parts<Parts: Default>(&self, table: &[Replacement<Parts>]) -> Parts {
         let mut parts = Parts::default();
@@ -127,7 +130,8 @@ impl SystemConfig {
         parts
     }
 
-    /// Whether a pattern is off.
+    /// Whether the scenario switches off the design pattern with this name, to show what fails
+    /// without it.
     #[must_use]
     pub fn is_off(&self, pattern: &str) -> bool {
         self.off.iter().any(|name| name == pattern)
@@ -178,7 +182,8 @@ impl SystemConfig {
         }
     }
 
-    /// A node, if the scenario names one.
+    /// The value of the option `name`, which selects a node; `None` if the scenario does not set
+    /// it.
     #[must_use]
     pub fn node(&self, name: &str) -> Option<NodeId> {
         match self.value(name) {

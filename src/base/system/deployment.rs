@@ -143,7 +143,8 @@ impl LogMeaning {
 }
 
 impl ServerKind {
-    /// Whether it has a pattern for this role.
+    /// Whether the scenario has a regular expression for the log line with which these servers
+    /// announce this role, such as leader.
     #[must_use]
     pub fn logs_role(&self, role: Role) -> bool {
         self.logs.iter().any(|(meaning, _)| *meaning == LogMeaning::Role(role))
@@ -154,7 +155,8 @@ impl ServerKind {
         [INITIAL_VERSION].into_iter().chain(self.versions.iter().map(|(name, _)| name.as_str()))
     }
 
-    /// Its command in one of its versions.
+    /// The command that starts such a server in this software version. Any version that `versions`
+    /// does not list, such as the initial one, gets the main command.
     #[must_use]
     pub fn command_of(&self, version: &str) -> CommandLine {
         let found = self.versions.iter().find(|(name, _)| name == version);
@@ -204,7 +206,8 @@ impl Deployment {
         }
     }
 
-    /// All texts that decide which code runs, each with its path in a scenario.
+    /// All texts of the scenario that decide which code runs on the user's machine, each after its
+    /// key: `("servers.etcd.run", "etcd --name {name}")`.
     #[must_use]
     pub fn executed_texts(&self) -> Vec<(String, String)> {
         let mut texts = vec![("folder".to_owned(), self.folder.clone())];

@@ -150,8 +150,9 @@ impl HostProfile {
         matches!(self.cost, RunCost::SlowStart)
     }
 
-    /// The default of the key `recovery`. Only a stuck system uses all of it, so it is as long as
-    /// such a run can afford.
+    /// The virtual time that a system gets by default to work again after the faults (the
+    /// scenario's `recovery`). Only a stuck system uses all of it, so it is as long as such a run
+    /// can afford.
     #[must_use]
     pub const fn default_recovery(self) -> Duration {
         Duration::from_secs(if self.has_slow_events() { 60 } else { 120 })
@@ -170,7 +171,8 @@ impl HostProfile {
         !self.may_have_tcp()
     }
 
-    /// Whether the nodes have what this kind of fault acts on.
+    /// Whether this kind of fault can be injected into such nodes. For example, only real processes
+    /// have threads to pause.
     #[must_use]
     pub const fn can_have(self, kind: FaultKind) -> bool {
         match kind {

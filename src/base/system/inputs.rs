@@ -38,7 +38,8 @@ impl Fingerprint {
         }
     }
 
-    /// Names the first few entries that differ, if any do.
+    /// Lists the first few inputs, such as installed programs, that both fingerprints have with
+    /// different values. `None` if they agree on all common ones.
     #[must_use]
     pub fn mismatch(&self, other: &Self) -> Option<String> {
         const NAMED_MAX: usize = 5;

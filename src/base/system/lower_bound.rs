@@ -36,7 +36,8 @@ pub struct TooLow {
 }
 
 impl SystemConfig {
-    /// The options that are too low for the other options, or for these latencies.
+    /// The durations among the options that do not exceed their declared lower bounds, such as a
+    /// timeout that is shorter than a round trip. elara warns about them.
     #[must_use]
     #[doc(hidden)]
     pub fn too_low(&self, latencies: LatencyBounds) -> Vec<TooLow> {

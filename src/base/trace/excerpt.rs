@@ -10,6 +10,8 @@ const BYTES_MAX: usize = 2_000;
 pub struct TraceText(String);
 
 impl fmt::Write for TraceText {
+    /// Appends `part` if it fits. Otherwise it ends the text with an ellipsis and fails, so that
+    /// the rest of a large value is not even formatted.
     fn write_str(&mut self, part: &str) -> fmt::Result {
         if self.0.len() + part.len() <= BYTES_MAX {
             self.0.push_str(part);

@@ -128,7 +128,8 @@ struct NodeHealth {
 }
 
 impl Health {
-    /// Observes an event. Events must come in order.
+    /// Updates the record of which nodes run, which links are cut and which faults are active.
+    /// Events must come in order.
     pub fn observe(&mut self, event: &Event) {
         let at = event.at;
         let node = || event.node.expect("only nodes start and stop");
@@ -146,6 +147,7 @@ impl Health {
             Fact::FaultEnded { index, .. } => self.end_fault(*index, at),
 
             Fact::Severed(links) => {
+                // Of several changes at one instant, only the last counts.
                 self.links.pop_if(|(since, _)| *since == at);
                 self.links.push((at, Arc::clone(links)));
                 self.update_reach_of_core(at);
@@ -172,6 +174,8 @@ impl Health {
         }
     }
 
+    /// Records that a node does not run from now on; `Instant::MAX` marks the open end. An earlier
+    /// downtime ends here, as when a paused node crashes.
     fn begin_downtime(&mut self, node: NodeId, reason: Absence, from: Instant) {
         let position = self.downtimes.len();
         let health = self.end_downtime(node, from);
@@ -189,6 +193,8 @@ impl Health {
         health
     }
 
+    /// Records that a fault is active. If it is the only one, it also opens a disturbance: a period
+    /// with at least one active fault.
     fn begin_fault(&mut self, period: FaultPeriod) {
         if self.active_faults.is_empty() {
             self.disturbances.push(period.from..Instant::MAX);
@@ -197,6 +203,8 @@ impl Health {
         self.fault_periods.push(period);
     }
 
+    /// Records the end of the fault with this index in the schedule. If it was the last active one,
+    /// the period with faults ends too.
     fn end_fault(&mut self, index: u32, at: Instant) {
         let Some(position) = self.active_faults.remove(&index) else { return };
         self.fault_periods[position].to = at;
@@ -205,8 +213,8 @@ impl Health {
         }
     }
 
-    /// Recomputes which nodes are cut off from the core. Liveness checkers ask about that at almost
-    /// every claim, so the answers are stored.
+    /// Recomputes which nodes are cut off from the core, the majority that is healed at the end of
+    /// a run. Liveness checkers ask about that very often, so the answers are stored.
     fn update_reach_of_core(&mut self, at: Instant) {
         let Some(core) = &self.core else { return };
         let Some((_, links)) = self.links.last() else { return };
@@ -374,21 +382,23 @@ impl Health {
         self.recovery_since
     }
 
-    /// The nodes that the recovery phase has healed; `None` before it, or if it has healed all.
+    /// The majority whose faults the final recovery phase has ended, while the other nodes may stay
+    /// down or cut off. `None` before that phase, or if it has healed all nodes.
     #[must_use]
     pub fn core(&self) -> Option<&[NodeId]> {
         self.core.as_deref()
     }
 
-    /// Whether a node is now cut off from any node of the [`core`](Self::core), which may be its
-    /// leader. Without a core, no node is.
+    /// Whether a node is now cut off from any node of the [`core`](Self::core), the majority that
+    /// is healed at the end of a run. One is enough, as it may be the leader. Without a core, no
+    /// node is cut off.
     #[must_use]
     pub fn is_cut_off_from_core(&self, node: NodeId) -> bool {
         self.nodes.get(&node).is_some_and(|health| health.is_cut_off_from_core)
     }
 
-    /// Since when a node has been running and has not been cut off from the core; `None` if it is
-    /// away now.
+    /// Since when a node has been running and has not been cut off from the core, the majority that
+    /// is healed at the end of a run. `None` if it is down, paused or cut off now.
     #[must_use]
     pub fn live_since(&self, node: NodeId) -> Option<Instant> {
         let health = self.nodes.get(&node)?;
@@ -398,13 +408,14 @@ impl Health {
         Some(health.up_since?.max(health.reconnected_at))
     }
 
-    /// Whether any node is now down, paused, or cut off from the core.
+    /// Whether any node is now down, paused, or cut off from the majority that is healed at the end
+    /// of a run.
     #[must_use]
     pub fn is_any_node_away(&self) -> bool {
         self.nodes.values().any(|health| health.up_since.is_none() || health.is_cut_off_from_core)
     }
 
-    /// The last time at which a node started, resumed, or could reach the core again.
+    /// The last time at which a node started, resumed, or could reach the healed majority again.
     #[must_use]
     pub const fn last_node_back(&self) -> Instant {
         self.last_node_back

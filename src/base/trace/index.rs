@@ -80,6 +80,7 @@ impl<'a> TraceIndex<'a> {
                 Fact::Claimed(claim) => index.add_claim(event, claim),
                 Fact::Requested(request) => index.arrivals.push((*request, event)),
                 Fact::Note(_) => index.notes.push(event),
+                // A node's second start is its first restart.
                 Fact::Started { incarnation: 2 } => index.restarts.push(event),
                 Fact::History(invoked) if invoked.phase == Phase::Invoke => {
                     in_flight.insert(invoked.process, index.operations.len());
@@ -102,6 +103,8 @@ impl<'a> TraceIndex<'a> {
         index
     }
 
+    /// Indexes a node's claim by the request and the log entry that it is about. It also notes
+    /// whether the run has several replication groups, and whether it uses Paxos.
     fn add_claim(&mut self, event: &'a Event, claim: &Claim) {
         self.has_groups |= event.group.0 != 0;
         self.has_promises |= matches!(claim, Claim::Agreement(Agreement::Accepted { .. }));
@@ -184,7 +187,8 @@ impl<'a> TraceIndex<'a> {
         earlier.filter(|traced| traced.invoked.operation.key == *key).collect()
     }
 
-    /// The nodes that claim entries of a log in this group.
+    /// The replicas of a replication group: the nodes that have reported appending an entry to its
+    /// log, or accepting a Paxos value.
     #[must_use]
     pub fn replicas(&self, group: GroupId) -> Vec<NodeId> {
         let mut nodes = Vec::new();
@@ -214,7 +218,8 @@ impl<'a> TraceIndex<'a> {
         rows(&self.applications, &request).collect()
     }
 
-    /// Whether any node has accepted a Paxos proposal. Votes are then promises.
+    /// Whether any node has accepted a Paxos proposal. Reports then say "promise" instead of
+    /// "vote".
     #[must_use]
     pub const fn has_promises(&self) -> bool {
         self.has_promises
@@ -226,7 +231,9 @@ impl<'a> TraceIndex<'a> {
         self.has_groups
     }
 
-    /// The request, the claims and the notes of the handler that `event` belongs to, in order.
+    /// The request, the claims and the notes from the same call of a node's handler as `event`, in
+    /// order. They share their `cause`: the number of the event that led to the call, or 0 if none
+    /// did.
     #[must_use]
     pub fn handler_of(&self, event: &Event) -> Vec<&'a Event> {
         let mut handler: Vec<&Event> = Vec::new();
@@ -252,8 +259,8 @@ impl<'a> TraceIndex<'a> {
         handler
     }
 
-    /// The content of the log entry with this digest; `None` if the trace leaves any doubt about
-    /// it.
+    /// Finds out whether the log entry with this digest holds a client's request or a new leader's
+    /// no-op. `None` if the trace leaves any doubt about it.
     #[must_use]
     pub fn origin_of(&self, digest: u64) -> Option<EntryOrigin> {
         let executed = rows(&self.entries, &digest).find_map(|event| match event.fact {

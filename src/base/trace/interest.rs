@@ -54,7 +54,7 @@ impl Interest {
         (0..Self::CLASSES).filter(move |class| self.0 & (1 << class) != 0)
     }
 
-    /// The number of the class of a single fact.
+    /// The index of the only class of facts in this set, which is the position of its bit.
     ///
     /// # Panics
     /// Unless the set has exactly one class.
@@ -74,7 +74,7 @@ impl Interest {
 }
 
 impl Fact {
-    /// The class of this fact.
+    /// The class of this fact. A checker subscribes to classes, and gets only their facts.
     #[must_use]
     pub const fn class(&self) -> Interest {
         match self {

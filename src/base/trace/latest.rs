@@ -9,9 +9,9 @@ use crate::primitives::ids::{GroupId, NodeId};
 use crate::primitives::sorted::SortedMap;
 use crate::trace::{Event, Fact};
 
-/// The last claim of each kind that each part of each node makes in these events, and a node's last
-/// note about each other node, in the order of the trace. Claims and notes from before a node's
-/// last stop are left out.
+/// Sums up the state of the nodes after these events, for a reader who skips them. It returns each
+/// replica's last claim of each kind (its role, its commit index ...), and each node's last note
+/// about each other node, in trace order. Those from before a node's last stop are left out.
 #[must_use]
 pub fn latest_claims(events: &[Event]) -> Vec<&Event> {
     let mut claims: SortedMap<(NodeId, GroupId), Vec<&Event>> = SortedMap::new();

@@ -96,7 +96,8 @@ impl LinkSet {
         self.words[bit_index / WORD_BITS] >> (bit_index % WORD_BITS) & 1 == 1
     }
 
-    /// Whether it has a link between two endpoints, in either direction.
+    /// Whether this set, taken as the links that are cut, has either direction between two
+    /// endpoints.
     #[must_use]
     pub fn separates(&self, one: Endpoint, other: Endpoint) -> bool {
         self.contains(one, other) || self.contains(other, one)

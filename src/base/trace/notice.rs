@@ -21,7 +21,9 @@ pub struct NoticeReader {
 }
 
 impl NoticeReader {
-    /// Observes an event. If it is a notice, returns its kind and its reason.
+    /// Observes an event. Returns a kind and a reason if it is a notice: an event that breaks no
+    /// guarantee but may hide a bug, such as a server that exits. Pauses are tracked because a
+    /// paused server cannot be blamed for ignoring its stop signal.
     pub fn read<'a>(&mut self, event: &'a Event) -> Option<(NoticeKind, &'a str)> {
         match (&event.fact, event.node) {
             (Fact::Intervened(result), Some(node)) if result.is_pause() => {

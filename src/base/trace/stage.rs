@@ -57,7 +57,8 @@ pub enum Milestone {
 }
 
 impl Milestone {
-    /// Its name in traces.
+    /// Its name in traces. Probes are the updates with which clients test that the system works
+    /// again after the faults.
     #[must_use]
     pub const fn name(self) -> &'static str {
         match self {

@@ -97,7 +97,8 @@ impl Words<'_> {
         if self.index.has_promises() { "promise" } else { "vote" }
     }
 
-    /// The part of a claim that may be left out.
+    /// The optional detail that follows a claim's sentence after a colon, such as
+    /// `it won the election`. Most claims have none, and get an empty text.
     pub(super) fn claim_detail(&self, claim: &Claim) -> String {
         match *claim {
             Claim::Role { reason: Some(reason), .. } => self.role_reason(reason),
@@ -130,6 +131,7 @@ impl Words<'_> {
         .into()
     }
 
+    /// A node's report about two-phase commit or Paxos, as a clause to follow its name.
     fn agreement(&self, claim: Agreement) -> String {
         match claim {
             Agreement::Began { transaction, participants } => {
@@ -171,6 +173,8 @@ impl Words<'_> {
         }
     }
 
+    /// A node's report about the versions in a leaderless store, as a clause to follow its name. A
+    /// dot is the unique id of a write, as in dotted version vectors.
     fn versioning(&self, claim: Versioning) -> String {
         match claim {
             Versioning::Wrote { object, dot, request } => {
@@ -193,6 +197,8 @@ impl Words<'_> {
         }
     }
 
+    /// A node's report about its failure detector or its view of the members, as a clause to follow
+    /// its name: `suspects n2`.
     fn membership(&self, claim: Membership) -> String {
         match claim {
             Membership::Thinks { of, opinion } => {
@@ -211,6 +217,7 @@ impl Words<'_> {
         }
     }
 
+    /// A node's report about the keys or partitions that nodes own, as a clause to follow its name.
     fn ownership(&self, claim: Ownership) -> String {
         // A single number is usually that of a partition, and not a client's key.
         let keys = |KeyRange { first, last }| {
@@ -232,6 +239,7 @@ impl Words<'_> {
         }
     }
 
+    /// A node's report about an ordered channel or a watch, as a clause to follow its name.
     fn delivery(&self, claim: Delivery) -> String {
         let frame = |ChannelFrame { channel, epoch, sequence, digest }| {
             format!(

@@ -18,8 +18,8 @@ const WRAPPERS: [&str; 5] = ["Some", "Int", "Text", "List", "Box"];
 const NUMBERS: [&str; 3] = ["Generation", "LogIndex", "LocalTime"];
 
 impl Words<'_> {
-    /// A `Debug` text in plain words. Any text that does not begin like one, such as a program's
-    /// JSON, stays as it is.
+    /// A `Debug` text in plain words: `Vote { to: NodeId(0) }` becomes `vote (to n1)`. Any text
+    /// that does not begin like one, such as a program's JSON, stays as it is.
     #[must_use]
     pub fn plain(&self, text: &str) -> String {
         let (first, after) = split_name(text);
@@ -30,7 +30,8 @@ impl Words<'_> {
         if is_camel_case && is_value { self.plain_field("", text) } else { text.to_owned() }
     }
 
-    /// The `Debug` text of a field's value, in plain words.
+    /// The `Debug` text of a field's value, in plain words: for the field `commit`,
+    /// `Some(LogIndex(7))` becomes `7`. `field` is empty for a value that is in no field.
     #[must_use]
     pub fn plain_field(&self, field: &str, text: &str) -> String {
         let mut plain = String::new();
@@ -62,6 +63,7 @@ impl Words<'_> {
                     if is_shown {
                         plain.push(' ');
                     }
+                    // A tuple variant's parentheses are left out.
                     open.push(false);
                     rest = inner;
                     variant = name;
@@ -70,6 +72,7 @@ impl Words<'_> {
             } else if !name.is_empty()
                 && let Some(value) = after.strip_prefix(": ")
             {
+                // This is the name of a field: `last_index: 7` becomes `last index 7`.
                 plain += &name.replace('_', " ");
                 plain.push(' ');
                 rest = value;

@@ -64,13 +64,15 @@ impl Words<'_> {
         }
     }
 
-    /// A fact as a sentence without a subject.
+    /// A fact as a sentence without a subject, such as `loses power`.
     #[must_use]
     pub fn predicate(&self, fact: &Fact) -> Sentence {
+        // Without its event, the content of a message is unknown.
         self.predicate_naming(fact, &|kind| self.message_name(kind, ""))
     }
 
-    /// Like [`predicate`](Self::predicate). `message` gives the name for a kind of message.
+    /// Puts a fact into words, and leaves the subject empty: `sends AppendEntries to n2`. `message`
+    /// gives the name for a kind of message.
     fn predicate_naming(&self, fact: &Fact, message: &dyn Fn(&str) -> String) -> Sentence {
         let mut detail = String::new();
         let clause = match fact {
@@ -219,6 +221,7 @@ impl Words<'_> {
     }
 }
 
+/// A real program's sign of a bug, as a clause to follow the name of its node or client.
 fn incident_clause(Incident { kind, text, .. }: &Incident) -> String {
     match kind {
         IncidentKind::Crash | IncidentKind::Exit => format!("has a program that ends: {text}"),
@@ -248,6 +251,8 @@ fn damage_clause(DamagedFile { path, kind, bytes }: &DamagedFile) -> String {
     }
 }
 
+/// The outcome of a fault that is aimed at processes or connections, as a clause without a subject:
+/// `loses 2 connections`.
 fn intervention_clause(result: InterventionResult) -> String {
     match result {
         InterventionResult::Killed(process) => format!("has its process `{process}` killed"),
@@ -293,6 +298,7 @@ pub const fn loss_reason(reason: LossReason) -> Option<&'static str> {
     })
 }
 
+/// A disk operation in the words that follow "cannot" if it fails.
 const fn disk_verb(action: DiskAction) -> &'static str {
     match action {
         DiskAction::Open => "open a file",

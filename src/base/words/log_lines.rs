@@ -76,7 +76,8 @@ const EMPTY_WORDS: [&str; 9] =
 /// The number of bytes at the start of a line in which its time is looked for.
 const PREFIX_MAX: usize = 60;
 
-/// The severity of a line, by its words. It is never [`LogSeverity::Bug`].
+/// Guesses from its words how likely a line of a server's log is to explain a failure. The result
+/// is never [`LogSeverity::Bug`].
 #[must_use]
 pub fn severity(line: &str) -> LogSeverity {
     // Stack traces are indented, but so are the whole logs of some servers.
@@ -149,8 +150,9 @@ fn time_position(line: &str) -> Option<usize> {
 /// letters.
 const ID_LENGTH_MIN: usize = 8;
 
-/// Replaces numbers, ids, addresses and the names of nodes by `#`. A list of them becomes one `#`,
-/// because its length varies too.
+/// Replaces numbers, ids, addresses and the names of nodes by `#`, so that one error has the same
+/// text in all runs. A list becomes one `#`, because its length varies too: `lost peers 3, 4`
+/// becomes `lost peers #`.
 #[must_use]
 pub fn masked(text: &str, nodes: &[String]) -> String {
     let is_in_word = |letter: char| letter.is_alphanumeric() || letter == '-';

@@ -64,14 +64,15 @@ pub fn lost_amount(fact: &Fact) -> Option<String> {
     })
 }
 
-/// The losses of a [`Fact::DiskLost`] as in [`loss_clauses`]. There are none unless a trace was
-/// kept.
+/// Describes each thing that a power failure ([`Fact::DiskLost`]) has lost, as [`loss_clauses`]
+/// does: "log is empty: its 9 bytes were not synced". The list is empty unless a trace was kept.
 #[must_use]
 pub fn lost_parts(fact: &Fact) -> Vec<String> {
     lost_parts_if(fact, &|_, _| true)
 }
 
-/// Like [`lost_parts`], for the losses that pass a test.
+/// Like [`lost_parts`], it describes the losses of a power failure, but only those that `is_wanted`
+/// accepts.
 #[must_use]
 pub fn lost_parts_if(fact: &Fact, is_wanted: &dyn Fn(&Unsynced, &Loss) -> bool) -> Vec<String> {
     let Fact::DiskLost { details, was_reported_durable, .. } = fact else { return Vec::new() };
@@ -85,7 +86,8 @@ pub fn lost_parts_if(fact: &Fact, is_wanted: &dyn Fn(&Unsynced, &Loss) -> bool) 
     )
 }
 
-/// The predicate of a [`Fact::DiskLost`]: the amount, and the first few losses.
+/// Describes a power failure ([`Fact::DiskLost`]) by its amount and its first few losses: "loses 1
+/// sector that it had not synced; log is empty: ...".
 pub(super) fn lost_predicate(fact: &Fact) -> String {
     let mut parts = lost_parts(fact);
     if parts.len() > NAMED_MAX {
@@ -146,6 +148,7 @@ impl Lost<'_> {
             return Clause::new(format!("`{loss}` loses nothing"), "no such thing was unsynced");
         };
 
+        // A `back` above 0 means that the file no longer has this path.
         let former = if file.back > 0 { "the former " } else { "" };
         let name = format!("{former}{}", shown_path(&file.path));
         let state = match &loss.part {
@@ -197,11 +200,13 @@ impl Lost<'_> {
             .iter()
             .any(|change| change.path == creation.path && change.call < creation.call);
 
+        // A `back` of 0 means that this is the latest creation with this path.
         creation.back == 0 && !is_renamed && !has_predecessor
     }
 
     /// Whether the file has its path and its `durable_len` after the failure: no lost change
-    /// concerns it or its directories.
+    /// concerns it or its directories. It must also still have had that path, which a `back` of 0
+    /// shows.
     fn is_in_place(&self, file: &PendingFile) -> bool {
         let concerns_file = |change: &PendingChange| {
             let below = file.path.strip_prefix(change.new_path.as_ref().unwrap_or(&change.path));
@@ -224,6 +229,7 @@ impl Lost<'_> {
             return None;
         }
 
+        // A sector is torn if the loss begins inside it, in the middle of a write.
         let sector = start / SECTOR * SECTOR;
         let is_end_of_write = start == file.durable_len || file.lengths.contains(&start);
         let appended = start.max(file.durable_len)..end;
@@ -291,7 +297,8 @@ fn lost_writes(file: &PendingFile, name: &str, part: &LostPart) -> Clause {
     Clause::new(format!("the last writes to {name}{place} are lost"), "they were not synced")
 }
 
-/// The rank of a kind of loss: 0 for the most harmful.
+/// The rank of a kind of loss, so that reports name the most harmful first; that one has rank 0.
+/// Lost data rank higher if their file still has its name (`back == 0`).
 const fn harm_rank(loss: &Loss) -> u8 {
     match loss.part {
         LostPart::Change(ChangeKind::MakeDirectory) => 0,
@@ -309,8 +316,9 @@ const fn harm_rank(loss: &Loss) -> u8 {
     }
 }
 
-/// The clause for a file whose writes from this offset on are lost, if they have all appended to
-/// it.
+/// Describes a file whose unsynced writes from offset `from` on are lost: "log loses its last 9
+/// bytes". `None` if the file gets no shorter, or if one of these writes has overwritten durable
+/// data.
 fn lost_end(file: &PendingFile, name: &str, from: u64) -> Option<Clause> {
     let kept = from.max(file.durable_len);
     let overwritten = from.max(file.first_written)..file.durable_len;

@@ -2,6 +2,7 @@
 
 use crate::history::{Operation, Phrases, Value, ValueShape};
 
+/// The wordings of an operation for reports, which the definition of its function supplies.
 fn phrases(operation: &Operation) -> Phrases {
     (operation.function.definition().words)(operation)
 }
@@ -18,7 +19,7 @@ pub fn clause(operation: &Operation) -> String {
     phrases(operation).clause
 }
 
-/// An invocation in few words, for pictures.
+/// An invocation in few words, for pictures: `write k0 5`.
 #[must_use]
 pub fn short_request(operation: &Operation) -> String {
     phrases(operation).short
@@ -36,7 +37,8 @@ pub fn answer(invoked: &Operation, completed: &Operation) -> Option<String> {
     is_informative.then(|| result(invoked, &completed.value))
 }
 
-/// The result of an operation, even if it only acknowledges the operation.
+/// The result of an operation as text, even if it only acknowledges the operation. It is the plain
+/// value, unless the function has its own wording, of which this takes the long form.
 #[must_use]
 pub fn result(invoked: &Operation, result: &Value) -> String {
     let completed = Operation { value: result.clone(), ..invoked.clone() };

@@ -18,8 +18,8 @@ impl Words<'_> {
     }
 }
 
-/// The fate of a message, to follow the clause of its sending: ` (the link is cut)`. Empty if it
-/// arrived once and in time.
+/// Says whether a message was lost, late or duplicated, in a remark to follow the clause of its
+/// sending: ` (the link is cut)`. Empty if it arrived once and in time.
 #[must_use]
 pub fn fate(loss: Option<LossReason>, late_by: Option<Duration>, arrives_twice: bool) -> String {
     let remarks = [
@@ -64,8 +64,8 @@ pub fn role(
     }
 }
 
-/// The labels for the band of a leader, from the longest to the shortest. Pass the group if there
-/// are several.
+/// The labels for the bar that marks a leader's time in a picture, from the longest to the
+/// shortest: `leads term 3`, `leads 3` and `3`. Pass the replication group if there are several.
 #[must_use]
 pub fn leader_labels(
     words: &Words<'_>,

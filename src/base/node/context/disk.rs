@@ -231,7 +231,8 @@ impl<'a> Disk<'a> {
         self.effects.note(self.group, note);
     }
 
-    /// Advances the handler's time by the operation's latency, and records the operation.
+    /// Advances the handler's time by the operation's latency, and records the operation. `bytes`
+    /// is the amount of data read or written, and 0 for all other operations.
     #[track_caller]
     pub(in crate::node) fn complete<T>(
         &mut self,

@@ -28,7 +28,8 @@ pub struct Placeholders<'a> {
 }
 
 impl Placeholders<'_> {
-    /// Replaces all placeholders in a text.
+    /// Replaces all placeholders in a text. With two servers of the kind `etcd`,
+    /// `{each:{name}:2380}` becomes `etcd1:2380,etcd2:2380`.
     ///
     /// # Errors
     /// If a repetition names no kind of server, is not closed, or is nested too deeply. That is the
@@ -37,7 +38,8 @@ impl Placeholders<'_> {
         self.fill_within(text, 0)
     }
 
-    /// Like [`fill`](Self::fill), for a text within this number of repetitions.
+    /// Like [`fill`](Self::fill), for a text that is nested in `depth` repetitions such as
+    /// `{each:..}`. A shell's `${name}` stays as it is.
     fn fill_within(self, text: &str, depth: u32) -> Result<String, String> {
         let mut filled = String::new();
         let mut rest = text;
@@ -81,7 +83,8 @@ impl Placeholders<'_> {
         Ok(Some((value, rest)))
     }
 
-    /// The value of a placeholder that is no repetition; `None` if there is none with this name.
+    /// The value of a simple placeholder, such as `etcd2` for `{name}`; `None` if there is none
+    /// with this name. Servers are numbered from 1 within their kind, and clients from 0.
     fn plain_value(self, name: &str) -> Option<String> {
         let Self { deployment, machine, server, address } = self;
         Some(match name {
